@@ -1,4 +1,4 @@
-//! The blocked rates that no deck has brought. They stay, and a deck opens no call that they refuse.
+//! Blocked rates that were not imported from a deck. An import keeps them, and unblocks no call that they reject.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub(crate) struct Blocks<'a> {
 impl<'a> Blocks<'a> {
     pub(crate) fn of(tariff: Option<&'a Tariff>, now: WallTime) -> Blocks<'a> {
         Blocks {
-            tariff: tariff.filter(|it| it.rates.iter().any(is_hand_made)),
+            tariff: tariff.filter(|tariff| tariff.rates.iter().any(is_hand_made)),
             now,
         }
     }
@@ -39,7 +39,7 @@ impl<'a> Blocks<'a> {
         .then_some(old)
     }
 
-    /// What is left of a deck's rate: the origins that are not blocked, and the time after a block's end. `None` if no
+    /// The remainder of a deck's rate: the origins that are not blocked, and the time after a block's end. `None` if no
     /// block concerns it. `is_superseded` says whether the deck has a later rate for an origin at a time.
     pub(crate) fn remainder(
         &self,

@@ -6,10 +6,10 @@ use trunk::Tariff;
 use crate::Result;
 use crate::numbers::NumberRow;
 
-/// Takes bytes from a memory budget, or says why it has too few.
+/// Takes bytes from a memory budget, or returns why it has too few.
 pub type Reserve<'a> = &'a dyn Fn(usize) -> Result<()>;
 
-/// What a file has used of its limits.
+/// A file's usage of its limits.
 pub(crate) struct Budget<'a> {
     reserve: Reserve<'a>,
     unpacked_bytes: usize,

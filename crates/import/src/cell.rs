@@ -86,10 +86,10 @@ pub(crate) fn is_blank(text: &str) -> bool {
     .any(|blank| blank.eq_ignore_ascii_case(text))
 }
 
-/// Reads a cell that says yes or no.
+/// Reads a boolean cell.
 ///
 /// # Errors
-/// It says neither.
+/// The cell is neither true nor false.
 pub fn truth(text: &str) -> crate::Result<bool> {
     if is_blank(text) {
         return Ok(false);
@@ -133,9 +133,10 @@ pub(crate) fn whole(text: &str) -> crate::Result<Cow<'_, str>> {
 
 /// Free text on one line.
 pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
-    match text.contains(char::is_control) {
-        true => Cow::Owned(text.replace("\r\n", " ").replace(char::is_control, " ")),
-        false => Cow::Borrowed(text),
+    if text.contains(char::is_control) {
+        Cow::Owned(text.replace("\r\n", " ").replace(char::is_control, " "))
+    } else {
+        Cow::Borrowed(text)
     }
 }
 

@@ -30,7 +30,7 @@ impl Dates {
     ) -> Result<Dates> {
         let named = |name: &str| {
             let zone = offset(&name.to_lowercase())
-                .map_or_else(|| TimeZone::get(name), |it| Ok(TimeZone::fixed(it)));
+                .map_or_else(|| TimeZone::get(name), |offset| Ok(TimeZone::fixed(offset)));
             zone.map_err(|_| {
                 format!(
                     "--time-zone {} is unknown; one is Europe/Berlin",
@@ -98,13 +98,14 @@ impl Dates {
             }
         };
         let is_whole_day = is_end
-            && time.is_none_or(|it| (it.hour(), it.minute()) == (23, 59) && it.millisecond() == 0);
-        let at = match is_whole_day {
-            true => date
-                .tomorrow()
-                .map_err(|_| no_date())?
-                .to_datetime(Time::midnight()),
-            false => date.to_datetime(time.unwrap_or(Time::midnight())),
+            && time.is_none_or(|time| {
+                (time.hour(), time.minute()) == (23, 59) && time.millisecond() == 0
+            });
+        let at = if is_whole_day {
+            let next_day = date.tomorrow().map_err(|_| no_date())?;
+            next_day.to_datetime(Time::midnight())
+        } else {
+            date.to_datetime(time.unwrap_or(Time::midnight()))
         };
         Ok(Some(WallTime(
             zone.to_timestamp(at)
@@ -130,7 +131,8 @@ impl Dates {
             ([year, month, day], None) if year.len() == 4 => (*year, number(month), number(day)),
             ([day, month, year], None) if text.contains('.') => (*year, number(month), number(day)),
             ([first, second, year], None) => {
-                let (first, second) = (number(first), number(second));
+                let first = number(first);
+                let second = number(second);
                 match self.order {
                     Some(Order::MonthFirst) => (*year, first, second),
                     Some(Order::DayFirst) => (*year, second, first),
@@ -162,7 +164,7 @@ pub(crate) fn is_date(text: &str) -> bool {
             zone: None,
         }
         .start(text)
-        .is_ok_and(|it| it.is_some())
+        .is_ok_and(|start| start.is_some())
     };
     !cell::is_digits(text) && (is_in_order(Order::DayFirst) || is_in_order(Order::MonthFirst))
 }
@@ -180,7 +182,10 @@ pub(crate) fn is_compact_date(text: &str) -> bool {
 
 fn proven_order(text: &str) -> Option<Order> {
     let day = split(text).0;
-    let (numbers, None) = fields(day).filter(|_| !day.contains('.'))? else {
+    if day.contains('.') {
+        return None;
+    }
+    let (numbers, None) = fields(day)? else {
         return None;
     };
     let [first, second, _] = numbers.as_slice() else {
@@ -203,7 +208,8 @@ fn split(text: &str) -> (&str, &str) {
 
 /// The numbers of a date, and the month if it has a name.
 fn fields(text: &str) -> Option<(Vec<String>, Option<i8>)> {
-    let (mut numbers, mut month) = (Vec::new(), None);
+    let mut numbers = Vec::new();
+    let mut month = None;
     for word in cell::words(text) {
         let bytes = word
             .as_bytes()
@@ -226,7 +232,9 @@ fn month_of(name: &str) -> Option<i8> {
         .zip(MONTHS)
         .filter(|(_, names)| has(names))
         .map(|(month, _)| month);
-    months.next().filter(|_| months.next().is_none())
+    let month = months.next()?;
+    // An abbreviation that fits two months is ambiguous.
+    months.next().is_none().then_some(month)
 }
 
 /// A spreadsheet's day number, of the years 2000 to 2099.
@@ -246,11 +254,9 @@ fn time(text: &str) -> Option<(Option<Time>, &str)> {
     );
     let (clock, fraction) = clock.split_once('.').unwrap_or((clock, ""));
     let mut parts = clock.split(':').map(|part| part.parse::<i8>().ok());
-    let (hour, minute, second) = (
-        parts.next()??,
-        parts.next()??,
-        parts.next().unwrap_or(Some(0))?,
-    );
+    let hour = parts.next()??;
+    let minute = parts.next()??;
+    let second = parts.next().unwrap_or(Some(0))?;
     let nanos: i32 = format!("{fraction:0<9}").get(..9)?.parse().ok()?;
     let rest = rest.trim();
     let (hour, zone) = match (rest.strip_prefix("am"), rest.strip_prefix("pm")) {
@@ -273,8 +279,8 @@ fn offset(zone: &str) -> Option<Offset> {
     if zone == "z" || (rest.is_empty() && !zone.is_empty()) {
         return Some(Offset::UTC);
     }
-    let digits =
-        Some(rest.strip_prefix(['+', '-'])?.replace(':', "")).filter(|it| cell::is_digits(it))?;
+    let digits = Some(rest.strip_prefix(['+', '-'])?.replace(':', ""))
+        .filter(|digits| cell::is_digits(digits))?;
     let number = i32::from(digits.parse::<i16>().ok()?);
     let minutes = if digits.len() <= 2 {
         number * 60

@@ -138,10 +138,9 @@ fn likeliest(start: &str, fit: Fit<'_>) -> u8 {
         );
         let sheet = sheet.unwrap_or_default();
         let mut widths: BTreeMap<usize, usize> = BTreeMap::new();
-        sheet
-            .rows(0)
-            .filter(|row| row.width() > 1)
-            .for_each(|row| *widths.entry(row.width()).or_default() += 1);
+        for row in sheet.rows(0).filter(|row| row.width() > 1) {
+            *widths.entry(row.width()).or_default() += 1;
+        }
         (fit(&sheet), widths.into_values().max())
     };
     SEPARATORS.into_iter().max_by_key(score).unwrap_or(b',')
@@ -151,7 +150,9 @@ fn likeliest(start: &str, fit: Fit<'_>) -> u8 {
 /// read it: that reads each row whole, and all rows behind an unclosed quote as one cell.
 fn regular(text: &str, separator: u8) -> (Vec<u8>, Result<()>) {
     let mut out = Vec::with_capacity(text.len());
-    let (mut line, mut opened, mut unclosed) = (1, None, None);
+    let mut line = 1;
+    let mut opened = None;
+    let mut unclosed = None;
     // The start of the present cell in `out`, while it has only spaces.
     let mut blank_from = Some(0);
     let mut row_from = 0;
@@ -174,7 +175,8 @@ fn regular(text: &str, separator: u8) -> (Vec<u8>, Result<()>) {
             }
             (b'"', None, Some(start)) => {
                 out.truncate(start);
-                (opened, blank_from) = (Some(line), None);
+                opened = Some(line);
+                blank_from = None;
             }
             (_, Some(_), _) => {}
             _ if byte == separator || byte == b'\n' => blank_from = Some(out.len() + 1),

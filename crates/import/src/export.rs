@@ -37,7 +37,7 @@ pub(crate) fn time(at: WallTime) -> String {
 fn cells(rate: &Rate) -> [String; 14] {
     let increment = |which: usize| {
         rate.increments
-            .map(|it| it[which].to_string())
+            .map(|increments| increments[which].to_string())
             .unwrap_or_default()
     };
     let is_international = |prefix: &str| prefix.starts_with('+') && !prefix.starts_with("+0");
@@ -56,7 +56,8 @@ fn cells(rate: &Rate) -> [String; 14] {
         rate.indeterminate.map(price).unwrap_or_default(),
         (if rate.incoming { "inbound" } else { "outbound" }).to_owned(),
         flag(
-            !is_international(&rate.prefix) || !rate.origins.iter().all(|it| is_international(it)),
+            !is_international(&rate.prefix)
+                || !rate.origins.iter().all(|origin| is_international(origin)),
         ),
     ]
 }

@@ -87,27 +87,31 @@ pub fn merge(
     let keeps_blocks = !options.unblock && !deck.is_export;
     let merger = Merger::new(
         deck,
-        Blocks::of(old.filter(|_| keeps_blocks), now),
+        Blocks::of(if keeps_blocks { old } else { None }, now),
         options.amend,
         now,
     );
     let mut changes = RateChanges::default();
     let mut rates = Vec::with_capacity(deck.entries.len());
-    before
-        .counted()
-        .for_each(|rate| merger.keep(rate, &mut rates, &mut changes));
+    for rate in before.counted() {
+        merger.keep(rate, &mut rates, &mut changes);
+    }
     tariff.currency = currency(
         old,
         deck,
-        options.currency.is_some() && rates.iter().all(|it| it.blocked),
+        options.currency.is_some() && rates.iter().all(|rate| rate.blocked),
     )?;
-    if let Some(increments) = deck.increments.filter(|it| *it != tariff.increments) {
-        rates
-            .iter_mut()
-            .for_each(|kept| kept.increments = kept.increments.or(Some(tariff.increments)));
+    if let Some(increments) = deck
+        .increments
+        .filter(|increments| *increments != tariff.increments)
+    {
+        for kept in &mut rates {
+            kept.increments = kept.increments.or(Some(tariff.increments));
+        }
         tariff.increments = increments;
     }
-    let (mut uncovered, mut has_plain) = (0, false);
+    let mut uncovered = 0;
+    let mut has_plain = false;
     let mut kept_blocks: BTreeSet<SmolStr> = before
         .iter()
         .filter(|rate| merger.is_spared_block(rate))
@@ -149,19 +153,7 @@ pub fn merge(
         );
     }
     tariff.rates = rates.into();
-    let is_crowded = |(incoming, prefix): &&(bool, &str)| {
-        tariff
-            .rates
-            .of_prefix(prefix, *incoming)
-            .nth(Rates::OF_A_PREFIX_MAX)
-            .is_some()
-    };
-    if let Some((_, prefix)) = merger.listed.keys().find(is_crowded) {
-        return Err(format!(
-            "{prefix} would have more than {} rates",
-            Rates::OF_A_PREFIX_MAX
-        ));
-    }
+    merger.check_rates_per_prefix(&tariff.rates)?;
     let history = old
         .map(|old| RateHistory::after_import(old, &tariff, now))
         .unwrap_or_default();
@@ -210,8 +202,8 @@ fn is_dialled_form(prefix: &str) -> bool {
 fn currency(old: Option<&Tariff>, deck: &Deck, may_change: bool) -> Result<String> {
     match (
         deck.currency.as_deref(),
-        old.map(|it| it.currency.as_str())
-            .filter(|it| !it.is_empty()),
+        old.map(|tariff| tariff.currency.as_str())
+            .filter(|currency| !currency.is_empty()),
     ) {
         (Some(named), Some(old)) if money::fits(named, old) => Ok(old.to_owned()),
         (Some(named), Some(old)) if !may_change => Err(format!(
@@ -240,7 +232,7 @@ struct Merger<'a> {
     now: WallTime,
 }
 
-/// What happens to an old rate for one origin.
+/// The outcome for an old rate for one origin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fate {
     Stays,
@@ -252,16 +244,14 @@ enum Fate {
 impl<'a> Merger<'a> {
     fn new(deck: &'a Deck, blocks: Blocks<'a>, amends: bool, now: WallTime) -> Merger<'a> {
         let mut listed: BTreeMap<(bool, &str), Vec<&Entry>> = BTreeMap::new();
-        deck.entries.iter().for_each(|it| {
-            listed
-                .entry((it.rate.incoming, &it.rate.prefix))
-                .or_default()
-                .push(it)
-        });
+        for entry in &deck.entries {
+            let key = (entry.rate.incoming, entry.rate.prefix.as_str());
+            listed.entry(key).or_default().push(entry);
+        }
         let start = deck.effective.or(deck
             .entries
             .iter()
-            .map(|it| it.rate.effective_from)
+            .map(|entry| entry.rate.effective_from)
             .min()
             .flatten());
         let dialled_directions = listed
@@ -320,7 +310,9 @@ impl<'a> Merger<'a> {
         for (fate, origins) in fates {
             let mut rate = old.with_origins(origins);
             let (Fate::Replaced(end) | Fate::Removed(end)) = fate else {
-                rates.extend(Some(rate).filter(|it| !self.is_forgotten(it)));
+                if !self.is_forgotten(&rate) {
+                    rates.push(rate);
+                }
                 continue;
             };
             let outlives = old
@@ -339,7 +331,9 @@ impl<'a> Merger<'a> {
             if let Some(end) = end.filter(|end| old.effective_from < Some(*end)) {
                 rate.effective_until =
                     Some(old.effective_until.map_or(end, |until| until.min(end)));
-                rates.extend(Some(rate).filter(|it| !self.is_forgotten(it)));
+                if !self.is_forgotten(&rate) {
+                    rates.push(rate);
+                }
             }
         }
     }
@@ -378,10 +372,10 @@ impl<'a> Merger<'a> {
     fn repeats(&self, block: &Rate) -> bool {
         let mut entries = self.entries(block, origins(block).next().unwrap_or_default());
         !entries.clone().any(Entry::is_removal)
-            && entries.any(|it| self.blocks.repeated_by(&it.rate) == Some(block))
+            && entries.any(|entry| self.blocks.repeated_by(&entry.rate) == Some(block))
     }
 
-    /// What hand-made blocks leave of a deck's rate. The prefixes of blocks that withhold its price are added to `kept_blocks`.
+    /// The part of a deck's rate that hand-made blocks do not cover. The prefixes of blocks that withhold its price are added to `kept_blocks`.
     fn outside_blocks(
         &self,
         rate: Rate,
@@ -396,7 +390,9 @@ impl<'a> Merger<'a> {
             };
         }
         let is_superseded = |origin: &str, at: WallTime| {
-            let mut starts = self.entries(&rate, origin).map(|it| it.rate.effective_from);
+            let mut starts = self
+                .entries(&rate, origin)
+                .map(|entry| entry.rate.effective_from);
             starts.any(|start| start > rate.effective_from && start <= Some(at))
         };
         let Some(remainder) = self.blocks.remainder(&rate, is_superseded) else {
@@ -415,19 +411,24 @@ impl<'a> Merger<'a> {
     fn fate(&self, old: &Rate, origin: &str) -> Option<Fate> {
         let entries = self.entries(old, origin);
         let starts = entries.clone().map(|entry| entry.rate.effective_from);
-        let (first, last) = (starts.clone().min()?, starts.max()?);
-        Some(match () {
-            () if entries.clone().all(Entry::is_removal) => Fate::Removed(first),
-            () if entries.clone().any(Entry::is_removal) => Fate::Replaced(first),
-            () if self.amends && old.effective_from > last.max(Some(self.now)) => Fate::Stays,
-            () => Fate::Replaced(first),
-        })
+        let first = starts.clone().min()?;
+        let last = starts.max()?;
+        if entries.clone().all(Entry::is_removal) {
+            return Some(Fate::Removed(first));
+        }
+        // An amendment keeps a scheduled rate that begins after all of its own, unless it removes the prefix.
+        let is_later = old.effective_from > last.max(Some(self.now));
+        if self.amends && is_later && !entries.clone().any(Entry::is_removal) {
+            return Some(Fate::Stays);
+        }
+        Some(Fate::Replaced(first))
     }
 
     /// A rate that a replacing deck does not list ends when the deck begins, but not before the rates that take over its
     /// calls: those of longer prefixes, and that of the next shorter one.
     fn unlisted(&self, old: &Rate) -> Fate {
-        let (incoming, prefix) = (old.incoming, old.prefix.as_str());
+        let incoming = old.incoming;
+        let prefix = old.prefix.as_str();
         let has_ended =
             self.start.is_some() && old.effective_until.is_some_and(|until| until <= self.now);
         if self.amends || has_ended || self.deck.skipped.contains(prefix) {
@@ -437,14 +438,14 @@ impl<'a> Merger<'a> {
         let longer = listed.range((Bound::Included((incoming, prefix)), Bound::Unbounded));
         let longer = longer
             .take_while(|(key, _)| key.0 == incoming && key.1.starts_with(prefix))
-            .map(|(_, it)| it);
+            .map(|(_, entries)| entries);
         let shorter = (1..prefix.len())
             .rev()
             .find_map(|length| listed.get(&(incoming, prefix.get(..length)?)));
         let first = |entries: &Vec<&Entry>| {
             entries
                 .iter()
-                .map(|it| it.rate.effective_from)
+                .map(|entry| entry.rate.effective_from)
                 .min()
                 .flatten()
         };
@@ -477,8 +478,8 @@ impl<'a> Merger<'a> {
             return is_needed.then_some(rate);
         }
         let removals = others
-            .filter(|it| it.is_removal())
-            .filter_map(|it| it.rate.effective_from);
+            .filter(|entry| entry.is_removal())
+            .filter_map(|entry| entry.rate.effective_from);
         let end = removals
             .filter(|end| Some(*end) > entry.rate.effective_from)
             .chain(rate.effective_until)
@@ -493,13 +494,29 @@ impl<'a> Merger<'a> {
         rate.effective_from > Some(self.now)
             && self
                 .entries(rate, origin)
-                .all(|it| it.rate.effective_from >= rate.effective_from)
+                .all(|entry| entry.rate.effective_from >= rate.effective_from)
+    }
+
+    /// Fails if a prefix of the deck has too many rates after the merge.
+    fn check_rates_per_prefix(&self, rates: &Rates) -> Result<()> {
+        for (incoming, prefix) in self.listed.keys() {
+            let excess = rates
+                .of_prefix(prefix, *incoming)
+                .nth(Rates::OF_A_PREFIX_MAX);
+            if excess.is_some() {
+                return Err(format!(
+                    "{prefix} would have more than {} rates",
+                    Rates::OF_A_PREFIX_MAX
+                ));
+            }
+        }
+        Ok(())
     }
 
     fn first_scheduled(&self) -> Option<WallTime> {
-        let rates = self.deck.entries.iter().filter(|it| !it.is_removal());
+        let rates = self.deck.entries.iter().filter(|entry| !entry.is_removal());
         rates
-            .filter_map(|it| it.rate.effective_from)
+            .filter_map(|entry| entry.rate.effective_from)
             .filter(|start| *start > self.now)
             .min()
     }
@@ -522,7 +539,7 @@ fn in_force<'a>(before: &'a Rates, rate: &Rate, at: WallTime) -> Option<&'a Rate
     let applies = |old: &&Rate| {
         old.effective_from <= Some(at)
             && old.effective_until.is_none_or(|end| at < end)
-            && origins(old).any(|it| it == origin)
+            && origins(old).any(|listed| listed == origin)
     };
     before
         .of_prefix(&rate.prefix, rate.incoming)
@@ -532,20 +549,20 @@ fn in_force<'a>(before: &'a Rates, rate: &Rate, at: WallTime) -> Option<&'a Rate
 
 impl RateChanges {
     fn count(&mut self, old: Option<&Rate>, new: &Rate, now: WallTime) {
-        let prices = |it: &Rate| {
+        let prices = |rate: &Rate| {
             [
-                it.per_minute,
-                it.intrastate.unwrap_or(it.per_minute),
-                it.indeterminate.unwrap_or(it.per_minute),
-                it.setup,
+                rate.per_minute,
+                rate.intrastate.unwrap_or(rate.per_minute),
+                rate.indeterminate.unwrap_or(rate.per_minute),
+                rate.setup,
             ]
         };
-        let rest = |it: &Rate| {
+        let rest = |rate: &Rate| {
             (
-                it.increments,
-                it.effective_until,
-                it.destination.clone(),
-                it.origins.len(),
+                rate.increments,
+                rate.effective_until,
+                rate.destination.clone(),
+                rate.origins.len(),
             )
         };
         let (change, count) = match old {
@@ -560,7 +577,8 @@ impl RateChanges {
             Some(_) => ("unchanged", &mut self.unchanged),
         };
         *count += 1;
-        let (count, start) = (*count, new.effective_from.filter(|from| *from > now));
+        let count = *count;
+        let start = new.effective_from.filter(|from| *from > now);
         self.scheduled += usize::from(start.is_some());
         if change != "unchanged" {
             self.note(change, count, old, Some(new), start);
@@ -576,14 +594,17 @@ impl RateChanges {
         new: Option<&Rate>,
         at: Option<WallTime>,
     ) {
-        let Some(rate) = new.or(old).filter(|_| count <= EXAMPLES_MAX) else {
+        if count > EXAMPLES_MAX {
+            return;
+        }
+        let Some(rate) = new.or(old) else {
             return;
         };
-        let price = |it: &Rate| {
-            if it.blocked {
+        let price = |rate: &Rate| {
+            if rate.blocked {
                 "blocked".to_owned()
             } else {
-                it.per_minute.to_string()
+                rate.per_minute.to_string()
             }
         };
         self.examples.push(RateChange {

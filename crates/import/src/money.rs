@@ -30,7 +30,7 @@ impl Prices {
         let mut separators = cells.filter_map(|text| match text.as_bytes() {
             [b'0', separator @ (b'.' | b','), ..] => Some(char::from(*separator)),
             _ => parts(text)
-                .filter(|(_, it, _)| !is_ambiguous(it))?
+                .filter(|(_, number, _)| !is_ambiguous(number))?
                 .1
                 .chars()
                 .rfind(|c| matches!(c, '.' | ',')),
@@ -45,7 +45,7 @@ impl Prices {
     /// With `in_cents`, the column is in hundredths of its currency.
     pub(crate) fn read(self, text: &str, in_cents: bool) -> Result<Amount> {
         if let Some(price) = Some(text)
-            .filter(|it| it.starts_with("0.") && !in_cents)
+            .filter(|text| text.starts_with("0.") && !in_cents)
             .and_then(UnitPrice::parse)
         {
             return Ok(Amount {
@@ -78,12 +78,11 @@ impl Prices {
         let factor = 10u128
             .checked_pow(shift.unsigned_abs())
             .ok_or_else(no_price)?;
-        let (units, is_rounded) = match shift < 0 {
-            true => (
-                Some(digits.saturating_add(factor / 2) / factor),
-                !digits.is_multiple_of(factor),
-            ),
-            false => (digits.checked_mul(factor), false),
+        let (units, is_rounded) = if shift < 0 {
+            let rounded = digits.saturating_add(factor / 2) / factor;
+            (Some(rounded), !digits.is_multiple_of(factor))
+        } else {
+            (digits.checked_mul(factor), false)
         };
         let units = units.and_then(|units| u64::try_from(units).ok());
         let units = units.ok_or_else(|| format!("{} is too large for a price", shown(text)))?;
@@ -104,7 +103,8 @@ impl Prices {
             return Ok(is_whole.then(|| (number.to_owned(), "")));
         };
         let (whole, rest) = number.split_at(at);
-        let (separator, decimals) = (if rest.starts_with('.') { '.' } else { ',' }, &rest[1..]);
+        let separator = if rest.starts_with('.') { '.' } else { ',' };
+        let decimals = &rest[1..];
         if is_ambiguous && self.given.is_some_and(|given| given != separator) {
             return Ok(Some((format!("{whole}{decimals}"), "")));
         }
@@ -222,7 +222,8 @@ pub(crate) fn is_cents(word: &str) -> bool {
 /// The text before a number, the number, and the text behind it.
 fn parts(text: &str) -> Option<(&str, &str, &str)> {
     let is_digit = |c: char| c.is_ascii_digit();
-    let (first, last) = (text.find(is_digit)?, text.rfind(is_digit)?);
+    let first = text.find(is_digit)?;
+    let last = text.rfind(is_digit)?;
     let before = &text[..first];
     let start = before
         .strip_suffix(['.', ','])

@@ -70,13 +70,13 @@ pub fn read_numbers(
             "country_code",
             "area_code",
         ]
-        .map(|it| table.column(it)),
+        .map(|role| table.column(role)),
         settings: settings
             .filter_map(|key| Some((*key, table.column(key)?)))
             .collect(),
     };
-    let (mut rows, mut seen): (Vec<NumberRow>, BTreeMap<String, usize>) =
-        (Vec::new(), BTreeMap::new());
+    let mut rows: Vec<NumberRow> = Vec::new();
+    let mut seen: BTreeMap<String, usize> = BTreeMap::new();
     let mut room = Ok(());
     table.each_row(
         |row| reader.has_data(row),
@@ -240,7 +240,8 @@ impl RowReader<'_> {
 /// A number with the country code and the area code of other columns, unless it has them.
 fn joined(code: &str, area: &str, number: &str) -> Result<String> {
     let number = cell::whole(number)?;
-    let (code, area) = (cell::whole(code)?, cell::whole(area)?);
+    let code = cell::whole(code)?;
+    let area = cell::whole(area)?;
     let code = code.trim_start_matches(['+', '0']);
     let digits: String = number.chars().filter(char::is_ascii_digit).collect();
     let is_whole = !code.is_empty()
@@ -251,14 +252,15 @@ fn joined(code: &str, area: &str, number: &str) -> Result<String> {
             .trim_start_matches('0')
             .starts_with(area.trim_start_matches('0'));
     let area = if has_area { "" } else { &area };
-    Ok(match () {
-        () if number.is_empty() || number.starts_with('+') || number.starts_with("00") => {
-            number.into_owned()
-        }
-        () if is_whole => format!("+{number}"),
-        () if code.is_empty() => format!("{area}{number}"),
-        () => format!("+{code} {area}{number}"),
-    })
+    if number.is_empty() || number.starts_with('+') || number.starts_with("00") {
+        Ok(number.into_owned())
+    } else if is_whole {
+        Ok(format!("+{number}"))
+    } else if code.is_empty() {
+        Ok(format!("{area}{number}"))
+    } else {
+        Ok(format!("+{code} {area}{number}"))
+    }
 }
 
 /// Finds trunks by what a list calls them.
@@ -345,7 +347,9 @@ fn refine(table: &mut Table) -> Result<()> {
             .all(role)
             .filter(|at| !table.is_given(*at) && table.mostly(*at, is_wrong))
             .collect();
-        columns.into_iter().for_each(|at| table.set(at, None));
+        for at in columns {
+            table.set(at, None);
+        }
     }
     let candidates: Vec<usize> = table
         .unused()

@@ -62,15 +62,15 @@ impl Phones {
     /// The numbers from `first` to `last`. `last` may be only the digits that differ.
     pub(crate) fn range(self, first: &str, last: &str) -> Result<Vec<String>> {
         let both = format!("{first} - {last}");
-        let (first, last) = (cell::plain(first), cell::plain(last));
-        let (first, last) = (self.one(&cell::whole(&first)?)?, cell::whole(&last)?);
-        let last = match first
-            .len()
-            .checked_sub(last.len())
-            .filter(|_| is_digits(&last) && last.len() <= 4)
-        {
-            Some(kept) => format!("{}{last}", &first[..kept]),
-            None => self.one(&last)?,
+        let first = cell::plain(first);
+        let last = cell::plain(last);
+        let first = self.one(&cell::whole(&first)?)?;
+        let last = cell::whole(&last)?;
+        // In a range such as 5550100-99, the end gives only the digits that differ.
+        let is_suffix = is_digits(&last) && last.len() <= 4;
+        let last = match first.len().checked_sub(last.len()) {
+            Some(kept) if is_suffix => format!("{}{last}", &first[..kept]),
+            _ => self.one(&last)?,
         };
         if first.len() != last.len() || first > last {
             return Err(format!(
@@ -186,7 +186,7 @@ impl Phones {
     }
 }
 
-/// So many numbers from a row's one number on. A row that has a range must have so many already.
+/// Expands a row's single number to the given quantity. A row that has a range must have that quantity already.
 pub(crate) fn consecutive(numbers: Vec<String>, quantity: &str) -> Result<Vec<String>> {
     let count = cell::whole(quantity)?
         .parse::<u32>()

@@ -3,14 +3,14 @@
 use crate::Result;
 use crate::cell::{self, is_digits, shown};
 
-/// What the items of a cell are.
+/// The part of a number that the items of a cell give.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
     /// Prefixes of destinations, with their country codes.
     Whole,
     /// Prefixes of callers, with their country codes.
     Origin,
-    /// What follows a country code.
+    /// The digits after a country code.
     Area,
     /// NPA and NXX: a dash or a space only separates them.
     Exchange,
@@ -60,13 +60,14 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>> {
 
 /// The texts from `first` to `last`, which have equal lengths. `None` if they are more than `most`.
 pub(crate) fn between(first: &str, last: &str, most: usize) -> Option<Vec<String>> {
-    let (from, to, width) = (
-        first.parse::<u64>().ok()?,
-        last.parse::<u64>().ok()?,
-        first.len(),
-    );
-    (to.checked_sub(from)? < most as u64)
-        .then(|| (from..=to).map(|it| format!("{it:0width$}")).collect())
+    let from = first.parse::<u64>().ok()?;
+    let to = last.parse::<u64>().ok()?;
+    let width = first.len();
+    (to.checked_sub(from)? < most as u64).then(|| {
+        (from..=to)
+            .map(|number| format!("{number:0width$}"))
+            .collect()
+    })
 }
 
 /// The prefixes of a range; `None` if the item is none, as `1-201` is not.
@@ -75,7 +76,10 @@ fn range(item: &str, part: Part) -> Result<Option<Vec<String>>> {
     let ends = marks
         .into_iter()
         .find_map(|mark| Some((item.split_once(mark)?, mark == "-")));
-    let Some(((first, last), is_dash)) = ends.filter(|_| part != Part::Exchange) else {
+    if part == Part::Exchange {
+        return Ok(None);
+    }
+    let Some(((first, last), is_dash)) = ends else {
         return Ok(None);
     };
     if is_dash
@@ -89,16 +93,17 @@ fn range(item: &str, part: Part) -> Result<Option<Vec<String>>> {
     } else {
         Part::Area
     };
-    let (first, last) = (digits(first.trim(), part)?, digits(last.trim(), last_part)?);
+    let first = digits(first.trim(), part)?;
+    let last = digits(last.trim(), last_part)?;
     let is_ascending = first.len() == last.len() && first <= last;
     if is_dash && part == Part::Whole && first.len() <= 3 && !item.contains("-+") {
-        return match is_ascending {
-            true => Err(format!(
-                "{} may be a range or one prefix: write `{first} - {last}` or `{first}{last}`",
-                shown(item)
-            )),
-            false => Ok(None),
-        };
+        if !is_ascending {
+            return Ok(None);
+        }
+        return Err(format!(
+            "{} may be a range or one prefix: write `{first} - {last}` or `{first}{last}`",
+            shown(item)
+        ));
     }
     match (is_ascending, between(&first, &last, OF_A_CELL_MAX)) {
         (true, Some(all)) => Ok(Some(all)),
@@ -155,12 +160,12 @@ fn digits(item: &str, part: Part) -> Result<String> {
         .trim_end_matches(".*")
         .trim_end_matches(['*', '%', 'x', 'X']);
     let has_plus = bare.starts_with('+');
-    let digits: String = match is_digits(bare) {
-        true => bare.to_owned(),
-        false => bare
-            .trim_start_matches('+')
+    let digits: String = if is_digits(bare) {
+        bare.to_owned()
+    } else {
+        bare.trim_start_matches('+')
             .replace("(0)", "")
-            .replace([' ', '-', '(', ')'], ""),
+            .replace([' ', '-', '(', ')'], "")
     };
     if !is_digits(&digits) {
         return Err(format!("{} is no prefix", shown(item)));
@@ -172,10 +177,13 @@ fn digits(item: &str, part: Part) -> Result<String> {
     if matches!(part, Part::Area | Part::Exchange) {
         return Ok(digits);
     }
-    let international = digits
-        .strip_prefix("00")
-        .or_else(|| digits.strip_prefix("011"))
-        .filter(|_| !has_plus);
+    let international = if has_plus {
+        None
+    } else {
+        digits
+            .strip_prefix("00")
+            .or_else(|| digits.strip_prefix("011"))
+    };
     match international.unwrap_or(&digits) {
         rest if rest.is_empty() || rest.starts_with('0') => Err(format!(
             "{} has no country code: if the deck is national, name it with --country-code",

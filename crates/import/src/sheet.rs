@@ -49,7 +49,8 @@ impl Sheet {
         cells: impl Iterator<Item = &'a str>,
         budget: &mut Budget<'_>,
     ) -> Result<()> {
-        let (text, first) = (self.text.len(), self.ends.len());
+        let text = self.text.len();
+        let first = self.ends.len();
         for cell in cells.take(COLUMNS_MAX).map(cell::trimmed) {
             self.text.push_str(cell);
             // The budget is less than 4 GiB.

@@ -80,7 +80,8 @@ impl Source<'_> {
 
     fn members(&mut self, archive: &mut Archive<'_>) -> Result<Vec<Sheet>> {
         let names = names(archive);
-        let (mut sheets, mut refused) = (Vec::new(), None);
+        let mut sheets = Vec::new();
+        let mut refused = None;
         for (at, name) in names.iter().enumerate() {
             let last = name.rsplit('/').next().unwrap_or_default().to_lowercase();
             let is_table =
@@ -133,7 +134,7 @@ impl Source<'_> {
 fn names(archive: &Archive<'_>) -> Vec<String> {
     archive
         .file_names()
-        .map(|name| name.map(|it| it.into_owned()).unwrap_or_default())
+        .map(|name| name.map(|name| name.into_owned()).unwrap_or_default())
         .collect()
 }
 

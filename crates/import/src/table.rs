@@ -81,10 +81,12 @@ impl Table {
         }
         reading.sheets = sheets
             .iter()
-            .map(|it| it.name().to_owned())
-            .filter(|it| !it.is_empty())
+            .map(|sheet| sheet.name().to_owned())
+            .filter(|name| !name.is_empty())
             .collect();
-        if let Some(wanted) = layout.sheet.filter(|_| !sheets.is_empty()) {
+        if !sheets.is_empty()
+            && let Some(wanted) = layout.sheet
+        {
             let wanted_lower = wanted.to_lowercase();
             sheets.retain(|sheet| sheet.name().to_lowercase() == wanted_lower);
             if sheets.is_empty() {
@@ -113,7 +115,11 @@ impl Table {
         tables.sort_by_key(|(table, _)| {
             (
                 is_candidate(table),
-                table.columns.iter().filter(|it| it.role.is_some()).count(),
+                table
+                    .columns
+                    .iter()
+                    .filter(|column| column.role.is_some())
+                    .count(),
                 table.sheet.len(),
             )
         });
@@ -124,7 +130,8 @@ impl Table {
             .iter()
             .filter(|(other, _)| other.sheet.len() > NOTE_ROWS_MAX)
         {
-            let (name, rows) = (shown(other.sheet.name()), other.sheet.len());
+            let name = shown(other.sheet.name());
+            let rows = other.sheet.len();
             reading.warn(&format!("the sheet {name} with {rows} rows is not read"));
         }
         match table.missing(vocabulary) {
@@ -175,14 +182,15 @@ impl Table {
             let by_heading = self
                 .columns
                 .iter()
-                .position(|it| same_heading(&it.heading, wanted));
+                .position(|column| same_heading(&column.heading, wanted));
             let at = by_heading
                 .or_else(|| (0..COLUMNS_MAX).find(|at| letter(*at).eq_ignore_ascii_case(wanted)));
             let at = at.or_else(|| wanted.parse::<usize>().ok()?.checked_sub(1));
-            self.columns
-                .iter_mut()
-                .filter(|it| !it.is_given && it.role.as_ref() == Some(role))
-                .for_each(|it| it.role = None);
+            for column in &mut self.columns {
+                if !column.is_given && column.role.as_ref() == Some(role) {
+                    column.role = None;
+                }
+            }
             let column = at.and_then(|at| self.columns.get_mut(at));
             let column = column.ok_or_else(|| {
                 format!(
@@ -190,8 +198,9 @@ impl Table {
                     clipped(wanted)
                 )
             })?;
-            (column.role, column.rank, column.is_given) =
-                ((role != IGNORE).then(|| role.clone()), 0, true);
+            column.role = (role != IGNORE).then(|| role.clone());
+            column.rank = 0;
+            column.is_given = true;
         }
         Ok(())
     }
@@ -208,7 +217,8 @@ impl Table {
             let others: Vec<usize> = self.all(role).filter(|at| *at != best).collect();
             for at in others {
                 if self.columns[at].rank == self.columns[best].rank {
-                    let (first, second) = (self.describe(best), self.describe(at));
+                    let first = self.describe(best);
+                    let second = self.describe(at);
                     return Err(format!(
                         "both {first} and {second} may be {role}: choose with --column {role}={}",
                         letter(best)
@@ -246,7 +256,7 @@ impl Table {
                 examples: self.values(at).take(3).map(clipped).collect(),
             });
         reading.columns = columns
-            .filter(|it| !it.heading.is_empty() || !it.examples.is_empty())
+            .filter(|column| !column.heading.is_empty() || !column.examples.is_empty())
             .collect();
     }
 
@@ -354,10 +364,10 @@ impl Table {
 
     /// The number of cells of a CSV file's header.
     pub(crate) fn csv_width(&self) -> Option<usize> {
-        self.sheet
-            .row(self.header?)
-            .map(Row::width)
-            .filter(|_| self.sheet.format() != workbook::FORMAT)
+        if self.sheet.format() == workbook::FORMAT {
+            return None;
+        }
+        self.sheet.row(self.header?).map(Row::width)
     }
 
     /// Reads each data row. A row without the marks of data is a note if it has one cell, or stands above or below all data.
@@ -368,8 +378,9 @@ impl Table {
         mut read: impl FnMut(Row<'a>, &mut Reading) -> Result<()>,
     ) {
         let header = self.header.and_then(|at| self.sheet.row(at));
-        let is_remark =
-            |row: Row<'_>| is_remark(row) || header.is_some_and(|it| it.filled().eq(row.filled()));
+        let is_remark = |row: Row<'_>| {
+            is_remark(row) || header.is_some_and(|header| header.filled().eq(row.filled()))
+        };
         let is_data = |row: Row<'_>| has_data(row) && !is_remark(row);
         let first = self.body().position(is_data).unwrap_or(usize::MAX);
         let end = self.body().count() - self.body().rev().position(is_data).unwrap_or(0);

@@ -16,9 +16,10 @@ pub(crate) const FORMAT: &str = "XLSX";
 pub(crate) fn read(member: &str, bytes: &[u8], budget: &mut Budget<'_>) -> Result<Vec<Sheet>> {
     let mut workbook: Xlsx<_> = Xlsx::new(Cursor::new(bytes)).map_err(damaged)?;
     let visible = workbook.sheets_metadata().iter();
-    let visible =
-        visible.filter(|it| it.typ == SheetType::WorkSheet && it.visible == SheetVisible::Visible);
-    let names: Vec<String> = visible.map(|it| it.name.clone()).collect();
+    let visible = visible.filter(|sheet| {
+        sheet.typ == SheetType::WorkSheet && sheet.visible == SheetVisible::Visible
+    });
+    let names: Vec<String> = visible.map(|sheet| sheet.name.clone()).collect();
     if names.len() > SHEETS_MAX {
         return Err(format!("the workbook has more than {SHEETS_MAX} sheets"));
     }
@@ -32,7 +33,8 @@ pub(crate) fn read(member: &str, bytes: &[u8], budget: &mut Budget<'_>) -> Resul
         budget.reserve(SHEET_BYTES + GROWTH * title.len())?;
         let mut sheet = Sheet::new(&title, FORMAT.to_owned());
         let mut reader = workbook.worksheet_cells_reader(&name).map_err(damaged)?;
-        let (mut cells, mut line): (Vec<String>, u32) = (Vec::new(), 0);
+        let mut cells: Vec<String> = Vec::new();
+        let mut line: u32 = 0;
         while let Some(cell) = reader.next_cell().map_err(damaged)? {
             let (row, column) = cell.get_position();
             if row.saturating_add(1) != line {
@@ -40,7 +42,8 @@ pub(crate) fn read(member: &str, bytes: &[u8], budget: &mut Budget<'_>) -> Resul
                 cells.clear();
                 line = row.saturating_add(1);
             }
-            let (column, text) = (column as usize, text(cell.get_value()));
+            let column = column as usize;
+            let text = text(cell.get_value());
             if column < COLUMNS_MAX && !text.is_empty() {
                 cells.resize(cells.len().max(column + 1), String::new());
                 cells[column] = text;

@@ -55,7 +55,9 @@ impl WorkbookMemory {
         reader.config_mut().check_end_names = false;
         reader.config_mut().expand_empty_elements = true;
         let mut buffer = Vec::new();
-        let (mut depth, mut longest, records_before) = (0_usize, 0, self.records);
+        let mut depth = 0_usize;
+        let mut longest = 0;
+        let records_before = self.records;
         loop {
             buffer.clear();
             reader.get_mut().set_limit(EVENT_BYTES_MAX);

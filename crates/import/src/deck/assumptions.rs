@@ -10,7 +10,7 @@ use crate::reading::Reading;
 use crate::table::Table;
 use crate::{Result, money};
 
-/// What is known about a deck beside its rows.
+/// The facts about a deck that do not come from its rows.
 pub(super) struct Assumptions<'a> {
     pub(super) table: &'a Table,
     pub(super) notes: &'a Notes,

@@ -54,8 +54,8 @@ impl Destinations {
     pub(super) fn new(table: &Table, options: &RateOptions) -> Result<Destinations> {
         let given = options.country_code.as_deref();
         let code = given
-            .filter(|it| *it != "none")
-            .map(|it| it.trim_start_matches(['+', '0']));
+            .filter(|code| *code != "none")
+            .map(|code| code.trim_start_matches(['+', '0']));
         if let Some(code) = code.filter(|code| trunk::calling_code_of(code) != Some(code)) {
             return Err(format!(
                 "--country-code {} is no country code, such as 1 or 49",
@@ -150,11 +150,11 @@ impl Destinations {
         let mut origins = match self.groups.get(&name) {
             Some(group) => group
                 .iter()
-                .map(|it| international(it))
+                .map(|prefix| international(prefix))
                 .collect::<Result<Vec<_>>>()?,
             None if cell::truth(row.get(self.exact))? => text
                 .split(',')
-                .map(|it| exact(it.trim()).map(str::to_owned))
+                .map(|origin| exact(origin.trim()).map(str::to_owned))
                 .collect::<Result<_>>()?,
             None if name == "local" => return Ok(Origins::Local),
             None if is_in(ALL_CALLERS, &name) => Vec::new(),
@@ -167,7 +167,7 @@ impl Destinations {
             }
             None => prefix::list(text, Part::Origin)?
                 .iter()
-                .map(|it| international(it))
+                .map(|prefix| international(prefix))
                 .collect::<Result<_>>()?,
         };
         origins.sort();
@@ -208,7 +208,7 @@ impl Destinations {
     }
 }
 
-/// `is_decided`: the user or an export has said whether the prefixes have a country code.
+/// `is_decided`: the user or an export has specified whether the prefixes have a country code.
 fn form(table: &Table, is_decided: bool, code: Option<&str>) -> Result<Form> {
     let [prefix, country, area, npanxx, npa, nxx] = [
         "prefix",
@@ -219,7 +219,8 @@ fn form(table: &Table, is_decided: bool, code: Option<&str>) -> Result<Form> {
         "nxx",
     ]
     .map(|role| table.column(role));
-    match (prefix, npanxx, npa.or(area.filter(|_| nxx.is_some()))) {
+    let npa = if nxx.is_some() { npa.or(area) } else { npa };
+    match (prefix, npanxx, npa) {
         (Some(at), ..) if table.is_given(at) || npanxx.is_none() => {
             whole(table, at, is_decided, code)
         }
@@ -304,7 +305,7 @@ fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>> {
         return prefix::list(npa, Part::Whole);
     }
     let exchanges = prefix::list(
-        nxx.filter(|it| !is_blank(it)).unwrap_or_default(),
+        nxx.filter(|nxx| !is_blank(nxx)).unwrap_or_default(),
         Part::Area,
     )?;
     let mut all = Vec::new();
@@ -326,13 +327,13 @@ fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>> {
 }
 
 fn international(digits: &str) -> Result<String> {
-    match digits.len() <= DIGITS_MAX {
-        true => Ok(["+", digits].concat()),
-        false => Err(format!(
+    if digits.len() > DIGITS_MAX {
+        return Err(format!(
             "{} has more than {DIGITS_MAX} digits",
             shown(digits)
-        )),
+        ));
     }
+    Ok(["+", digits].concat())
 }
 
 fn exact(text: &str) -> Result<&str> {

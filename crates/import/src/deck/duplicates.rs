@@ -28,7 +28,8 @@ pub(super) fn resolve(entries: &mut Vec<Entry>, keep: Option<Keep>, reading: &mu
     let mut order: Vec<usize> = (0..entries.len()).collect();
     order.sort_by_key(key);
     // The origins that each entry loses, and one conflict of each line.
-    let (mut lost, mut conflicts) = (BTreeMap::<usize, Vec<String>>::new(), BTreeMap::new());
+    let mut lost = BTreeMap::<usize, Vec<String>>::new();
+    let mut conflicts = BTreeMap::new();
     for group in order
         .chunk_by(|a, b| key(a) == key(b))
         .filter(|group| group.len() > 1)
@@ -36,13 +37,14 @@ pub(super) fn resolve(entries: &mut Vec<Entry>, keep: Option<Keep>, reading: &mu
         let mut holders: BTreeMap<&str, usize> = BTreeMap::new();
         for (at, origin) in group
             .iter()
-            .flat_map(|at| origins(&entries[*at].rate).map(move |it| (*at, it)))
+            .flat_map(|at| origins(&entries[*at].rate).map(move |origin| (*at, origin)))
         {
             let holder = holders.entry(origin).or_insert(at);
             if *holder == at {
                 continue;
             }
-            let (first, second) = (&entries[*holder], &entries[at]);
+            let first = &entries[*holder];
+            let second = &entries[at];
             let second_wins = second_wins(first, second, keep).unwrap_or_else(|| {
                 conflicts
                     .entry(second.line)
@@ -57,9 +59,9 @@ pub(super) fn resolve(entries: &mut Vec<Entry>, keep: Option<Keep>, reading: &mu
             lost.entry(loser).or_default().push(origin.to_owned());
         }
     }
-    conflicts
-        .iter()
-        .for_each(|(line, why)| reading.refuse(*line, why));
+    for (line, why) in &conflicts {
+        reading.refuse(*line, why);
+    }
     let mut indexes = 0..;
     entries.retain_mut(|entry| {
         let Some(lost) = indexes.next().and_then(|at| lost.get(&at)) else {

@@ -60,16 +60,16 @@ fn role_of(heading: &str) -> Option<(&'static str, u8)> {
     if exact.is_some() || all.len() > 5 || has(EARLIER_WORDS) {
         return exact;
     }
-    let role = match () {
-        () if has("intra intrastate") => "intrastate",
-        () if has("indeterminate indeterminated indeterminant indet undetermined ij") => {
-            "indeterminate"
-        }
-        () if has("inter interstate") => "per_minute",
-        () if matches!(all.as_slice(), [word] if money::currency_word(word).is_some()) => {
-            "per_minute"
-        }
-        _ => return None,
+    let role = if has("intra intrastate") {
+        "intrastate"
+    } else if has("indeterminate indeterminated indeterminant indet undetermined ij") {
+        "indeterminate"
+    } else if has("inter interstate")
+        || matches!(all.as_slice(), [word] if money::currency_word(word).is_some())
+    {
+        "per_minute"
+    } else {
+        return None;
     };
     Some((role, 1))
 }
@@ -121,7 +121,7 @@ fn refine(table: &mut Table) -> Result<()> {
     let has_key = |table: &Table| {
         ["prefix", "area_code", "npanxx", "npa"]
             .iter()
-            .any(|it| table.column(it).is_some())
+            .any(|role| table.column(role).is_some())
     };
     for at in inferred(table, "destination") {
         if !has_key(table) && table.mostly(at, cell::is_numeric) {
@@ -135,12 +135,12 @@ fn refine(table: &mut Table) -> Result<()> {
     }
     let has_increments = ["increments", "first_increment", "next_increment"]
         .iter()
-        .any(|it| table.column(it).is_some());
+        .any(|role| table.column(role).is_some());
     let pairs = table
         .unused()
         .into_iter()
         .find(|at| table.mostly(*at, increments::is_usual_pair));
-    if let Some(at) = pairs.filter(|_| !has_increments) {
+    if !has_increments && let Some(at) = pairs {
         table.set(at, Some("increments"));
     }
     codes(table)
@@ -199,7 +199,8 @@ fn codes(table: &mut Table) -> Result<()> {
     let Some(code) = table.column("country_code") else {
         return Ok(());
     };
-    let (prefix, area) = (table.column("prefix"), table.column("area_code"));
+    let prefix = table.column("prefix");
+    let area = table.column("area_code");
     let Some(other) = prefix.or(area).filter(|at| !table.is_given(*at)) else {
         return Ok(());
     };
@@ -208,8 +209,10 @@ fn codes(table: &mut Table) -> Result<()> {
     }
     let rows = table.body().filter(|row| cell::is_numeric(row.get(code)));
     let has_code = |row: &Row<'_>| bare(row.get(other)).starts_with(bare(row.get(code)));
-    let (all, repeating) = (rows.clone().count(), rows.filter(has_code).count());
-    let (is_whole, is_area) = (repeating * 10 >= all * 9, repeating * 2 <= all);
+    let all = rows.clone().count();
+    let repeating = rows.filter(has_code).count();
+    let is_whole = repeating * 10 >= all * 9;
+    let is_area = repeating * 2 <= all;
     match (prefix, area) {
         (Some(_), _) if is_whole => Ok(()),
         (None, _) if !is_whole || all < 2 => Ok(()),

@@ -88,7 +88,8 @@ fn kazoo_roles(table: &Table) -> Option<Vec<Option<&'static str>>> {
         return None;
     }
     // `None` stands for the operator's own costs, and for the pattern that repeats the prefix.
-    let (setup, price) = (Some("setup"), Some("per_minute"));
+    let setup = Some("setup");
+    let price = Some("per_minute");
     let rest: &[Option<&str>] = match width {
         4 => &[price],
         5 => &[None, price],

@@ -5,10 +5,10 @@ use crate::cell::{self, shown};
 
 /// The increments of one cell: `60/1`, `60+1`, `30-6`, or `60` for both. `None` if it is empty or zero.
 pub(super) fn pair(text: &str) -> Result<Option<[u32; 2]>> {
-    let (first, next) = text
-        .split_once(SEPARATORS)
-        .filter(|_| !cell::is_blank(text))
-        .unwrap_or((text, text));
+    let (first, next) = match text.split_once(SEPARATORS) {
+        Some(pair) if !cell::is_blank(text) => pair,
+        _ => (text, text),
+    };
     let wrong = |_| {
         let cause = if crate::date::is_date(text) {
             "; a spreadsheet has made a date of them"
@@ -51,7 +51,7 @@ pub(super) fn of_two(
     }
 }
 
-/// Whether a cell is such as `60/60`, which hardly means anything else.
+/// Whether a cell has the form `60/60`, which almost always means increments.
 pub(super) fn is_usual_pair(text: &str) -> bool {
     text.split_once(['/', '+'])
         .is_some_and(|(first, next)| is_usual(first) && is_usual(next))
@@ -86,12 +86,12 @@ pub(super) fn seconds(text: &str) -> Result<Option<u32>> {
         .unwrap_or(text);
     let number = cell::whole(bare.trim())
         .ok()
-        .and_then(|it| it.parse::<u32>().ok());
+        .and_then(|digits| digits.parse::<u32>().ok());
     let number = number.or_else(|| {
         bare.parse::<f64>()
             .ok()
-            .filter(|it| it.fract() == 0.0 && *it >= 0.0)
-            .map(|it| it as u32)
+            .filter(|seconds| seconds.fract() == 0.0 && *seconds >= 0.0)
+            .map(|seconds| seconds as u32)
     });
     match number {
         Some(0) => Ok(None),

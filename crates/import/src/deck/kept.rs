@@ -13,7 +13,7 @@ pub(super) struct Found {
     pub(super) table: Table,
     /// The given options, and the kept ones that they do not override.
     pub(super) options: RateOptions,
-    /// What the tariff keeps afterwards.
+    /// The options that the tariff keeps afterwards.
     pub(super) kept: Option<DeckOptions>,
 }
 
@@ -143,7 +143,7 @@ fn with_other_groups(given: &str, kept: &str) -> Result<String> {
     Ok(pairs.join(","))
 }
 
-/// What the tariff keeps of the options by which a table was read.
+/// The options to keep in the tariff, of those with which a table was read.
 fn to_keep(table: &Table, options: &RateOptions) -> Option<DeckOptions> {
     if super::is_export(table) {
         return None;

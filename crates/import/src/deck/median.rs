@@ -17,7 +17,8 @@ pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<(
         .map(|entry| &entry.rate);
     let rates = rates.filter(|rate| is_charged(rate));
 
-    let (mut new_prices, mut old_prices) = (Vec::new(), Vec::new());
+    let mut new_prices = Vec::new();
+    let mut old_prices = Vec::new();
     if let Some(tariff) = target.tariff.filter(|tariff| tariff.currency == currency) {
         for rate in rates.clone() {
             if let Some(old) =

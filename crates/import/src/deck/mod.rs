@@ -40,7 +40,7 @@ use unit::Units;
 #[derive(Debug, Clone, Default)]
 pub struct Deck {
     pub(crate) entries: Vec<Entry>,
-    /// By the option or the file; `$` if that is all the file says.
+    /// By the option or the file; `$` if the file has only that symbol.
     pub(crate) currency: Option<String>,
     /// The increments of the tariff itself, which an export states.
     pub(crate) increments: Option<[u32; 2]>,
@@ -63,7 +63,7 @@ pub struct Target<'a> {
     pub now: WallTime,
 }
 
-/// What a row says about one prefix.
+/// A row's entry for one prefix.
 #[derive(Debug, Clone)]
 pub(crate) struct Entry {
     pub(crate) line: u32,
@@ -75,7 +75,7 @@ pub(crate) struct Entry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EntryKind {
     Rate,
-    /// A rate for callers of the destination's own country. It goes before other rates that list that country.
+    /// A rate for callers of the destination's own country. It takes precedence over other rates that list that country.
     Local,
     /// The prefix is removed at the rate's `effective_from`.
     Removal {
@@ -112,7 +112,8 @@ pub fn read_deck(
     unused::check(&table, given, &options, &mut settled, reading)?;
 
     let destinations = Destinations::new(&table, &options)?;
-    let (keys, price) = (destinations.columns(), table.column("per_minute"));
+    let keys = destinations.columns();
+    let price = table.column("per_minute");
     let has_data = |row: Row<'_>| {
         keys.iter().any(|at| cell::is_numeric(row.get(*at))) || money::is_price(row.get(price))
     };
@@ -194,7 +195,7 @@ impl Entry {
             _ => self
                 .rate
                 .origins
-                .binary_search_by(|it| it.as_str().cmp(origin))
+                .binary_search_by(|listed| listed.as_str().cmp(origin))
                 .is_ok(),
         }
     }
@@ -208,7 +209,7 @@ pub(crate) fn origins(rate: &Rate) -> impl Iterator<Item = &str> {
         .chain(rate.origins.is_empty().then_some(""))
 }
 
-/// What a rate charges, for comparisons.
+/// A rate's charges, for comparisons.
 pub(crate) fn terms(rate: &Rate) -> impl PartialEq + use<> {
     (
         rate.blocked,

@@ -27,7 +27,7 @@ struct Note {
 pub(super) struct Objection {
     /// For a message.
     pub(super) text: String,
-    /// What identifies it in the next deck.
+    /// The key that identifies it in the next deck.
     pub(super) key: String,
 }
 

@@ -22,12 +22,12 @@ pub(super) struct PriceReader<'a> {
     width: Option<usize>,
     prices: Prices,
     units: Units,
-    /// The cells of currency and unit in the row before, and what they say: most rows repeat them.
+    /// The cells of currency and unit in the row before, and their parsed values: most rows repeat them.
     last_unit: Option<((&'a str, &'a str), RowUnit)>,
     findings: Findings,
 }
 
-/// What the headings and cells of a table say about its prices.
+/// The properties of a table's prices, from its headings and cells.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     /// An ISO code or `$`, and where it stands.
@@ -36,7 +36,7 @@ pub(super) struct Findings {
     pub(super) has_cents: bool,
     /// Whether some are for another time than a minute, or for a call.
     pub(super) has_other_periods: bool,
-    /// What has decided that; `None` if nothing has, or the option.
+    /// The source of that decision; `None` if there is none, or it is the option.
     pub(super) unit_source: Option<String>,
 }
 
@@ -199,7 +199,8 @@ impl<'a> PriceReader<'a> {
         unit: RowUnit,
         reading: &mut Reading,
     ) -> Result<UnitPrice> {
-        let (text, behind) = (row.get(at), row.get(at + 1));
+        let text = row.get(at);
+        let behind = row.get(at + 1);
         let is_split = self.width.is_some_and(|width| row.width() > width) && cell::is_digits(text);
         if is_split && behind.len() > 2 && cell::is_digits(behind) {
             return Err(format!(
@@ -208,7 +209,7 @@ impl<'a> PriceReader<'a> {
         }
         let is_setup = Some(at) == self.columns[1];
         let follows_row = unit.is_in_cents && !self.units.has_own_unit(at);
-        // A unit such as `ct/min` says nothing about the price of a call.
+        // A unit such as `ct/min` does not apply to the price of a call.
         let is_unclear = follows_row && is_setup && !unit.has_currency_in_cents;
         let mut is_in_cents = (follows_row && !is_unclear) || self.units.is_in_cents(at);
         let mut amount = self.prices.read(text, is_in_cents)?;

@@ -173,7 +173,7 @@ impl<'a> RowReader<'a> {
         }
         for (prefix, incoming) in prefixes
             .iter()
-            .flat_map(|prefix| directions.iter().map(move |it| (prefix, *it)))
+            .flat_map(|prefix| directions.iter().map(move |incoming| (prefix, *incoming)))
         {
             let (origins, kind) = match &origins {
                 Origins::Listed(origins) => (origins.clone(), kind),
@@ -204,7 +204,7 @@ impl<'a> RowReader<'a> {
                 });
             }
         }
-        for prefix in prefixes.iter().filter(|it| it.starts_with('+')) {
+        for prefix in prefixes.iter().filter(|prefix| prefix.starts_with('+')) {
             let start = prefix.get(..4).unwrap_or(prefix);
             if self.checked_starts.insert(start.into()) && !trunk::may_begin_a_number(start) {
                 reading.warn(&format!(
@@ -306,10 +306,8 @@ impl<'a> RowReader<'a> {
     }
 
     fn name(&self, row: Row<'_>) -> SmolStr {
-        let (name, country) = (
-            row.get(self.columns.destination),
-            row.get(self.columns.country),
-        );
+        let name = row.get(self.columns.destination);
+        let country = row.get(self.columns.country);
         let is_named = country.len() <= 2 || name.to_lowercase().contains(&country.to_lowercase());
         let joined = (!is_named).then(|| format!("{country} {name}"));
         let name = cell::one_line(joined.as_deref().unwrap_or(name));
@@ -342,12 +340,16 @@ impl Columns {
                 "next_increment",
                 "tariff_increments",
             ]
-            .map(|it| table.column(it)),
+            .map(|role| table.column(role)),
             dates: ["effective_from", "effective_time", "effective_until"]
                 .map(|role| table.column(role)),
             has_exclusive_end: table.heading(table.column("effective_until")) == "effective_until",
             destination,
-            country: table.column("country").filter(|_| !is_whole_name),
+            country: if is_whole_name {
+                None
+            } else {
+                table.column("country")
+            },
             imported_block: table.column("imported_block"),
             direction: table.column("direction"),
             unsupported: unsupported

@@ -8,17 +8,17 @@ use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::{Table, letter};
 
-/// What a text says about a rate.
+/// The status that a text gives a rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Status {
-    /// New, dearer, cheaper or unchanged: the price says it all.
+    /// New, dearer, cheaper or unchanged: only the price matters.
     Priced,
     Blocked,
     Removed,
     Unknown,
 }
 
-/// What a row does with its prefixes.
+/// A row's effect on its prefixes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
     Priced,
@@ -46,7 +46,7 @@ pub(super) struct States {
 /// How a text uses the words for states.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phrase {
-    /// It says nothing else: `Blocked`, `Code removed`, `Increase`.
+    /// It has no other words: `Blocked`, `Code removed`, `Increase`.
     Whole(Status),
     /// It begins with a state: `Blocked for fraud`.
     Leading(Status),
@@ -144,7 +144,7 @@ pub(super) fn of_whole_text(text: &str) -> Status {
     }
 }
 
-/// A cell that says yes or no, or names a status; `meaning` is the one that stands for yes.
+/// A cell that is a boolean, or names a status; `meaning` is the one that stands for yes.
 fn flag(text: &str, meaning: Status) -> Result<bool> {
     cell::truth(text).or_else(|why| match phrase(text) {
         Phrase::Whole(status) | Phrase::Leading(status) if status == meaning => Ok(true),

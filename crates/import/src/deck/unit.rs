@@ -6,7 +6,7 @@ use crate::options::{self, RateOptions};
 use crate::table::{Table, letter};
 use crate::{Result, money};
 
-/// What a price is for.
+/// The billing unit of a price.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Period {
     Seconds(u32),
@@ -37,7 +37,7 @@ pub(super) struct Units {
     /// Whether there is an option.
     pub(super) is_given: bool,
     pub(super) period: Period,
-    /// What has decided the unit of `per_minute`; `None` if nothing has, or the option.
+    /// The source of the unit of `per_minute`; `None` if there is none, or it is the option.
     pub(super) source: Option<String>,
 }
 

@@ -47,7 +47,8 @@ pub(super) fn check(
     for at in table.all("status").filter(|at| !table.is_given(*at)) {
         let column = Column::new(table, at);
         if !column.has_word("change changes") && column.has_both_flags() {
-            let (name, letter) = (table.describe(at), letter(at));
+            let name = table.describe(at);
+            let letter = letter(at);
             return Err(format!(
                 "{name} has flags: say what they are with --column enabled={letter}, blocked={letter} or ignore={letter}"
             ));
@@ -66,7 +67,7 @@ struct Column<'a> {
     has_empty_cells: bool,
 }
 
-/// What a column may hold, and the roles that would use it.
+/// The possible content of a column, and the roles that would use it.
 type Doubt = (&'static str, &'static [&'static str]);
 
 impl<'a> Column<'a> {
@@ -187,7 +188,7 @@ impl<'a> Column<'a> {
         None
     }
 
-    /// What identifies it in the next deck.
+    /// The key that identifies it in the next deck.
     fn name(&self) -> String {
         if self.words.is_empty() {
             letter(self.at)

@@ -51,10 +51,10 @@ fn files_are_read_as_people_save_them_or_refused_by_line() {
         ("+31612345678,+31612345679", "a second entry"),
         ("2026-11-13", "is a date"),
     ] {
-        let said = read(&format!("+882*\n\n{row}"), None);
+        let message = read(&format!("+882*\n\n{row}"), None);
         assert!(
-            said.starts_with("line 3: ") && said.contains(cause),
-            "{said}"
+            message.starts_with("line 3: ") && message.contains(cause),
+            "{message}"
         );
     }
 }

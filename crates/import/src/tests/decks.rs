@@ -190,43 +190,43 @@ fn an_ambiguous_date_price_or_column_is_refused_until_its_option_decides() {
         (
             "Prefix,Rate,Effective\n49,1,02/03/2027\n",
             "line 2: `02/03/2027` may have the day or the month first: decide with --date-order",
-            |it| it.date_order = some("mdy"),
+            |options| options.date_order = some("mdy"),
             "+49 1 from 2027-02-03",
         ),
         (
             "Prefix;Rate\n49;1,234\n",
             "line 2: `1,234` may have decimals or thousands: decide with --decimal",
-            |it| it.decimal = some("comma"),
+            |options| options.decimal = some("comma"),
             "+49 1.234",
         ),
         (
             "Prefix;Rate\n48;0,5\n49;1.234\n",
             "line 3: `1.234` may have decimals or thousands",
-            |it| it.decimal = some("comma"),
+            |options| options.decimal = some("comma"),
             "+48 0.5; +49 1234",
         ),
         (
             "Prefix,Price,Cost\n49,2,1\n",
             "both column B (Price) and column C (Cost) may be per_minute: choose with --column",
-            |it| it.columns = some("per_minute=cost"),
+            |options| options.columns = some("per_minute=cost"),
             "+49 1",
         ),
         (
             "Prefix,Rate (peak),Rate (off-peak)\n49,2,1\n",
             "no column has the role per_minute: name one with --column",
-            |it| it.columns = some("per_minute=B"),
+            |options| options.columns = some("per_minute=B"),
             "+49 2",
         ),
         (
             "1,201,US default rate,0.01\n",
             "no column has the role prefix",
-            |it| it.columns = some("prefix=A,per_minute=4"),
+            |options| options.columns = some("prefix=A,per_minute=4"),
             "+1 0.01",
         ),
         (
             "Prefix,Rate,Effective date (GMT+1)\n49,1,2027-01-08\n",
             "`Effective date (GMT+1)` names a time zone: give it with --time-zone",
-            |it| it.time_zone = some("UTC+1"),
+            |options| options.time_zone = some("UTC+1"),
             "+49 1 from 2027-01-07T23:00:00Z",
         ),
     ]);
@@ -238,31 +238,31 @@ fn an_ambiguous_prefix_or_origin_is_refused_until_its_option_decides() {
         (
             "Prefix,Rate\n201200,1\n312555,2\n",
             "column A (Prefix) may have NPA-NXX codes without their 1: decide with --country-code",
-            |it| it.country_code = some("1"),
+            |options| options.country_code = some("1"),
             "+1201200 1; +1312555 2",
         ),
         (
             "Prefix,Rate\n030,1\n",
             "line 2: `030` has no country code",
-            |it| it.country_code = some("49"),
+            |options| options.country_code = some("49"),
             "+4930 1",
         ),
         (
             "Prefix,Rate\n49,1\n49,2\n49,1\n",
             "line 3: +49 has another rate in line 2: decide with --duplicates",
-            |it| it.duplicates = some("highest"),
+            |options| options.duplicates = some("highest"),
             "+49 2",
         ),
         (
             "Prefix,Rate,Origin\n49,1,EEA\n",
             "line 2: the origin `EEA` is a name: give its prefixes with --origin-group",
-            |it| it.origin_groups = some("EEA=31,32"),
+            |options| options.origin_groups = some("EEA=31,32"),
             "+49 1 for +31,+32",
         ),
         (
             "Prefix,Rate,Since\n49,1,2027-01-08\n",
             "column C (Since) has dates: say what they are with --column",
-            |it| it.columns = some("ignore=C"),
+            |options| options.columns = some("ignore=C"),
             "+49 1",
         ),
     ]);
@@ -309,12 +309,12 @@ fn a_bad_row_is_refused_with_its_line() {
         ),
         ("Germany,none,x", "`Germany` is no prefix"),
     ] {
-        let said = rates(format!(
+        let message = rates(format!(
             "Prefix,Rate,Billing\r\n31,€1,\r\n\r\n{row}\r\n32,1,\r\n"
         ));
         assert!(
-            said.starts_with(&format!("line 4: {refusal}")),
-            "{row}: {said}"
+            message.starts_with(&format!("line 4: {refusal}")),
+            "{row}: {message}"
         );
     }
     assert_eq!(rates("Prefix,Rate\n"), "the file has no rows with rates");

@@ -31,7 +31,9 @@ fn workbook(sheets: &[(&str, &[&[&str]])]) -> Vec<u8> {
         (None, Ok(_)) => format!("<c><v>{text}</v></c>"),
         (None, Err(_)) => format!("<c t=\"inlineStr\"><is><t>{text}</t></is></c>"),
     };
-    let (mut members, mut names, mut links) = (Vec::new(), String::new(), String::new());
+    let mut members = Vec::new();
+    let mut names = String::new();
+    let mut links = String::new();
     for (at, (name, rows)) in sheets.iter().enumerate() {
         let rows: String = rows
             .iter()
@@ -120,7 +122,7 @@ fn a_deck_is_the_same_however_it_is_saved() {
 }
 
 #[test]
-fn the_report_says_which_column_was_taken_for_what() {
+fn the_report_gives_the_role_of_each_column() {
     let mut reading = Reading::default();
     read_deck(
         GERMAN.as_bytes(),
@@ -134,7 +136,7 @@ fn the_report_says_which_column_was_taken_for_what() {
     let roles: Vec<&str> = reading
         .columns
         .iter()
-        .filter_map(|it| it.role.as_deref())
+        .filter_map(|column| column.role.as_deref())
         .collect();
     assert_eq!(
         roles,
@@ -190,7 +192,10 @@ fn a_workbook_is_read_from_its_one_sheet_with_rates() {
 fn an_archive_that_unpacks_beyond_the_limit_is_refused() {
     let mut file = zipped(&[("a.csv", GERMAN.as_bytes())]);
     // The uncompressed size is at offset 24 of the central directory's entry (APPNOTE 4.3.12).
-    let entry = file.windows(4).position(|it| it == b"PK\x01\x02").unwrap();
+    let entry = file
+        .windows(4)
+        .position(|window| window == b"PK\x01\x02")
+        .unwrap();
     file[entry + 24..entry + 28].copy_from_slice(&(257u32 << 20).to_le_bytes());
     assert_eq!(
         rates(&file),

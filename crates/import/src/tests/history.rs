@@ -72,7 +72,7 @@ fn a_date_in_the_past_corrects_the_time_since_then() {
 }
 
 #[test]
-fn it_grows_only_with_the_prices_that_change() {
+fn the_history_grows_only_with_changed_prices() {
     let days: Vec<String> = (1..=28).map(|day| format!("2027-01-{day:02}")).collect();
     let undated: Vec<String> = (1..=28)
         .map(|day| format!("31000-31099,0.1\n32,0.{day:02}1\n"))
@@ -95,7 +95,7 @@ fn it_grows_only_with_the_prices_that_change() {
 }
 
 #[test]
-fn what_is_too_old_or_too_much_is_dropped_and_then_unknown() {
+fn history_beyond_the_age_or_size_limit_is_dropped() {
     // 1 April 2028 is 425 days after 1 February 2027.
     let old = history(&imported(&[
         ("2027-01-01", "31,0.1\n"),
@@ -136,7 +136,7 @@ fn rates_in_another_currency_are_not_kept() {
 }
 
 #[test]
-fn it_is_stored_in_rows_and_outlasts_a_file_of_the_tariff() {
+fn the_history_is_stored_in_rows_and_survives_applying_a_tariff_file() {
     let tariff = imported(&[
         ("2027-01-01", "31000-31999,0.1\n"),
         ("2027-02-01", "31000-31999,0.2\n"),

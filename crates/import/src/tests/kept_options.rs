@@ -56,7 +56,8 @@ fn a_given_option_overrides_a_kept_one() {
 
 #[test]
 fn a_file_with_other_headings_is_read_without_them_and_leaves_them() {
-    let (old, other) = (first_import(), "Code,Rate\n4930,0.02\n");
+    let old = first_import();
+    let other = "Code,Rate\n4930,0.02\n";
     assert!(
         reading(Some(&old), other, &options()).warnings[0]
             .starts_with("the tariff's last options are not used")
@@ -74,7 +75,7 @@ fn a_file_with_other_headings_is_read_without_them_and_leaves_them() {
 }
 
 #[test]
-fn they_can_be_forgotten() {
+fn kept_options_can_be_cleared() {
     let forget = RateOptions {
         forget_options: true,
         ..options()

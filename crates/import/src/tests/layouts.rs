@@ -169,7 +169,7 @@ fn the_files_of_a_cgrates_tariff_plan_are_joined() {
 }
 
 #[test]
-fn what_a_tariff_can_not_express_of_cgrates_is_refused() {
+fn unsupported_cgrates_features_are_rejected() {
     assert!(
         rates(tariff_plan(RATES, "RP,DR_FIXED,PEAK,10\n"))
             .contains("(Time band) may hold times of day")

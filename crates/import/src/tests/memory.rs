@@ -23,7 +23,7 @@ fn part(name: &str, xml: &str) -> Vec<u8> {
 }
 
 #[test]
-fn whatever_expands_in_a_deck_counts_against_the_budget() {
+fn expanded_rows_count_against_the_memory_budget() {
     let read = |file: &[u8]| {
         read_deck(
             file,

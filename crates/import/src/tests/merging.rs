@@ -37,7 +37,7 @@ fn price(tariff: &Tariff, to: &str, time: &str) -> Option<String> {
 #[test]
 fn a_replacing_deck_is_summarised_against_the_old_rates() {
     let old = tariff("31;1\n32;1\n33;1\n34;1\n53;1\n");
-    let (new, it) = after(
+    let (new, changes) = after(
         &old,
         "31;1\n32;2\n33;0.5\n39;1\n53;;;;blocked\n",
         false,
@@ -46,13 +46,13 @@ fn a_replacing_deck_is_summarised_against_the_old_rates() {
     assert_eq!(listed(&new), "+31 1; +32 2; +33 0.5; +39 1; +53 blocked");
     assert_eq!(
         [
-            it.unchanged,
-            it.dearer,
-            it.cheaper,
-            it.new,
-            it.removed,
-            it.blocked,
-            it.changed
+            changes.unchanged,
+            changes.dearer,
+            changes.cheaper,
+            changes.new,
+            changes.removed,
+            changes.blocked,
+            changes.changed
         ],
         [1, 1, 1, 1, 1, 1, 0]
     );
@@ -121,7 +121,8 @@ fn a_tariff_never_mixes_currencies() {
         ..options()
     };
     let merged = |file: &str| {
-        import(Some(&tariff("31;1\n")), file.as_bytes(), &dollars, NOW).map(|(it, _)| it.currency)
+        import(Some(&tariff("31;1\n")), file.as_bytes(), &dollars, NOW)
+            .map(|(tariff, _)| tariff.currency)
     };
     assert_eq!(merged("Prefix,Rate\n31,2\n").as_deref(), Ok("USD"));
     assert!(
@@ -165,7 +166,8 @@ fn an_export_is_imported_to_the_same_tariff() {
         ..Rate::default()
     };
     let mut old = tariff("31;1\n");
-    (old.name, old.increments) = (trunk::Name::new("t").unwrap(), [60, 1]);
+    old.name = trunk::Name::new("t").unwrap();
+    old.increments = [60, 1];
     old.rates = vec![plain, full, blocked, incoming].into();
     let file: String = crate::tariff_to_csv(&old).collect();
     assert!(
@@ -178,7 +180,7 @@ fn an_export_is_imported_to_the_same_tariff() {
     };
     for into in [None, Some(&old)] {
         assert_eq!(
-            import(into, file.as_bytes(), &options, NOW).map(|(it, _)| it),
+            import(into, file.as_bytes(), &options, NOW).map(|(tariff, _)| tariff),
             Ok(old.clone()),
             "{file}"
         );
@@ -345,7 +347,7 @@ fn no_deck_opens_a_hand_made_block() {
             let warnings: Vec<_> = changes
                 .warnings
                 .iter()
-                .filter(|it| it.contains("--unblock"))
+                .filter(|warning| warning.contains("--unblock"))
                 .collect();
             assert_eq!(
                 warnings.len(),
@@ -355,7 +357,7 @@ fn no_deck_opens_a_hand_made_block() {
             assert!(
                 warnings
                     .iter()
-                    .all(|it| it.starts_with("calls to +53 stay blocked")),
+                    .all(|warning| warning.starts_with("calls to +53 stay blocked")),
                 "{warnings:?}"
             );
             tariff = new;

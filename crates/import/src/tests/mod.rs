@@ -77,14 +77,9 @@ fn import(
         &|_, _| {},
         &|_| Ok(()),
     )?;
-    match reading
-        .problems
-        .into_iter()
-        .next()
-        .filter(|_| !options.skip_bad_rows)
-    {
-        Some(problem) => Err(problem),
-        None => merge(old, &deck, options, at(now)),
+    match reading.problems.into_iter().next() {
+        Some(problem) if !options.skip_bad_rows => Err(problem),
+        _ => merge(old, &deck, options, at(now)),
     }
 }
 
@@ -116,14 +111,16 @@ fn brief(rate: &Rate) -> String {
         } else {
             rate.per_minute.to_string()
         }),
-        rate.intrastate.map(|it| format!("intra {it}")),
-        rate.indeterminate.map(|it| format!("ij {it}")),
+        rate.intrastate.map(|price| format!("intra {price}")),
+        rate.indeterminate.map(|price| format!("ij {price}")),
         (rate.setup.0 > 0).then(|| format!("setup {}", rate.setup)),
         rate.increments
             .map(|[first, next]| format!("{first}/{next}")),
         (!rate.origins.is_empty()).then(|| format!("for {}", rate.origins.join(","))),
-        rate.effective_from.map(|it| format!("from {}", day(it))),
-        rate.effective_until.map(|it| format!("until {}", day(it))),
+        rate.effective_from
+            .map(|time| format!("from {}", day(time))),
+        rate.effective_until
+            .map(|time| format!("until {}", day(time))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }

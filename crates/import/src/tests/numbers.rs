@@ -8,16 +8,16 @@ use crate::{NumberOptions, Reading, read_numbers};
 /// The tenant `shop` has the trunks `north` and `south`; `bakery` has `oven`.
 fn resources() -> Resources {
     let name = |text: &str| Name::new(text).expect("a name");
-    let tenant = |it: &str| {
+    let tenant = |text: &str| {
         Resource::Tenant(Tenant {
-            name: name(it),
+            name: name(text),
             ..Tenant::default()
         })
     };
-    let trunk = |it: &str, of: &str| {
+    let trunk = |text: &str, of: &str| {
         Resource::Trunk(Box::new(Trunk {
             tenant: Some(name(of)),
-            ..Trunk::new(name(it))
+            ..Trunk::new(name(text))
         }))
     };
     let mut all = Resources::default();
@@ -51,7 +51,7 @@ fn read(file: &str, country: Option<&str>) -> String {
     let rows = rows.map(|row| {
         row.numbers
             .into_iter()
-            .chain(row.settings.into_iter().map(|it| it.1))
+            .chain(row.settings.into_iter().map(|setting| setting.1))
             .collect::<Vec<_>>()
             .join(" ")
     });
@@ -138,13 +138,13 @@ fn a_bad_row_is_refused_with_its_line() {
             "`+31205000000 - +31205999999` has more than 100000 numbers",
         ),
     ] {
-        let said = read(
+        let message = read(
             &format!("Number,Customer\n+31205550101,bakery\n{row}\n"),
             None,
         );
         assert!(
-            said.starts_with(&format!("+31205550101 oven; line 3: {refusal}")),
-            "{row}: {said}"
+            message.starts_with(&format!("+31205550101 oven; line 3: {refusal}")),
+            "{row}: {message}"
         );
     }
 }
