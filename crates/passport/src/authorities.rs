@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_without_an_authority_says_so() {
+    fn a_file_without_a_ca_is_rejected() {
         assert_eq!(
             Authorities::read(b"nothing").err(),
             Some(AuthoritiesError::None)

@@ -139,7 +139,9 @@ mod tests {
             "another length is another number"
         );
         assert!(covers(OF_ONE, "+31201234567") && !covers(OF_ONE, "+31201234568"));
-        let without = issue(&root, &key(), OF_CARRIER, |it| it.custom_extensions.clear());
+        let without = issue(&root, &key(), OF_CARRIER, |params| {
+            params.custom_extensions.clear()
+        });
         assert_eq!(read(&without, &root).err(), Some(Invalid::NoNumbers));
     }
 
@@ -147,8 +149,8 @@ mod tests {
     #[test]
     fn an_issuers_numbers_limit_its_signers() {
         let root = root("root");
-        let delegate = intermediate(&root, "delegate", |it| {
-            it.custom_extensions.push(extension(26, OF_RANGE))
+        let delegate = intermediate(&root, "delegate", |params| {
+            params.custom_extensions.push(extension(26, OF_RANGE))
         });
         for list in [OF_CARRIER, OF_ONE] {
             let chain = issue(&delegate, &key(), list, |_| {}) + &delegate.pem();
@@ -162,7 +164,8 @@ mod tests {
 
     #[test]
     fn a_certificate_of_another_authority_time_or_kind_is_refused() {
-        let (ours, namesake) = (root("root"), root("root"));
+        let ours = root("root");
+        let namesake = root("root");
         let refused = |pem: &str| read(pem, &ours).err();
         let changed = |change: Change| refused(&issue(&ours, &key(), OF_CARRIER, change));
         assert_eq!(changed(|_| {}), None);
@@ -181,23 +184,23 @@ mod tests {
             Some(Invalid::Certificate)
         );
         assert_eq!(
-            changed(|it| it.not_after = rcgen::date_time_ymd(2026, 12, 19)),
+            changed(|params| params.not_after = rcgen::date_time_ymd(2026, 12, 19)),
             Some(Invalid::Untrusted)
         );
         assert_eq!(
-            changed(|it| it.not_before = rcgen::date_time_ymd(2026, 12, 21)),
+            changed(|params| params.not_before = rcgen::date_time_ymd(2026, 12, 21)),
             Some(Invalid::Untrusted)
         );
         assert_eq!(
-            changed(|it| it.is_ca = IsCa::Ca(BasicConstraints::Unconstrained)),
+            changed(|params| params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained)),
             Some(Invalid::Certificate)
         );
         assert_eq!(
-            changed(|it| it.key_usages = vec![KeyUsagePurpose::KeyAgreement]),
+            changed(|params| params.key_usages = vec![KeyUsagePurpose::KeyAgreement]),
             Some(Invalid::Certificate)
         );
         assert_eq!(
-            changed(|it| it.custom_extensions.push(extension(26, OF_ONE))),
+            changed(|params| params.custom_extensions.push(extension(26, OF_ONE))),
             Some(Invalid::Certificate)
         );
     }
@@ -229,29 +232,29 @@ mod tests {
         };
         assert!(is_taken(|_| {}));
         assert!(is_taken(
-            |it| it.is_ca = IsCa::Ca(BasicConstraints::Constrained(1))
+            |params| params.is_ca = IsCa::Ca(BasicConstraints::Constrained(1))
         ));
         assert!(is_taken(
-            |it| it.extended_key_usages = vec![ExtendedKeyUsagePurpose::Any]
+            |params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::Any]
         ));
         assert!(!is_taken(
-            |it| it.is_ca = IsCa::Ca(BasicConstraints::Constrained(0))
+            |params| params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0))
         ));
-        assert!(!is_taken(|it| it.is_ca = IsCa::ExplicitNoCa));
-        assert!(!is_taken(|it| it.is_ca = IsCa::NoCa));
+        assert!(!is_taken(|params| params.is_ca = IsCa::ExplicitNoCa));
+        assert!(!is_taken(|params| params.is_ca = IsCa::NoCa));
         assert!(!is_taken(
-            |it| it.key_usages = vec![KeyUsagePurpose::DigitalSignature]
-        ));
-        assert!(!is_taken(
-            |it| it.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth]
+            |params| params.key_usages = vec![KeyUsagePurpose::DigitalSignature]
         ));
         assert!(!is_taken(
-            |it| it.not_after = rcgen::date_time_ymd(2026, 12, 19)
+            |params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth]
         ));
-        assert!(!is_taken(|it| {
+        assert!(!is_taken(
+            |params| params.not_after = rcgen::date_time_ymd(2026, 12, 19)
+        ));
+        assert!(!is_taken(|params| {
             let mut unknown = extension(99, &[5, 0]);
             unknown.set_criticality(true);
-            it.custom_extensions.push(unknown);
+            params.custom_extensions.push(unknown);
         }));
     }
 

@@ -41,7 +41,9 @@ fn search(
     now: WallTime,
     end_fresh_s: u64,
 ) -> Result<Vec<usize>, Invalid> {
-    let (mut chains, mut diversions, mut why) = (VecDeque::new(), Vec::new(), Invalid::Called);
+    let mut chains = VecDeque::new();
+    let mut diversions = Vec::new();
+    let mut why = Invalid::Called;
     for (index, token) in tokens.iter().enumerate() {
         match token.kind() {
             _ if token.age_s(now) > FORWARDED_FRESH_S => why = Invalid::Stale,
@@ -86,10 +88,8 @@ mod tests {
 
     /// A token of the caller `orig` to `dest`, so many seconds old; with `div`, a diversion from that number.
     fn token(orig: &str, div: Option<&str>, dest: &str, age_s: i64) -> Token {
-        let (signer, iat) = (
-            Signer::new(KEY.as_bytes(), "https://a.example/c.pem").expect("a key"),
-            NOW.0 / 1_000 - age_s,
-        );
+        let signer = Signer::new(KEY.as_bytes(), "https://a.example/c.pem").expect("a key");
+        let iat = NOW.0 / 1_000 - age_s;
         let value = match div {
             Some(div) => signer.divert(&Diversion {
                 orig,
@@ -140,11 +140,9 @@ mod tests {
     /// RFC 8946 §4.2.
     #[test]
     fn diversions_are_followed_in_any_order_and_without_a_gap() {
-        let (base, second, third) = (
-            token("1", None, "2", 0),
-            token("1", Some("2"), "3", 0),
-            token("1", Some("3"), "4", 0),
-        );
+        let base = token("1", None, "2", 0);
+        let second = token("1", Some("2"), "3", 0);
+        let third = token("1", Some("3"), "4", 0);
         assert_eq!(
             to(&[third.clone(), base.clone(), second.clone()], "4"),
             Ok(vec![1, 2, 0])

@@ -1,4 +1,4 @@
-//! What a CA allows a signer to claim: JWTClaimConstraints (RFC 8226 §8) and their enhanced form (RFC 9118 §3).
+//! A CA's limits on a signer's claims: JWTClaimConstraints (RFC 8226 §8) and their enhanced form (RFC 9118 §3).
 
 use serde_json::{Map, Value};
 use x509_parser::asn1_rs::{Any, Class, FromDer as _, Tag};
@@ -45,9 +45,11 @@ impl Constraints {
         self.required.iter().all(|name| claims.contains_key(name))
             && !self.excluded.iter().any(|name| claims.contains_key(name))
             && self.permitted.iter().all(|(name, values)| {
-                claims
-                    .get(name)
-                    .is_none_or(|value| values.iter().any(|it| is_permitted(value, it)))
+                claims.get(name).is_none_or(|value| {
+                    values
+                        .iter()
+                        .any(|permitted| is_permitted(value, permitted))
+                })
             })
     }
 }

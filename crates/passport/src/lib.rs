@@ -62,7 +62,7 @@ impl Attestation {
     pub fn from_word(word: &str) -> Option<Attestation> {
         [Attestation::A, Attestation::B, Attestation::C]
             .into_iter()
-            .find(|it| it.word() == word)
+            .find(|attestation| attestation.word() == word)
     }
 
     /// The value of the `attest` claim.
@@ -101,7 +101,7 @@ impl Verstat {
 fn canonical(number: &str) -> String {
     number
         .chars()
-        .filter(|it| it.is_ascii_digit() || matches!(it, '#' | '*'))
+        .filter(|c| c.is_ascii_digit() || matches!(c, '#' | '*'))
         .collect()
 }
 

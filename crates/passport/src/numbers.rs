@@ -33,7 +33,8 @@ impl Numbers {
     /// TNAuthorizationList (RFC 8226 §9).
     pub fn read(list: &[u8]) -> Option<Numbers> {
         let (_, list) = Sequence::from_der(list).ok()?;
-        let (mut entries, mut ranges) = (list.content.as_ref(), Vec::new());
+        let mut entries = list.content.as_ref();
+        let mut ranges = Vec::new();
         while !entries.is_empty() {
             let (rest, entry) = Any::from_der(entries).ok()?;
             entries = rest;
@@ -67,7 +68,11 @@ impl Range {
 
     fn has(&self, number: &str) -> bool {
         let number = canonical(number);
-        let value: Option<u64> = number.parse().ok().filter(|_| number.len() == self.digits);
+        let value: Option<u64> = if number.len() == self.digits {
+            number.parse().ok()
+        } else {
+            None
+        };
         value
             .and_then(|value| value.checked_sub(self.start))
             .is_some_and(|place| place < self.count)

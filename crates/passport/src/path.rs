@@ -63,7 +63,7 @@ struct Search<'a> {
 impl Search<'_> {
     /// Extends the path until it is valid, or leaves it unchanged. `is_trusted`: whether its last certificate is.
     ///
-    /// A path goes on from a trusted intermediate CA to a trusted root if it can, so that the root's CRL is checked.
+    /// A path continues from a trusted intermediate CA to a trusted root if it can, so that the root's CRL is checked.
     fn complete(&mut self, is_trusted: bool) -> bool {
         let Some(&last) = self.path.last() else {
             return false;

@@ -292,7 +292,7 @@ fn issuer_of(entry: &RevokedCertificate<'_>) -> Option<Name> {
     let extension = entry
         .extensions()
         .iter()
-        .find(|it| it.oid.as_bytes() == CERTIFICATE_ISSUER)?;
+        .find(|extension| extension.oid.as_bytes() == CERTIFICATE_ISSUER)?;
     let mut names = Any::from_der(extension.value).ok()?.1.data;
     loop {
         match GeneralName::from_der(names).ok()? {

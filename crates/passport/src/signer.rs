@@ -59,7 +59,7 @@ pub struct Diversion<'a> {
 /// Signs calls.
 pub struct Signer {
     key: EcdsaKeyPair,
-    chance: SystemRandom,
+    rng: SystemRandom,
     /// The URL of its certificate.
     address: String,
 }
@@ -70,18 +70,18 @@ impl Signer {
     /// # Errors
     /// `pem` contains no P-256 key.
     pub fn new(pem: &[u8], address: &str) -> Result<Signer, KeyError> {
-        let chance = SystemRandom::new();
+        let rng = SystemRandom::new();
         let key = match PrivateKeyDer::from_pem_slice(pem).map_err(|_| KeyError::NoKey)? {
             PrivateKeyDer::Pkcs8(key) => {
-                EcdsaKeyPair::from_pkcs8(&ES256, key.secret_pkcs8_der(), &chance).ok()
+                EcdsaKeyPair::from_pkcs8(&ES256, key.secret_pkcs8_der(), &rng).ok()
             }
-            PrivateKeyDer::Sec1(key) => from_sec1(key.secret_sec1_der(), &chance),
+            PrivateKeyDer::Sec1(key) => from_sec1(key.secret_sec1_der(), &rng),
             _ => None,
         };
 
         Ok(Signer {
             key: key.ok_or(KeyError::NotP256)?,
-            chance,
+            rng,
             address: address.to_owned(),
         })
     }
@@ -127,7 +127,7 @@ impl Signer {
             x5u: &self.address,
         };
         let signed = format!("{}.{}", encoded(&header), encoded(payload));
-        let signature = self.key.sign(&self.chance, signed.as_bytes()).ok()?;
+        let signature = self.key.sign(&self.rng, signed.as_bytes()).ok()?;
         let signature = BASE64.encode(signature);
         Some(format!(
             "{signed}.{signature};info=<{}>;alg=ES256;ppt=\"{ppt}\"",
@@ -146,19 +146,14 @@ impl std::fmt::Debug for Signer {
 }
 
 /// Reads an ECPrivateKey (RFC 5915 §3), which must include its public key.
-fn from_sec1(der: &[u8], chance: &SystemRandom) -> Option<EcdsaKeyPair> {
+fn from_sec1(der: &[u8], rng: &SystemRandom) -> Option<EcdsaKeyPair> {
     let (_, key) = Sequence::from_der(der).ok()?;
     let (rest, _version) = u8::from_der(&key.content).ok()?;
     let (rest, private) = <&[u8]>::from_der(rest).ok()?;
     let (rest, _curve) = OptTaggedExplicit::<Any<'_>, asn1_rs::Error, 0>::from_der(rest).ok()?;
     let (_, public) = TaggedExplicit::<BitString<'_>, asn1_rs::Error, 1>::from_der(rest).ok()?;
-    EcdsaKeyPair::from_private_key_and_public_key(
-        &ES256,
-        private,
-        &public.into_inner().data,
-        chance,
-    )
-    .ok()
+    EcdsaKeyPair::from_private_key_and_public_key(&ES256, private, &public.into_inner().data, rng)
+        .ok()
 }
 
 /// JSON without whitespace and with keys in lexicographic order (RFC 8225 §9), in base64 (RFC 7515 §2).
@@ -215,25 +210,23 @@ pub(crate) mod tests {
 
     #[test]
     fn a_damaged_key_causes_no_panic() {
-        let (key, chance) = (
-            PrivateKeyDer::from_pem_slice(KEY.as_bytes()).unwrap(),
-            SystemRandom::new(),
-        );
+        let key = PrivateKeyDer::from_pem_slice(KEY.as_bytes()).unwrap();
+        let rng = SystemRandom::new();
         let der = key.secret_der();
-        assert!(from_sec1(der, &chance).is_some());
+        assert!(from_sec1(der, &rng).is_some());
         for at in 0..der.len() {
-            assert!(from_sec1(&der[..at], &chance).is_none());
+            assert!(from_sec1(&der[..at], &rng).is_none());
             for byte in [0, 1, 7, 0x30, 0x80, 0x84, 0xFF] {
                 let mut damaged = der.to_vec();
                 damaged[at] = byte;
-                let _ = from_sec1(&damaged, &chance);
+                let _ = from_sec1(&damaged, &rng);
             }
         }
     }
 
     /// The example of RFC 8588 §6, with `iat` as the number that RFC 8225 §5.1.1 wants.
     #[test]
-    fn a_token_says_what_the_example_of_its_rfc_says() {
+    fn a_token_matches_the_example_of_its_rfc() {
         let signer = Signer::new(KEY.as_bytes(), "https://cert.example.org/passport.cer").unwrap();
         let claims = Claims {
             attestation: Attestation::A,
@@ -302,7 +295,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn no_key_is_in_what_is_printed_of_its_signer() {
+    fn a_signer_never_prints_its_key() {
         let signer = Signer::new(KEY.as_bytes(), "https://a.example/c.pem").unwrap();
         assert_eq!(
             format!("{signer:?}"),

@@ -120,7 +120,7 @@ impl Token {
             // RFC 8588 §4, §5.
             Kind::Shaken => {
                 token.attestation().is_some()
-                    && token.text("origid").is_some_and(|it| !it.is_empty())
+                    && token.text("origid").is_some_and(|id| !id.is_empty())
             }
             Kind::Div => !token.signed_for().is_empty(),
         };
@@ -138,9 +138,10 @@ impl Token {
 
     /// The attestation level.
     pub fn attestation(&self) -> Option<Attestation> {
-        self.text("attest")
-            .filter(|_| self.kind == Kind::Shaken)
-            .and_then(Attestation::from_word)
+        if self.kind != Kind::Shaken {
+            return None;
+        }
+        self.text("attest").and_then(Attestation::from_word)
     }
 
     /// Its type.
@@ -166,7 +167,7 @@ impl Token {
             Kind::Div => self
                 .claims
                 .get(DIV)
-                .and_then(|it| it.get("tn")?.as_str())
+                .and_then(|claim| claim.get("tn")?.as_str())
                 .unwrap_or_default(),
             Kind::Plain | Kind::Shaken => self.caller(),
         }
@@ -206,8 +207,8 @@ fn parameters_of(text: &str) -> impl Iterator<Item = (&str, &str)> {
         let value = after.trim_start_matches('=').trim_start();
         let closed = value
             .strip_prefix('<')
-            .map(|it| (it, '>'))
-            .or(value.strip_prefix('"').map(|it| (it, '"')));
+            .map(|rest| (rest, '>'))
+            .or(value.strip_prefix('"').map(|rest| (rest, '"')));
         let (value, after) = match closed {
             Some((value, closes)) => value.split_once(closes).unwrap_or((value, "")),
             None => value.split_at(value.find(';').unwrap_or(value.len())),
@@ -266,7 +267,9 @@ mod tests {
     const CALLED: &str = "+12155551213";
 
     fn claims() -> Claims<'static> {
-        let (orig, dest, iat) = (CALLER, CALLED, NOW.0 / 1_000);
+        let orig = CALLER;
+        let dest = CALLED;
+        let iat = NOW.0 / 1_000;
         Claims {
             attestation: Attestation::B,
             orig,
@@ -278,7 +281,8 @@ mod tests {
 
     /// A signer, and its certificate for these numbers.
     fn certified(numbers: &[u8], change: Change) -> (Signer, Certificate) {
-        let (root, key) = (root("root"), key());
+        let root = root("root");
+        let key = key();
         let certificate = Certificate::read(
             issue(&root, &key, numbers, change).as_bytes(),
             &trusting(&root),
@@ -309,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_signed_is_read_and_checked() {
+    fn a_signed_token_is_parsed_and_verified() {
         let (value, certificate) = signed();
         let token = read(&value);
         assert_eq!(
@@ -376,10 +380,10 @@ mod tests {
     /// RFC 8226 §8: this certificate permits the level C alone.
     #[test]
     fn a_certificate_limits_the_claims_and_the_time() {
-        let (signer, certificate) = certified(OF_CARRIER, |it| {
+        let (signer, certificate) = certified(OF_CARRIER, |params| {
             let only_c = b"\x30\x13\xA1\x11\x30\x0F\x30\x0D\x16\x06attest\x30\x03\x0C\x01C";
-            it.custom_extensions.push(extension(27, only_c));
-            it.not_after = rcgen::date_time_ymd(2026, 12, 20);
+            params.custom_extensions.push(extension(27, only_c));
+            params.not_after = rcgen::date_time_ymd(2026, 12, 20);
         });
         let token = |attestation| {
             read(
@@ -406,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_token_is_not_what_was_signed() {
+    fn a_changed_token_fails_verification() {
         let (value, certificate) = signed();
         let token = read(&changed(&value, "\"attest\":\"B\"", "\"attest\":\"A\""));
         assert_eq!(token.attestation(), Some(Attestation::A));
@@ -436,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_of_another_kind_is_passed_over_and_what_makes_no_sense_is_not() {
+    fn other_token_types_are_ignored_and_malformed_tokens_are_rejected() {
         let (value, _) = signed();
         let is_passed_over = |value: &str| matches!(Token::read(value), Ok(None));
         assert!(is_passed_over(&value.replace("ppt=\"shaken\"", "ppt=rcd")));

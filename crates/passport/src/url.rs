@@ -24,7 +24,7 @@ pub enum UrlError {
 pub fn check_url(url: &str) -> Result<(), UrlError> {
     let (_, rest) = url
         .split_once("://")
-        .filter(|(it, _)| it.eq_ignore_ascii_case("https"))
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("https"))
         .ok_or(UrlError::Scheme)?;
     let authority = rest.split('/').next().unwrap_or_default();
     if authority.contains('@') || rest.contains([';', '?', '#']) {
@@ -33,7 +33,7 @@ pub fn check_url(url: &str) -> Result<(), UrlError> {
     match authority
         .rsplit(']')
         .next()
-        .and_then(|it| it.split_once(':'))
+        .and_then(|rest| rest.split_once(':'))
     {
         None | Some((_, "443" | "8443")) => Ok(()),
         Some(_) => Err(UrlError::Port),

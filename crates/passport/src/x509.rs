@@ -85,7 +85,9 @@ impl X509 {
         };
         let mut seen = BTreeSet::new();
         for extension in parsed.extensions() {
-            seen.insert(extension.oid.as_bytes()).then_some(())?;
+            if !seen.insert(extension.oid.as_bytes()) {
+                return None;
+            }
             certificate.extend(extension)?;
         }
         Some(certificate)

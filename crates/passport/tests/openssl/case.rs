@@ -79,7 +79,8 @@ pub fn check<'a>(table: impl IntoIterator<Item = (&'a str, Expected, Case)>) {
     let pki = Pki::new();
     let mut wrong = Vec::new();
     for (name, expected, case) in table {
-        let (chain, trusted) = (pki.pem(&case.chain), pki.pem(&case.trusted));
+        let chain = pki.pem(&case.chain);
+        let trusted = pki.pem(&case.trusted);
         let lists: Vec<(&str, String)> = case
             .lists
             .iter()

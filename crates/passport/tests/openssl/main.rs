@@ -45,76 +45,87 @@ fn revoking(url: &'static str, cert: &Cert) -> Crl {
     }
 }
 
+/// A signer directly below a trusted certificate.
+fn below_trusted(trusted: Cert) -> Case {
+    Case::of(trusted.signer())
+        .publishing(&[])
+        .trusting(&[&trusted])
+}
+
 #[test]
-#[expect(clippy::too_many_lines)]
 fn a_trusted_ca_is_checked_like_any_other() {
-    let below = |trusted: Cert| {
-        Case::of(trusted.signer())
-            .publishing(&[])
-            .trusting(&[&trusted])
-    };
     let only = |extensions: &[&'static str]| Cert {
         extensions: extensions.to_vec(),
         ..root()
     };
+    let expired = during(Period::Past, root());
+    check([
+        ("root", Valid, below_trusted(root())),
+        ("intermediate", Valid, below_trusted(ca())),
+        ("expired root", Invalid, below_trusted(expired.clone())),
+        (
+            "expired intermediate",
+            Invalid,
+            below_trusted(during(Period::Past, ca())),
+        ),
+        (
+            "future root",
+            Invalid,
+            below_trusted(during(Period::Future, root())),
+        ),
+        (
+            "expired and renewed root",
+            Valid,
+            below_trusted(root()).trusting(&[&expired, &root()]),
+        ),
+        (
+            "root that is no CA",
+            Invalid,
+            below_trusted(root().with(NO_CA)),
+        ),
+        (
+            "intermediate that is no CA",
+            Invalid,
+            below_trusted(ca().with(NO_CA)),
+        ),
+        ("root of version 1", Valid, below_trusted(only(&[]))),
+        (
+            "root with keyCertSign alone",
+            Valid,
+            below_trusted(only(&["keyUsage = keyCertSign"])),
+        ),
+        (
+            "root without basicConstraints",
+            Invalid,
+            below_trusted(only(&["subjectKeyIdentifier = hash"])),
+        ),
+        (
+            "root for CRLs",
+            Invalid,
+            below_trusted(root().with("keyUsage = cRLSign")),
+        ),
+        (
+            "root for TLS servers",
+            Valid,
+            below_trusted(root().with("extendedKeyUsage = serverAuth")),
+        ),
+        (
+            "unknown critical extension",
+            Invalid,
+            below_trusted(root().with(UNKNOWN_CRITICAL)),
+        ),
+    ]);
+}
+
+#[test]
+fn a_path_ends_at_a_trusted_certificate_within_its_path_length() {
     let last = ca().with(LAST_CA);
     let own = Cert {
         issuer: None,
         ..root().signer()
     };
-    let expired = during(Period::Past, root());
     check([
-        ("root", Valid, below(root())),
-        ("intermediate", Valid, below(ca())),
-        ("expired root", Invalid, below(expired.clone())),
-        (
-            "expired intermediate",
-            Invalid,
-            below(during(Period::Past, ca())),
-        ),
-        (
-            "future root",
-            Invalid,
-            below(during(Period::Future, root())),
-        ),
-        (
-            "expired and renewed root",
-            Valid,
-            below(root()).trusting(&[&expired, &root()]),
-        ),
-        ("root that is no CA", Invalid, below(root().with(NO_CA))),
-        (
-            "intermediate that is no CA",
-            Invalid,
-            below(ca().with(NO_CA)),
-        ),
-        ("root of version 1", Valid, below(only(&[]))),
-        (
-            "root with keyCertSign alone",
-            Valid,
-            below(only(&["keyUsage = keyCertSign"])),
-        ),
-        (
-            "root without basicConstraints",
-            Invalid,
-            below(only(&["subjectKeyIdentifier = hash"])),
-        ),
-        (
-            "root for CRLs",
-            Invalid,
-            below(root().with("keyUsage = cRLSign")),
-        ),
-        (
-            "root for TLS servers",
-            Valid,
-            below(root().with("extendedKeyUsage = serverAuth")),
-        ),
-        (
-            "unknown critical extension",
-            Invalid,
-            below(root().with(UNKNOWN_CRITICAL)),
-        ),
-        ("within the path length", Valid, below(last.clone())),
+        ("within the path length", Valid, below_trusted(last.clone())),
         (
             "past the root's path length",
             Invalid,
@@ -128,12 +139,12 @@ fn a_trusted_ca_is_checked_like_any_other() {
         (
             "another root",
             Invalid,
-            below(root()).trusting(&[&Cert::root("/CN=other")]),
+            below_trusted(root()).trusting(&[&Cert::root("/CN=other")]),
         ),
         (
             "same name, other key",
             Invalid,
-            below(root()).trusting(&[&Cert {
+            below_trusted(root()).trusting(&[&Cert {
                 key_number: 1,
                 ..root()
             }]),
@@ -159,14 +170,9 @@ fn a_trusted_ca_is_checked_like_any_other() {
 }
 
 #[test]
-#[expect(clippy::too_many_lines)]
 fn a_path_is_found_among_the_published_certificates() {
     let lower = ca().ca("/CN=lower");
     let crossed = Cert::root("/CN=other").ca("/CN=ca");
-    let rolled_over = Cert {
-        key_number: 1,
-        ..ca().with(LAST_CA).ca("/CN=ca")
-    };
     let plain = || Case::of(ca().signer());
     let by = |issuer: Cert| Case::of(issuer.signer());
     check([
@@ -204,6 +210,17 @@ fn a_path_is_found_among_the_published_certificates() {
             Valid,
             by(root().ca("/CN=Our  CA")).publishing(&[&root().ca("/CN=our ca")]),
         ),
+    ]);
+}
+
+#[test]
+fn every_certificate_of_a_path_is_checked() {
+    let rolled_over = Cert {
+        key_number: 1,
+        ..ca().with(LAST_CA).ca("/CN=ca")
+    };
+    let by = |issuer: Cert| Case::of(issuer.signer());
+    check([
         (
             "expired signer",
             Invalid,
@@ -329,21 +346,9 @@ fn the_signature_algorithms_of_cas_are_verified() {
 }
 
 #[test]
-#[expect(clippy::too_many_lines)]
 fn name_constraints_apply_whether_critical_or_not() {
     const OTHER: &str = "nameConstraints = permitted;dirName:other";
-    const DNS: &str = "nameConstraints = permitted;DNS:a.example, excluded;DNS:x.a.example";
-    const EMAIL: &str = "nameConstraints = permitted;email:a.example";
-    const URI: &str = "nameConstraints = permitted;URI:.a.example";
-    const IP: &str = "nameConstraints = permitted;IP:192.0.2.0/255.255.255.0";
     let below = |constraints| Case::of(ca().with(constraints).signer());
-    let named = |constraints, names| Case::of(ca().with(constraints).signer().with(names));
-    let subject = |constraints, subject| {
-        Case::of(Cert {
-            subject,
-            ..ca().with(constraints).signer()
-        })
-    };
     let for_carrier = ca().with("nameConstraints = critical, permitted;dirName:carrier");
     check([
         ("permitted", Valid, Case::of(for_carrier.signer())),
@@ -395,6 +400,24 @@ fn name_constraints_apply_whether_critical_or_not() {
                 .signer(),
             ),
         ),
+    ]);
+}
+
+#[test]
+fn name_constraints_apply_to_each_form_of_name() {
+    const DNS: &str = "nameConstraints = permitted;DNS:a.example, excluded;DNS:x.a.example";
+    const EMAIL: &str = "nameConstraints = permitted;email:a.example";
+    const URI: &str = "nameConstraints = permitted;URI:.a.example";
+    const IP: &str = "nameConstraints = permitted;IP:192.0.2.0/255.255.255.0";
+    let below = |constraints| Case::of(ca().with(constraints).signer());
+    let named = |constraints, names| Case::of(ca().with(constraints).signer().with(names));
+    let subject = |constraints, subject| {
+        Case::of(Cert {
+            subject,
+            ..ca().with(constraints).signer()
+        })
+    };
+    check([
         ("no name of that form", Valid, below(DNS)),
         (
             "host",
@@ -478,18 +501,17 @@ fn name_constraints_apply_whether_critical_or_not() {
     ]);
 }
 
+const ONE: &str = "certificatePolicies = critical, 1.2.3.1";
+const TWO: &str = "certificatePolicies = 1.2.3.2";
+const REQUIRED: &str = "policyConstraints = critical, requireExplicitPolicy:0";
+
+/// A CA that requires the policy `ONE`.
+fn strict() -> Cert {
+    ca().with(ONE).with(REQUIRED)
+}
+
 #[test]
-#[expect(clippy::too_many_lines)]
 fn a_policy_is_needed_only_where_a_ca_requires_one() {
-    const ONE: &str = "certificatePolicies = critical, 1.2.3.1";
-    const TWO: &str = "certificatePolicies = 1.2.3.2";
-    const ANY: &str = "certificatePolicies = 2.5.29.32.0";
-    const REQUIRED: &str = "policyConstraints = critical, requireExplicitPolicy:0";
-    const MAPPED: &str = "policyMappings = critical, 1.2.3.1:1.2.3.2";
-    let strict = || ca().with(ONE).with(REQUIRED);
-    let unmappable = ca()
-        .with(ONE)
-        .with("policyConstraints = requireExplicitPolicy:0, inhibitPolicyMapping:0");
     let after = |constraints| Case::of(ca().with(constraints).signer());
     check([
         (
@@ -533,6 +555,17 @@ fn a_policy_is_needed_only_where_a_ca_requires_one() {
             Valid,
             Case::of(root().with(REQUIRED).signer()),
         ),
+    ]);
+}
+
+#[test]
+fn any_policy_and_policy_mappings_apply_unless_inhibited() {
+    const ANY: &str = "certificatePolicies = 2.5.29.32.0";
+    const MAPPED: &str = "policyMappings = critical, 1.2.3.1:1.2.3.2";
+    let unmappable = ca()
+        .with(ONE)
+        .with("policyConstraints = requireExplicitPolicy:0, inhibitPolicyMapping:0");
+    check([
         (
             "any policy of the CA",
             Valid,
@@ -598,7 +631,6 @@ fn a_policy_is_needed_only_where_a_ca_requires_one() {
 }
 
 #[test]
-#[expect(clippy::too_many_lines)]
 fn a_crl_counts_if_it_is_current_and_of_the_certificates_ca() {
     let signer = ca().signer().with(AT_A);
     let with = |list| Case::of(signer.clone()).with(list);
@@ -608,8 +640,6 @@ fn a_crl_counts_if_it_is_current_and_of_the_certificates_ca() {
         ..Cert::root("/CN=ca")
     };
     let for_certificates = ca().with("keyUsage = keyCertSign");
-    let listed = ca().with(AT_B);
-    let below_listed = || Case::of(listed.signer().with(AT_A)).with(crl(A, listed.clone()));
     let because = |reason| Crl {
         revoked: vec![(signer.clone(), reason)],
         ..crl(A, ca())
@@ -682,6 +712,14 @@ fn a_crl_counts_if_it_is_current_and_of_the_certificates_ca() {
                 ..crl(A, ca())
             }),
         ),
+    ]);
+}
+
+#[test]
+fn an_intermediate_is_checked_against_its_own_crl() {
+    let listed = ca().with(AT_B);
+    let below_listed = || Case::of(listed.signer().with(AT_A)).with(crl(A, listed.clone()));
+    check([
         (
             "intermediate not revoked",
             Valid,

@@ -122,7 +122,8 @@ impl Pki {
             )
         };
         let index: String = crl.revoked.iter().map(entry).collect();
-        let (issuer, key) = (self.issue(&crl.issuer), self.key(&crl.issuer));
+        let issuer = self.issue(&crl.issuer);
+        let key = self.key(&crl.issuer);
         let (from, until) = crl.period.bounds();
         self.configure(&index, crl.extensions);
         self.run(&format!(
