@@ -19,7 +19,8 @@ pub struct Challenge<'a> {
 impl Challenge<'_> {
     /// Appends it as WWW-Authenticate or Proxy-Authenticate.
     pub fn write(&self, writer: &mut Writer<'_>, name: Name) {
-        let (realm, nonce) = (quoted(self.realm), quoted(self.nonce));
+        let realm = quoted(self.realm);
+        let nonce = quoted(self.nonce);
         let stale: &[u8] = if self.stale { b", stale=true" } else { b"" };
         let parts: [&[u8]; 7] = [
             b"Digest realm=",

@@ -150,7 +150,8 @@ impl<'a> MediaType<'a> {
         let slash = skip_space(value, end);
         let from = skip_space(value, slash + 1);
         let to = skip_token(value, from);
-        let (kind, subtype) = (cut(value, 0, end), cut(value, from, to));
+        let kind = cut(value, 0, end);
+        let subtype = cut(value, from, to);
         if at(value, slash) != b'/' || !is_token(kind) || !is_token(subtype) {
             return None;
         }

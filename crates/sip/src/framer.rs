@@ -102,7 +102,9 @@ impl Framer {
                     return Some(Frame::Ping);
                 }
                 [b'\r', b'\n', b'\r'] | [b'\r', b'\n'] => return None,
-                [b'\r', b'\n', ..] => _ = self.buffer.split_to(2),
+                [b'\r', b'\n', ..] => {
+                    _ = self.buffer.split_to(2);
+                }
                 _ => return None,
             }
         }

@@ -34,7 +34,7 @@ impl Memo {
         let spans = self
             .via
             .get_or_init(|| parse().map(|via| ViaSpans::of(bytes, &via)));
-        spans.map(|it| it.read(bytes))
+        spans.map(|span| span.read(bytes))
     }
 
     /// The same for From and To. Other addresses are parsed each time.
@@ -51,7 +51,7 @@ impl Memo {
         };
         let spans =
             cell.get_or_init(|| Ok(parse()?.map(|address| AddressSpans::of(bytes, &address))));
-        Ok((*spans)?.map(|it| it.read(bytes)))
+        Ok((*spans)?.map(|span| span.read(bytes)))
     }
 }
 
@@ -110,8 +110,8 @@ impl ViaSpans {
             transport: self.transport.read(bytes),
             host: self.host.read(bytes),
             port: self.port,
-            branch: self.branch.map(|it| it.read(bytes)),
-            received: self.received.map(|it| it.read(bytes)),
+            branch: self.branch.map(|span| span.read(bytes)),
+            received: self.received.map(|span| span.read(bytes)),
             rport: self.rport,
             params: Params::checked(self.params.read(bytes)),
         }
@@ -128,8 +128,8 @@ struct AddressSpans {
 
 impl AddressSpans {
     fn of(bytes: &[u8], address: &NameAddr<'_>) -> AddressSpans {
-        let [display, uri, params] =
-            [address.display, address.uri, address.params.as_bytes()].map(|it| Span::of(bytes, it));
+        let [display, uri, params] = [address.display, address.uri, address.params.as_bytes()]
+            .map(|part| Span::of(bytes, part));
         AddressSpans {
             display,
             uri,
@@ -156,16 +156,17 @@ mod tests {
     #[test]
     fn a_header_is_the_same_when_read_again_and_in_a_copy_of_its_message() {
         let via = "SIP/2.0/TCP [::1]:5070;received=192.0.2.1;rport=9;branch=z9hG4bK1";
-        let (from, to) = ("\"A, B\" <sip:a@h>;tag=1", "sip:b@h");
+        let from = "\"A, B\" <sip:a@h>;tag=1";
+        let to = "sip:b@h";
         let text = format!(
             "\r\nBYE sip:b@h SIP/2.0\r\nv: {via}, SIP/2.0/UDP h\r\nt: {to}\r\nf: {from}\r\n\r\n"
         );
         let message = Message::parse(text.as_bytes(), Framing::Datagram).unwrap();
-        let check = |it: &Message<'_>| {
-            assert_eq!(it.top_via().ok(), Via::parse(via.as_bytes()));
+        let check = |message: &Message<'_>| {
+            assert_eq!(message.top_via().ok(), Via::parse(via.as_bytes()));
             assert_eq!(
-                [it.from().ok(), it.to().ok()],
-                [from, to].map(|it| NameAddr::parse(it.as_bytes()))
+                [message.from().ok(), message.to().ok()],
+                [from, to].map(|text| NameAddr::parse(text.as_bytes()))
             );
         };
         let unread = message.to_owned();
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn so_is_an_error() {
+    fn an_error_is_the_same_when_read_again() {
         let message = Message::parse(
             b"BYE sip:b@h SIP/2.0\r\nTo: <sip:b\r\n\r\n",
             Framing::Datagram,

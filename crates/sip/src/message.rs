@@ -57,7 +57,7 @@ pub struct Message<'a> {
 )]
 enum Held<'a> {
     Own(Index),
-    Lent(&'a Index),
+    Borrowed(&'a Index),
 }
 
 impl<'a> Message<'a> {
@@ -87,11 +87,11 @@ impl<'a> Message<'a> {
     fn index(&self) -> &Index {
         match &self.index {
             Held::Own(index) => index,
-            Held::Lent(index) => index,
+            Held::Borrowed(index) => index,
         }
     }
 
-    /// What has been parsed of this message, and the bytes that its offsets refer to.
+    /// The parsed headers of this message, and the bytes that their offsets refer to.
     #[inline]
     pub(crate) fn memo(&self) -> (&Memo, &'a [u8]) {
         (&self.index().memo, self.bytes)
@@ -269,7 +269,7 @@ impl OwnedMessage {
     pub fn view(&self) -> Message<'_> {
         Message {
             bytes: &self.bytes,
-            index: Held::Lent(&self.index),
+            index: Held::Borrowed(&self.index),
         }
     }
 
@@ -316,7 +316,8 @@ impl<'a> Iterator for All<'_, 'a> {
     type Item = &'a [u8];
 
     fn next(&mut self) -> Option<&'a [u8]> {
-        let (name, bytes) = (self.name, self.headers.bytes);
+        let name = self.name;
+        let bytes = self.headers.bytes;
         let entry = self.headers.entries.find(|e| e.id == name)?;
         Some(trim_end(cut(bytes, entry.value.into(), entry.end.into())))
     }

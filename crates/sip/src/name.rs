@@ -190,7 +190,8 @@ const LENGTH_MAX: usize = 32;
 /// The names in order of length, so that a look-up compares only with those of its own length.
 static SORTED: [(&[u8], Name); LONG.len()] = {
     let mut sorted = [(b"" as &[u8], Name::Other); LONG.len()];
-    let (mut length, mut next) = (0, 0);
+    let mut length = 0;
+    let mut next = 0;
     while length < LENGTH_MAX {
         let mut i = 0;
         while i < LONG.len() {
@@ -212,7 +213,8 @@ static SORTED: [(&[u8], Name); LONG.len()] = {
 /// For each length, where its names begin and end in [`SORTED`].
 static BY_LENGTH: [(u8, u8); LENGTH_MAX] = {
     let mut ranges = [(0u8, 0u8); LENGTH_MAX];
-    let (mut length, mut next) = (0, 0u8);
+    let mut length = 0;
+    let mut next = 0u8;
     while length < LENGTH_MAX {
         let from = next;
         let mut i = 0;

@@ -15,7 +15,7 @@ use crate::{Message, Name};
 ///
 /// The top Via gets `received` where its host is not the source's address or where it asked for rport,
 /// and the source's port as `rport` where it asked. To gets the tag where it has none; pass `None` for
-/// a 100. The caller goes on with its own headers and ends the message.
+/// a 100. The caller adds its own headers and ends the message.
 pub fn response_to<'o>(
     out: &'o mut Vec<u8>,
     request: &Message<'_>,
@@ -30,15 +30,21 @@ pub fn response_to<'o>(
         let value = header_value(line);
         match top.take_if(|_| !value.is_empty()) {
             Some(via) => push_via(writer.buffer(), &via, after_first_value(value), source),
-            None => _ = writer.line(line),
+            None => {
+                writer.line(line);
+            }
         }
     }
     writer.copy(request, Name::From);
     for line in request.lines(Name::To) {
         let untagged = NameAddr::parse(header_value(line)).is_some_and(|to| !to.params.has(b"tag"));
-        match to_tag.filter(|_| untagged) {
-            None => _ = writer.line(line),
-            Some(tag) => _ = writer.line(trim_end(line)).tag(tag),
+        match to_tag {
+            Some(tag) if untagged => {
+                writer.line(trim_end(line)).tag(tag);
+            }
+            _ => {
+                writer.line(line);
+            }
         }
     }
     writer.copy(request, Name::CallId).copy(request, Name::CSeq);
@@ -121,7 +127,9 @@ pub fn push_ip(out: &mut Vec<u8>, ip: IpAddr) {
             }
         }
         // Writing into a Vec cannot fail.
-        IpAddr::V6(v6) => _ = write!(out, "{v6}"),
+        IpAddr::V6(v6) => {
+            _ = write!(out, "{v6}");
+        }
     }
 }
 
@@ -174,7 +182,7 @@ mod tests {
 
     /// RFC 3261 §18.2.1 (received) and RFC 3581 §4 (rport).
     #[test]
-    fn the_top_via_learns_where_the_request_came_from() {
+    fn the_top_via_gets_the_source_address() {
         assert_eq!(
             via_of("SIP/2.0/UDP 192.0.2.1;branch=z9hG4bK1"),
             "Via: SIP/2.0/UDP 192.0.2.1;branch=z9hG4bK1"
@@ -210,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_written_as_via_wants_them() {
+    fn addresses_are_written_in_via_syntax() {
         let mut out = Vec::new();
         push_host_port(&mut out, "192.0.2.1:5060".parse().expect("an address"));
         push_host_port(&mut out, "[2001:db8::1]:5061".parse().expect("an address"));

@@ -157,7 +157,8 @@ fn parse_sip<'a>(uri: &mut Uri<'a>) -> Option<()> {
             if !password.is_none_or(|p| escaped(p, is_password_byte)) {
                 return None;
             }
-            (uri.user, uri.password) = (Some(user), password);
+            uri.user = Some(user);
+            uri.password = password;
             rest(opaque, at + 1)
         }
         None => opaque,
@@ -167,7 +168,8 @@ fn parse_sip<'a>(uri: &mut Uri<'a>) -> Option<()> {
         None => (hostport, None),
     };
     let end = memchr(b';', before).unwrap_or(before.len());
-    (uri.headers, uri.params) = (headers, rest(before, end));
+    uri.headers = headers;
+    uri.params = rest(before, end);
     if !headers.is_none_or(|h| escaped(h, is_uri_byte)) || !valid_params(uri.params) {
         return None;
     }
@@ -252,7 +254,8 @@ fn ipv6(bytes: &[u8]) -> Option<Ipv6Addr> {
         return Some(address);
     }
     let three = bytes.windows(3).position(|w| w == b":::")?;
-    let (head, tail) = (cut(bytes, 0, three + 2), rest(bytes, three + 3));
+    let head = cut(bytes, 0, three + 2);
+    let tail = rest(bytes, three + 3);
     parse_text::<Ipv4Addr>(tail)?;
     let mut fixed = [0u8; 45];
     let length = head.len() + tail.len();
@@ -307,7 +310,7 @@ mod tests {
 
     /// RFC 3261 §19.1.1, §19.1.3.
     #[test]
-    fn sip_uris_fall_into_their_parts() {
+    fn sip_uris_are_split_into_their_parts() {
         let full =
             uri("sip:alice:secret%20w@atlanta.com:5070;transport=TCP;lr?subject=x&priority=urgent");
         assert_eq!(

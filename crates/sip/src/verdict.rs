@@ -203,7 +203,9 @@ impl Reject {
             Cause::MediaType | Cause::NotAcceptable => {
                 writer.header(Name::Accept, &[b"application/sdp, multipart/mixed"]);
             }
-            Cause::Encoding => _ = writer.header(Name::AcceptEncoding, &[b"identity"]),
+            Cause::Encoding => {
+                writer.header(Name::AcceptEncoding, &[b"identity"]);
+            }
             _ => {}
         }
         writer
@@ -564,7 +566,7 @@ mod tests {
         .into_bytes()
     }
 
-    fn judge(bytes: &[u8], rules: &Rules) -> String {
+    fn verdict_of(bytes: &[u8], rules: &Rules) -> String {
         read(bytes, Framing::Datagram, rules).verdict.to_string()
     }
 
@@ -590,14 +592,17 @@ mod tests {
             (contact, "reject 400 Missing Content-Type"),
             (whole, "accept"),
         ] {
-            assert_eq!(judge(&message("INVITE", extra, "v=0"), &STRICT), expected);
+            assert_eq!(
+                verdict_of(&message("INVITE", extra, "v=0"), &STRICT),
+                expected
+            );
         }
     }
 
     /// EX19 reversed: elsewhere a missing Max-Forwards counts as 70.
     #[test]
     fn ex19_without_strict_headers_none_of_them_is_demanded() {
-        assert_eq!(judge(&message("INVITE", "", "v=0"), &LAX), "accept");
+        assert_eq!(verdict_of(&message("INVITE", "", "v=0"), &LAX), "accept");
     }
 
     /// EX20, RFC 3261 §16.3; the others end at the next hop.
@@ -606,21 +611,21 @@ mod tests {
         let none = "Max-Forwards: 0\r\n";
         for method in ["INVITE", "BYE"] {
             assert_eq!(
-                judge(&message(method, none, ""), &LAX),
+                verdict_of(&message(method, none, ""), &LAX),
                 "reject 483 Too Many Hops"
             );
             assert_eq!(
-                judge(&message(method, "Max-Forwards: 1\r\n", ""), &LAX),
+                verdict_of(&message(method, "Max-Forwards: 1\r\n", ""), &LAX),
                 "accept"
             );
         }
         for method in ["CANCEL", "ACK", "OPTIONS", "REGISTER"] {
-            assert_eq!(judge(&message(method, none, ""), &LAX), "accept");
+            assert_eq!(verdict_of(&message(method, none, ""), &LAX), "accept");
         }
         // An in-dialog request is not forwarded, so Max-Forwards 0 is accepted (RFC 4475 §3.3.11).
         let inside = String::from_utf8(message("BYE", none, "")).expect("text");
         let inside = inside.replace("To: <sip:b@example.net>", "To: <sip:b@example.net>;tag=2");
-        assert_eq!(judge(inside.as_bytes(), &LAX), "accept");
+        assert_eq!(verdict_of(inside.as_bytes(), &LAX), "accept");
     }
 
     /// RFC 3261 §8.2.2.3, §20.40: the answer lists what is not supported, and only that.
@@ -655,7 +660,7 @@ mod tests {
 
     /// RFC 3261 §8.2.3: a 415 lists what would do.
     #[test]
-    fn a_body_that_cannot_be_read_is_refused_with_what_would_do() {
+    fn an_unsupported_body_is_rejected_with_the_accepted_types() {
         let bytes = message("INVITE", "Content-Type: text/plain\r\n", "hi");
         let reading = read(&bytes, Framing::Datagram, &LAX);
         let Verdict::Reject(reject) = reading.verdict else {
@@ -677,27 +682,25 @@ mod tests {
         assert_eq!(answer.status(), Some(415));
         // The same body in a method that we only pass on.
         assert_eq!(
-            judge(&message("INFO", "Content-Type: text/plain\r\n", "hi"), &LAX),
+            verdict_of(&message("INFO", "Content-Type: text/plain\r\n", "hi"), &LAX),
             "accept"
         );
     }
 
     /// RFC 3261 §21.4.1, §18.2.2: broken parameters of a Via do not stop the answer.
     #[test]
-    fn a_broken_request_is_answered_where_its_via_says_enough() {
+    fn a_malformed_request_is_answered_if_its_via_is_usable() {
         let bytes = b"BYE sip:b SIP/2.0\r\nVia: SIP/2.0/UDP 192.0.2.9:5070;;\r\nTo: <sip:b>\r\nl: 0\r\n\r\n";
         let reading = read(bytes, Framing::Datagram, &LAX);
         assert_eq!(reading.verdict.to_string(), "reject 400 Malformed Via");
-        let (message, source) = (
-            reading.message.expect("read"),
-            "192.0.2.1:9".parse().expect("an address"),
-        );
+        let message = reading.message.expect("read");
+        let source = "192.0.2.1:9".parse().expect("an address");
         assert_eq!(
             answer_target(&message, source),
             Some("192.0.2.1:5070".parse().expect("an address"))
         );
         let too_large = [bytes.as_slice(), &[b'z'; 70_000]].concat();
-        assert_eq!(judge(&too_large, &LAX), "reject 513 Message Too Large");
+        assert_eq!(verdict_of(&too_large, &LAX), "reject 513 Message Too Large");
     }
 
     /// RFC 3261 §18.1.2: a response is taken or dropped, never answered.
@@ -708,13 +711,13 @@ mod tests {
             let line = request.iter().position(|b| *b == b'\n').expect("a line");
             [start.as_bytes(), b"\r\n", &request[line + 1..]].concat()
         };
-        assert_eq!(judge(&response("SIP/2.0 180 Ringing"), &LAX), "accept");
+        assert_eq!(verdict_of(&response("SIP/2.0 180 Ringing"), &LAX), "accept");
         assert_eq!(
-            judge(&response("SIP/2.0 99 No"), &LAX),
+            verdict_of(&response("SIP/2.0 99 No"), &LAX),
             "drop Malformed status code"
         );
         assert_eq!(
-            judge(b"SIP/2.0 200 OK\r\nl: 0\r\n\r\n", &LAX),
+            verdict_of(b"SIP/2.0 200 OK\r\nl: 0\r\n\r\n", &LAX),
             "drop Missing Via"
         );
     }

@@ -42,7 +42,9 @@ impl<'a> Via<'a> {
     /// Reads one Via value; `None` where it breaks the grammar.
     pub fn parse(value: &'a [u8]) -> Option<Via<'a>> {
         let (mut via, left) = Via::parse_sent_by(value)?;
-        let (mut branch, mut received, mut rport) = (None, None, Rport::Absent);
+        let mut branch = None;
+        let mut received = None;
+        let mut rport = Rport::Absent;
         via.params = Params::parse_each(left, |param| {
             match param.name.len() {
                 6 if param.name.eq_ignore_ascii_case(b"branch") => branch = param.value,
@@ -57,7 +59,9 @@ impl<'a> Via<'a> {
             }
             Some(())
         })?;
-        (via.branch, via.received, via.rport) = (branch, received, rport);
+        via.branch = branch;
+        via.received = received;
+        via.rport = rport;
         Some(via)
     }
 

@@ -159,17 +159,19 @@ fn keep_line(out: &mut [u8], from: usize) {
         return;
     };
     if memchr2(b'\r', b'\n', pushed).is_some() {
-        pushed
-            .iter_mut()
-            .filter(|b| matches!(b, b'\r' | b'\n'))
-            .for_each(|b| *b = b' ');
+        for byte in pushed.iter_mut() {
+            if matches!(byte, b'\r' | b'\n') {
+                *byte = b' ';
+            }
+        }
     }
 }
 
 /// Pushes a number in decimal.
 pub fn push_number(out: &mut Vec<u8>, value: u32) {
     let mut digits = [0u8; 10];
-    let (mut left, mut count) = (value, 0);
+    let mut left = value;
+    let mut count = 0;
     for digit in digits.iter_mut().rev() {
         *digit = b'0' + (left % 10) as u8;
         left /= 10;
@@ -187,7 +189,7 @@ mod tests {
     use crate::Framing;
 
     #[test]
-    fn what_is_not_ours_is_copied_to_the_byte() {
+    fn foreign_headers_are_copied_byte_for_byte() {
         let bytes =
             b"BYE sip:a@b SIP/2.0\r\nm : <sip:x@y>\r\nX-A:1\r\ncontact:\r\n\t<sip:z@y> ;q=1 \r\n\
             x-a :  2\r\nl: 1\r\n\r\n.";

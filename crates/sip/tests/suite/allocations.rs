@@ -59,7 +59,7 @@ fn an_invite_is_parsed_and_rewritten_without_allocating() {
 }
 
 #[test]
-fn judging_and_answering_an_invite_allocates_nothing_either() {
+fn validating_and_answering_an_invite_does_not_allocate() {
     let mut out = Vec::with_capacity(2048);
     let source = "192.0.2.17:5060".parse().expect("an address");
     let count = allocations(|| {

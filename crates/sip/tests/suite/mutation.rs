@@ -111,13 +111,17 @@ fn run<S: Strategy>(cases: u32, strategy: S, test: impl Fn(S::Value)) {
 fn mutated_messages_never_panic_and_answers_can_be_read() {
     let corpus = corpus();
     assert!(corpus.len() > 100);
-    corpus.iter().for_each(|bytes| probe::message(bytes));
+    for bytes in &corpus {
+        probe::message(bytes);
+    }
     let strategy = (
         proptest::sample::select(corpus),
         proptest::collection::vec(change(), 1..6),
     );
     run(4000, strategy, |(mut bytes, changes)| {
-        changes.iter().for_each(|change| apply(&mut bytes, change));
+        for change in &changes {
+            apply(&mut bytes, change);
+        }
         probe::message(&bytes);
     });
 }
@@ -131,7 +135,9 @@ fn streams_of_mutated_messages_are_cut_the_same_in_any_pieces() {
         (messages, proptest::collection::vec(change(), 0..4), cuts),
         |(messages, changes, cuts)| {
             let mut stream = messages.concat();
-            changes.iter().for_each(|change| apply(&mut stream, change));
+            for change in &changes {
+                apply(&mut stream, change);
+            }
             probe::framer(&cuts, &stream);
         },
     );

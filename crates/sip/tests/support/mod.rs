@@ -37,7 +37,8 @@ a=sendrecv\r\n";
 pub fn rewrite(bytes: &[u8], out: &mut Vec<u8>) -> Result<(), ParseError> {
     let message = Message::parse(bytes, Framing::Datagram)?;
     let via = message.top_via()?;
-    let (from, to) = (message.from()?, message.to()?);
+    let from = message.from()?;
+    let to = message.to()?;
     let (number, method) = message.cseq()?;
     let contact = message.contact()?;
     let route = message.routes().next().transpose()?;

@@ -168,7 +168,8 @@ fn answered(message: &Message<'_>) {
     assert!(answer.to().is_ok_and(|to| to.params.has(b"tag")));
     assert_eq!(answer.vias().count(), message.vias().count());
     assert!(answer.vias().skip(1).eq(message.vias().skip(1)));
-    let (mine, theirs) = (answer.top_via(), message.top_via());
+    let mine = answer.top_via();
+    let theirs = message.top_via();
     assert_eq!(mine.map(|v| v.branch), theirs.map(|v| v.branch));
     assert_eq!(
         mine.map(|v| (v.transport, v.host, v.port)),
@@ -223,7 +224,8 @@ pub fn framer(cuts: &[u8], stream: &[u8]) {
     let expected = frames(&mut at_once);
     let mut framer = Framer::new();
     let mut found = Vec::new();
-    let (mut left, mut cuts) = (stream, cuts.iter().cycle());
+    let mut left = stream;
+    let mut cuts = cuts.iter().cycle();
     while !left.is_empty() {
         let size = cuts
             .next()
