@@ -46,7 +46,8 @@ pub enum AnswerError {
 /// # Errors
 /// The answer accepts streams, but none of them is usable.
 pub fn fitted(offer: &Session<'_>, answer: &Session<'_>) -> Result<Option<Vec<u8>>, AnswerError> {
-    let (offered, answered) = (offer.media(), answer.media());
+    let offered = offer.media();
+    let answered = answer.media();
     let fits = |(index, (offered, answered))| check(index, offered, answered).is_ok();
     if offered.len() == answered.len() && offered.iter().zip(answered).enumerate().all(fits) {
         return Ok(None);
@@ -90,7 +91,9 @@ pub fn continued(offer: &Session<'_>, before: &Session<'_>) -> Option<Vec<u8>> {
         offer.body().to_vec()
     };
     end_line(&mut out);
-    gone.iter().for_each(|media| refuse(media, &mut out));
+    for media in gone.iter() {
+        refuse(media, &mut out);
+    }
     Some(out)
 }
 
@@ -101,8 +104,10 @@ fn places(offered: &[Media<'_>], answered: &[Media<'_>]) -> SmallVec<[Option<usi
     for (is_exact, in_place) in [(true, true), (true, false), (false, true), (false, false)] {
         for (index, (place, offered)) in places.iter_mut().zip(offered).enumerate() {
             let suits = |at: &usize| {
-                let Some(answered) = answered.get(*at).filter(|_| used.get(*at) == Some(&false))
-                else {
+                if used.get(*at) != Some(&false) {
+                    return false;
+                }
+                let Some(answered) = answered.get(*at) else {
                     return false;
                 };
                 let exact = offered.transport == answered.transport || !answered.is_active();
@@ -194,13 +199,13 @@ fn names_a_key(offered: &Media<'_>, answered: &Media<'_>) -> bool {
     })
 }
 
-/// Whether two descriptions have a codec in common; by name, since the answerer may number it anew.
+/// Whether two descriptions have a codec in common; by name, since the answerer may use another payload type.
 fn share_codec(offered: &Media<'_>, answered: &Media<'_>) -> bool {
     let mut offered: SmallVec<[_; 8]> = offered.codecs().collect();
     // Digits and comfort noise only accompany audio; a stream of nothing else may be answered so.
 
     if offered.iter().any(Codec::is_primary) {
-        offered.retain(|it| it.is_primary());
+        offered.retain(|codec| codec.is_primary());
     }
     answered.codecs().any(|theirs| {
         offered.iter().any(|ours| {
@@ -218,7 +223,8 @@ mod tests {
 
     /// The repaired answer, streams only.
     fn check(offer: &str, answer: &str) -> Result<Option<String>, AnswerError> {
-        let (offer, answer) = (format!("{HEAD}{offer}"), format!("{HEAD}{answer}"));
+        let offer = format!("{HEAD}{offer}");
+        let answer = format!("{HEAD}{answer}");
         let read = |body: &'static str| Session::parse(body.as_bytes()).expect("valid");
         let fitted = fitted(&read(offer.leak()), &read(answer.leak()))?;
         Ok(fitted.map(|body| String::from_utf8(body).expect("text").split_off(HEAD.len())))
@@ -264,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_ways_to_carry_speech_the_one_that_is_answered_is_meant() {
+    fn an_answer_selects_one_of_two_offered_audio_transports() {
         let key =
             "a=crypto:1 AES_CM_128_HMAC_SHA1_80 inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR\n";
         let offer = format!("m=audio 4000 RTP/SAVP 8\n{key}m=audio 4000 RTP/AVP 8\n");
@@ -276,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_is_accepted_and_cant_be_had_is_refused_alone() {
+    fn only_the_unusable_stream_of_an_answer_is_refused() {
         let offer = format!("{AUDIO}{VIDEO}");
         let answer = format!("{AUDIO}m=video 4002 RTP/AVP 34\n");
         assert_eq!(
@@ -340,13 +346,11 @@ mod tests {
     }
 
     #[test]
-    fn a_new_offer_lets_no_line_go() {
+    fn a_new_offer_keeps_every_media_line() {
         // RFC 3264 §8: "the number of m= lines in the new SDP MUST either equal or exceed".
         let read = |body: String| Session::parse(body.leak().as_bytes()).expect("valid");
-        let (one, two) = (
-            read(format!("{HEAD}{AUDIO}")),
-            read(format!("{HEAD}{AUDIO}{VIDEO}")),
-        );
+        let one = read(format!("{HEAD}{AUDIO}"));
+        let two = read(format!("{HEAD}{AUDIO}{VIDEO}"));
         let expected = format!("{HEAD}{AUDIO}m=video 0 RTP/AVP 31\r\n");
         assert_eq!(continued(&one, &two), Some(expected.into_bytes()));
         assert_eq!((continued(&two, &one), continued(&one, &one)), (None, None));

@@ -81,8 +81,8 @@ impl<'a> Codec<'a> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CodecList {
     names: Vec<String>,
-    /// Whether digits may not go as events.
-    eventless: bool,
+    /// Whether telephone-event is excluded.
+    excludes_events: bool,
 }
 
 impl CodecList {
@@ -90,7 +90,7 @@ impl CodecList {
     pub fn new<S: Into<String>>(names: impl IntoIterator<Item = S>) -> CodecList {
         CodecList {
             names: names.into_iter().map(Into::into).collect(),
-            eventless: false,
+            excludes_events: false,
         }
     }
 
@@ -98,7 +98,7 @@ impl CodecList {
     #[must_use]
     pub fn without_events(self) -> CodecList {
         CodecList {
-            eventless: true,
+            excludes_events: true,
             ..self
         }
     }
@@ -112,7 +112,7 @@ impl CodecList {
     /// Telephone-event ranks last, and need not be listed.
     pub fn rank(&self, codec: &Codec<'_>) -> Option<usize> {
         if codec.is_telephone_event() {
-            return (!self.eventless).then_some(usize::MAX);
+            return (!self.excludes_events).then_some(usize::MAX);
         }
         if codec.is_comfort_noise() {
             return self

@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_binds_us_to_more_is_not_usable() {
+    fn a_line_with_unsupported_parameters_is_not_usable() {
         let key = "inline:PS1uQCVeeCFCanVmcjkpPywjNWhcYD0mXXtxaVBR";
         let suite = "AES_CM_128_HMAC_SHA1_80";
         assert!(read(&format!("1 {suite} {key} WSH=64")).is_some());
@@ -181,7 +181,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_again(tag in 0..1_000_000_000_u32, suite in 0..4_usize, seed: [u8; 32]) {
+        fn a_crypto_line_round_trips(tag in 0..1_000_000_000_u32, suite in 0..4_usize, seed: [u8; 32]) {
             let suite = SrtpSuite::ALL[suite];
             let bytes: Vec<u8> = seed.iter().chain(&seed).copied().take(suite.key_length() + suite.salt_length()).collect();
             let crypto = Crypto { tag, key: SrtpKey::new(suite, &bytes).expect("the suite's length") };
@@ -192,7 +192,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_may_come(value in prop::collection::vec(any::<u8>(), 0..120)) {
+        fn arbitrary_bytes_cause_no_panic(value in prop::collection::vec(any::<u8>(), 0..120)) {
             let _ = Crypto::read(&value);
         }
     }

@@ -119,10 +119,10 @@ pub(crate) fn number<T: TryFrom<u64>>(digits: &[u8]) -> Option<T> {
         let digit = digit.is_ascii_digit().then(|| u64::from(digit - b'0'))?;
         sum.checked_mul(10)?.checked_add(digit)
     };
-    let sum = digits
-        .iter()
-        .try_fold(0, add)
-        .filter(|_| !digits.is_empty())?;
+    if digits.is_empty() {
+        return None;
+    }
+    let sum = digits.iter().try_fold(0, add)?;
     T::try_from(sum).ok()
 }
 
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_without_a_word_are_passed_over() {
+    fn blank_lines_are_ignored() {
         let lines = Ok(vec![(b'v', &b"0"[..]), (b's', b"-")]);
         assert_eq!(read(b"v=0\r\n\r\ns=-\r\n\r\n"), lines);
         assert_eq!(read(b"v=0\n \ns=-\r\n\0"), lines);
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_line_is_refused() {
+    fn a_malformed_line_is_rejected() {
         for bad in [
             &b"v"[..],
             b"v 0",

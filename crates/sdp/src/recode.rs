@@ -9,7 +9,8 @@ use crate::session::Session;
 impl Session<'_> {
     /// The description with these codecs in the stream at `index`, and without that stream's lines about its former codecs.
     pub fn with_codecs(&self, index: usize, codecs: &[Codec<'_>]) -> Vec<u8> {
-        let (mut out, mut streams) = (Vec::with_capacity(self.body().len() + 128), 0);
+        let mut out = Vec::with_capacity(self.body().len() + 128);
+        let mut streams = 0;
         for line in Lines::of(self.body()).map_while(Result::ok) {
             streams += usize::from(line.kind == b'm');
             let name = line.attribute().map(|(name, _)| name);
@@ -17,9 +18,9 @@ impl Session<'_> {
                 b'm' if streams == index + 1 => {
                     out.extend_from_slice(b"m=");
                     out.extend(words(line.value).take(3).collect::<Vec<_>>().join(&b' '));
-                    codecs
-                        .iter()
-                        .for_each(|codec| _ = write!(out, " {}", codec.payload));
+                    for codec in codecs {
+                        _ = write!(out, " {}", codec.payload);
+                    }
                     out.extend_from_slice(b"\r\n");
                 }
                 b'm' if streams == index + 2 => {
@@ -27,8 +28,8 @@ impl Session<'_> {
                     out.extend_from_slice(line.raw);
                 }
                 b'b' if streams == index + 1 => {}
-                b'a' if streams == index + 1 && name.is_some_and(|it| OF_FORMATS.contains(&it)) => {
-                }
+                b'a' if streams == index + 1
+                    && name.is_some_and(|name| OF_FORMATS.contains(&name)) => {}
                 _ => out.extend_from_slice(line.raw),
             }
         }

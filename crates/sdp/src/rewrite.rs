@@ -1,5 +1,5 @@
-//! Writing a description anew: our own `o=` line, our own addresses and ports, our choice of codecs. One
-//! pass over the lines; whatever has no reason to change is copied byte by byte.
+//! Rewrites an SDP with our own `o=` line, our own addresses and ports, and our choice of codecs. One
+//! pass over the lines; unchanged lines are copied byte by byte.
 
 use std::io::Write as _;
 use std::net::IpAddr;
@@ -102,7 +102,7 @@ impl Session<'_> {
     /// The rewritten SDP, with its lines in the order of RFC 4566 §5. An audio stream with no allowed codec is refused.
     ///
     /// # Errors
-    /// A stream has no port, or no speech and no fax is left for want of a codec.
+    /// A stream has no port, or no audio or fax stream is left because no codec is allowed.
     pub fn rewritten(&self, rewrite: &Rewrite<'_>) -> Result<Vec<u8>, RewriteError> {
         let mut is_odd = self.odd;
         if planted("odd-lines-passed-on") {
@@ -119,8 +119,8 @@ impl Session<'_> {
             rewrite,
             out,
             media: None,
-            speechless: false,
-            carries: false,
+            lacks_codec: false,
+            has_audio_or_fax: false,
         };
         let mut streams = self.media().iter().enumerate();
         // The lines were checked when the session was read.
@@ -134,7 +134,7 @@ impl Session<'_> {
             writer.line(line)?;
         }
         writer.close_stream();
-        if writer.speechless && !writer.carries {
+        if writer.lacks_codec && !writer.has_audio_or_fax {
             return Err(RewriteError::NoCommonCodec);
         }
         Ok(writer.out)
@@ -175,10 +175,10 @@ struct Writer<'r, 's, 'a> {
     rewrite: &'r Rewrite<'r>,
     out: Vec<u8>,
     media: Option<Stream<'s, 'a>>,
-    /// A stream of speech was refused for want of a codec.
-    speechless: bool,
-    /// There is a stream of speech, or a fax.
-    carries: bool,
+    /// An audio stream was refused because none of its codecs is allowed.
+    lacks_codec: bool,
+    /// An audio or fax stream remains.
+    has_audio_or_fax: bool,
 }
 
 impl Writer<'_, '_, '_> {
@@ -259,14 +259,14 @@ impl Writer<'_, '_, '_> {
         let direction = self.direction();
         let fax_rate = self.slow_fax();
         let events = self.media.as_ref().and_then(|stream| stream.events);
-        let says_more = direction.is_some()
+        let appends = direction.is_some()
             || fax_rate.is_some()
             || events.is_some()
             || matches!(
                 self.security(),
                 Security::Sdes(_) | Security::Opportunistic(_)
             );
-        if says_more && !self.out.ends_with(b"\n") {
+        if appends && !self.out.ends_with(b"\n") {
             self.out.extend_from_slice(b"\r\n");
         }
         if let Some((payload, clock_rate)) = events {
@@ -293,7 +293,9 @@ impl Writer<'_, '_, '_> {
             return;
         };
         let keys = keys.clone();
-        keys.iter().for_each(|crypto| crypto.write(&mut self.out));
+        for crypto in keys {
+            crypto.write(&mut self.out);
+        }
     }
 
     fn origin(&mut self, line: Line<'_>, origin: Origin) {
@@ -323,18 +325,20 @@ impl Writer<'_, '_, '_> {
             (codecs, MediaKind::Audio, true, true) => Some(choose(media, codecs)),
             _ => None,
         };
-        let speechless = kept.as_ref().is_some_and(|kept| kept.is_empty());
-        self.speechless |= speechless;
+        let lacks_codec = kept.as_ref().is_some_and(|kept| kept.is_empty());
+        self.lacks_codec |= lacks_codec;
         // A stream needs an address, at media or session level (RFC 4566 §5.7).
-        let is_nowhere = self.rewrite.anchor.is_none() && media.connection.is_none();
-        if media.is_active() && (speechless || is_nowhere || self.rewrite.refused.contains(index)) {
+        let lacks_address = self.rewrite.anchor.is_none() && media.connection.is_none();
+        if media.is_active()
+            && (lacks_codec || lacks_address || self.rewrite.refused.contains(index))
+        {
             refuse(media, &mut self.out);
             if let Some(stream) = &mut self.media {
                 stream.refused = true;
             }
             return Ok(());
         }
-        self.carries |=
+        self.has_audio_or_fax |=
             media.is_active() && matches!(media.kind, MediaKind::Audio | MediaKind::Image);
         let port = match self.rewrite.anchor {
             Some(anchor) if media.is_active() => Some(
@@ -348,10 +352,11 @@ impl Writer<'_, '_, '_> {
         let protocol = self.protocol(media);
         let is_speech =
             media.is_active() && media.kind == MediaKind::Audio && media.transport.is_rtp();
-        let events = self
-            .rewrite
-            .events
-            .filter(|_| is_speech && media.events().is_none());
+        let events = if is_speech && media.events().is_none() {
+            self.rewrite.events
+        } else {
+            None
+        };
         if port.is_none() && kept.is_none() && events.is_none() && protocol == media.protocol {
             self.out.extend_from_slice(line.raw);
             return Ok(());
@@ -385,7 +390,8 @@ impl Writer<'_, '_, '_> {
         }
         self.out.extend_from_slice(line.end());
         if let Some(stream) = &mut self.media {
-            (stream.kept, stream.events) = (kept, events);
+            stream.kept = kept;
+            stream.events = events;
         }
         Ok(())
     }
@@ -399,7 +405,7 @@ impl Writer<'_, '_, '_> {
             name,
             value,
         ) {
-            // A line about a payload type that goes, goes too. `*` in rtcp-fb means all of them.
+            // The attributes of a removed payload type are removed too. `*` in rtcp-fb means all of them.
             let payload = words(value).next().unwrap_or_default();
             if payload != b"*"
                 && number::<u8>(payload).is_none_or(|payload| !kept.contains(&payload))
@@ -417,11 +423,11 @@ impl Writer<'_, '_, '_> {
             return;
         }
         if self.slow_fax().is_some() && is_limit_of_fax(name) {
-            let said = value
-                .and_then(number::<u32>)
-                .filter(|_| name.eq_ignore_ascii_case(RATE));
-            if let (Some(said), Some(stream)) = (said, &mut self.media) {
-                stream.fax_rate = stream.fax_rate.min(said);
+            if name.eq_ignore_ascii_case(RATE)
+                && let Some(rate) = value.and_then(number::<u32>)
+                && let Some(stream) = &mut self.media
+            {
+                stream.fax_rate = stream.fax_rate.min(rate);
             }
             return;
         }
@@ -470,7 +476,9 @@ impl Writer<'_, '_, '_> {
                 }
             }
             // Writing into a vector does not fail.
-            IpAddr::V6(v6) => drop(write!(self.out, "{v6}")),
+            IpAddr::V6(v6) => {
+                _ = write!(self.out, "{v6}");
+            }
         }
     }
 
@@ -645,7 +653,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_rtp_or_secured_otherwise_is_left_alone() {
+    fn streams_without_rtp_or_with_other_keying_are_unchanged() {
         let sdes = || Security::Sdes(SmallVec::from_elem(crypto(1), 1));
         for stream in [
             "image 4000 udptl t38",
@@ -682,7 +690,7 @@ mod tests {
         assert_eq!(got, Ok(expected.to_owned()));
     }
 
-    /// The stream that has an address goes for want of a codec: the other one can't stay alone.
+    /// The stream that has an address has no allowed codec, and the other one can't stay alone.
     #[test]
     fn a_stream_without_an_address_is_refused() {
         let body = "v=0\r\no=- 1 2 IN IP4 h\r\ns=-\r\nt=0 0\r\nm=audio 4000 RTP/AVP 18\r\nc=IN IP4 192.0.2.1\r\n\
@@ -756,7 +764,7 @@ mod tests {
     }
 
     #[test]
-    fn digits_as_events_are_added_to_speech_whose_author_has_none() {
+    fn telephone_event_is_added_to_audio_that_lacks_it() {
         let body = "v=0\r\no=- 1 1 IN IP4 h\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\n\
                     m=audio 4000 RTP/AVP 8 0\r\na=ptime:20\r\nm=audio 4002 RTP/AVP 8 97\r\n\
                     a=rtpmap:97 telephone-event/8000\r\nm=audio 0 RTP/AVP 8\r\nm=video 4004 RTP/AVP 31\r\n";

@@ -64,10 +64,10 @@ struct Place {
 
 impl Place {
     fn of(kind: u8, stream: u8) -> Place {
-        match media_rank(kind).filter(|_| stream > 0) {
-            Some(rank) => Place { stream, rank },
-            None if kind == b'm' => Place { stream, rank: 0 },
-            None => Place {
+        match media_rank(kind) {
+            Some(rank) if stream > 0 => Place { stream, rank },
+            _ if kind == b'm' => Place { stream, rank: 0 },
+            _ => Place {
                 stream: 0,
                 rank: session_rank(kind).unwrap_or(u8::MAX),
             },
@@ -98,7 +98,7 @@ mod tests {
 
     /// RFC 4566 §5: the order in which lines stand.
     #[test]
-    fn lines_go_where_they_belong() {
+    fn lines_are_sorted_into_rfc_order() {
         let tidy = format!("{HEAD}{C}t=0 0\r\na=tool:x\r\n{M}{C}b=AS:64\r\na=ptime:20\r\n");
         check(
             &format!("{HEAD}t=0 0\r\n{C}a=tool:x\r\n{M}a=ptime:20\r\nb=AS:64\r\n{C}"),
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_must_be_there_is_added_and_what_says_nothing_goes() {
+    fn mandatory_lines_are_added_and_unreadable_ones_removed() {
         let tidy = format!("v=0\r\no=- 0 0 IN IP4 0.0.0.0\r\ns=-\r\n{C}t=0 0\r\n{M}");
         check(&format!("{C}{M}"), &tidy);
         check(

@@ -26,7 +26,7 @@ fn every_seed_is_a_description() {
 }
 
 #[test]
-fn fr37_no_damage_breaks_a_promise() {
+fn fr37_damaged_bodies_keep_the_invariants() {
     // A fixed course of damage: xorshift from a constant.
     let mut state = 0x9E37_79B9_7F4A_7C15_u64;
     let mut next = |bound: usize| {
@@ -67,19 +67,25 @@ fn every_rtpmap_counts_however_many_there_are() {
         let mut body =
             "v=0\r\no=- 1 1 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\nm=audio 4000 RTP/AVP"
                 .to_owned();
-        body.extend(payloads.iter().map(|it| format!(" {it}")));
+        body.extend(payloads.iter().map(|payload| format!(" {payload}")));
         body += " 120\r\n";
         body.extend(
             payloads
                 .iter()
-                .map(|it| format!("a=rtpmap:{it} c{it}/8000\r\n")),
+                .map(|payload| format!("a=rtpmap:{payload} c{payload}/8000\r\n")),
         );
         body += "a=rtpmap:120 telephone-event/8000\r\n";
         let session = sdp::Session::parse(body.as_bytes()).unwrap();
         let audio = session.audio().unwrap();
-        let mut names: Vec<String> = payloads.iter().map(|it| format!("c{it}")).collect();
+        let mut names: Vec<String> = payloads
+            .iter()
+            .map(|payload| format!("c{payload}"))
+            .collect();
         names.push("telephone-event".to_owned());
-        assert_eq!(audio.codecs().map(|it| it.name).collect::<Vec<_>>(), names);
+        assert_eq!(
+            audio.codecs().map(|codec| codec.name).collect::<Vec<_>>(),
+            names
+        );
         assert_eq!(audio.events(), Some(120));
     }
 }
