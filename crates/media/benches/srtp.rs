@@ -44,7 +44,8 @@ fn seal(sender: &mut Sender, packet: &mut [u8], header: &RtpHeader) -> usize {
 
 fn packets(criterion: &mut Criterion) {
     for suite in SrtpSuite::ALL {
-        let (mut sender, mut sequence) = (Sender::new(key(suite, 1), None), 0);
+        let mut sender = Sender::new(key(suite, 1), None);
+        let mut sequence = 0;
         criterion.bench_function(&format!("{} seals a packet", suite.name()), |b| {
             b.iter_batched(
                 || next(&mut sequence),
@@ -52,7 +53,8 @@ fn packets(criterion: &mut Criterion) {
                 BatchSize::SmallInput,
             );
         });
-        let (mut peer, mut sequence) = (Sender::new(key(suite, 1), None), 0);
+        let mut peer = Sender::new(key(suite, 1), None);
+        let mut sequence = 0;
         let mut receiver = Receiver::new(key(suite, 1), Vec::new());
         criterion.bench_function(&format!("{} opens a packet", suite.name()), |b| {
             b.iter_batched(

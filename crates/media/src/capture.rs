@@ -59,9 +59,9 @@ impl Capture {
                 .get_mut(start..)
                 .unwrap_or_default()
                 .chunks_mut(4);
-            events
-                .filter_map(|event| event.first_mut())
-                .for_each(|code| *code = MASK);
+            for code in events.filter_map(|event| event.first_mut()) {
+                *code = MASK;
+            }
         }
         self.last = Some(local);
     }

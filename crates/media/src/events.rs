@@ -59,7 +59,8 @@ impl Events {
     /// every packet must not cause a commit per packet.
     pub fn request_mark(&mut self, now: Instant, endpoint: EndpointId, mark: SrtpMark) {
         if now.since(self.marks_since) >= Duration::from_secs(1) {
-            (self.marks_since, self.marks) = (now, 0);
+            self.marks_since = now;
+            self.marks = 0;
         }
         if self.marks < MARKS_PER_S_MAX {
             self.marks += 1;

@@ -65,7 +65,7 @@ impl Link {
         !self.has_transform() && !self.is_paused && !self.is_cut
     }
 
-    /// What the transform has left out of the source's stream.
+    /// The packets that the transform has omitted from the source's stream.
     pub fn omitted(&self) -> Option<Omitted> {
         match &self.transform {
             Transform::Pass | Transform::Law(_) => None,

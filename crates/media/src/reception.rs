@@ -5,9 +5,9 @@ use machine::Instant;
 use crate::offload::Position;
 use crate::packet::RtpHeader;
 
-/// A gap in sequence numbers up to this counts as loss; a larger one as a new beginning (RFC 3550 A.1).
+/// A gap in sequence numbers up to this counts as loss; a larger one as a restart (RFC 3550 A.1).
 const DROPOUT_MAX: u16 = 3000;
-/// A packet up to this far behind the newest is late, not a new beginning (RFC 3550 A.1).
+/// A packet up to this far behind the newest is late, not a restart (RFC 3550 A.1).
 const MISORDER_MAX: u16 = 100;
 
 /// The reception state of one direction.
@@ -34,7 +34,7 @@ struct Source {
     /// The last packet's transit time in ticks, modulo 2³².
     transit: u32,
     timestamp: u32,
-    /// The number that would confirm a new beginning (RFC 3550 A.1).
+    /// The number that would confirm a restart (RFC 3550 A.1).
     confirming: Option<u16>,
 }
 
@@ -116,7 +116,8 @@ impl Reception {
 
     /// Whether the next packet may confirm a new sequence.
     pub(crate) fn is_in_doubt(&self) -> bool {
-        self.source.is_some_and(|it| it.confirming.is_some())
+        self.source
+            .is_some_and(|source| source.confirming.is_some())
     }
 
     /// Takes the state after so many packets that the kernel has counted.
@@ -139,8 +140,9 @@ impl Reception {
             timestamp,
             confirming: None,
         });
-        (self.received, self.jitter_x16, self.clock_rate) =
-            (self.received + packets, jitter_x16, clock_rate.max(1));
+        self.received += packets;
+        self.jitter_x16 = jitter_x16;
+        self.clock_rate = clock_rate.max(1);
     }
 
     /// Starts counting a new source, or one that restarted its sequence numbers.
@@ -168,7 +170,7 @@ impl Source {
         self.newest - self.base + 1
     }
 
-    /// Takes the next sequence number; false if the sender began anew (A.1: two in a row far away).
+    /// Takes the next sequence number; false if the sender restarted its sequence (A.1: two in a row far away).
     #[inline]
     fn advance(&mut self, sequence: u16) -> bool {
         let step = sequence.wrapping_sub(self.newest as u16);
@@ -265,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_source_or_a_far_jump_begins_anew_without_loss() {
+    fn a_new_source_or_a_large_jump_restarts_without_loss() {
         let mut stream = Stream::new();
         stream.packet(0, 0).packet(2, 0); // one lost
         stream.ssrc = 2;

@@ -62,7 +62,7 @@ mod tests {
             samples
                 .iter()
                 .zip(0..)
-                .map(|(it, n)| f64::from(*it) * wave(TAU * hertz * f64::from(n) / 8_000.0))
+                .map(|(sample, n)| f64::from(*sample) * wave(TAU * hertz * f64::from(n) / 8_000.0))
                 .sum()
         };
         term(f64::sin).hypot(term(f64::cos)) * 2.0 / samples.len() as f64

@@ -38,10 +38,9 @@ pub(crate) struct Router {
 
 impl Router {
     pub fn new(now: Instant) -> Router {
-        let (endpoints, links) = (SmallVec::new(), SmallVec::new());
         Router {
-            endpoints,
-            links,
+            endpoints: SmallVec::new(),
+            links: SmallVec::new(),
             events: Events::new(now),
             capture: None,
             scratch: Vec::new(),
@@ -63,11 +62,9 @@ impl Router {
             .resize_with(self.endpoints.len().max(id.index() + 1), || {
                 Endpoint::Vacant
             });
-        self.endpoints
-            .get_mut(id.index())
-            .into_iter()
-            .zip([endpoint])
-            .for_each(|(place, it)| *place = it);
+        if let Some(slot) = self.endpoints.get_mut(id.index()) {
+            *slot = endpoint;
+        }
     }
 
     /// Adds a link without a transform. A link from a player pauses the RTP of all other peers to the same endpoint.
@@ -131,7 +128,7 @@ impl Router {
         }
         let is_relayed =
             self.forward(now, endpoint, packet, buffer, deliver) && component == Component::Rtp;
-        if let Some(source) = self.udp_mut(endpoint).filter(|_| is_relayed) {
+        if is_relayed && let Some(source) = self.udp_mut(endpoint) {
             source.count_relayed();
         }
         Ok(())
@@ -204,7 +201,8 @@ impl Router {
         let side = [RelaySide::Ingress, RelaySide::Egress]
             .get(source.index())
             .copied();
-        let (mut rest, mut is_sent) = (links.as_mut_slice(), false);
+        let mut rest = links.as_mut_slice();
+        let mut is_sent = false;
         while let [link, later @ ..] = rest {
             rest = later;
             if link.from() != source {
@@ -221,7 +219,7 @@ impl Router {
                     };
                     let sent = link
                         .carry(packet, buffer, events)
-                        .and_then(|it| destination.send(now, it, buffer, events));
+                        .and_then(|packet| destination.send(now, packet, buffer, events));
                     is_sent |= sent.is_ok();
                     deliver(
                         link.to(),
@@ -267,9 +265,10 @@ impl Router {
     /// The rule for an endpoint's RTP, if that follows one plain link and is not captured.
     pub fn offload(&self, from: EndpointId) -> Option<Offload> {
         let mut links = self.links.iter().filter(|link| link.from() == from);
-        let link = links
-            .next()
-            .filter(|it| it.is_plain() && links.next().is_none() && self.capture.is_none())?;
+        let link = links.next()?;
+        if !link.is_plain() || links.next().is_some() || self.capture.is_some() {
+            return None;
+        }
         self.udp(from)?.offload(self.udp(link.to())?)
     }
 

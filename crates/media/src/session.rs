@@ -70,7 +70,8 @@ impl RelaySession {
     /// Applies the entry of a new offer or answer. A side that signals another address is received and served only there from
     /// now on. Every latch opens again, but a learned address stays in use until another is learned.
     pub fn update(&mut self, now: Instant, entry: RelayEntry) {
-        (self.unleased, self.tap) = (entry.unleased, entry.tap);
+        self.unleased = entry.unleased;
+        self.tap = entry.tap;
         if let Some(capture) = self.router.capture_mut() {
             capture.set_tap(entry.tap);
         }
@@ -116,7 +117,7 @@ impl RelaySession {
         if self
             .router
             .processor_mut(PROCESSOR)
-            .is_some_and(|it| it.attachments().is_recorder(from))
+            .is_some_and(|processor| processor.attachments().is_recorder(from))
         {
             return Verdict::Drop(DropReason::Stranger);
         }
@@ -136,10 +137,9 @@ impl RelaySession {
 
     /// Queues a DTMF digit that a side sent by SIP INFO.
     pub fn press(&mut self, now: Instant, side: RelaySide, digit: char, ms: u16) {
-        self.router
-            .processor_mut(PROCESSOR)
-            .into_iter()
-            .for_each(|it| it.press(now, side.other(), (digit, ms), true));
+        if let Some(processor) = self.router.processor_mut(PROCESSOR) {
+            processor.press(now, side.other(), (digit, ms), true);
+        }
         if let Some(link) = self.link_from(side) {
             link.press(digit, ms);
         }
@@ -227,10 +227,8 @@ impl RelaySession {
             .router
             .poll_event()
             .map(|(endpoint, event)| (side(endpoint), event));
-        let (id, (side, event)) = (
-            self.id,
-            next.or_else(|| self.router.processor_mut(PROCESSOR)?.poll_event())?,
-        );
+        let id = self.id;
+        let (side, event) = next.or_else(|| self.router.processor_mut(PROCESSOR)?.poll_event())?;
         Some(match event {
             Event::Latched(remote) => RelayEvent::Latched { id, side, remote },
             Event::Silent => RelayEvent::Silent { id, side },

@@ -15,14 +15,12 @@ pub(crate) struct Translation {
 impl Translation {
     pub fn new(from: &AudioFormat, to: &AudioFormat) -> Translation {
         let audio = from.received.iter().map(|(payload, codec)| {
-            (
-                *payload,
-                to.payload,
-                codec
-                    .law()
-                    .filter(|_| *codec != to.codec)
-                    .map(codec::translation),
-            )
+            let table = if *codec == to.codec {
+                None
+            } else {
+                codec.law().map(codec::translation)
+            };
+            (*payload, to.payload, table)
         });
         let sent = if let DigitMethod::Events(format) = to.digits {
             Some(format.payload)
@@ -32,7 +30,7 @@ impl Translation {
         let events = from
             .received_events
             .iter()
-            .filter_map(|it| Some((it.payload, sent?, None)));
+            .filter_map(|event| Some((event.payload, sent?, None)));
         Translation {
             payloads: events.chain(audio).collect(),
         }
@@ -45,19 +43,16 @@ impl Translation {
             .payloads
             .iter()
             .find(|(known, ..)| *known == header.payload)?;
-        let padding = bytes
-            .last()
-            .filter(|_| bytes.first().is_some_and(|flags| flags & 0x20 != 0));
-        let (start, end) = (
-            header_length(bytes)?,
-            bytes
-                .len()
-                .checked_sub(padding.map_or(0, |it| usize::from(*it)))?,
-        );
-        bytes
-            .get_mut(1)
-            .into_iter()
-            .for_each(|kind| *kind = *kind & 0x80 | payload);
+        let is_padded = bytes.first().is_some_and(|flags| flags & 0x20 != 0);
+        let padding = match bytes.last() {
+            Some(count) if is_padded => usize::from(*count),
+            _ => 0,
+        };
+        let start = header_length(bytes)?;
+        let end = bytes.len().checked_sub(padding)?;
+        if let Some(kind) = bytes.get_mut(1) {
+            *kind = *kind & 0x80 | payload;
+        }
         if planted("other-law-dropped") {
             return None;
         }

@@ -230,7 +230,7 @@ const EXTENSIBLE: u16 = 0xFFFE;
 
 #[derive(Clone, Copy)]
 enum Coding {
-    /// So many octets a sample, the lowest first.
+    /// Little-endian integers of this many octets.
     Pcm(usize),
     /// IEEE 754 of so many octets, with full scale at 1.
     Float(usize),
@@ -312,16 +312,16 @@ mod tests {
 
     #[test]
     fn a_length_that_was_never_filled_in_does_not_matter() {
-        for said in [0u32, u32::MAX] {
+        for declared in [0u32, u32::MAX] {
             let mut file = wave(1, 1, 8000, 16, &pcm(&[1, 2, 3]));
             let at = file.len() - 10;
-            file[at..at + 4].copy_from_slice(&said.to_le_bytes());
+            file[at..at + 4].copy_from_slice(&declared.to_le_bytes());
             assert_eq!(read_wave(&file).unwrap(), [1, 2, 3]);
         }
     }
 
     #[test]
-    fn what_is_no_sound_is_refused_with_its_reason() {
+    fn a_file_that_is_not_audio_is_rejected_with_a_reason() {
         let check = |bytes: &[u8], error: WaveError| assert_eq!(read_wave(bytes), Err(error));
         check(b"", WaveError::NotWave);
         check(b"name,number", WaveError::NotWave);
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bytes_make_it_panic() {
+    fn arbitrary_bytes_cause_no_panic() {
         let whole = wave(1, 2, 8_000, 24, &[7; 60]);
         for cut in 0..whole.len() {
             let _ = read_wave(&whole[..cut]);

@@ -15,7 +15,7 @@ fn the_seed_holds_valid_rtp_and_rtcp() {
 }
 
 #[test]
-fn no_damage_breaks_a_promise() {
+fn damaged_packets_keep_the_invariants() {
     // A fixed course of damage: xorshift from a constant.
     let mut state = 0x2545_F491_4F6C_DD1D_u64;
     let mut next = |bound: usize| {

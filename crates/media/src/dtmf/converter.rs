@@ -30,7 +30,7 @@ const ENDS: u8 = 3;
 const LOST: u32 = 800;
 /// A timestamp more than a second behind the generated audio means that the stream's clock jumped.
 const PAST_MAX: i32 = 8_000;
-/// A late packet is this far behind at most; one further back begins anew (RFC 3550 A.1).
+/// A late packet is this far behind at most; one further back starts a new sequence (RFC 3550 A.1).
 const LATE_MAX: i16 = 100;
 /// The maximum number of queued digits, more than a user types ahead.
 const PRESSES_MAX: usize = 32;
@@ -45,7 +45,7 @@ pub(crate) fn key(event: u8) -> Option<char> {
 /// The event of a key.
 pub(crate) fn event_code(key: char) -> u8 {
     KEYS.iter()
-        .position(|it| char::from(*it) == key)
+        .position(|known| char::from(*known) == key)
         .unwrap_or_default() as u8
 }
 
@@ -133,15 +133,15 @@ impl Converter {
         }
     }
 
-    /// Applies the methods of a new offer or answer. A running digit goes on if only a law or a payload type changes.
+    /// Applies the methods of a new offer or answer. A running digit continues if only a law or a payload type changes.
     pub fn change(&mut self, from: DigitsAs, to: DigitsAs) {
-        let goes_on = is_same_method(from, self.from) && is_same_method(to, self.to);
+        let continues = is_same_method(from, self.from) && is_same_method(to, self.to);
         if from != self.from || to != self.to {
             self.law = None;
         }
         self.from = from;
         self.to = to;
-        if !goes_on {
+        if !continues {
             self.reset();
         }
     }
@@ -185,12 +185,12 @@ impl Converter {
             .presses
             .front()
             .filter(|press| press.is_over && self.to == DigitsAs::Info)?;
-        let typed = (
+        let digit = (
             press.key,
             u16::try_from(press.lasted / 8).unwrap_or(u16::MAX),
         );
         self.presses.pop_front();
-        Some(typed)
+        Some(digit)
     }
 
     /// Converts the packet in the first `length` octets in place. Returns the outgoing header and length, unless it is
@@ -206,7 +206,10 @@ impl Converter {
         let number = match self.numbers.take(&header) {
             Order::Next(number) => number,
             Order::Late(number) => {
-                return self.numbered(header, number.filter(|_| !is_event)?, buffer, length);
+                if is_event {
+                    return None;
+                }
+                return self.numbered(header, number?, buffer, length);
             }
         };
         let slot = {
@@ -222,10 +225,9 @@ impl Converter {
             Action::Mute => {
                 let law = self.law.unwrap_or(Law::A);
                 // The padding becomes silence, too.
-                buffer
-                    .first_mut()
-                    .into_iter()
-                    .for_each(|flags| *flags &= !0x20);
+                if let Some(flags) = buffer.first_mut() {
+                    *flags &= !0x20;
+                }
                 buffer.get_mut(start..length)?.fill(encode(law, 0));
                 self.numbered(header, number, buffer, length)
             }
@@ -268,8 +270,9 @@ impl Converter {
 
     fn receive_event(&mut self, header: &RtpHeader, payload: &[u8]) -> Option<Slot> {
         let &[code, flags, d0, d1] = payload.first_chunk::<4>()?;
-        let (key, is_over, duration) =
-            (key(code)?, flags & 0x80 != 0, u16::from_be_bytes([d0, d1]));
+        let key = key(code)?;
+        let is_over = flags & 0x80 != 0;
+        let duration = u16::from_be_bytes([d0, d1]);
         let known = self
             .event
             .filter(|known| known.timestamp == header.timestamp);
@@ -277,7 +280,7 @@ impl Converter {
         let duration = duration.max(before);
         let samples = |ticks: u16| u32::from(ticks) * 8_000 / clock_rate(self.from);
         let grown = samples(duration) - samples(before);
-        let goes_on = self.event.is_some_and(|last| {
+        let continues = self.event.is_some_and(|last| {
             // A key that is held for long is sent as several segments (§2.5.1.3).
             !last.is_over && last.timestamp.wrapping_add(last.duration.into()) == header.timestamp
         });
@@ -288,7 +291,7 @@ impl Converter {
             is_over: is_over || had_ended,
         });
         match self.held() {
-            Some(press) if press.key == key && (known.is_some() || goes_on) => {
+            Some(press) if press.key == key && (known.is_some() || continues) => {
                 press.lasted += grown;
                 press.is_over = is_over;
             }
@@ -297,12 +300,11 @@ impl Converter {
                 if let Some(press) = held {
                     press.is_over = true; // Its end was lost.
                 }
-                let (lasted, began) = (grown, Some(header.timestamp));
                 self.push(Press {
                     key,
-                    lasted,
+                    lasted: grown,
                     is_over,
-                    began,
+                    began: Some(header.timestamp),
                 });
             }
         }
@@ -424,8 +426,10 @@ impl Converter {
         let segment = outgoing.segments.advance(ticks(outgoing.duration, self.to));
         let is_over = press.is_over && outgoing.duration >= press.lasted && !segment.is_continued;
         outgoing.ends += u8::from(is_over);
-        self.outgoing = Some(outgoing).filter(|outgoing| outgoing.ends < ENDS);
-        if self.outgoing.is_none() {
+        if outgoing.ends < ENDS {
+            self.outgoing = Some(outgoing);
+        } else {
+            self.outgoing = None;
             self.presses.pop_front();
         }
         let code = event_code(press.key);
@@ -490,7 +494,8 @@ impl Converter {
         }
         if press.is_over {
             self.presses.pop_front();
-            (self.tone_sent, self.pause) = (0, PAUSE - 1);
+            self.tone_sent = 0;
+            self.pause = PAUSE - 1;
         }
         0
     }
@@ -531,14 +536,15 @@ fn replace(
         return Action::Omit;
     };
     let [s0, s1] = header.sequence.to_be_bytes();
-    let ([t0, t1, t2, t3], [c0, c1, c2, c3]) =
-        (header.timestamp.to_be_bytes(), header.ssrc.to_be_bytes());
+    let [t0, t1, t2, t3] = header.timestamp.to_be_bytes();
+    let [c0, c1, c2, c3] = header.ssrc.to_be_bytes();
     let kind = header.payload | u8::from(is_marked) << 7;
     *head = [0x80, kind, s0, s1, t0, t1, t2, t3, c0, c1, c2, c3];
-    let length = payload
-        .zip(rest)
-        .map(|(octet, place)| *place = octet)
-        .count();
+    let mut length = 0;
+    for (octet, place) in payload.zip(rest) {
+        *place = octet;
+        length += 1;
+    }
     Action::Replace(header, head.len() + length)
 }
 
@@ -578,7 +584,10 @@ impl Renumbering {
             }
             Some(..0) => {}
             // A new or restarted source keeps its own numbers.
-            Some(_) | None => (self.omitted, self.octets) = (0, 0),
+            Some(_) | None => {
+                self.omitted = 0;
+                self.octets = 0;
+            }
         }
         self.newest = Some((header.ssrc, number));
         Order::Next(number.wrapping_sub(self.omitted))
@@ -592,7 +601,8 @@ impl Renumbering {
     }
 
     fn omit(&mut self, number: u16) {
-        (self.omitted, self.last) = (self.omitted.wrapping_add(1), number);
+        self.omitted = self.omitted.wrapping_add(1);
+        self.last = number;
     }
 }
 

@@ -22,7 +22,7 @@ pub(crate) fn correct(mut compound: &mut [u8], sent: Option<Omitted>, received: 
         // RFC 3550 §6.4.1 and §6.4.2.
         let blocks = match (kind, words) {
             (SENDER_REPORT, [_, ssrc, _, _, _, packets, octets, blocks @ ..]) => {
-                if let Some(sent) = sent.filter(|it| it.ssrc.to_be_bytes() == *ssrc) {
+                if let Some(sent) = sent.filter(|sent| sent.ssrc.to_be_bytes() == *ssrc) {
                     add(packets, u32::from(sent.packets).wrapping_neg());
                     add(octets, sent.octets.wrapping_neg());
                 }
@@ -37,7 +37,8 @@ pub(crate) fn correct(mut compound: &mut [u8], sent: Option<Omitted>, received: 
             .iter_mut()
             .take(usize::from(flags & 0x1f))
         {
-            if let Some(received) = received.filter(|it| it.ssrc.to_be_bytes() == *ssrc) {
+            if let Some(received) = received.filter(|received| received.ssrc.to_be_bytes() == *ssrc)
+            {
                 add(highest, received.packets.into());
             }
         }

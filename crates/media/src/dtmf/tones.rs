@@ -53,7 +53,7 @@ const STRICT: Limits = Limits {
     high: 2.6,
     low: 6.4,
 };
-/// For gateways that break them.
+/// For gateways whose tones are outside those limits.
 const RELAXED: Limits = Limits {
     amplitude: 400.0,
     share: 0.7,
@@ -111,7 +111,7 @@ impl ToneDetector {
 
     /// The key that is pressed, and for how many samples it was.
     pub(crate) fn pressed(&self) -> Option<(char, u32)> {
-        self.pressed.map(|it| (it.key, it.lasted))
+        self.pressed.map(|pressed| (pressed.key, pressed.lasted))
     }
 
     /// Whether the latest samples may be part of a digit.
@@ -124,23 +124,19 @@ impl ToneDetector {
             Some((known, times)) if known == key => (key, times.saturating_add(1)),
             _ => (key, 1),
         });
-        self.pressed = self.pressed.and_then(|it| {
-            let since = HOP as u32 * u32::from(it.misses + 1);
-            match key == Some(it.key) {
-                true => Some(Pressed {
-                    misses: 0,
-                    lasted: it.lasted + since,
-                    ..it
-                }),
-                false => Some(Pressed {
-                    misses: it.misses + 1,
-                    ..it
-                })
-                .filter(|it| it.misses < MISSES),
+        if let Some(pressed) = &mut self.pressed {
+            if key == Some(pressed.key) {
+                pressed.lasted += HOP as u32 * u32::from(pressed.misses + 1);
+                pressed.misses = 0;
+            } else {
+                pressed.misses += 1;
+                if pressed.misses >= MISSES {
+                    self.pressed = None;
+                }
             }
-        });
+        }
         let (begun, _) = self.now.filter(|(_, times)| *times >= HITS)?;
-        if self.pressed.is_some_and(|it| it.key == begun) {
+        if self.pressed.is_some_and(|pressed| pressed.key == begun) {
             return None;
         }
         let lasted = (WINDOW + HOP * usize::from(HITS - 1)) as u32;
@@ -161,17 +157,17 @@ impl Limits {
         if energy < 2.0 * least {
             return None;
         }
-        let ([a, b, c, d], [e, f, g, h]) = (LOW, HIGH);
+        let [a, b, c, d] = LOW;
+        let [e, f, g, h] = HIGH;
         let energies = energies(window, [a, b, c, d, e, f, g, h]);
         let (lows, highs) = energies.split_at(LOW.len());
-        let ((row, low), (column, high)) = (strongest(lows)?, strongest(highs)?);
+        let (row, low) = strongest(lows)?;
+        let (column, high) = strongest(highs)?;
         if low + high < energy * self.near {
             return None;
         }
-        let (low, high) = (
-            self.pitched(window, *LOW.get(row)?)?,
-            self.pitched(window, *HIGH.get(column)?)?,
-        );
+        let low = self.pitched(window, *LOW.get(row)?)?;
+        let high = self.pitched(window, *HIGH.get(column)?)?;
         let is_loud = low >= least && high >= least;
         let is_even = high <= low * self.high && low <= high * self.low;
         let is_all = low + high >= energy * self.share;
@@ -206,15 +202,19 @@ fn strongest(energies: &[f32]) -> Option<(usize, f32)> {
 /// one.
 fn energies<const N: usize>(window: &[f32], hertz: [f32; N]) -> [f32; N] {
     let coefficients = hertz.map(|hertz| 2.0 * (TAU * hertz / 8_000.0).cos());
-    let (mut last, mut before) = ([0.0f32; N], [0.0f32; N]);
+    let mut last = [0.0f32; N];
+    let mut before = [0.0f32; N];
     for sample in window {
         for ((last, before), coefficient) in last.iter_mut().zip(&mut before).zip(&coefficients) {
             let next = sample + coefficient * *last - *before;
-            (*before, *last) = (*last, next);
+            *before = *last;
+            *last = next;
         }
     }
     let power = |at: usize| {
-        let (last, before, coefficient) = (last.get(at)?, before.get(at)?, coefficients.get(at)?);
+        let last = last.get(at)?;
+        let before = before.get(at)?;
+        let coefficient = coefficients.get(at)?;
         Some(last * last + before * before - coefficient * last * before)
     };
     std::array::from_fn(|at| 2.0 * power(at).unwrap_or_default() / window.len() as f32)
@@ -222,7 +222,7 @@ fn energies<const N: usize>(window: &[f32], hertz: [f32; N]) -> [f32; N] {
 
 /// A sample of a key's tones, the low one at -10 dBm0 and the high one 2 dB above it, as lines damp it more.
 pub(crate) fn tone(key: char, place: u32) -> i16 {
-    let find = |row: &[char; 4]| row.iter().position(|it| *it == key);
+    let find = |row: &[char; 4]| row.iter().position(|known| *known == key);
     let found = KEYS
         .iter()
         .enumerate()
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_is_heard_once_however_long_it_is_pressed() {
+    fn every_key_is_detected_once_however_long_it_is_pressed() {
         let all: Vec<i16> = (0..16)
             .flat_map(|key| {
                 let pitches = [LOW[key / 4], HIGH[key % 4]];
@@ -319,7 +319,7 @@ mod tests {
 
     /// `media.dtmf_relaxed` (EX27), and its twin.
     #[test]
-    fn ex27_sloppy_tones_count_where_they_may() {
+    fn ex27_tones_outside_q24_are_detected_only_in_relaxed_mode() {
         for sloppy in [
             five([amplitude(-12.0), amplitude(-4.0)], 60, 0.0),
             five([amplitude(-31.0); 2], 60, 0.0),
@@ -340,7 +340,7 @@ mod tests {
 
     /// Table A-1: a pause of 40 ms is one.
     #[test]
-    fn the_same_key_counts_again_behind_40_ms() {
+    fn the_same_key_is_detected_again_after_40_ms() {
         for phase in 0..80 {
             let twice = tones([770.0, 1336.0], [5_000.0; 2], (40, 40)).repeat(2);
             assert_eq!(

@@ -45,26 +45,19 @@ impl DigitReceiver {
                 .replace(header.timestamp)
                 .map(|last| header.timestamp.wrapping_sub(last));
             // The next segment of a long event is the same digit (RFC 4733 §2.5.1.3).
-            let is_new = !matches!(elapsed, Some(0 | SEGMENT_TICKS));
-            (
-                payload
-                    .first()
-                    .filter(|_| is_new)
-                    .and_then(|event| key(*event))?,
-                true,
-            )
+            if matches!(elapsed, Some(0 | SEGMENT_TICKS)) {
+                return None;
+            }
+            (key(*payload.first()?)?, true)
         } else {
             let law = [Law::Mu, Law::A]
                 .into_iter()
                 .find(|law| law.payload() == header.payload)?;
-            (
-                self.tones
-                    .detect(payload.iter().map(|octet| decode(law, *octet)))?,
-                false,
-            )
+            let samples = payload.iter().map(|octet| decode(law, *octet));
+            (self.tones.detect(samples)?, false)
         };
         let is_known = self.digit.is_some_and(|(known, at, as_event)| {
-            known == digit && as_event != is_event && now.since(at) < SAME
+            known == digit && as_event != is_event && now.since(at) < SAME_DIGIT_WITHIN
         });
         self.digit = Some((digit, now, is_event));
         (!is_known).then_some(digit)
@@ -72,4 +65,4 @@ impl DigitReceiver {
 }
 
 /// A peer may send a digit both as an event and as a tone. Within this time the two count as one digit.
-const SAME: Duration = Duration::from_millis(600);
+const SAME_DIGIT_WITHIN: Duration = Duration::from_millis(600);

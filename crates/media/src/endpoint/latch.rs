@@ -74,7 +74,7 @@ impl Latch {
     pub fn is_replaced_by(&self, config: &SideConfig) -> bool {
         let host = |remote: Option<RelayRemote>| {
             remote
-                .map(|it| it.rtp.ip())
+                .map(|remote| remote.rtp.ip())
                 .filter(|ip| !ip.is_unspecified())
         };
         host(self.signalled)
@@ -90,8 +90,10 @@ impl Latch {
             self.rebinding
                 .signalled(now, self.remote, self.is_replaced_by(config));
             self.ports.signalled(now);
-            (self.signalled, self.latchable) = (config.remote, config.latch);
-            (self.remote, self.is_rtcp_learned) = (remote, false);
+            self.signalled = config.remote;
+            self.latchable = config.latch;
+            self.remote = remote;
+            self.is_rtcp_learned = false;
             self.is_presumed = remote != config.remote;
         }
         self.state = config.latch.map_or(State::Signalled, State::Open);
@@ -152,7 +154,8 @@ impl Latch {
         admission: Admission,
     ) -> bool {
         if admission == Admission::Rebinding {
-            (self.state, self.is_rtcp_learned) = (State::Open(from.ip()), false);
+            self.state = State::Open(from.ip());
+            self.is_rtcp_learned = false;
         }
         let has_moved = match self.state {
             State::Open(ip) => self.close(ip, from),
@@ -226,7 +229,7 @@ impl Latch {
 
     /// Whether any packet from this host can be admitted.
     pub fn knows(&self, host: IpAddr) -> bool {
-        self.latchable == Some(host) || self.remote.is_some_and(|it| it.rtp.ip() == host)
+        self.latchable == Some(host) || self.remote.is_some_and(|remote| remote.rtp.ip() == host)
     }
 
     /// Records packets from the address in use that the kernel has forwarded.
@@ -252,8 +255,10 @@ impl Latch {
 
     /// The RTP address in use, if the last `STEADY_PACKETS` packets all came from it.
     pub fn steady(&self) -> Option<SocketAddr> {
+        if self.symmetric < STEADY_PACKETS {
+            return None;
+        }
         self.destination(Component::Rtp)
-            .filter(|_| self.symmetric >= STEADY_PACKETS)
     }
 }
 

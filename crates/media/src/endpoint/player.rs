@@ -75,17 +75,16 @@ impl Player {
             self.timestamp = self
                 .timestamp
                 .wrapping_add((skipped * SAMPLES as u128) as u32);
-            (self.next_at, self.is_marked) = (self.next_at.max(now), true);
+            self.next_at = self.next_at.max(now);
+            self.is_marked = true;
         }
         if self.side() != Some(speech.to) {
             self.digits = DigitReceiver::new(speech.relaxed);
         }
-        (
-            self.position,
-            self.prompt,
-            self.is_end_reported,
-            self.is_stopped,
-        ) = (0, None, false, false);
+        self.position = 0;
+        self.prompt = None;
+        self.is_end_reported = false;
+        self.is_stopped = false;
         self.is_loading = speech.file().is_some();
         self.speech = speech;
     }
@@ -109,7 +108,9 @@ impl Player {
 
     /// Ends the playback without reporting it as finished.
     pub fn stop(&mut self) {
-        (self.is_stopped, self.is_end_reported, self.prompt) = (true, true, None);
+        self.is_stopped = true;
+        self.is_end_reported = true;
+        self.prompt = None;
     }
 
     /// The side that is played to; `None` once stopped.
@@ -124,7 +125,9 @@ impl Player {
             (is_current, &self.speech.sound)
         {
             let from = from.as_millis() as usize * (RATE as usize / 1000);
-            (self.position, self.prompt, self.is_loading) = (from, prompt, false);
+            self.position = from;
+            self.prompt = prompt;
+            self.is_loading = false;
         }
     }
 
@@ -152,10 +155,8 @@ impl Player {
             ssrc: self.speech.ssrc,
         };
         let (head, rest) = buffer.split_first_chunk_mut::<12>()?;
-        let ([s0, s1], [t0, t1, t2, t3]) = (
-            header.sequence.to_be_bytes(),
-            header.timestamp.to_be_bytes(),
-        );
+        let [s0, s1] = header.sequence.to_be_bytes();
+        let [t0, t1, t2, t3] = header.timestamp.to_be_bytes();
         let [c0, c1, c2, c3] = header.ssrc.to_be_bytes();
         let marker = u8::from(std::mem::take(&mut self.is_marked)) << 7;
         *head = [
@@ -180,7 +181,8 @@ impl Player {
     }
 
     fn fill(&self, payload: &mut [u8]) {
-        let (law, position) = (self.speech.law, self.position);
+        let law = self.speech.law;
+        let position = self.position;
         match (&self.speech.sound, &self.prompt) {
             (Sound::Prompt { .. }, Some(prompt)) => prompt.copy_once(law, position, payload),
             (Sound::Music { .. }, Some(music)) if music.length() > 0 => {

@@ -34,7 +34,8 @@ impl Rebinding {
     /// The SDP named another address while `remote` was in use. A replaced peer is ignored at once. After a change of the
     /// port alone, the old stream is ignored as soon as the new one arrives.
     pub fn signalled(&mut self, now: Instant, remote: Option<RelayRemote>, is_replaced: bool) {
-        let (ssrc, stale_until) = (self.ssrc, if is_replaced { now + MOVING } else { now });
+        let ssrc = self.ssrc;
+        let stale_until = if is_replaced { now + MOVING } else { now };
         self.previous = remote.map(|remote| {
             Box::new(Previous {
                 remote,

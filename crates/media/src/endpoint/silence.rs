@@ -31,23 +31,27 @@ impl Silence {
     /// Applies an offer or answer. The timer starts when a limit is first set, and again when the peer leaves hold.
     pub fn update(&mut self, now: Instant, limit: Option<Duration>, is_expected: bool) {
         if is_expected && !self.is_expected {
-            (self.since, self.is_reported) = (now, false);
+            self.since = now;
+            self.is_reported = false;
         }
         if self.limit.is_none() {
             self.since = now;
         }
-        (self.limit, self.is_expected) = (limit, is_expected);
+        self.limit = limit;
+        self.is_expected = is_expected;
     }
 
     /// Gives a new peer the whole limit.
     pub const fn restart(&mut self, now: Instant) {
-        (self.since, self.is_announced) = (now, false);
+        self.since = now;
+        self.is_announced = false;
     }
 
     /// Media was received. Returns true if that ends a reported silence.
     #[inline]
     pub const fn received(&mut self, now: Instant, is_comfort_noise: bool) -> bool {
-        (self.since, self.is_announced) = (now, is_comfort_noise);
+        self.since = now;
+        self.is_announced = is_comfort_noise;
         std::mem::replace(&mut self.is_reported, false)
     }
 
@@ -63,9 +67,10 @@ impl Silence {
     }
 
     pub fn deadline(&self) -> Option<Instant> {
-        self.limit
-            .filter(|_| self.is_expected && !self.is_reported && !self.is_announced)
-            .map(|limit| self.since + limit)
+        if !self.is_expected || self.is_reported || self.is_announced {
+            return None;
+        }
+        self.limit.map(|limit| self.since + limit)
     }
 
     /// Returns true once per silence, when the deadline has passed.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use machine::Instant;
 
-/// So many packets of a doubtful stream are dropped: four of 20 ms outlast the gap between two of 60 ms.
+/// The number of packets dropped from an unconfirmed stream: four of 20 ms outlast the gap between two of 60 ms.
 const RUN: u16 = 4;
 /// A stream that has run beside the peer's own needs five seconds of its silence, at 20 ms a packet.
 const RUN_MAX: u16 = 250;
@@ -47,7 +47,8 @@ impl SourcePorts {
     pub fn accepts(&mut self, signalled: SocketAddr, from: SocketAddr, ssrc: u32) -> bool {
         if from == signalled {
             self.clashes = self.clashes.saturating_add(u16::from(self.run > 0));
-            (self.own, self.run) = (Some(ssrc), 0);
+            self.own = Some(ssrc);
+            self.run = 0;
             return true;
         }
         let is_doubtful = match self.own {

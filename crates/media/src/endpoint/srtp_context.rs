@@ -75,11 +75,10 @@ impl SrtpContext {
         let Some(keys) = &self.keys else {
             return Ok((bytes.len(), None));
         };
-        let receiver = self
-            .receiver
-            .as_mut()
-            .filter(|_| keys.receive.is_some())
-            .ok_or(Refused::Forged)?;
+        if keys.receive.is_none() {
+            return Err(Refused::Forged);
+        }
+        let receiver = self.receiver.as_mut().ok_or(Refused::Forged)?;
         match header {
             Some(header) => receiver.open_rtp(bytes, header),
             None => receiver.open_rtcp(bytes).map(|length| (length, None)),
@@ -96,11 +95,10 @@ impl SrtpContext {
         let Some(keys) = &self.keys else {
             return Ok(length);
         };
-        let sender = self
-            .senders
-            .first_mut()
-            .filter(|_| keys.send.is_some())
-            .ok_or(Unsent::Malformed)?;
+        if keys.send.is_none() {
+            return Err(Unsent::Malformed);
+        }
+        let sender = self.senders.first_mut().ok_or(Unsent::Malformed)?;
         match header {
             Some(header) => sender.seal_rtp(buffer, length, header),
             None => sender.seal_rtcp(buffer, length),
@@ -109,9 +107,9 @@ impl SrtpContext {
 
     /// A checkpoint has been committed.
     pub fn recorded(&mut self, mark: SrtpMark) {
-        self.senders
-            .iter_mut()
-            .for_each(|sender| sender.recorded(mark));
+        for sender in &mut self.senders {
+            sender.recorded(mark);
+        }
     }
 
     /// The checkpoint that must be committed before more packets can be sent.

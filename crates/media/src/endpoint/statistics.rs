@@ -35,13 +35,14 @@ impl Statistics {
     }
 
     /// Counts what the kernel has received and relayed.
-    pub fn forwarded(&mut self, it: &Forwarded, clock_rate: u32) {
-        self.counters.last_at = self.counters.last_at.max(Some(it.last_at));
-        self.counters.packets += it.packets;
-        self.counters.relayed += it.packets;
-        self.counters.bytes += it.bytes;
-        self.g729_packets += it.g729_packets;
-        self.reception.import(it.packets, it.position, clock_rate);
+    pub fn forwarded(&mut self, forwarded: &Forwarded, clock_rate: u32) {
+        self.counters.last_at = self.counters.last_at.max(Some(forwarded.last_at));
+        self.counters.packets += forwarded.packets;
+        self.counters.relayed += forwarded.packets;
+        self.counters.bytes += forwarded.bytes;
+        self.g729_packets += forwarded.g729_packets;
+        self.reception
+            .import(forwarded.packets, forwarded.position, clock_rate);
     }
 
     pub const fn reception(&self) -> &Reception {
@@ -77,7 +78,8 @@ impl Statistics {
     /// The number of authentication failures since the last call, if there were any.
     pub fn poll_forged(&mut self) -> Option<u64> {
         let before = std::mem::replace(&mut self.forged_reported, self.counters.forged);
-        Some(self.counters.forged - before).filter(|packets| *packets > 0)
+        let packets = self.counters.forged - before;
+        (packets > 0).then_some(packets)
     }
 
     pub fn figures(&self, kind: RelayKind) -> SideFigures {

@@ -64,7 +64,9 @@ impl UdpEndpoint {
         silence: Option<Duration>,
         resumed: Option<Vec<SrtpMark>>,
     ) {
-        (self.kind, self.local, self.receives) = (kind, config.local, config.receives);
+        self.kind = kind;
+        self.local = config.local;
+        self.receives = config.receives;
         if resumed.is_some() && !self.srtp.has_begun() {
             self.srtp = SrtpContext::new(resumed);
         }
@@ -116,7 +118,8 @@ impl UdpEndpoint {
             self.srtp.is_enabled(),
         );
         let admission = admission.ok_or(DropReason::Stranger)?;
-        let (mut length, mut mark) = (bytes.len(), None);
+        let mut length = bytes.len();
+        let mut mark = None;
         if let RelayKind::Rtp { clock_rate } = self.kind {
             let header = header.as_ref().ok_or(DropReason::Invalid)?;
             (length, mark) = self.srtp.open(bytes, Some(header)).map_err(drop_reason)?;
@@ -227,9 +230,9 @@ impl UdpEndpoint {
 
     /// The peer's RTP address, while the peer keeps sending from exactly that address.
     pub fn steady(&self, now: Instant) -> Option<SocketAddr> {
-        self.latch
-            .steady()
-            .filter(|_| now.since(self.silence.since()) <= STEADY_WITHIN)
+        let destination = self.latch.steady()?;
+        let is_recent = now.since(self.silence.since()) <= STEADY_WITHIN;
+        is_recent.then_some(destination)
     }
 
     /// The rule for this peer's RTP to another, if neither endpoint needs to see the packets.
@@ -237,7 +240,8 @@ impl UdpEndpoint {
         let RelayKind::Rtp { clock_rate } = self.kind else {
             return None;
         };
-        let (source, destination) = (self.remote()?.rtp, to.remote()?.rtp);
+        let source = self.remote()?.rtp;
+        let destination = to.remote()?.rtp;
         let is_watched = self.silence.is_reported() || self.statistics.reception().is_in_doubt();
         let is_plain = to.receives
             && !self.uses_srtp()
@@ -257,15 +261,16 @@ impl UdpEndpoint {
     }
 
     /// Takes the kernel's report.
-    pub fn forwarded(&mut self, it: &Forwarded, events: &mut Events) {
+    pub fn forwarded(&mut self, forwarded: &Forwarded, events: &mut Events) {
         let RelayKind::Rtp { clock_rate } = self.kind else {
             return;
         };
-        self.statistics.forwarded(it, clock_rate);
-        self.latch.forwarded(it.last_at, it.position.ssrc);
+        self.statistics.forwarded(forwarded, clock_rate);
+        self.latch
+            .forwarded(forwarded.last_at, forwarded.position.ssrc);
         if self
             .silence
-            .received(it.last_at, it.last_payload == COMFORT_NOISE)
+            .received(forwarded.last_at, forwarded.last_payload == COMFORT_NOISE)
         {
             events.push(self.id, Event::Resumed);
         }

@@ -51,7 +51,7 @@ impl Attachments {
     pub(super) fn has_bot(&self) -> bool {
         self.all
             .iter()
-            .any(|(_, it)| matches!(it, Attached::Stream(stream) if stream.is_bot()))
+            .any(|(_, attached)| matches!(attached, Attached::Stream(stream) if stream.is_bot()))
     }
 
     /// Whether packets from this address are a recorder's.
@@ -59,10 +59,10 @@ impl Attachments {
         let has = |forks: &[Option<Fork>; 2]| forks.iter().flatten().any(|fork| fork.is_at(from));
         self.all
             .iter()
-            .any(|(_, it)| matches!(it, Attached::Forks(forks) if has(forks)))
+            .any(|(_, attached)| matches!(attached, Attached::Forks(forks) if has(forks)))
     }
 
-    /// Adds or removes an attachment. A fork follows its new description; a file or a stream that exists goes on.
+    /// Adds or removes an attachment. A fork follows its new description; a file or a stream that exists continues.
     pub(super) fn set(
         &mut self,
         now: Instant,
@@ -70,14 +70,12 @@ impl Attachments {
         attachment: Option<&Attachment>,
         ssrcs: [u32; 2],
     ) {
-        let known = self
-            .all
-            .iter()
-            .position(|(it, _)| *it == number)
-            .map(|at| self.all.remove(at).1);
+        let position = self.all.iter().position(|(known, _)| *known == number);
+        let known = position.map(|at| self.all.remove(at).1);
         let attached = match (attachment, known) {
             (None, Some(Attached::Tape(mut tape))) => {
-                return self.parts.push_back((number, tape.finish(now)));
+                self.parts.push_back((number, tape.finish(now)));
+                return;
             }
             (None, _) => return,
             (Some(Attachment::Fork(tracks)), known) => {
@@ -133,7 +131,7 @@ impl Attachments {
     }
 
     /// Takes audio of the track that comes from a side.
-    pub(super) fn hear(
+    pub(super) fn write(
         &mut self,
         now: Instant,
         from: RelaySide,
@@ -172,10 +170,10 @@ impl Attachments {
             .iter_mut()
             .filter(|(number, _)| !self.pause.holds(*number))
         {
-            if let Attached::Forks(forks) = attached {
-                of(forks, from)
-                    .iter_mut()
-                    .for_each(|fork| fork.pass(now, header, payload, out));
+            if let Attached::Forks(forks) = attached
+                && let Some(fork) = of(forks, from)
+            {
+                fork.pass(now, header, payload, out);
             }
         }
         let is_any_running = !self.pause.is_on || !self.pause.except.is_empty();
@@ -211,7 +209,9 @@ impl Attachments {
     }
 
     pub(super) fn digit(&mut self, digit: char) {
-        self.streams().for_each(|(_, stream)| stream.digit(digit));
+        for (_, stream) in self.streams() {
+            stream.digit(digit);
+        }
     }
 
     /// Does the work of 20 ms, and gives a bot's audio for that time. `is_held`: the bot must wait for a prompt.
@@ -221,28 +221,31 @@ impl Attachments {
         is_held: bool,
         out: &mut VecDeque<Generated>,
     ) -> Option<Vec<i16>> {
-        let mut spoken = None;
+        let mut bot_audio = None;
         for (number, attached) in &mut self.all {
             match attached {
-                Attached::Forks(forks) => forks
-                    .iter_mut()
-                    .flatten()
-                    .for_each(|fork| fork.tick(now, out)),
+                Attached::Forks(forks) => {
+                    for fork in forks.iter_mut().flatten() {
+                        fork.tick(now, out);
+                    }
+                }
                 Attached::Tape(tape) => self
                     .parts
                     .extend(tape.poll(now).map(|part| (*number, part))),
                 Attached::Stream(stream) => {
                     stream.tick(now);
-                    spoken = spoken.or_else(|| if is_held { None } else { stream.play() });
+                    if bot_audio.is_none() && !is_held {
+                        bot_audio = stream.play();
+                    }
                 }
             }
         }
-        spoken
+        bot_audio
     }
 
     pub(super) fn command(&mut self, number: u16, command: BotCommand) -> bool {
         self.streams()
-            .find(|(it, _)| *it == number)
+            .find(|(known, _)| *known == number)
             .is_none_or(|(_, stream)| stream.command(command))
     }
 
@@ -260,9 +263,9 @@ impl Attachments {
     }
 
     fn streams(&mut self) -> impl Iterator<Item = (u16, &mut Stream)> {
-        self.all.iter_mut().filter_map(|(number, it)| {
-            if let Attached::Stream(it) = it {
-                Some((*number, &mut **it))
+        self.all.iter_mut().filter_map(|(number, attached)| {
+            if let Attached::Stream(stream) = attached {
+                Some((*number, &mut **stream))
             } else {
                 None
             }

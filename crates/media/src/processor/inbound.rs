@@ -55,7 +55,10 @@ impl Inbound {
             }
         }
         self.last = Some((header.ssrc, header.sequence));
-        let codec = codec.filter(|_| !payload.is_empty())?;
+        if payload.is_empty() {
+            return None;
+        }
+        let codec = codec?;
         if self.decoder.take_if(|(known, _)| *known != codec).is_some() {
             self.expected = None;
         }
@@ -65,10 +68,11 @@ impl Inbound {
         let ticks_per_sample = codec.clock_rate() / 8_000;
         let missing = self
             .expected
-            .map(|it| header.timestamp.wrapping_sub(it) / ticks_per_sample);
-        let mut pause = missing.filter(|it| *it < PAUSE_MAX);
+            .map(|expected| header.timestamp.wrapping_sub(expected) / ticks_per_sample);
+        let mut pause = missing.filter(|samples| *samples < PAUSE_MAX);
         self.samples.clear();
-        if let Some(missing) = pause.filter(|it| self.has_loss && (8..=CONCEALED_MAX).contains(it))
+        if let Some(missing) =
+            pause.filter(|samples| self.has_loss && (8..=CONCEALED_MAX).contains(samples))
         {
             decoder.conceal(missing as usize / 8, payload, &mut self.samples);
             pause = Some(missing % 8);

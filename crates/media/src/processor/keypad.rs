@@ -50,11 +50,9 @@ impl Keypad {
         clock_rate: u32,
     ) -> Option<Key> {
         let &[code, flags, high, low] = payload.first_chunk::<4>()?;
-        let (key, is_over, duration) = (
-            key(code)?,
-            flags & 0x80 != 0,
-            u32::from(u16::from_be_bytes([high, low])),
-        );
+        let key = key(code)?;
+        let is_over = flags & 0x80 != 0;
+        let duration = u32::from(u16::from_be_bytes([high, low]));
         let ms = |ticks: u32| ticks * 1_000 / clock_rate.max(1);
         // Another source, or the same one much later, may use the timestamp of the last event again.
         if self
@@ -82,7 +80,9 @@ impl Keypad {
             }
             _ => true,
         };
-        self.earlier_ms *= u32::from(!is_new);
+        if is_new {
+            self.earlier_ms = 0;
+        }
         self.event = Some((header.timestamp, duration, is_over));
         self.report(
             now,
@@ -122,7 +122,7 @@ impl Keypad {
             },
             (None, None, None) => return None,
         };
-        self.tone = Some(key).filter(|it| !it.is_over);
+        self.tone = (!key.is_over).then_some(key);
         self.report(now, key, false)
     }
 
@@ -134,7 +134,7 @@ impl Keypad {
     /// A peer may send a digit both as an event and as a tone. Only the one that came first counts.
     fn report(&mut self, now: Instant, key: Key, is_event: bool) -> Option<Key> {
         if self.reported.is_some_and(|(known, at, as_event)| {
-            known == key.key && as_event != is_event && now.since(at) < SAME
+            known == key.key && as_event != is_event && now.since(at) < SAME_DIGIT_WITHIN
         }) {
             return None;
         }
@@ -143,7 +143,7 @@ impl Keypad {
     }
 }
 
-const SAME: Duration = Duration::from_millis(600);
+const SAME_DIGIT_WITHIN: Duration = Duration::from_millis(600);
 /// The first packet of an event reports up to one packet time.
 const EVENT_STEP: Duration = Duration::from_millis(20);
 /// No packet of an event follows the one before by more than this.

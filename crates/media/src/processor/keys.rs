@@ -16,7 +16,7 @@ pub(super) struct Keys {
     steps_after: u32,
 }
 
-/// What is to be sent for 20 ms.
+/// The state of a key for one step of 20 ms.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum KeyStep {
     /// The key is down. `step` counts from 0, and `ms` includes this step.
@@ -39,16 +39,16 @@ impl Keys {
         let has_room = self.queue.len() < QUEUED_MAX;
         match self.queue.back_mut().filter(|(held, _)| !held.is_over) {
             Some((held, at)) if !key.is_new && held.key == key.key => {
-                (*held, *at) = (
-                    Key {
-                        ms: key.ms.max(held.ms),
-                        ..key
-                    },
-                    now,
-                )
+                *held = Key {
+                    ms: key.ms.max(held.ms),
+                    ..key
+                };
+                *at = now;
             }
             held if key.is_new && has_room => {
-                held.into_iter().for_each(|(held, _)| held.is_over = true);
+                if let Some((held, _)) = held {
+                    held.is_over = true;
+                }
                 self.queue.push_back((key, now));
             }
             _ => {}
@@ -60,7 +60,8 @@ impl Keys {
     pub fn step(&mut self, now: Instant) -> Option<KeyStep> {
         let (held, at) = self.queue.front_mut()?;
         held.is_over |= now.since(*at) > LOST;
-        let (key, ms) = (held.key, held.ms.clamp(40, HELD_MS_MAX));
+        let key = held.key;
+        let ms = held.ms.clamp(40, HELD_MS_MAX);
         if !held.is_over || self.steps * 20 < ms.max(60) {
             self.steps += 1;
             return Some(KeyStep::Down {
@@ -73,7 +74,8 @@ impl Keys {
         self.steps_after += 1;
         if self.steps_after == 3 {
             self.queue.pop_front();
-            (self.steps, self.steps_after) = (0, 0);
+            self.steps = 0;
+            self.steps_after = 0;
         }
         Some(KeyStep::Up { key, ms, repeat })
     }

@@ -94,14 +94,14 @@ impl Processor {
         };
         // An earlier owner of the call had other SSRCs, so no SRTP index is used twice.
         let ssrc = audio.seed ^ (now.as_nanos() >> 10) as u32;
-        let (attachments, packets, events) = Default::default();
+
         let mut processor = Processor {
             audio: audio.clone(),
             peers: [peer(), peer()],
             listener: None,
-            attachments,
-            packets,
-            events,
+            attachments: Attachments::default(),
+            packets: VecDeque::new(),
+            events: VecDeque::new(),
             next_tick: now,
             ssrc,
         };
@@ -128,13 +128,12 @@ impl Processor {
             audio.egress = audio.egress.or_else(|| self.audio.egress.clone());
         }
         for side in SIDES {
-            let (other, ssrc) = (
-                audio
-                    .of(side.other())
-                    .filter(|_| audio.is_transcoded)
-                    .map(|it| it.codec),
-                self.next_ssrc(),
-            );
+            let other = if audio.is_transcoded {
+                audio.of(side.other()).map(|format| format.codec)
+            } else {
+                None
+            };
+            let ssrc = self.next_ssrc();
             let peer = of(&mut self.peers, side);
             if self.audio.of(side).is_none() {
                 peer.keypad.join(now);
@@ -199,9 +198,9 @@ impl Processor {
     /// Takes a decrypted packet of a peer.
     pub fn receive(&mut self, now: Instant, side: RelaySide, packet: Packet, buffer: &[u8]) {
         let Some(header) = packet.header() else {
-            return of(&mut self.peers, side)
-                .reports
-                .received_rtcp(now, packet.bytes(buffer));
+            let reports = &mut of(&mut self.peers, side).reports;
+            reports.received_rtcp(now, packet.bytes(buffer));
+            return;
         };
         let payload = unpadded(packet, buffer);
         let is_decoded = self.transcodes()
@@ -258,11 +257,9 @@ impl Processor {
 
     /// Decodes an RTP packet whose turn has come, and passes its audio or digit on.
     fn pass_on(&mut self, now: Instant, side: RelaySide, header: &RtpHeader, payload: &[u8]) {
-        let (is_carried, is_heard, is_listened) = (
-            self.carries(side),
-            !self.plays_to(side.other()),
-            self.plays_to(side),
-        );
+        let is_carried = self.carries(side);
+        let feeds_attachments = !self.plays_to(side.other());
+        let is_played_to = self.plays_to(side);
         let Processor {
             audio,
             peers: [ingress, egress],
@@ -290,8 +287,8 @@ impl Processor {
             None
         };
         // Tones stay in the audio if both peers use them.
-        let converts_tones =
-            format.digits == DigitMethod::Tones && far.as_ref().is_some_and(|it| !it.takes_tones());
+        let converts_tones = format.digits == DigitMethod::Tones
+            && far.as_ref().is_some_and(|far| !far.takes_tones());
         let event = events_of(format, header);
         let negotiated = format
             .received
@@ -301,20 +298,19 @@ impl Processor {
         let codec = negotiated
             .map(|(_, codec)| *codec)
             .or_else(|| static_codec(header.payload));
-        let mut key = event.and_then(|it| peer.keypad.event(now, header, payload, it.clock_rate));
+        let mut key =
+            event.and_then(|event| peer.keypad.event(now, header, payload, event.clock_rate));
         let mut is_converted = key.is_some();
-        if let Some(decoded) =
-            peer.inbound
-                .decode(header, payload, codec.filter(|_| event.is_none()))
-        {
-            if is_listened || converts_tones {
+        let codec = if event.is_none() { codec } else { None };
+        if let Some(decoded) = peer.inbound.decode(header, payload, codec) {
+            if is_played_to || converts_tones {
                 key = peer
                     .keypad
                     .audio(now, decoded.narrow.samples, format.is_relaxed);
                 is_converted = converts_tones;
             }
-            if is_heard {
-                attachments.hear(now, side, decoded.narrow, packets);
+            if feeds_attachments {
+                attachments.write(now, side, decoded.narrow, packets);
             }
             if let Some(far) = &mut far {
                 far.write(
@@ -325,7 +321,7 @@ impl Processor {
                     packets,
                 );
             }
-        } else if event.is_none() && is_heard {
+        } else if event.is_none() && feeds_attachments {
             attachments.pass(now, side, header, payload, packets);
         }
         let Some(key) = key else { return };
@@ -348,24 +344,18 @@ impl Processor {
             Law::Mu
         };
         if let Some(side) = self.listener {
-            self.say(
-                now,
-                side,
-                &payload
-                    .iter()
-                    .map(|octet| decode(law, *octet))
-                    .collect::<Vec<_>>(),
-            );
+            let samples: Vec<i16> = payload.iter().map(|octet| decode(law, *octet)).collect();
+            self.play_samples(now, side, &samples);
         }
     }
 
-    fn say(&mut self, now: Instant, side: RelaySide, samples: &[i16]) {
+    fn play_samples(&mut self, now: Instant, side: RelaySide, samples: &[i16]) {
         let chunk = Chunk {
             samples,
             pause: None,
         };
         self.attachments
-            .hear(now, side.other(), chunk, &mut self.packets);
+            .write(now, side.other(), chunk, &mut self.packets);
         if let Some(outbound) = &mut of(&mut self.peers, side).outbound {
             outbound.write(now, chunk, None, false, &mut self.packets);
         }
@@ -383,11 +373,7 @@ impl Processor {
             self.attachments.digit(key);
         }
         let is_sent = !is_from_peer || self.carries(to.other());
-        if let Some(outbound) = of(&mut self.peers, to)
-            .outbound
-            .as_mut()
-            .filter(|_| is_sent)
-        {
+        if is_sent && let Some(outbound) = &mut of(&mut self.peers, to).outbound {
             outbound.key(
                 now,
                 keypad::Key {
@@ -410,14 +396,14 @@ impl Processor {
         }
         while self.next_tick <= now {
             self.next_tick += TICK;
-            let spoken = self.attachments.tick(
+            let bot_audio = self.attachments.tick(
                 now,
                 self.listener == Some(RelaySide::Ingress),
                 &mut self.packets,
             );
-            spoken
-                .into_iter()
-                .for_each(|samples| self.say(now, RelaySide::Ingress, &samples));
+            if let Some(samples) = bot_audio {
+                self.play_samples(now, RelaySide::Ingress, &samples);
+            }
             for side in SIDES {
                 let is_source = self.transcodes() || self.plays_to(side);
                 let Peer {
@@ -432,10 +418,7 @@ impl Processor {
                     self.events
                         .push_back((side.other(), Event::Info { digit, ms }));
                 }
-                if let Some(bytes) = is_source
-                    .then(|| reports.poll(now, outbound.source()))
-                    .flatten()
-                {
+                if is_source && let Some(bytes) = reports.poll(now, outbound.source()) {
                     self.packets.push_back(Generated {
                         side,
                         component: Component::Rtcp,
@@ -471,20 +454,14 @@ impl Processor {
     }
 
     pub fn poll_event(&mut self) -> Option<(RelaySide, Event)> {
-        self.events
-            .pop_front()
-            .or_else(|| {
-                Some((
-                    RelaySide::Ingress,
-                    Event::Finishing(self.attachments.poll_finished()?),
-                ))
-            })
-            .or_else(|| {
-                Some((
-                    RelaySide::Ingress,
-                    Event::Undecodable(self.attachments.poll_failed()?),
-                ))
-            })
+        if let Some(event) = self.events.pop_front() {
+            return Some(event);
+        }
+        if let Some(number) = self.attachments.poll_finished() {
+            return Some((RelaySide::Ingress, Event::Finishing(number)));
+        }
+        let number = self.attachments.poll_failed()?;
+        Some((RelaySide::Ingress, Event::Undecodable(number)))
     }
 }
 
@@ -518,16 +495,13 @@ fn events_of(format: &AudioFormat, header: &RtpHeader) -> Option<EventFormat> {
 /// The payload without its padding (RFC 3550 §5.1).
 fn unpadded(packet: Packet, buffer: &[u8]) -> &[u8] {
     let payload = packet.payload(buffer);
-    let padding = payload
-        .last()
-        .filter(|_| buffer.first().is_some_and(|flags| flags & 0x20 != 0));
-    payload
-        .get(
-            ..payload
-                .len()
-                .saturating_sub(padding.map_or(0, |it| usize::from(*it))),
-        )
-        .unwrap_or_default()
+    let is_padded = buffer.first().is_some_and(|flags| flags & 0x20 != 0);
+    let padding = match payload.last() {
+        Some(count) if is_padded => usize::from(*count),
+        _ => 0,
+    };
+    let end = payload.len().saturating_sub(padding);
+    payload.get(..end).unwrap_or_default()
 }
 
 /// The number of samples of 8 kHz in a time.

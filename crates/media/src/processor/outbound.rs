@@ -44,21 +44,20 @@ impl Outbound {
         rate: Rate,
         ssrc: u32,
     ) -> Outbound {
-        let (encoder, resampler, pending, keys, event, is_interrupted) = Default::default();
         let source = Source::new(now, ssrc, format.codec.clock_rate());
         Outbound {
             side,
             format: format.clone(),
             rate,
-            encoder,
-            resampler,
-            pending,
+            encoder: None,
+            resampler: None,
+            pending: Vec::new(),
             source,
             next_source: None,
-            keys,
-            event,
+            keys: Keys::default(),
+            event: 0,
             segments: Segments::default(),
-            is_interrupted,
+            is_interrupted: false,
         }
     }
 
@@ -116,16 +115,9 @@ impl Outbound {
             return;
         }
         let is_interrupted = std::mem::take(&mut self.is_interrupted);
-        self.pause(
-            self.source.pause_before(
-                now,
-                Chunk {
-                    pause: chunk.pause.filter(|_| !is_interrupted),
-                    ..chunk
-                },
-            ),
-            out,
-        );
+        let pause = if is_interrupted { None } else { chunk.pause };
+        let silence = self.source.pause_before(now, Chunk { pause, ..chunk });
+        self.pause(silence, out);
         let start = self.pending.len();
         self.append(chunk.samples, wide);
         if is_muted {
@@ -153,11 +145,10 @@ impl Outbound {
             (Rate::Narrow, _) => self.pending.extend_from_slice(narrow),
             (Rate::Wide, Some(wide)) => self.pending.extend_from_slice(wide),
             (Rate::Wide, None) => {
-                self.pending.extend(
-                    self.resampler
-                        .get_or_insert_with(|| Resampler::new(Rate::Narrow))
-                        .convert(narrow),
-                );
+                let resampler = self
+                    .resampler
+                    .get_or_insert_with(|| Resampler::new(Rate::Narrow));
+                self.pending.extend(resampler.convert(narrow));
             }
         }
     }
@@ -214,27 +205,19 @@ impl Outbound {
             };
         }
         if matches!(step, KeyStep::Down { step: 0, .. }) {
-            self.pause(
-                self.source.pause_before(
-                    now,
-                    Chunk {
-                        samples: &[],
-                        pause: None,
-                    },
-                ),
-                out,
-            );
+            let empty = Chunk {
+                samples: &[],
+                pause: None,
+            };
+            self.pause(self.source.pause_before(now, empty), out);
         }
         match (self.format.digits, step) {
             (DigitMethod::Events(format), step) => self.send_event(format, step, out),
             (_, KeyStep::Down { key, step, .. }) => {
                 let first = step * FRAME as u32;
-                self.append(
-                    &(first..first + FRAME as u32)
-                        .map(|at| tone(key, at))
-                        .collect::<Vec<_>>(),
-                    None,
-                );
+                let positions = first..first + FRAME as u32;
+                let samples: Vec<i16> = positions.map(|at| tone(key, at)).collect();
+                self.append(&samples, None);
             }
             (_, KeyStep::Up { .. }) => self.append(&[0; FRAME], None),
         }

@@ -22,7 +22,7 @@ pub(super) struct Held {
     arrived: Instant,
 }
 
-/// What becomes of a packet that arrives.
+/// The action for an arriving packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Arrival {
     /// It is passed on now.

@@ -76,11 +76,12 @@ impl Reports {
 
     /// The report block about the peer's stream, if packets have arrived since the last one (§6.4.1, A.3).
     fn block(&self, now: Instant) -> Option<[u32; 6]> {
-        let (received, lost) = (
-            self.reception.packets() - self.before.0,
-            self.reception.lost(),
-        );
-        let (ssrc, highest, jitter) = self.reception.position().filter(|_| received > 0)?;
+        let received = self.reception.packets() - self.before.0;
+        let lost = self.reception.lost();
+        if received == 0 {
+            return None;
+        }
+        let (ssrc, highest, jitter) = self.reception.position()?;
         let lately = lost.saturating_sub(self.before.1);
         let loss = (lately * 256 / (lately + received)) << 24 | lost.min(0x7F_FFFF);
         let delay = |at| (now.since(at).as_micros() * 65_536 / 1_000_000) as u32;

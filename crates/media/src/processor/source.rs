@@ -20,7 +20,8 @@ pub(super) struct Source {
 
 impl Source {
     pub const fn new(now: Instant, ssrc: u32, clock_rate: u32) -> Source {
-        let (sequence, timestamp) = ((ssrc >> 16) as u16 & 0x3FFF, ssrc.rotate_left(8));
+        let sequence = (ssrc >> 16) as u16 & 0x3FFF;
+        let timestamp = ssrc.rotate_left(8);
         Source {
             ssrc,
             clock_rate,

@@ -27,7 +27,7 @@ fn format(codec: AudioCodec, payload: u8, ptime_ms: u16) -> AudioFormat {
     }
 }
 
-fn processor(callee: AudioFormat) -> Processor {
+fn new_processor(callee: AudioFormat) -> Processor {
     let ingress = Some(format(AudioCodec::Pcma, 8, 20));
     Processor::new(
         Instant::ZERO,
@@ -42,7 +42,7 @@ fn processor(callee: AudioFormat) -> Processor {
 
 /// Delivers a side's packet of the nth 20 ms at its time, and gives what the processor sends then.
 fn step(
-    it: &mut Processor,
+    processor: &mut Processor,
     side: RelaySide,
     (n, timestamp): (u16, u32),
     payload: u8,
@@ -57,14 +57,14 @@ fn step(
         audio,
     ]
     .concat();
-    it.receive(
+    processor.receive(
         now,
         side,
         Packet::new(Component::Rtp, read_rtp(&bytes), bytes.len()),
         &bytes,
     );
-    it.tick(now);
-    std::iter::from_fn(|| it.poll_packet()).collect()
+    processor.tick(now);
+    std::iter::from_fn(|| processor.poll_packet()).collect()
 }
 
 /// 20 ms of 400 Hz.
@@ -74,24 +74,26 @@ fn tone() -> Vec<i16> {
         .collect()
 }
 
-fn speak(it: &mut Processor, frames: impl Iterator<Item = u16>) -> Vec<Generated> {
+fn send_tone(processor: &mut Processor, frames: impl Iterator<Item = u16>) -> Vec<Generated> {
     let audio: Vec<u8> = tone()
         .into_iter()
-        .map(|it| codec::encode(Law::A, it))
+        .map(|sample| codec::encode(Law::A, sample))
         .collect();
     frames
-        .flat_map(|n| step(it, CALLER, (n, u32::from(n) * 160), 8, &audio))
+        .flat_map(|n| step(processor, CALLER, (n, u32::from(n) * 160), 8, &audio))
         .collect()
 }
 
 fn timestamp_steps(sent: &[Generated]) -> Vec<u32> {
-    let rtp = sent.iter().filter(|it| it.component == Component::Rtp);
+    let rtp = sent
+        .iter()
+        .filter(|packet| packet.component == Component::Rtp);
     let stamps: Vec<u32> = rtp
-        .filter_map(|it| Some(read_rtp(&it.bytes)?.timestamp))
+        .filter_map(|packet| Some(read_rtp(&packet.bytes)?.timestamp))
         .collect();
     stamps
         .windows(2)
-        .map(|it| it[1].wrapping_sub(it[0]))
+        .map(|pair| pair[1].wrapping_sub(pair[0]))
         .collect()
 }
 
@@ -103,8 +105,8 @@ fn the_callee_gets_its_packet_time_and_clock_without_a_hole_for_a_lost_packet() 
         (AudioCodec::Opus, 20, 960, 30),
         (AudioCodec::Opus, 40, 1_920, 15),
     ] {
-        let sent = speak(
-            &mut processor(format(codec, 96, ptime)),
+        let sent = send_tone(
+            &mut new_processor(format(codec, 96, ptime)),
             (0..30).filter(|n| *n != 11),
         );
         assert_eq!(
@@ -118,22 +120,23 @@ fn the_callee_gets_its_packet_time_and_clock_without_a_hole_for_a_lost_packet() 
 /// The fields are those of RFC 3550 §6.4.1.
 #[test]
 fn each_peer_gets_rtcp_about_its_own_streams() {
-    let sent = speak(
-        &mut processor(format(AudioCodec::G722, 9, 20)),
+    let sent = send_tone(
+        &mut new_processor(format(AudioCodec::G722, 9, 20)),
         (0..=125).filter(|n| *n != 11),
     );
     let words = |side| -> Vec<u32> {
         let report = sent
             .iter()
-            .find(|it| it.side == side && it.component == Component::Rtcp)
+            .find(|packet| packet.side == side && packet.component == Component::Rtcp)
             .expect("a report");
         report
             .bytes
             .chunks_exact(4)
-            .map(|it| u32::from_be_bytes([it[0], it[1], it[2], it[3]]))
+            .map(|word| u32::from_be_bytes([word[0], word[1], word[2], word[3]]))
             .collect()
     };
-    let (sender, ssrc) = (words(CALLEE), read_rtp(&sent[0].bytes).expect("RTP").ssrc);
+    let sender = words(CALLEE);
+    let ssrc = read_rtp(&sent[0].bytes).expect("RTP").ssrc;
     assert_eq!(
         [sender[0], sender[1], sender[5], sender[6]],
         [0x80C8_0006, ssrc, 126, 126 * 160]
@@ -149,14 +152,14 @@ fn each_peer_gets_rtcp_about_its_own_streams() {
 /// 100 ms are 800 ticks at 8 kHz, and 4,800 beside Opus (RFC 4733 §2.1).
 #[test]
 fn a_digit_keeps_its_duration_at_the_other_clock() {
-    let mut it = processor(format(AudioCodec::Opus, 96, 20));
+    let mut processor = new_processor(format(AudioCodec::Opus, 96, 20));
     let sent: Vec<_> = (1..=15)
-        .flat_map(|n| step(&mut it, CALLER, (n, 0), 101, &[5, 0x8A, 3, 0x20]))
+        .flat_map(|n| step(&mut processor, CALLER, (n, 0), 101, &[5, 0x8A, 3, 0x20]))
         .collect();
     let ends: Vec<_> = sent
         .iter()
-        .map(|it| &it.bytes[12..])
-        .filter(|it| it[1] & 0x80 != 0)
+        .map(|packet| &packet.bytes[12..])
+        .filter(|event| event[1] & 0x80 != 0)
         .collect();
     assert_eq!(ends, [[5, 0x8A, 0x12, 0xC0]; 3]);
 }
@@ -164,9 +167,9 @@ fn a_digit_keeps_its_duration_at_the_other_clock() {
 /// 2 s are 96,000 ticks beside Opus: a segment of 65,535, and one of 30,465 (RFC 4733 §2.5.1.3).
 #[test]
 fn a_long_digit_is_sent_in_segments_at_the_other_clock() {
-    let mut it = processor(format(AudioCodec::Opus, 96, 20));
+    let mut processor = new_processor(format(AudioCodec::Opus, 96, 20));
     let sent: Vec<_> = (1..=110)
-        .flat_map(|n| step(&mut it, CALLER, (n, 0), 101, &[5, 0x8A, 0x3E, 0x80]))
+        .flat_map(|n| step(&mut processor, CALLER, (n, 0), 101, &[5, 0x8A, 0x3E, 0x80]))
         .collect();
     let start = read_rtp(&sent[0].bytes).expect("RTP").timestamp;
     let mut finals = Vec::new();
@@ -204,7 +207,7 @@ fn opus_follows_the_parameters_of_each_new_sdp() {
         is_transcoded: true,
         seed: 1,
     };
-    let mut processor = Processor::new(Instant::ZERO, audio(""));
+    let mut new_processor = Processor::new(Instant::ZERO, audio(""));
     // Configuration 9 is wideband SILK, and 1 is narrowband (RFC 6716 §3.1).
     let cases = [
         ("cbr=1", 9, 70),
@@ -212,9 +215,9 @@ fn opus_follows_the_parameters_of_each_new_sdp() {
         ("cbr=1; maxplaybackrate=8000", 1, 50),
     ];
     for (n, (fmtp, configuration, length)) in (0..).zip(cases) {
-        processor.update(Instant::ZERO + TICK * n.into(), audio(fmtp));
+        new_processor.update(Instant::ZERO + TICK * n.into(), audio(fmtp));
         let sent = step(
-            &mut processor,
+            &mut new_processor,
             CALLER,
             (n, u32::from(n) * 160),
             9,
@@ -242,7 +245,7 @@ fn opus_at_a_low_bit_rate_has_no_frames_of_ten_milliseconds() {
             opus: env::OpusParameters::parse(fmtp),
             ..format(AudioCodec::Opus, 111, 10)
         };
-        let sent = speak(&mut processor(callee), 0..10);
+        let sent = send_tone(&mut new_processor(callee), 0..10);
         assert_eq!(
             sent.iter()
                 .filter(|packet| packet.component == Component::Rtp)
@@ -256,10 +259,11 @@ fn opus_at_a_low_bit_rate_has_no_frames_of_ten_milliseconds() {
 #[test]
 fn audio_continues_after_damaged_packets() {
     for codec in [AudioCodec::G722, AudioCodec::Opus] {
-        let (mut it, mut rng) = (processor(format(codec, 96, 20)), Rng::from_u64(44));
+        let mut processor = new_processor(format(codec, 96, 20));
+        let mut rng = Rng::from_u64(44);
         let mut send = |n: u16, audio: &[u8]| {
             step(
-                &mut it,
+                &mut processor,
                 CALLEE,
                 (n, u32::from(n) * codec.clock_rate() / 50),
                 96,
@@ -274,10 +278,8 @@ fn audio_continues_after_damaged_packets() {
                     .collect::<Vec<_>>(),
             );
         }
-        let (mut encoder, mut last) = (
-            Encoder::new(codec, Rate::of(codec, Some(AudioCodec::Pcma))),
-            Vec::new(),
-        );
+        let mut encoder = Encoder::new(codec, Rate::of(codec, Some(AudioCodec::Pcma)));
+        let mut last = Vec::new();
         for n in 1_000..1_100 {
             let mut audio = Vec::new();
             encoder.encode(
@@ -288,14 +290,14 @@ fn audio_continues_after_damaged_packets() {
         }
         let packet = last
             .iter()
-            .find(|it| it.component == Component::Rtp)
+            .find(|packet| packet.component == Component::Rtp)
             .expect("audio");
         let peak = packet.bytes[12..]
             .iter()
-            .map(|it| decode(Law::A, *it))
+            .map(|byte| decode(Law::A, *byte))
             .max();
         assert!(
-            peak.is_some_and(|it| (5_000..11_000).contains(&it)),
+            peak.is_some_and(|peak| (5_000..11_000).contains(&peak)),
             "{codec:?}: {peak:?}"
         );
     }
@@ -304,30 +306,30 @@ fn audio_continues_after_damaged_packets() {
 #[test]
 fn the_tones_of_a_digit_in_a_pause_are_not_recorded() {
     let peak = |is_paused| {
-        let mut it = processor(format(AudioCodec::G722, 9, 20));
+        let mut processor = new_processor(format(AudioCodec::G722, 9, 20));
         let file = FileRecording {
             name: "call.wav".to_owned(),
             offset: Duration::ZERO,
         };
-        it.attach(Instant::ZERO, 1, Some(&Attachment::Recording(file)));
-        it.attachments().set_paused(is_paused, &[]);
+        processor.attach(Instant::ZERO, 1, Some(&Attachment::Recording(file)));
+        processor.attachments().set_paused(is_paused, &[]);
         let digit: Vec<u8> = (0..160)
             .map(|at| codec::encode(Law::A, crate::dtmf::tones::tone('4', at)))
             .collect();
         for n in 0..100 {
-            it.attachments().set_paused(is_paused && n < 10, &[]);
+            processor.attachments().set_paused(is_paused && n < 10, &[]);
             step(
-                &mut it,
+                &mut processor,
                 CALLER,
                 (n, u32::from(n) * 160),
                 8,
                 if n < 10 { &digit } else { &[0xD5; 160] },
             );
         }
-        let parts = std::iter::from_fn(|| it.poll_output());
+        let parts = std::iter::from_fn(|| processor.poll_output());
         parts
-            .filter_map(|(_, it)| {
-                if let AttachmentOutput::Part { samples, .. } = it {
+            .filter_map(|(_, output)| {
+                if let AttachmentOutput::Part { samples, .. } = output {
                     samples.into_iter().max()
                 } else {
                     None
@@ -347,15 +349,15 @@ fn audio_that_cannot_be_decoded_fails_a_recording_but_noise_and_digits_do_not() 
         (13, 11, false),
         (101, 4, false),
     ] {
-        let mut it = processor(format(AudioCodec::Pcmu, 0, 20));
+        let mut processor = new_processor(format(AudioCodec::Pcmu, 0, 20));
         let file = FileRecording {
             name: "call.wav".to_owned(),
             offset: Duration::ZERO,
         };
-        it.attach(Instant::ZERO, 7, Some(&Attachment::Recording(file)));
+        processor.attach(Instant::ZERO, 7, Some(&Attachment::Recording(file)));
         for n in 0..150 {
             step(
-                &mut it,
+                &mut processor,
                 CALLER,
                 (n, u32::from(n) * 160),
                 payload,
@@ -363,7 +365,7 @@ fn audio_that_cannot_be_decoded_fails_a_recording_but_noise_and_digits_do_not() 
             );
         }
         assert_eq!(
-            matches!(it.poll_event(), Some((_, Event::Undecodable(7)))),
+            matches!(processor.poll_event(), Some((_, Event::Undecodable(7)))),
             fails,
             "{payload}"
         );
@@ -374,12 +376,12 @@ fn audio_that_cannot_be_decoded_fails_a_recording_but_noise_and_digits_do_not() 
 #[test]
 fn a_codec_that_a_peer_has_used_before_its_last_offer_is_still_recorded() {
     for (payload, codec) in [(0, AudioCodec::Pcmu), (9, AudioCodec::G722)] {
-        let mut processor = processor(format(AudioCodec::Pcmu, 0, 20));
+        let mut new_processor = new_processor(format(AudioCodec::Pcmu, 0, 20));
         let file = FileRecording {
             name: "call.wav".to_owned(),
             offset: Duration::ZERO,
         };
-        processor.attach(Instant::ZERO, 7, Some(&Attachment::Recording(file)));
+        new_processor.attach(Instant::ZERO, 7, Some(&Attachment::Recording(file)));
         let rate = Rate::of(codec, None);
         let mut encoder = Encoder::new(codec, rate);
         let square: Vec<i16> = (0..20 * rate.per_ms())
@@ -389,15 +391,15 @@ fn a_codec_that_a_peer_has_used_before_its_last_offer_is_still_recorded() {
             let mut audio = Vec::new();
             encoder.encode(&square, &mut audio);
             step(
-                &mut processor,
+                &mut new_processor,
                 CALLER,
                 (number, u32::from(number) * 160),
                 payload,
                 &audio,
             );
         }
-        assert!(processor.poll_event().is_none(), "{codec:?}");
-        let Some((_, AttachmentOutput::Part { samples, .. })) = processor.poll_output() else {
+        assert!(new_processor.poll_event().is_none(), "{codec:?}");
+        let Some((_, AttachmentOutput::Part { samples, .. })) = new_processor.poll_output() else {
             panic!("{codec:?} gives no part");
         };
         assert!(samples.into_iter().max() > Some(7_000), "{codec:?}");
@@ -406,7 +408,7 @@ fn a_codec_that_a_peer_has_used_before_its_last_offer_is_still_recorded() {
 
 /// The packets that are sent on at each step, when those of the caller arrive in this order.
 fn sent_at_each_step(order: &[u16]) -> Vec<usize> {
-    let mut processor = processor(format(AudioCodec::G722, 9, 20));
+    let mut new_processor = new_processor(format(AudioCodec::G722, 9, 20));
     let mut counts = Vec::new();
     for (step, number) in (1..).zip(order) {
         let now = Instant::ZERO + TICK * step;
@@ -419,13 +421,13 @@ fn sent_at_each_step(order: &[u16]) -> Vec<usize> {
             &[0x2A; 160],
         ]
         .concat();
-        processor.receive(
+        new_processor.receive(
             now,
             CALLER,
             Packet::new(Component::Rtp, read_rtp(&bytes), bytes.len()),
             &bytes,
         );
-        counts.push(std::iter::from_fn(|| processor.poll_packet()).count());
+        counts.push(std::iter::from_fn(|| new_processor.poll_packet()).count());
     }
     counts
 }

@@ -30,7 +30,7 @@ impl RelaySession {
     pub fn knows(&self, side: RelaySide, host: IpAddr) -> bool {
         self.router
             .udp(endpoint_of(side))
-            .is_some_and(|it| it.knows(host))
+            .is_some_and(|endpoint| endpoint.knows(host))
     }
 
     /// The call that the stream belongs to.

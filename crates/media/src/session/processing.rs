@@ -42,10 +42,9 @@ impl RelaySession {
                     .of(side)
                     .zip(known.of(side.other()))
                     .map(|(from, to)| Translation::new(from, to));
-                self.link_from(side)
-                    .into_iter()
-                    .zip(translation)
-                    .for_each(|(link, it)| link.translate(it));
+                if let (Some(link), Some(translation)) = (self.link_from(side), translation) {
+                    link.translate(translation);
+                }
             }
         }
         if let Some(player) = self.router.player_mut(PLAYER)
@@ -56,7 +55,9 @@ impl RelaySession {
         let transcodes = known.is_transcoded && known.egress.is_some() && !known.is_translated();
         match self.router.processor_mut(PROCESSOR) {
             Some(processor) => processor.update(now, known),
-            None if transcodes => _ = self.processor(now),
+            None if transcodes => {
+                self.processor(now);
+            }
             None => {}
         }
         self.relink(now);
@@ -69,9 +70,9 @@ impl RelaySession {
                 PROCESSOR,
                 Endpoint::Processor(Box::new(Processor::joining(now, audio))),
             );
-            [INGRESS, EGRESS]
-                .into_iter()
-                .for_each(|peer| self.router.link(peer, PROCESSOR));
+            for peer in [INGRESS, EGRESS] {
+                self.router.link(peer, PROCESSOR);
+            }
         }
         self.router.processor_mut(PROCESSOR)
     }
@@ -81,7 +82,7 @@ impl RelaySession {
         let listener = self.playback_side();
         if listener
             .and_then(|side| self.audio.as_ref()?.of(side))
-            .is_some_and(|it| it.codec.law().is_none())
+            .is_some_and(|format| format.codec.law().is_none())
         {
             self.processor(now);
         }
@@ -108,8 +109,8 @@ impl RelaySession {
             let Some(processor) = self.router.processor(PROCESSOR) else {
                 return;
             };
-            let (transcodes, is_occupied) =
-                (processor.transcodes(), processor.occupies(side.other()));
+            let transcodes = processor.transcodes();
+            let is_occupied = processor.occupies(side.other());
             if let Some(link) = self.link_from(side) {
                 link.set_paused(is_occupied);
                 link.set_cut(transcodes);
@@ -120,9 +121,9 @@ impl RelaySession {
     /// Adds or changes the attachment with this number; `None` removes it.
     pub fn attach(&mut self, now: Instant, number: u16, attachment: Option<&Attachment>) {
         if attachment.is_some() || self.is_processed() {
-            self.processor(now)
-                .into_iter()
-                .for_each(|it| it.attach(now, number, attachment));
+            if let Some(processor) = self.processor(now) {
+                processor.attach(now, number, attachment);
+            }
             self.relink(now);
         }
     }
@@ -152,23 +153,22 @@ impl RelaySession {
     pub fn command(&mut self, number: u16, command: BotCommand) -> bool {
         self.router
             .processor_mut(PROCESSOR)
-            .is_none_or(|it| it.command(number, command))
+            .is_none_or(|processor| processor.command(number, command))
     }
 
     /// Queues a digit of `ms` milliseconds for a side.
     pub fn send_digit(&mut self, now: Instant, to: RelaySide, digit: char, ms: u16) {
-        self.processor(now)
-            .into_iter()
-            .for_each(|it| it.press(now, to, (digit, ms), false));
+        if let Some(processor) = self.processor(now) {
+            processor.press(now, to, (digit, ms), false);
+        }
         self.relink(now);
     }
 
     /// Does the processor's periodic work. It is due every 20 ms.
     pub fn tick(&mut self, now: Instant) {
-        self.router
-            .processor_mut(PROCESSOR)
-            .into_iter()
-            .for_each(|it| it.tick(now));
+        if let Some(processor) = self.router.processor_mut(PROCESSOR) {
+            processor.tick(now);
+        }
         self.hold_links();
     }
 
@@ -176,17 +176,19 @@ impl RelaySession {
     pub fn poll_transmit(&mut self, now: Instant, buffer: &mut [u8]) -> Option<Transmit> {
         loop {
             let generated = self.router.processor_mut(PROCESSOR)?.poll_packet()?;
-            let (side, component, length) =
-                (generated.side, generated.component, generated.bytes.len());
+            let side = generated.side;
+            let component = generated.component;
+            let length = generated.bytes.len();
             let Some(start) = buffer.get_mut(..length) else {
                 continue;
             };
             start.copy_from_slice(&generated.bytes);
-            let packet = Packet::new(
-                component,
-                read_rtp(start).filter(|_| component == Component::Rtp),
-                length,
-            );
+            let header = if component == Component::Rtp {
+                read_rtp(start)
+            } else {
+                None
+            };
+            let packet = Packet::new(component, header, length);
             let sent = generated
                 .to
                 .map(|to| (to, length))

@@ -32,7 +32,8 @@ fn rtp(
         payload,
     ]
     .concat();
-    let (now, length) = (at(20 * u64::from(sequence)), buffer.len());
+    let now = at(20 * u64::from(sequence));
+    let length = buffer.len();
     buffer.resize(1_024, 0);
     session.received(
         now,
@@ -135,7 +136,7 @@ fn a_pause_after_comfort_noise_is_not_reported_as_silence() {
         session.handle_timeout(at(60_000));
         let mut events = std::iter::from_fn(|| session.poll_event());
         assert_eq!(
-            events.any(|it| it
+            events.any(|event| event
                 == RelayEvent::Silent {
                     id: ID,
                     side: Ingress
@@ -146,7 +147,7 @@ fn a_pause_after_comfort_noise_is_not_reported_as_silence() {
 }
 
 #[test]
-fn the_last_packet_is_rtp_or_rtcp_of_the_peer_and_not_that_of_a_stranger() {
+fn the_last_packet_time_ignores_unknown_sources() {
     let mut session = session(|_| {});
     rtp(&mut session, 1, 8, 0, &[0xD5; 160]);
     rtcp(&mut session, Egress, &[0x80C9_0001, 9]);

@@ -232,7 +232,7 @@ fn the_first_valid_packet_from_the_sip_source_is_latched_once() {
 }
 
 #[test]
-fn nobody_else_and_nothing_invalid_can_be_latched() {
+fn other_sources_and_invalid_packets_are_not_latched() {
     let mut stream = Stream::new(entry());
     assert_eq!(stream.rtp(Egress, "203.0.113.10:61000"), Err(Stranger));
     assert_eq!(
@@ -351,7 +351,7 @@ fn datagrams_that_are_no_rtp_pass_where_the_stream_is_none() {
 }
 
 #[test]
-fn fl28_a_side_that_falls_silent_is_reported_once_and_again_when_heard() {
+fn fl28_silence_is_reported_once_and_so_is_its_end() {
     let silence = Some(Duration::from_secs(10));
     let mut stream = Stream::new(entry());
     // Ringing for a minute is no silence.
@@ -460,7 +460,7 @@ fn a_side_is_steady_while_it_sends_from_its_signalled_address() {
 }
 
 #[test]
-fn figures_count_what_came_and_what_was_relayed() {
+fn statistics_count_received_and_relayed_packets() {
     let mut stream = Stream::new(entry());
     for sequence in [1_u8, 2, 5] {
         let mut packet = RTP;
@@ -520,12 +520,11 @@ proptest! {
                     continue;
                 }
             };
-            let (side, component) = (
-                if egress { Egress } else { Ingress },
-                if control { Component::Rtcp } else { Component::Rtp },
-            );
+let side = if egress { Egress } else { Ingress };
+let component = if control { Component::Rtcp } else { Component::Rtp };
             let bytes: &[u8] = if control { &RTCP } else { &RTP };
-            let (mut bytes, length) = (bytes.to_vec(), bytes.len());
+let length = bytes.len();
+let mut bytes = bytes.to_vec();
             if let Verdict::Forward { to, .. } = session.received(at(1), side, component, from, &mut bytes, length) {
                 let far = if egress { config.ingress } else { config.egress };
                 let signalled = far.remote.map(|remote| if control { remote.rtcp } else { remote.rtp });
@@ -566,7 +565,7 @@ fn seal(sender: &mut Sender) -> Vec<u8> {
 }
 
 #[test]
-fn a_wrong_tag_teaches_nothing_and_the_stream_goes_on() {
+fn a_wrong_auth_tag_does_not_latch_or_disturb_the_stream() {
     let (entry, mut peer) = secured(1);
     let mut stream = RelaySession::new(at(0), ID, entry);
     let mut receive = |bytes: &[u8], from: &str| {
@@ -687,7 +686,7 @@ fn one_side_is_secured_and_the_other_in_clear() {
 }
 
 #[test]
-fn the_same_keys_go_on_counting_and_others_begin_anew() {
+fn unchanged_keys_keep_their_indices_and_new_keys_restart() {
     let (entry, mut peer) = secured(1);
     let mut stream = RelaySession::new(at(0), ID, entry.clone());
     let receive = |stream: &mut RelaySession, bytes: &[u8]| {
@@ -724,7 +723,7 @@ fn the_same_keys_go_on_counting_and_others_begin_anew() {
 }
 
 #[test]
-fn a_peer_that_changes_its_source_with_every_packet_makes_no_flood_of_records() {
+fn checkpoints_are_rate_limited_when_every_packet_has_a_new_ssrc() {
     let (entry, _) = secured(1);
     let mut stream = RelaySession::new(at(0), ID, entry);
     for source in 0..100 {
@@ -892,7 +891,7 @@ fn other_stream(stream: &mut Stream, side: RelaySide, from: &str, count: usize) 
 }
 
 #[test]
-fn a_second_stream_of_the_peers_address_is_not_heard_beside_its_own_nor_in_its_pauses() {
+fn a_second_stream_from_the_peers_address_is_dropped_even_in_pauses() {
     let mut stream = Stream::new(entry());
     for _ in 0..100 {
         assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("10.0.0.5:5000"));
@@ -928,7 +927,7 @@ fn a_peer_that_sends_from_another_port_is_accepted() {
 }
 
 #[test]
-fn who_was_sending_long_before_the_answer_does_not_take_the_latch() {
+fn a_source_that_began_long_before_the_answer_is_not_latched() {
     for (answered_ms, latched) in [(50, "203.0.113.9:60000"), (900, "203.0.113.9:61000")] {
         let mut stream = Stream::new(RelayEntry {
             egress: side("198.51.100.7:10002", None, None),
@@ -974,7 +973,7 @@ fn a_stream_follows_its_nat_to_another_port_and_a_neighbour_cannot_take_it() {
     );
     assert!(passes(&mut stream, 19_000, "203.0.113.9:62000", 7));
     assert_eq!(
-        stream.0.remote(Egress).map(|it| it.rtp),
+        stream.0.remote(Egress).map(|remote| remote.rtp),
         Some(addr("203.0.113.9:62000"))
     );
     assert!(!passes(&mut stream, 19_020, "203.0.113.9:61000", 7));
@@ -995,7 +994,7 @@ fn late_packets_of_the_old_stream_do_not_keep_a_peer_from_moving() {
     assert!(passes(&mut stream, 10_020, "203.0.113.9:61000", 7));
     assert!(passes(&mut stream, 10_220, "203.0.113.9:61004", 9));
     assert_eq!(
-        stream.0.remote(Egress).map(|it| it.rtp),
+        stream.0.remote(Egress).map(|remote| remote.rtp),
         Some(addr("203.0.113.9:61004"))
     );
     assert!(

@@ -62,7 +62,8 @@ impl Phone {
         let mut buffer = vec![
             0x80, kind, s0, s1, 0, 0, s1, 0, 0, 0, 0, self.ssrc, 5, 0x8A, 3, 0x20,
         ];
-        let (header, mut length) = (read_rtp(&buffer).expect("RTP"), buffer.len());
+        let header = read_rtp(&buffer).expect("RTP");
+        let mut length = buffer.len();
         buffer.resize(600, 0);
         if let Some((sender, _)) = &mut self.srtp {
             length = sender
@@ -111,7 +112,8 @@ fn call(uses_srtp: bool) -> (RelayEntry, Phone, Phone) {
     let caller = Phone::new(Ingress, "192.0.2.1:4000", 1, uses_srtp);
     let callee = Phone::new(Egress, "203.0.113.9:61000", 2, uses_srtp);
     let mut entry = entry();
-    (entry.ingress.keys, entry.egress.keys) = (caller.keys(), callee.keys());
+    entry.ingress.keys = caller.keys();
+    entry.egress.keys = callee.keys();
     (entry, caller, callee)
 }
 

@@ -250,7 +250,7 @@ type Associated = smallvec::SmallVec<[u8; 96]>;
 
 fn gcm(algorithm: &'static aead::Algorithm, key: &[u8], salt: [u8; 12]) -> Cipher {
     let key =
-        UnboundKey::new(algorithm, key).expect("the key is as long as the algorithm wants it");
+        UnboundKey::new(algorithm, key).expect("the key is as long as the algorithm requires");
     Cipher::Gcm {
         key: Box::new(LessSafeKey::new(key)),
         salt,
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_secured_can_be_opened_and_one_flipped_bit_is_noticed() {
+    fn sealed_packets_open_and_a_flipped_bit_is_detected() {
         for suite in SrtpSuite::ALL {
             let bytes: Vec<u8> = (0..(suite.key_length() + suite.salt_length()) as u8).collect();
             let master = SrtpKey::new(suite, &bytes).expect("the suite's length");

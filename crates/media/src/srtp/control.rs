@@ -36,7 +36,8 @@ impl ControlReceiver {
             .checked_sub(behind + 4)
             .and_then(|at| bytes.get(at..)?.first_chunk::<4>());
         let word = u32::from_be_bytes(*word.ok_or(Refused::Forged)?);
-        let (index, encrypted) = (word & 0x7FFF_FFFF, word >> 31 == 1);
+        let index = word & 0x7FFF_FFFF;
+        let encrypted = word >> 31 == 1;
         let known = self
             .windows
             .iter_mut()

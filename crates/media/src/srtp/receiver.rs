@@ -35,7 +35,7 @@ struct Source {
     window: Window,
     /// The mark that was asked for last.
     asked: u32,
-    /// It began in an earlier round than expected: it counts anew under this key, or its first packet was a replay.
+    /// It began in an earlier round than expected: it restarted its count under this key, or its first packet was a replay.
     is_behind: bool,
 }
 
@@ -60,16 +60,16 @@ impl Receiver {
         }
     }
 
-    /// The receiver for the peer's next key. Some peers go on counting rollovers (RFC 3711 §3.3.1), others begin at 0.
+    /// The receiver for the peer's next key. Some peers keep counting rollovers (RFC 3711 §3.3.1), others begin at 0.
     pub fn rekeyed(&self, key: SrtpKey) -> Receiver {
-        let mark = |it: &Source| SrtpMark {
-            count: SrtpCount::Heard(it.ssrc),
-            value: half_of(it.window.highest()),
+        let mark = |source: &Source| SrtpMark {
+            count: SrtpCount::Heard(source.ssrc),
+            value: half_of(source.window.highest()),
         };
         let is_inactive = |mark: &&SrtpMark| {
             self.sources
                 .iter()
-                .all(|it| SrtpCount::Heard(it.ssrc) != mark.count)
+                .all(|source| SrtpCount::Heard(source.ssrc) != mark.count)
         };
         let marks = self
             .sources
@@ -104,13 +104,9 @@ impl Receiver {
                 .open_first(bytes, header, clear, 0)
                 .map(|length| (length, None));
         };
-        let behind = self
-            .sources
-            .get(at)
-            .filter(|it| it.is_behind)
-            .map(|it| it.window.estimate(header.sequence));
-        let Some(estimate) = behind else {
-            return self.open_next(at, bytes, header, clear);
+        let estimate = match self.sources.get(at) {
+            Some(source) if source.is_behind => source.window.estimate(header.sequence),
+            _ => return self.open_next(at, bytes, header, clear),
         };
         // A replayed packet must not tie the source to a round that it has left.
         let mut copy = SecuredPacket::from_slice(bytes);
@@ -182,17 +178,13 @@ impl Receiver {
             .filter(|index| *index >= lowest);
         let opened = indices.find_map(|index| {
             bytes.copy_from_slice(&secured);
-            Some((
-                self.cipher.open(
-                    Packet::Rtp {
-                        header: clear,
-                        ssrc: header.ssrc,
-                        index,
-                    },
-                    bytes,
-                )?,
+            let packet = Packet::Rtp {
+                header: clear,
+                ssrc: header.ssrc,
                 index,
-            ))
+            };
+            let length = self.cipher.open(packet, bytes)?;
+            Some((length, index))
         });
         let (length, index) = opened.ok_or(Refused::Forged)?;
         self.sources.retain(|source| source.ssrc != header.ssrc);
@@ -200,7 +192,8 @@ impl Receiver {
             self.sources.pop_front();
         }
         // The mark may come from the previous key on this node, and so may not be committed.
-        let (window, asked) = (Window::new(index), half_of(index).max(FIRST_MARK));
+        let window = Window::new(index);
+        let asked = half_of(index).max(FIRST_MARK);
         self.sources.push_back(Source {
             ssrc: header.ssrc,
             window,

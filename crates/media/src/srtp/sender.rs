@@ -1,6 +1,6 @@
 //! Encryption of packets for a peer. No index of a source is used twice (RFC 3711 §9.1), not even by two nodes.
 //!
-//! Plain RTP may restart its sequence numbers (RFC 3550 A.1). Such a source goes on under another SSRC, which follows from
+//! Plain RTP may restart its sequence numbers (RFC 3550 A.1). Such a source continues under another SSRC, which follows from
 //! its own and is recorded before it is used. An offset for the numbers would be lost in a takeover.
 
 use std::collections::VecDeque;
@@ -71,7 +71,8 @@ impl Source {
 
     /// The index for a packet; `None` if it was used.
     fn index(&mut self, header: &RtpHeader) -> Option<u64> {
-        let (index, confirms) = (self.window.estimate(header.sequence), self.confirms.take());
+        let index = self.window.estimate(header.sequence);
+        let confirms = self.confirms.take();
         if self.window.is_fresh(index) {
             return Some(index);
         }
@@ -149,17 +150,15 @@ impl Sender {
             .iter()
             .rposition(|source| source.ssrc == header.ssrc);
         let (at, index) = match known {
-            Some(at) => (
-                at,
-                self.sources
-                    .get_mut(at)
-                    .and_then(|it| it.index(header))
-                    .ok_or(Unsent::Repeated)?,
-            ),
+            Some(at) => {
+                let source = self.sources.get_mut(at).ok_or(Unsent::Repeated)?;
+                (at, source.index(header).ok_or(Unsent::Repeated)?)
+            }
             None => self.begin(header),
         };
         let source = self.sources.get_mut(at).ok_or(Unsent::Malformed)?;
-        let (half, ssrc) = (half_of(index), source.sent_as());
+        let half = half_of(index);
+        let ssrc = source.sent_as();
         let next = if is_late(index) { half + 1 } else { half }.max(FIRST_MARK);
         // The request is repeated periodically, because it is lost if the call's actor fails.
         let again = if source.mark.is_some() { 0x1FF } else { 0xF };
@@ -225,7 +224,7 @@ impl Sender {
                 && let Some(source) = self
                     .sources
                     .iter()
-                    .find(|it| it.ssrc.to_be_bytes() == *field)
+                    .find(|source| source.ssrc.to_be_bytes() == *field)
             {
                 field.copy_from_slice(&source.sent_as().to_be_bytes());
             }

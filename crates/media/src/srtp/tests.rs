@@ -44,7 +44,7 @@ fn sent(value: u32) -> SrtpMark {
     }
 }
 
-fn heard(value: u32) -> SrtpMark {
+fn received_mark(value: u32) -> SrtpMark {
     SrtpMark {
         count: SrtpCount::Heard(SSRC),
         value,
@@ -52,12 +52,10 @@ fn heard(value: u32) -> SrtpMark {
 }
 
 #[test]
-fn a_stream_goes_on_over_the_wrap_once_that_is_recorded() {
+fn a_stream_continues_past_a_rollover_once_it_is_committed() {
     for suite in SrtpSuite::ALL {
-        let (mut sender, mut receiver) = (
-            Sender::new(key(suite), None),
-            Receiver::new(key(suite), Vec::new()),
-        );
+        let mut sender = Sender::new(key(suite), None);
+        let mut receiver = Receiver::new(key(suite), Vec::new());
         for sequence in [0xEFFE, 0xEFFF] {
             assert_eq!(
                 open(&mut receiver, &seal(&mut sender, sequence).expect("sent")),
@@ -68,12 +66,12 @@ fn a_stream_goes_on_over_the_wrap_once_that_is_recorded() {
         // From 0xF000 on, half-round 2, which begins with the wrap, is asked for.
         let secured = seal(&mut sender, 0xF000).expect("sent");
         assert_eq!(sender.poll_wanted(), Some(sent(2)));
-        assert_eq!(open(&mut receiver, &secured), Ok(Some(heard(2))));
+        assert_eq!(open(&mut receiver, &secured), Ok(Some(received_mark(2))));
         assert_eq!(
             open(&mut receiver, &seal(&mut sender, 0xFFFF).expect("sent")),
             Ok(None)
         );
-        // Not recorded: nothing goes on, and it is asked for again.
+        // Not recorded: nothing is sent, and the checkpoint is requested again.
         assert_eq!(seal(&mut sender, 0), Err(Unsent::Unrecorded(2)));
         assert_eq!(sender.poll_wanted(), Some(sent(2)));
         sender.recorded(sent(2));
@@ -88,7 +86,7 @@ fn a_stream_goes_on_over_the_wrap_once_that_is_recorded() {
 }
 
 #[test]
-fn a_successor_goes_on_in_the_round_that_is_recorded() {
+fn a_successor_sends_with_the_committed_rollover_counter() {
     let suite = SrtpSuite::AesCm80;
     let mut receiver = Receiver::new(key(suite), Vec::new());
     let mut first = Sender::new(key(suite), None);
@@ -118,12 +116,12 @@ fn a_successor_goes_on_in_the_round_that_is_recorded() {
 }
 
 #[test]
-fn a_successor_hears_a_peer_in_the_round_that_is_recorded_or_the_next() {
+fn a_successor_receives_with_the_committed_rollover_counter_or_the_next() {
     for suite in SrtpSuite::ALL {
         let mut peer = Sender::new(key(suite), Some(vec![sent(4)]));
         let secured = seal(&mut peer, 9).expect("sent"); // in round 2
         for (recorded, expected) in [(4, Ok(None)), (2, Ok(None)), (1, Err(Refused::Forged))] {
-            let mut receiver = Receiver::new(key(suite), vec![heard(recorded)]);
+            let mut receiver = Receiver::new(key(suite), vec![received_mark(recorded)]);
             assert_eq!(open(&mut receiver, &secured), expected, "{recorded}");
             let next = seal(&mut Sender::new(key(suite), Some(vec![sent(4)])), 10).expect("sent");
             assert_eq!(open(&mut receiver, &next), expected, "{recorded}");
@@ -132,12 +130,10 @@ fn a_successor_hears_a_peer_in_the_round_that_is_recorded_or_the_next() {
 }
 
 #[test]
-fn what_came_before_or_is_forged_is_refused_and_the_stream_goes_on() {
+fn replayed_and_forged_packets_are_rejected_and_the_stream_continues() {
     for suite in SrtpSuite::ALL {
-        let (mut sender, mut receiver) = (
-            Sender::new(key(suite), None),
-            Receiver::new(key(suite), Vec::new()),
-        );
+        let mut sender = Sender::new(key(suite), None);
+        let mut receiver = Receiver::new(key(suite), Vec::new());
         let packets: Vec<_> = (1..=4)
             .map(|sequence| seal(&mut sender, sequence).expect("sent"))
             .collect();
@@ -177,11 +173,11 @@ fn no_index_is_secured_twice() {
 }
 
 #[test]
-fn a_source_that_restarts_its_numbers_goes_on_under_a_recorded_ssrc_also_at_a_successor() {
-    let (key, ssrc_of) = (key(SrtpSuite::AesGcm128), |packet: &[u8]| {
-        read_rtp(packet).expect("RTP").ssrc
-    });
-    let (mut sender, mut receiver) = (Sender::new(key, None), Receiver::new(key, Vec::new()));
+fn a_restarted_source_continues_under_a_committed_ssrc_also_after_a_takeover() {
+    let key = key(SrtpSuite::AesGcm128);
+    let ssrc_of = |packet: &[u8]| read_rtp(packet).expect("RTP").ssrc;
+    let mut sender = Sender::new(key, None);
+    let mut receiver = Receiver::new(key, Vec::new());
     assert_eq!(
         open(&mut receiver, &seal(&mut sender, 20_000).expect("sent")),
         Ok(None)
@@ -197,7 +193,7 @@ fn a_source_that_restarts_its_numbers_goes_on_under_a_recorded_ssrc_also_at_a_su
     sender.recorded(mark);
     let mut successor = Sender::new(key, Some(vec![mark]));
     for mut packet in
-        [seal(&mut sender, 3_003), seal(&mut successor, 3_004)].map(|it| it.expect("sent"))
+        [seal(&mut sender, 3_003), seal(&mut successor, 3_004)].map(|sealed| sealed.expect("sent"))
     {
         let header = read_rtp(&packet).expect("RTP");
         assert!(header.ssrc != SSRC && SrtpCount::Sent(header.ssrc) == mark.count);
@@ -219,17 +215,18 @@ fn a_source_that_restarts_its_numbers_goes_on_under_a_recorded_ssrc_also_at_a_su
 }
 
 #[test]
-fn under_a_new_key_a_peer_may_go_on_counting_rollovers_or_begin_at_zero() {
-    let (old, new) = (key(SrtpSuite::AesGcm128), key(SrtpSuite::ALL[0]));
+fn after_rekeying_a_peer_may_keep_or_reset_its_rollover_counter() {
+    let old = key(SrtpSuite::AesGcm128);
+    let new = key(SrtpSuite::ALL[0]);
     assert_ne!(old, new);
     let in_round = |key, round: u32, sequence| {
         seal(&mut Sender::new(key, Some(vec![sent(2 * round)])), sequence).expect("sent")
     };
-    let mut before = Receiver::new(old, vec![heard(4)]);
+    let mut before = Receiver::new(old, vec![received_mark(4)]);
     assert_eq!(open(&mut before, &in_round(old, 3, 9)), Ok(None));
     // The second is a successor that has not received anything yet.
-    for (before, going_on) in [(before, 3), (Receiver::new(old, vec![heard(4)]), 2)] {
-        for round in [0, going_on] {
+    for (before, continued) in [(before, 3), (Receiver::new(old, vec![received_mark(4)]), 2)] {
+        for round in [0, continued] {
             let mut receiver = before.rekeyed(new);
             for sequence in [100, 101] {
                 assert_eq!(
@@ -241,7 +238,7 @@ fn under_a_new_key_a_peer_may_go_on_counting_rollovers_or_begin_at_zero() {
         }
     }
     // A replay from round 0 does not lock the peer out, and works once.
-    let mut receiver = Receiver::new(old, vec![heard(4)]);
+    let mut receiver = Receiver::new(old, vec![received_mark(4)]);
     assert_eq!(open(&mut receiver, &in_round(old, 0, 500)), Ok(None));
     assert_eq!(open(&mut receiver, &in_round(old, 2, 9)), Ok(None));
     assert!(open(&mut receiver, &in_round(old, 0, 501)).is_err());
@@ -272,12 +269,10 @@ fn each_ssrc_numbers_its_reports_by_itself() {
 const RECEIVER_REPORT: [u8; 12] = [0x80, 201, 0, 2, 0, 0, 0, 7, 1, 2, 3, 4];
 
 #[test]
-fn control_is_numbered_by_itself_and_a_successor_skips_a_block() {
+fn srtcp_has_its_own_index_and_a_successor_skips_a_block() {
     for suite in SrtpSuite::ALL {
-        let (mut sender, mut receiver) = (
-            Sender::new(key(suite), None),
-            Receiver::new(key(suite), Vec::new()),
-        );
+        let mut sender = Sender::new(key(suite), None);
+        let mut receiver = Receiver::new(key(suite), Vec::new());
         let report = |sender: &mut Sender| {
             let mut buffer = RECEIVER_REPORT.to_vec();
             buffer.resize(RECEIVER_REPORT.len() + GROWTH_MAX, 0);

@@ -132,7 +132,8 @@ fn events(packets: &[Vec<u8>]) -> Vec<(char, u16, usize)> {
     let mut all: Vec<(u32, char, u16, usize)> = Vec::new();
     for packet in packets.iter().filter(|packet| packet[1] & 0x7F == 96) {
         let timestamp = read_rtp(packet).expect("RTP").timestamp;
-        let (code, is_end) = (key(packet[12]).expect("a key"), packet[13] & 0x80 != 0);
+        let code = key(packet[12]).expect("a key");
+        let is_end = packet[13] & 0x80 != 0;
         let duration = u16::from_be_bytes([packet[14], packet[15]]);
         let is_new = all.last().is_none_or(|last| last.0 != timestamp);
         assert_eq!(
@@ -140,12 +141,13 @@ fn events(packets: &[Vec<u8>]) -> Vec<(char, u16, usize)> {
             is_new,
             "the first of an event is marked (RFC 4733 §2.2.1)"
         );
-        match all.last_mut().filter(|_| !is_new) {
-            Some(last) => {
+        match all.last_mut() {
+            Some(last) if !is_new => {
                 assert!(last.1 == code && last.2 <= duration);
-                (last.2, last.3) = (duration, last.3 + usize::from(is_end));
+                last.2 = duration;
+                last.3 += usize::from(is_end);
             }
-            None => all.push((timestamp, code, duration, usize::from(is_end))),
+            _ => all.push((timestamp, code, duration, usize::from(is_end))),
         }
     }
     all.into_iter()
@@ -157,7 +159,8 @@ fn events(packets: &[Vec<u8>]) -> Vec<(char, u16, usize)> {
 fn all_keys_go_through_tones_events_and_tones_again() {
     for phase in (0..160).step_by(20) {
         let samples = [vec![0; phase], typed(ALL, 50, 50), vec![0; 2_400]].concat();
-        let (mut there, mut back) = (Converter::new(TONES, EVENTS), Converter::new(BACK, TONES));
+        let mut there = Converter::new(TONES, EVENTS);
+        let mut back = Converter::new(BACK, TONES);
         let between: Vec<_> = stream(&samples)
             .iter()
             .filter_map(|packet| convert(&mut there, packet))
@@ -225,7 +228,9 @@ fn event(sequence: &mut u16, (start, code): (u32, u8), ms: u16) -> Vec<Vec<u8>> 
 #[test]
 fn events_become_tones_whether_their_ends_come_paced_or_at_once() {
     for pause in [60, 20] {
-        let (mut sequence, mut time, mut packets) = (7, 0, Vec::new());
+        let mut sequence = 7;
+        let mut time = 0;
+        let mut packets = Vec::new();
         for code in 0..16 {
             packets.extend(event(&mut sequence, (time, code), 100));
             // The audio goes on behind the last end that had its own 20 ms, or behind the first.
@@ -272,14 +277,14 @@ fn lost_packets_of_an_event_cost_no_digit() {
             (1..20u16).map(|n| packet(8, sequence + n, 1_600 + u32::from(n) * 160, &[0xD5; 160]));
         let after: Vec<_> = kept
             .chain(audio)
-            .filter_map(|it| convert(&mut converter, &it))
+            .filter_map(|packet| convert(&mut converter, &packet))
             .collect();
         let mut detector = ToneDetector::new(false);
         let octets = after.iter().flat_map(|packet| &packet[12..]);
         let samples: Vec<i16> = octets.map(|octet| decode(Law::A, *octet)).collect();
         let keys: String = samples
             .chunks(80)
-            .filter_map(|it| detector.detect(it.iter().copied()))
+            .filter_map(|chunk| detector.detect(chunk.iter().copied()))
             .collect();
         assert_eq!(keys, "5", "without {lost:?}");
     }
@@ -289,7 +294,9 @@ fn lost_packets_of_an_event_cost_no_digit() {
 fn info_digits_become_tones_or_events() {
     let silence = stream(&[0; 8_000]);
     let mut converter = Converter::new(DigitsAs::Info, TONES);
-    "1#".chars().for_each(|key| converter.press(key, 100));
+    for key in "1#".chars() {
+        converter.press(key, 100);
+    }
     let after: Vec<_> = silence
         .iter()
         .filter_map(|packet| convert(&mut converter, packet))
@@ -300,7 +307,9 @@ fn info_digits_become_tones_or_events() {
     );
 
     let mut converter = Converter::new(DigitsAs::Info, EVENTS);
-    "1#".chars().for_each(|key| converter.press(key, 100));
+    for key in "1#".chars() {
+        converter.press(key, 100);
+    }
     let after: Vec<_> = silence
         .iter()
         .filter_map(|packet| convert(&mut converter, packet))
@@ -343,7 +352,7 @@ fn a_late_packet_takes_no_number_of_another() {
     let audio = |sequence: u16| packet(8, sequence, u32::from(sequence) * 160, &[0xD5; 160]);
     let flash = packet(101, 3, 480, &[16, 10, 0, 160]);
     let mut converter = Converter::new(EVENTS, TONES);
-    let mut number = |packet: &[u8]| convert(&mut converter, packet).map(|it| [it[2], it[3]]);
+    let mut number = |packet: &[u8]| convert(&mut converter, packet).map(|sent| [sent[2], sent[3]]);
     assert_eq!(number(&audio(1)), Some([0, 1]));
     assert_eq!(number(&flash), None, "a flash is no digit");
     assert_eq!(
@@ -363,7 +372,9 @@ fn durations_are_in_the_clock_rate_of_the_events() {
     let mut sender = Converter::new(DigitsAs::Info, wide);
     sender.press('5', 120);
     let audio = (0..12).map(|n| packet(107, n, u32::from(n) * 960, &[0; 40]));
-    let sent: Vec<_> = audio.filter_map(|it| convert(&mut sender, &it)).collect();
+    let sent: Vec<_> = audio
+        .filter_map(|packet| convert(&mut sender, &packet))
+        .collect();
     assert_eq!(events(&sent), [('5', 120 * 48, 3)]);
     let mut receiver = Converter::new(wide, DigitsAs::Info);
     for packet in &sent {
@@ -383,7 +394,9 @@ fn a_long_digit_is_sent_in_segments_and_received_as_one() {
     let mut sender = Converter::new(DigitsAs::Info, wide);
     sender.press('5', 3_000);
     let audio = (0..160).map(|n| packet(107, n, u32::from(n) * 960, &[0; 40]));
-    let mut sent: Vec<_> = audio.filter_map(|it| convert(&mut sender, &it)).collect();
+    let mut sent: Vec<_> = audio
+        .filter_map(|packet| convert(&mut sender, &packet))
+        .collect();
     sent.retain(|packet| packet[1] & 0x7F == 96);
     assert_eq!(
         sent.iter().filter(|packet| packet[1] & 0x80 != 0).count(),
