@@ -1,4 +1,4 @@
-//! Any course of events against one dialog: no panic, numbers that rise, timers that end (property tests).
+//! Any sequence of events against one dialog: no panic, numbers that rise, timers that end (property tests).
 
 use machine::Instant;
 use proptest::prelude::*;
@@ -29,7 +29,7 @@ enum Step {
         extra: &'static str,
     },
     Provisional {
-        chance: u64,
+        random: u64,
         has_sdp: bool,
     },
     Fail {
@@ -73,7 +73,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         3 => (method(), any::<bool>()).prop_map(|(method, has_sdp)| Step::Send { method, has_sdp }),
         3 => (status(), extra()).prop_map(|(status, extra)| Step::Answer { status, extra }),
         1 => (any::<u64>(), any::<bool>())
-            .prop_map(|(chance, has_sdp)| Step::Provisional { chance, has_sdp }),
+            .prop_map(|(random, has_sdp)| Step::Provisional { random, has_sdp }),
         1 => proptest::sample::select(vec![408u16, 503]).prop_map(|status| Step::Fail { status }),
         1 => Just(Step::GiveUpAck),
         2 => (0u64..2000).prop_map(|seconds| Step::Wait { seconds }),
@@ -82,14 +82,14 @@ fn any_step() -> impl Strategy<Value = Step> {
 }
 
 /// One dialog, what it sent last, and the numbers that must rise.
-struct Course {
+struct Scenario {
     dialog: Dialog,
     now: Instant,
     last_sent: (&'static str, u32),
     numbers: Vec<u32>,
 }
 
-impl Course {
+impl Scenario {
     fn step(&mut self, step: &Step) {
         let before = self.dialog.state().remote_cseq;
         match *step {
@@ -120,8 +120,8 @@ impl Course {
                 let (method, cseq) = self.last_sent;
                 let _ = answer(&mut self.dialog, self.now, status, method, cseq, extra);
             }
-            Step::Provisional { chance, has_sdp } => {
-                if self.dialog.next_rseq(chance).is_ok() {
+            Step::Provisional { random, has_sdp } => {
+                if self.dialog.next_rseq(random).is_ok() {
                     self.dialog.send_provisional(
                         self.now,
                         bytes::Bytes::from_static(b"183"),
@@ -181,7 +181,7 @@ impl Course {
 
 proptest! {
     #[test]
-    fn any_course_is_survived_and_ends_by_timer(
+    fn any_event_sequence_keeps_the_invariants_and_ends_by_timer(
         caller: bool,
         early: bool,
         steps in proptest::collection::vec(any_step(), 0..40),
@@ -193,16 +193,16 @@ proptest! {
             (false, true) => (uas_early("Supported: timer\r\n", settings), ("INFO", 1)),
             (false, false) => (uas("Supported: timer\r\n"), ("INFO", 1)),
         };
-        let mut course = Course { dialog, now: at(0), last_sent, numbers: Vec::new() };
+        let mut scenario = Scenario { dialog, now: at(0), last_sent, numbers: Vec::new() };
         for step in &steps {
-            course.step(step);
+            scenario.step(step);
         }
-        prop_assert!(course.numbers.is_sorted_by(|a, b| a < b), "{:?}", course.numbers);
+        prop_assert!(scenario.numbers.is_sorted_by(|a, b| a < b), "{:?}", scenario.numbers);
         // Without input the dialog's timers run out, and a running session reports its expiry.
-        let runs = course.dialog.session_ends().is_some();
-        let ladder = run(&mut course.dialog, Instant::from_nanos(u64::MAX));
+        let runs = scenario.dialog.session_ends().is_some();
+        let ladder = run(&mut scenario.dialog, Instant::from_nanos(u64::MAX));
         prop_assert!(ladder.len() < 40, "{ladder:?}");
-        prop_assert_eq!(course.dialog.poll_timeout(), None);
+        prop_assert_eq!(scenario.dialog.poll_timeout(), None);
         prop_assert_eq!(runs, ladder.iter().any(|(_, o)| *o == Output::SessionExpired));
     }
 }

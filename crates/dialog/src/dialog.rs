@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use sip::{Message, Method, Name};
 use smallvec::SmallVec;
 
-use crate::offer::{Carrier, Invite, Meaning, Offer};
+use crate::offer::{Invite, Meaning, Offer, OfferMethod};
 use crate::state::{Peer, Provisionals, uri_of};
 use crate::{
     DialogState, LocalCseq, MIN_SE_S, NeedsReservation, PeerError, Refresher, Reject, Role,
@@ -162,7 +162,7 @@ impl Dialog {
         let headers = SessionHeaders::of(invite)?;
         let session = settings.session.answer(&headers)?;
         let mut peer = Peer::default();
-        facts::abilities(&mut peer, invite);
+        facts::update_capabilities(&mut peer, invite);
         let state = DialogState {
             role: Role::Uas,
             confirmed: false,
@@ -185,7 +185,7 @@ impl Dialog {
             min_se_s: headers.min_se_s.unwrap_or(MIN_SE_S),
             peer,
         };
-        let mut dialog = Dialog::over(state, settings);
+        let mut dialog = Dialog::with_state(state, settings);
         dialog.session_offered = session;
         dialog.no_update = invite.get(Name::Allow).is_some() && !dialog.state.peer.update;
         Ok(dialog)
@@ -231,7 +231,7 @@ impl Dialog {
             min_se_s: invite.session.map_or(MIN_SE_S, |s| s.min_se_s),
             peer: Peer::default(),
         };
-        let mut dialog = Dialog::over(state, settings);
+        let mut dialog = Dialog::with_state(state, settings);
         dialog.session_asked = invite.session;
         Ok(dialog)
     }
@@ -254,21 +254,21 @@ impl Dialog {
         if planted("routes-reversed") && state.role == Role::Uas {
             state.route_set.reverse();
         }
-        let mut dialog = Dialog::over(state, settings);
+        let mut dialog = Dialog::with_state(state, settings);
         if let Some(session) = dialog.state.session {
             let left = session_left
                 .unwrap_or(session.interval())
                 .min(session.interval());
-            let gone = session.interval() - left;
+            let elapsed = session.interval() - left;
             if session.refresher == Refresher::Us {
                 dialog.timers.set(
                     Timer::Refresh,
-                    now + session.refresh_after().saturating_sub(gone),
+                    now + session.refresh_after().saturating_sub(elapsed),
                 );
             }
             let expires = session
                 .expires_after()
-                .saturating_sub(gone)
+                .saturating_sub(elapsed)
                 .max(TAKEOVER_GRACE);
             dialog.timers.set(Timer::Expiry, now + expires);
             dialog.session_ends = Some(now + left);
@@ -277,8 +277,8 @@ impl Dialog {
         dialog
     }
 
-    /// A machine over a state; an early one has its INVITE in progress.
-    fn over(state: DialogState, settings: Settings) -> Dialog {
+    /// A dialog with this state; an early one has its INVITE in progress.
+    fn with_state(state: DialogState, settings: Settings) -> Dialog {
         let invite = Invite {
             cseq: state.invite_cseq,
             offered: state.invite_offered,
@@ -287,11 +287,19 @@ impl Dialog {
         let pending = (!state.confirmed).then_some(invite);
         let mut offer = Offer::default();
         if !state.confirmed && state.invite_offered && !state.invite_exchanged {
-            offer.made(state.role == Role::Uac, Carrier::Invite);
+            offer.made(state.role == Role::Uac, OfferMethod::Invite);
         }
         Dialog {
-            ours: pending.filter(|_| state.role == Role::Uac),
-            theirs: pending.filter(|_| state.role == Role::Uas),
+            ours: if state.role == Role::Uac {
+                pending
+            } else {
+                None
+            },
+            theirs: if state.role == Role::Uas {
+                pending
+            } else {
+                None
+            },
             reliable_cseq: state.invite_cseq,
             last_cseq: 0,
             state,
@@ -348,9 +356,9 @@ impl Dialog {
         !self.no_update
     }
 
-    /// Takes from a message what the peer can do.
-    pub(crate) fn learn(&mut self, message: &Message<'_>) {
-        facts::abilities(&mut self.state.peer, message);
+    /// Updates the peer's capabilities from a message.
+    pub(crate) fn learn_capabilities(&mut self, message: &Message<'_>) {
+        facts::update_capabilities(&mut self.state.peer, message);
         if message.get(Name::Allow).is_some() {
             self.no_update = !self.state.peer.update;
         }
@@ -492,7 +500,7 @@ impl Dialog {
         self.timers.clear(Timer::Refresh);
         self.timers.clear(Timer::Expiry);
         // A 2xx may cross a BYE: it is acknowledged, but the session is over.
-        let session = session.filter(|_| !self.ended);
+        let session = if self.ended { None } else { session };
         self.session_ends = session.map(|s| now + s.interval());
         if let Some(session) = session {
             if session.refresher == Refresher::Us {
@@ -572,7 +580,7 @@ mod tests {
     const TIMED: &str = "Supported: timer\r\nSession-Expires: 1800;refresher=uas\r\n";
 
     #[test]
-    fn a_callee_s_dialog_is_made_of_the_invite() {
+    fn a_uas_dialog_is_created_from_the_invite() {
         // RFC 3261 §12.1.1.
         let dialog = uas_early(
             "Record-Route: <sip:p1;lr>, <sip:p2;lr>\r\n",
@@ -603,7 +611,7 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_s_dialog_is_made_of_the_response() {
+    fn a_uac_dialog_is_created_from_the_response() {
         // RFC 3261 §12.1.2: the route set in reverse; no remote CSeq yet.
         let routes = "Record-Route: <sip:p2;lr>, <sip:p1;lr>\r\n";
         let mut dialog = uac_by(180, routes, false, Settings::default());
@@ -667,7 +675,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_dialog_is_refused() {
+    fn a_message_that_cannot_create_a_dialog_is_rejected() {
         let settings = Settings::default();
         let star = invite("Contact: *\r\n");
         let refused = Dialog::from_invite(&parse(&star), "b1", 1, true, settings).map(|_| ());
@@ -741,7 +749,7 @@ mod tests {
     }
 
     #[test]
-    fn we_refresh_by_invite_where_the_settings_say_so_also_at_a_successor() {
+    fn a_configured_refresh_by_invite_survives_a_takeover() {
         let allows = format!("{TIMED}Allow: INVITE, ACK, BYE, UPDATE\r\n");
         let policy = |refresh_by| {
             session(SessionPolicy {

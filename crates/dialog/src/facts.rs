@@ -114,7 +114,7 @@ pub(crate) fn record_route(message: &Message<'_>) -> Result<Vec<Arc<str>>, PeerE
 }
 
 /// Updates the peer's capabilities from this message; absent headers change nothing.
-pub(crate) fn abilities(peer: &mut Peer, message: &Message<'_>) {
+pub(crate) fn update_capabilities(peer: &mut Peer, message: &Message<'_>) {
     if message.get(Name::Allow).is_some() {
         peer.update = message.has_token(Name::Allow, b"UPDATE");
     }
@@ -152,7 +152,7 @@ mod tests {
     use crate::fixture::{invite, parse};
 
     #[test]
-    fn a_contact_becomes_fit_for_a_request_line() {
+    fn a_contact_is_stripped_to_a_valid_request_uri() {
         // RFC 3261 §19.1.1, table 1: no headers and no method in a Request-URI.
         for (contact, uri) in [
             (
@@ -210,9 +210,9 @@ mod tests {
     }
 
     #[test]
-    fn abilities_change_only_where_a_message_speaks_of_them() {
+    fn capabilities_change_only_if_their_header_is_present() {
         let mut peer = Peer::default();
-        abilities(
+        update_capabilities(
             &mut peer,
             &parse(&invite("Allow: INVITE, UPDATE\r\nk: timer, 100rel\r\n")),
         );
@@ -224,7 +224,7 @@ mod tests {
                 reliable: true
             }
         );
-        abilities(&mut peer, &parse(&invite("")));
+        update_capabilities(&mut peer, &parse(&invite("")));
         assert_eq!(
             peer,
             Peer {
@@ -233,7 +233,7 @@ mod tests {
                 reliable: true
             }
         );
-        abilities(
+        update_capabilities(
             &mut peer,
             &parse(&invite("Allow: INVITE\r\nSupported: replaces\r\n")),
         );

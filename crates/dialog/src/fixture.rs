@@ -111,7 +111,7 @@ pub(crate) fn ask(
          From: {};tag={}\r\nTo: {};tag={}\r\nCall-ID: {}\r\nCSeq: {cseq} {method}\r\n{extra}Content-Length: 0\r\n\r\n",
         state.remote, state.remote_tag, state.local, state.local_tag, state.call_id
     );
-    dialog.receive_request(&parse(&text), has_sdp, CHANCE)
+    dialog.receive_request(&parse(&text), has_sdp, RANDOM)
 }
 
 /// The peer answers a request of ours in the dialog.
@@ -130,7 +130,7 @@ pub(crate) fn answer(
         state.local, state.local_tag, state.remote, state.remote_tag, state.call_id
     );
     let has_sdp = matches!(method, "INVITE" | "UPDATE") && (200..300).contains(&status);
-    dialog.receive_response(now, &parse(&text), has_sdp, CHANCE)
+    dialog.receive_response(now, &parse(&text), has_sdp, RANDOM)
 }
 
 /// Fires timers at their deadlines up to `until`; returns every output with its time in milliseconds.
@@ -154,4 +154,4 @@ pub(crate) fn session(policy: SessionPolicy) -> Settings {
 }
 
 /// Draws a Retry-After of 14 mod 11 = 3 s.
-pub(crate) const CHANCE: u64 = 14;
+pub(crate) const RANDOM: u64 = 14;

@@ -111,7 +111,12 @@ mod tests {
     use crate::fixture::*;
     use crate::{NotNow, ReliableOrder};
 
-    fn hear(forks: &mut Forks, status: u16, tag: &str, extra: &str) -> Result<Forked, PeerError> {
+    fn receive_response(
+        forks: &mut Forks,
+        status: u16,
+        tag: &str,
+        extra: &str,
+    ) -> Result<Forked, PeerError> {
         let settings = Settings::default();
         let text = response(status, tag, "INVITE", 10, extra);
         forks.receive(
@@ -138,28 +143,28 @@ mod tests {
             })
         };
         assert_eq!(
-            hear(&mut forks, 180, "x", ""),
+            receive_response(&mut forks, 180, "x", ""),
             on(0, true, false, ringing, Meaning::Preview)
         );
         assert_eq!(
-            hear(&mut forks, 180, "y", ""),
+            receive_response(&mut forks, 180, "y", ""),
             on(1, true, false, ringing, Meaning::Preview)
         );
         assert_eq!(
-            hear(&mut forks, 180, "x", ""),
+            receive_response(&mut forks, 180, "x", ""),
             on(0, false, false, ringing, Meaning::Preview)
         );
         assert!(forks.winner().is_none());
         assert_eq!(
-            hear(&mut forks, 200, "y", ""),
+            receive_response(&mut forks, 200, "y", ""),
             on(1, false, true, Answered::Success, Meaning::Answer)
         );
         assert_eq!(
-            hear(&mut forks, 200, "y", ""),
+            receive_response(&mut forks, 200, "y", ""),
             on(1, false, true, Answered::Repeated, Meaning::Repeated)
         );
         assert_eq!(
-            hear(&mut forks, 200, "z", ""),
+            receive_response(&mut forks, 200, "z", ""),
             on(2, true, false, Answered::Success, Meaning::Answer)
         );
         let loser = forks.get_mut(2).expect("the loser");
@@ -181,15 +186,15 @@ mod tests {
             })
         };
         assert_eq!(
-            hear(&mut forks, 183, "x", &reliable(1)).map(|f| f.answered),
+            receive_response(&mut forks, 183, "x", &reliable(1)).map(|f| f.answered),
             next(1)
         );
         assert_eq!(
-            hear(&mut forks, 183, "y", &reliable(500)).map(|f| f.answered),
+            receive_response(&mut forks, 183, "y", &reliable(500)).map(|f| f.answered),
             next(500)
         );
         assert_eq!(
-            hear(&mut forks, 183, "x", &reliable(2)).map(|f| f.answered),
+            receive_response(&mut forks, 183, "x", &reliable(2)).map(|f| f.answered),
             next(2)
         );
     }
@@ -197,39 +202,46 @@ mod tests {
     #[test]
     fn a_provisional_without_a_tag_opens_nothing() {
         let mut forks = Forks::default();
-        assert_eq!(hear(&mut forks, 180, "", ""), Err(PeerError::NoToTag));
+        assert_eq!(
+            receive_response(&mut forks, 180, "", ""),
+            Err(PeerError::NoToTag)
+        );
         assert!(forks.get(0).is_none());
         // A 2xx without one comes from a peer of RFC 2543, and answers the call (RFC 3261 §12.1.2).
-        assert!(hear(&mut forks, 200, "", "").expect("an answer").winner);
+        assert!(
+            receive_response(&mut forks, 200, "", "")
+                .expect("an answer")
+                .winner
+        );
     }
 
     #[test]
-    fn a_peer_that_invents_tags_is_stopped() {
+    fn the_number_of_forks_is_limited() {
         // I-40.
         let mut forks = Forks::default();
         for n in 0..16 {
             assert!(
-                hear(&mut forks, 180, &format!("t{n}"), "")
+                receive_response(&mut forks, 180, &format!("t{n}"), "")
                     .expect("a fork")
                     .fresh
             );
         }
         assert_eq!(
-            hear(&mut forks, 180, "one-more", ""),
+            receive_response(&mut forks, 180, "one-more", ""),
             Err(PeerError::Unexpected)
         );
         assert!(
-            hear(&mut forks, 200, "t15", "")
+            receive_response(&mut forks, 200, "t15", "")
                 .expect("a known fork")
                 .winner
         );
     }
 
     #[test]
-    fn recorded_forks_go_on_at_a_successor() {
+    fn recorded_forks_are_restored_after_a_takeover() {
         let mut forks = Forks::default();
-        hear(&mut forks, 183, "x", "Require: 100rel\r\nRSeq: 4\r\n").expect("a fork");
-        hear(&mut forks, 180, "y", "").expect("a fork");
+        receive_response(&mut forks, 183, "x", "Require: 100rel\r\nRSeq: 4\r\n").expect("a fork");
+        receive_response(&mut forks, 180, "y", "").expect("a fork");
         let restored = forks
             .iter_mut()
             .map(|d| Dialog::restore(at(2), d.state().clone(), Settings::default(), None));
@@ -239,7 +251,7 @@ mod tests {
             |dialog: Option<&Dialog>| dialog.expect("a fork").may_send(Method::Update, true);
         assert_eq!(may_offer(forks.get(0)), Ok(()));
         assert_eq!(may_offer(forks.get(1)), Err(NotNow::OfferPending));
-        let answered = hear(&mut forks, 200, "y", "").expect("an answer");
+        let answered = receive_response(&mut forks, 200, "y", "").expect("an answer");
         assert_eq!(
             (answered.index, answered.fresh, answered.winner),
             (1, false, true)

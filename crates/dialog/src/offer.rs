@@ -16,7 +16,7 @@ pub enum Meaning {
 
 /// The kind of request whose exchange carries an offer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Carrier {
+pub(crate) enum OfferMethod {
     Invite,
     Update,
     Prack,
@@ -26,7 +26,7 @@ pub(crate) enum Carrier {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Pending {
     ours: bool,
-    carrier: Carrier,
+    method: OfferMethod,
 }
 
 /// The one offer that may be pending in a dialog.
@@ -57,14 +57,14 @@ impl Invite {
 
 impl Offer {
     /// An offer was sent (`ours`) or received.
-    pub(crate) fn made(&mut self, ours: bool, carrier: Carrier) {
-        self.0 = Some(Pending { ours, carrier });
+    pub(crate) fn made(&mut self, ours: bool, method: OfferMethod) {
+        self.0 = Some(Pending { ours, method });
     }
 
     /// The exchange that this kind of request carried is over: answered, or failed with the session as it was
     /// (RFC 3261 §14.1).
-    pub(crate) fn settled(&mut self, carrier: Carrier) {
-        if self.0.is_some_and(|p| p.carrier == carrier) {
+    pub(crate) fn settled(&mut self, method: OfferMethod) {
+        if self.0.is_some_and(|p| p.method == method) {
             self.0 = None;
         }
     }
@@ -88,18 +88,18 @@ impl Offer {
     /// It answers the INVITE's offer, or makes one where the INVITE had none.
     pub(crate) fn in_invite_response(&mut self, invite: &mut Invite, sender_is_us: bool) {
         match (invite.offered, invite.exchanged) {
-            (true, false) => self.settled(Carrier::Invite),
-            (false, false) => self.made(sender_is_us, Carrier::Invite),
-            (_, true) => {} // A 2xx may repeat what its reliable provisional said.
+            (true, false) => self.settled(OfferMethod::Invite),
+            (false, false) => self.made(sender_is_us, OfferMethod::Invite),
+            (_, true) => {} // A 2xx may repeat the SDP of its reliable provisional.
         }
         invite.exchanged = true;
     }
 
     /// A description in PRACK or ACK; `sender_is_us`: we sent it. Answers the response's offer, or is a new one.
-    pub(crate) fn in_acknowledgement(&mut self, sender_is_us: bool, carrier: Carrier) {
+    pub(crate) fn in_acknowledgement(&mut self, sender_is_us: bool, method: OfferMethod) {
         match self.0 {
             Some(pending) if pending.ours != sender_is_us => self.0 = None,
-            None if carrier == Carrier::Prack => self.made(sender_is_us, carrier),
+            None if method == OfferMethod::Prack => self.made(sender_is_us, method),
             _ => {} // An ACK makes no offer.
         }
     }
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_takes_update_until_it_says_that_it_does_not() {
+    fn update_is_assumed_supported_until_allow_omits_it() {
         assert!(uac("").takes_update());
         assert!(!uac("Allow: INVITE, BYE\r\n").takes_update());
         assert!(

@@ -6,7 +6,7 @@ use sip::{Message, Method, Name, RAck};
 
 use crate::dialog::Timer;
 use crate::facts;
-use crate::offer::{Carrier, Invite};
+use crate::offer::{Invite, OfferMethod};
 use crate::{Dialog, PeerError, Reject, SessionHeaders};
 
 /// A request of the peer that is in order.
@@ -52,15 +52,15 @@ impl Dialog {
             && facts::tag(message, remote) == self.state.remote_tag.as_bytes()
     }
 
-    /// Takes a request of the peer. `has_sdp`: it carries a session description; `chance` draws a Retry-After.
+    /// Takes a request of the peer. `has_sdp`: it carries a session description; `random` draws a Retry-After.
     /// Not for retransmissions: those belong to the transaction.
     pub fn receive_request(
         &mut self,
         request: &Message<'_>,
         has_sdp: bool,
-        chance: u64,
+        random: u64,
     ) -> Result<Received, Reject> {
-        let received = self.handle_request(request, has_sdp, chance);
+        let received = self.handle_request(request, has_sdp, random);
         self.assert_invariants();
         received
     }
@@ -69,7 +69,7 @@ impl Dialog {
         &mut self,
         request: &Message<'_>,
         has_sdp: bool,
-        chance: u64,
+        random: u64,
     ) -> Result<Received, Reject> {
         if !self.owns(request) {
             return Err(Reject::NoSuchDialog);
@@ -86,7 +86,7 @@ impl Dialog {
             _ if self.ended && method != Method::Bye => return Err(Reject::NoSuchDialog),
             _ => {}
         }
-        let retry_after_s = (chance % 11) as u8;
+        let retry_after_s = (random % 11) as u8;
         let last = self.state.remote_cseq;
         if last.is_some_and(|last| cseq < last) {
             return Err(Reject::OutOfOrder { retry_after_s });
@@ -122,10 +122,10 @@ impl Dialog {
         if awaited {
             self.ack_awaited = None;
             if has_sdp {
-                self.offer.in_acknowledgement(false, Carrier::Invite);
+                self.offer.in_acknowledgement(false, OfferMethod::Invite);
             } else if self.offer.ours() {
                 // An offer of our 2xx left unanswered can't be answered any more.
-                self.offer.settled(Carrier::Invite);
+                self.offer.settled(OfferMethod::Invite);
             }
         }
         Received::Ack { awaited }
@@ -154,7 +154,7 @@ impl Dialog {
             exchanged: false,
         });
         if has_sdp {
-            self.offer.made(false, Carrier::Invite);
+            self.offer.made(false, OfferMethod::Invite);
         }
         Ok(())
     }
@@ -178,7 +178,7 @@ impl Dialog {
         self.refresh_from(request)?;
         self.update_theirs = Some(cseq);
         if has_sdp {
-            self.offer.made(false, Carrier::Update);
+            self.offer.made(false, OfferMethod::Update);
         }
         Ok(())
     }
@@ -193,7 +193,7 @@ impl Dialog {
         } else {
             self.session_offered
         };
-        self.learn(request);
+        self.learn_capabilities(request);
         self.state.min_se_s = self.state.min_se_s.max(headers.min_se_s.unwrap_or(0));
         self.session_offered = session;
         self.target_offered = target;
@@ -226,7 +226,7 @@ impl Dialog {
             self.state.provisional.acknowledged = true;
             self.stop_provisional();
             if has_sdp {
-                self.offer.in_acknowledgement(false, Carrier::Prack);
+                self.offer.in_acknowledgement(false, OfferMethod::Prack);
             }
         }
         Ok(Received::Prack)
@@ -253,7 +253,7 @@ impl Dialog {
             }
             (Method::Invite, _) => {
                 self.theirs = None;
-                self.offer.settled(Carrier::Invite);
+                self.offer.settled(OfferMethod::Invite);
                 self.stop_provisional();
                 self.refuse_refresh();
                 if !self.state.confirmed {
@@ -262,15 +262,15 @@ impl Dialog {
             }
             (Method::Update, 200..300) => {
                 self.update_theirs = None;
-                self.offer.settled(Carrier::Update);
+                self.offer.settled(OfferMethod::Update);
                 self.accept_refresh(now);
             }
             (Method::Update, _) => {
                 self.update_theirs = None;
-                self.offer.settled(Carrier::Update);
+                self.offer.settled(OfferMethod::Update);
                 self.refuse_refresh();
             }
-            (Method::Prack, _) => self.offer.settled(Carrier::Prack),
+            (Method::Prack, _) => self.offer.settled(OfferMethod::Prack),
             _ => {} // Other methods leave the dialog as it is.
         }
         self.assert_invariants();
@@ -299,26 +299,26 @@ impl Dialog {
     pub fn await_ack(&mut self) {
         self.ack_awaited = Some(self.state.invite_cseq);
         if !self.state.invite_offered {
-            self.offer.made(true, Carrier::Invite);
+            self.offer.made(true, OfferMethod::Invite);
         }
     }
 
     /// After a takeover: the peer's offer in a reliable 18x is unanswered. Our PRACK carries the answer (RFC 3262 §5).
     pub fn owe_answer(&mut self) {
-        self.offer.made(false, Carrier::Invite);
+        self.offer.made(false, OfferMethod::Invite);
     }
 
     /// After a takeover: the previous owner answered the offer in the peer's INVITE with a reliable 18x.
     pub fn was_answered(&mut self) {
         if self.offer.theirs() {
-            self.offer.settled(Carrier::Invite);
+            self.offer.settled(OfferMethod::Invite);
         }
     }
 
     /// The ACK for our 2xx never came: BYE may be sent now (RFC 3261 §13.3.1.4).
     pub fn ack_timed_out(&mut self) {
         self.ack_awaited = None;
-        self.offer.settled(Carrier::Invite);
+        self.offer.settled(OfferMethod::Invite);
         self.timers.clear(Timer::Refresh);
         self.assert_invariants();
     }
@@ -330,7 +330,7 @@ mod tests {
     use crate::Settings;
     use crate::fixture::*;
 
-    const SLOW: u8 = 3; // What the fixture's chance draws.
+    const SLOW: u8 = 3; // Derived from the fixture's `RANDOM`.
 
     #[test]
     fn a_lower_cseq_gets_500_with_retry_after() {
@@ -357,11 +357,11 @@ mod tests {
     #[test]
     fn retry_after_is_between_0_and_10() {
         let mut seen = std::collections::BTreeSet::new();
-        for chance in 0..50 {
+        for random in 0..50 {
             let mut dialog = uas("");
             let text = "INFO sip:us SIP/2.0\r\nVia: SIP/2.0/UDP p;branch=z9hG4bK1\r\nFrom: <sip:a@a>;tag=a1\r\n\
                  To: <sip:b@b>;tag=b1\r\nCall-ID: c1@a\r\nCSeq: 1 INFO\r\n\r\n";
-            let refused = dialog.receive_request(&parse(text), false, chance);
+            let refused = dialog.receive_request(&parse(text), false, random);
             seen.extend(refused.expect_err("1 is below 7").retry_after_s());
         }
         assert_eq!(
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_s_tag_or_call_id_gets_481() {
+    fn an_unknown_tag_or_call_id_gets_481() {
         // RFC 3261 §12.2.2. A spoofed BYE must know both tags and the Call-ID.
         for (from, to) in [
             ("<sip:bob@us.example>;tag=b1", "x"),
@@ -512,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_offer_leaves_the_way_free() {
+    fn a_rejected_offer_allows_a_new_one() {
         // RFC 3261 §14.1: as if it had not been made.
         let mut dialog = uas("");
         assert_eq!(
@@ -573,7 +573,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ack_is_awaited_once_and_stands_outside_the_order() {
+    fn an_ack_is_awaited_once_and_is_exempt_from_cseq_order() {
         // RFC 3261 §12.2.1.1: ACK carries its INVITE's number; I-14.
         let mut dialog = uas("");
         assert_eq!(ask(&mut dialog, "INFO", 8, "", false), Ok(Received::Other));
@@ -632,7 +632,7 @@ mod tests {
     }
 
     #[test]
-    fn without_an_ack_the_dialog_may_be_ended_once_that_is_given_up() {
+    fn bye_is_allowed_after_the_ack_times_out() {
         // RFC 3261 §13.3.1.4 and §15.
         let mut dialog = uas_early("", Settings::default());
         assert_eq!(
@@ -649,7 +649,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_of_an_early_dialog_says_nothing_of_the_session() {
+    fn an_update_in_an_early_dialog_does_not_affect_the_session_timer() {
         let mut dialog = uas_early(
             "Supported: timer, 100rel\r\nSession-Expires: 600\r\n",
             Settings::default(),

@@ -24,10 +24,10 @@ pub enum ReliableOrder {
 }
 
 impl Dialog {
-    /// The RSeq of a new reliable provisional response; `chance` draws the first (RFC 3262 §3: 1 to 2³¹ − 1).
+    /// The RSeq of a new reliable provisional response; `random` draws the first (RFC 3262 §3: 1 to 2³¹ − 1).
     /// Record the state that holds it, then hand the response to [`Dialog::send_provisional`].
-    pub fn next_rseq(&mut self, chance: u64) -> Result<u32, NotNow> {
-        let next = self.upcoming_rseq(chance);
+    pub fn next_rseq(&mut self, random: u64) -> Result<u32, NotNow> {
+        let next = self.upcoming_rseq(random);
         let provisional = &mut self.state.provisional;
         if provisional.sent != 0 && !provisional.acknowledged {
             return Err(NotNow::PrackAwaited);
@@ -40,7 +40,8 @@ impl Dialog {
     /// At a successor: the next reliable provisional response has this number, though the peer may have one by it already.
     pub fn repeat_rseq(&mut self, rseq: u32) {
         let provisional = &mut self.state.provisional;
-        (provisional.sent, provisional.acknowledged) = (rseq.saturating_sub(1), true);
+        provisional.sent = rseq.saturating_sub(1);
+        provisional.acknowledged = true;
     }
 
     /// Whether a reliable provisional response of ours is repeated until its PRACK comes.
@@ -49,9 +50,9 @@ impl Dialog {
     }
 
     /// The value that `next_rseq` will return once it is allowed to.
-    pub fn upcoming_rseq(&self, chance: u64) -> u32 {
+    pub fn upcoming_rseq(&self, random: u64) -> u32 {
         match self.state.provisional.sent {
-            0 => 1 + (chance % u64::from(FIRST_RSEQ_MAX)) as u32,
+            0 => 1 + (random % u64::from(FIRST_RSEQ_MAX)) as u32,
             last => last.saturating_add(1),
         }
     }
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prack_ends_it_and_only_the_right_one() {
+    fn only_a_matching_prack_ends_retransmission() {
         // RFC 3262 §3: 481 for a RAck that matches no unacknowledged provisional.
         let mut dialog = early();
         dialog.next_rseq(41).expect("the first");
@@ -218,8 +219,8 @@ mod tests {
     #[test]
     fn the_first_rseq_is_between_1_and_2_to_the_31() {
         // RFC 3262 §3.
-        for chance in [0, 1, 0x7fff_fffe, 0x7fff_ffff, u64::MAX] {
-            let rseq = early().next_rseq(chance).expect("the first");
+        for random in [0, 1, 0x7fff_fffe, 0x7fff_ffff, u64::MAX] {
+            let rseq = early().next_rseq(random).expect("the first");
             assert!((1..=0x7fff_ffff).contains(&rseq), "{rseq}");
         }
     }
@@ -257,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_in_a_reliable_provisional_frees_the_way_for_update() {
+    fn an_answer_in_a_reliable_provisional_allows_update() {
         // RFC 3311 §5.1, RFC 6337 §2.2.
         let mut dialog = early();
         assert_eq!(
@@ -292,7 +293,7 @@ mod tests {
     }
 
     /// Bob's reliable 183 with this RSeq.
-    fn hear(dialog: &mut Dialog, rseq: &str) -> Option<ReliableOrder> {
+    fn receive_reliable(dialog: &mut Dialog, rseq: &str) -> Option<ReliableOrder> {
         let extra = format!("Require: 100rel\r\nRSeq: {rseq}\r\n");
         match answer(dialog, at(0), 183, "INVITE", 10, &extra) {
             Ok(Answered::Provisional { reliable }) => reliable,
@@ -305,22 +306,31 @@ mod tests {
         // RFC 3262 §4: the first sets the count; repeats are dropped; gaps wait for what is missing.
         let mut dialog = uac_by(180, "", false, Settings::default());
         assert_eq!(
-            hear(&mut dialog, "100"),
+            receive_reliable(&mut dialog, "100"),
             Some(ReliableOrder::Next { rseq: 100 })
         );
-        assert_eq!(hear(&mut dialog, "100"), Some(ReliableOrder::Repeated));
-        assert_eq!(hear(&mut dialog, "102"), Some(ReliableOrder::Early));
         assert_eq!(
-            hear(&mut dialog, "101"),
+            receive_reliable(&mut dialog, "100"),
+            Some(ReliableOrder::Repeated)
+        );
+        assert_eq!(
+            receive_reliable(&mut dialog, "102"),
+            Some(ReliableOrder::Early)
+        );
+        assert_eq!(
+            receive_reliable(&mut dialog, "101"),
             Some(ReliableOrder::Next { rseq: 101 })
         );
         assert_eq!(
-            hear(&mut dialog, "102"),
+            receive_reliable(&mut dialog, "102"),
             Some(ReliableOrder::Next { rseq: 102 })
         );
-        assert_eq!(hear(&mut dialog, "99"), Some(ReliableOrder::Repeated));
         assert_eq!(
-            hear(&mut dialog, "0"),
+            receive_reliable(&mut dialog, "99"),
+            Some(ReliableOrder::Repeated)
+        );
+        assert_eq!(
+            receive_reliable(&mut dialog, "0"),
             None,
             "RFC 3262 §7.1: RSeq begins at 1"
         );
@@ -349,7 +359,7 @@ mod tests {
         // RFC 3262 §3: the RSeq space is the transaction's.
         let mut dialog = uac_by(180, "", false, Settings::default());
         assert_eq!(
-            hear(&mut dialog, "100"),
+            receive_reliable(&mut dialog, "100"),
             Some(ReliableOrder::Next { rseq: 100 })
         );
         assert_eq!(

@@ -8,7 +8,7 @@ use sip::{Message, Method};
 
 use crate::dialog::Timer;
 use crate::facts;
-use crate::offer::{Carrier, Invite};
+use crate::offer::{Invite, OfferMethod};
 use crate::{Dialog, NotNow, PeerError, Refresher, ReliableOrder, Role, SessionHeaders};
 
 /// The interpretation of a response from the peer.
@@ -35,7 +35,7 @@ pub enum Answered {
     },
     /// 481 or 408: the peer has no such dialog any more; end it (RFC 3261 §12.2.1.2).
     Gone,
-    /// Any other refusal; the dialog goes on as it was (RFC 3261 §14.1).
+    /// Any other refusal; the dialog is unchanged (RFC 3261 §14.1).
     Refused,
 }
 
@@ -83,36 +83,36 @@ impl Dialog {
                 self.state.provisional.received = 0; // Each INVITE has an RSeq space of its own (RFC 3262 §3).
                 self.session_asked = self.session_request();
                 if has_sdp {
-                    self.offer.made(true, Carrier::Invite);
+                    self.offer.made(true, OfferMethod::Invite);
                 }
             }
             Method::Update => {
                 self.update_ours = Some(cseq);
                 self.session_asked = self.session_request();
                 if has_sdp {
-                    self.offer.made(true, Carrier::Update);
+                    self.offer.made(true, OfferMethod::Update);
                 }
             }
-            Method::Prack if has_sdp => self.offer.in_acknowledgement(true, Carrier::Prack),
-            Method::Ack if has_sdp => self.offer.in_acknowledgement(true, Carrier::Invite),
+            Method::Prack if has_sdp => self.offer.in_acknowledgement(true, OfferMethod::Prack),
+            Method::Ack if has_sdp => self.offer.in_acknowledgement(true, OfferMethod::Invite),
             // An offer of the peer's 2xx that the ACK leaves unanswered can't be answered any more.
-            Method::Ack if self.offer.theirs() => self.offer.settled(Carrier::Invite),
+            Method::Ack if self.offer.theirs() => self.offer.settled(OfferMethod::Invite),
             Method::Bye => self.end(),
             _ => {} // Other methods leave the dialog as it is.
         }
         self.assert_invariants();
     }
 
-    /// Takes a response of the peer to a request of ours. `has_sdp`: it carries a session description; `chance`
+    /// Takes a response of the peer to a request of ours. `has_sdp`: it carries a session description; `random`
     /// draws the wait after a 491.
     pub fn receive_response(
         &mut self,
         now: Instant,
         response: &Message<'_>,
         has_sdp: bool,
-        chance: u64,
+        random: u64,
     ) -> Result<Answered, PeerError> {
-        let answered = self.handle_response(now, response, has_sdp, chance);
+        let answered = self.handle_response(now, response, has_sdp, random);
         self.assert_invariants();
         answered
     }
@@ -122,7 +122,7 @@ impl Dialog {
         now: Instant,
         response: &Message<'_>,
         has_sdp: bool,
-        chance: u64,
+        random: u64,
     ) -> Result<Answered, PeerError> {
         if !self.owns(response) {
             return Err(PeerError::Unexpected);
@@ -130,42 +130,42 @@ impl Dialog {
         let status = response.status().ok_or(PeerError::Unexpected)?;
         let (cseq, method) = response.cseq()?;
         if status < 300 {
-            self.learn(response);
+            self.learn_capabilities(response);
         }
         match (method, status) {
             (Method::Invite, ..200) => Ok(self.provisional(response, cseq, has_sdp)),
             (Method::Invite, 200..300) => self.invite_accepted(now, response, cseq, has_sdp),
             (Method::Update, 200..300) if self.update_ours == Some(cseq) => {
                 self.update_ours = None;
-                self.offer.settled(Carrier::Update);
+                self.offer.settled(OfferMethod::Update);
                 self.refreshed(now, response)?;
                 Ok(Answered::Success)
             }
             (_, ..200) => Ok(Answered::Provisional { reliable: None }),
             (Method::Prack, 200..300) => {
-                self.offer.settled(Carrier::Prack);
+                self.offer.settled(OfferMethod::Prack);
                 Ok(Answered::Success)
             }
             (_, 200..300) => Ok(Answered::Success),
             (Method::Invite, _) if self.ours.is_some_and(|i| i.cseq == cseq) => {
                 self.ours = None;
-                self.offer.settled(Carrier::Invite);
+                self.offer.settled(OfferMethod::Invite);
                 if !self.state.confirmed {
                     self.end(); // RFC 3261 §12.3: a refused INVITE ends its early dialogs.
                     return Ok(Answered::Refused);
                 }
-                self.refused(now, response, status, chance)
+                self.refused(now, response, status, random)
             }
             (Method::Update, _) if self.update_ours == Some(cseq) => {
                 self.update_ours = None;
-                self.offer.settled(Carrier::Update);
+                self.offer.settled(OfferMethod::Update);
                 // 405, 501: UPDATE is unsupported, despite Allow; refresh by INVITE from now on.
                 self.no_update |= matches!(status, 405 | 501);
                 self.state.peer.update &= !self.no_update;
-                self.refused(now, response, status, chance)
+                self.refused(now, response, status, random)
             }
             (Method::Prack, _) => {
-                self.offer.settled(Carrier::Prack);
+                self.offer.settled(OfferMethod::Prack);
                 Ok(verdict(status))
             }
             _ => Ok(verdict(status)),
@@ -177,13 +177,13 @@ impl Dialog {
         match method {
             Method::Invite => {
                 self.ours = None;
-                self.offer.settled(Carrier::Invite);
+                self.offer.settled(OfferMethod::Invite);
             }
             Method::Update => {
                 self.update_ours = None;
-                self.offer.settled(Carrier::Update);
+                self.offer.settled(OfferMethod::Update);
             }
-            Method::Prack => self.offer.settled(Carrier::Prack),
+            Method::Prack => self.offer.settled(OfferMethod::Prack),
             _ => {} // Nothing of the dialog waits for other methods.
         }
         self.refresh_again(now);
@@ -228,7 +228,7 @@ impl Dialog {
         if has_sdp {
             self.offer.in_invite_response(&mut invite, false);
         } else if !self.offer.theirs() {
-            self.offer.settled(Carrier::Invite); // An answer that never came can't come any more.
+            self.offer.settled(OfferMethod::Invite); // An answer that never came can't come any more.
         }
         self.state.confirmed = true;
         self.refreshed(now, response)?;
@@ -255,11 +255,11 @@ impl Dialog {
         now: Instant,
         response: &Message<'_>,
         status: u16,
-        chance: u64,
+        random: u64,
     ) -> Result<Answered, PeerError> {
         match status {
             491 => {
-                let retry_after = glare_wait(self.state.role, chance);
+                let retry_after = glare_wait(self.state.role, random);
                 if !self.ended {
                     if self.refresh_is_due() {
                         self.timers.set(Timer::Refresh, now + retry_after);
@@ -314,10 +314,10 @@ fn verdict(status: u16) -> Answered {
 }
 
 /// RFC 3261 §14.1, in units of 10 ms: the owner of the Call-ID 2.1–4 s, the other side 0–2 s.
-fn glare_wait(role: Role, chance: u64) -> Duration {
+fn glare_wait(role: Role, random: u64) -> Duration {
     match role {
-        Role::Uac => Duration::from_millis(2100 + 10 * (chance % 191)),
-        Role::Uas => Duration::from_millis(10 * (chance % 201)),
+        Role::Uac => Duration::from_millis(2100 + 10 * (random % 191)),
+        Role::Uas => Duration::from_millis(10 * (random % 201)),
     }
 }
 
@@ -435,7 +435,7 @@ mod tests {
         // RFC 3261 §14.1, in steps of 10 ms.
         let waits = |role| {
             let all: Vec<u128> = (0..4000)
-                .map(|chance| glare_wait(role, chance).as_millis())
+                .map(|random| glare_wait(role, random).as_millis())
                 .collect();
             assert!(all.iter().all(|ms| ms % 10 == 0));
             (all.iter().copied().min(), all.iter().copied().max())
@@ -446,7 +446,7 @@ mod tests {
 
     #[test]
     fn after_a_491_the_wait_passes_and_then_it_is_tried_again() {
-        // I-16. The fixture's chance 14: 2.1 s + 140 ms.
+        // I-16. The fixture's `RANDOM` is 14: 2.1 s + 140 ms.
         let mut dialog = uac("");
         dialog.sent_request(Method::Invite, 11, true);
         let glare = Answered::Glare {
@@ -479,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn a_481_or_408_says_that_the_dialog_is_gone_and_other_refusals_do_not() {
+    fn only_481_and_408_mean_that_the_dialog_is_gone() {
         // RFC 3261 §12.2.1.2; sems-server/sems#68.
         for (status, expected) in [
             (481, Answered::Gone),
@@ -632,7 +632,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_to_nothing_of_ours_is_unexpected() {
+    fn a_response_without_a_request_is_unexpected() {
         let mut dialog = uac("");
         let other = response(200, "zz", "INVITE", 10, "");
         assert_eq!(

@@ -371,11 +371,11 @@ mod tests {
             Ok(None),
         );
         // §5: the minimum is 90 s, whatever is configured.
-        let careless = SessionPolicy {
+        let low_minimum = SessionPolicy {
             min_se_s: 10,
             ..SessionPolicy::default()
         };
-        let refused = careless.answer(&headers(Some(89), None, None, true));
+        let refused = low_minimum.answer(&headers(Some(89), None, None, true));
         assert_eq!(refused, Err(Reject::IntervalTooSmall { min_se_s: 90 }));
         assert_eq!(refused.map_err(|r| r.status()), Err(422));
     }
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn the_caller_takes_what_the_2xx_says() {
+    fn the_caller_uses_the_session_timer_of_the_2xx() {
         // RFC 4028 §7.2.
         let policy = policy(SessionMode::Optional);
         let asked = policy.request();
@@ -499,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_say_the_roles_of_their_transaction() {
+    fn the_refresher_parameter_is_relative_to_its_transaction() {
         // RFC 4028 §4, §9: Require where the peer must act on it.
         let mut out = Vec::new();
         Session {

@@ -93,7 +93,7 @@ impl DialogState {
 /// Writes the CANCEL of an INVITE that we sent (RFC 3261 §9.1): the same Request-URI, topmost Via, Route, From, To,
 /// Call-ID and number. `extra`: further header lines (Reason), each with its CRLF.
 pub fn write_cancel(out: &mut Vec<u8>, invite: &Message<'_>, extra: &[u8]) {
-    write_companion(out, invite, Method::Cancel, invite.get(Name::To), extra);
+    write_for_invite(out, invite, Method::Cancel, invite.get(Name::To), extra);
 }
 
 /// Writes the ACK to a refusal of an INVITE that we sent (RFC 3261 §17.1.1.3): as the INVITE, with the response's To. The
@@ -103,11 +103,11 @@ pub fn write_refusal_ack(out: &mut Vec<u8>, invite: &Message<'_>, refusal: &Mess
     Writer::lines(&mut shown)
         .copy(invite, Name::Authorization)
         .copy(invite, Name::ProxyAuthorization);
-    write_companion(out, invite, Method::Ack, refusal.get(Name::To), &shown);
+    write_for_invite(out, invite, Method::Ack, refusal.get(Name::To), &shown);
 }
 
 /// A request that shares the INVITE's transaction.
-fn write_companion(
+fn write_for_invite(
     out: &mut Vec<u8>,
     invite: &Message<'_>,
     method: Method<'_>,
