@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_ack_ends_it_and_later_ones_are_absorbed() {
+    fn the_first_ack_ends_retransmission_and_later_ones_are_absorbed() {
         // I-14: an ACK is absorbed once.
         let mut answer = answer();
         drain(&mut answer);
@@ -186,9 +186,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_course_ends_by_timer(course in any_course(any_server_input())) {
+        fn any_input_sequence_ends_by_timer(inputs in any_inputs(any_server_input())) {
             let mut answer = answer();
-            let outputs = batter(&mut answer, course);
+            let outputs = run_inputs(&mut answer, inputs);
             assert_ends(&mut answer, outputs);
         }
     }

@@ -117,7 +117,7 @@ impl InviteClient {
                 self.state = State::Completed;
                 self.message = None;
                 self.deadlines.clear_all();
-                // Over UDP at least 32 s. Over TCP and TLS D is nought once the ACK is given; until then this bounds the wait.
+                // Over UDP at least 32 s. Over TCP and TLS D is zero once the ACK is given; until then this bounds the wait.
                 self.deadlines
                     .set(Timer::D, now + self.times.give_up().max(TIMER_D_MIN));
             }
@@ -182,7 +182,7 @@ impl Machine for InviteClient {
             (State::Completed, ClientInput::Acknowledge(ack)) => {
                 self.outputs.push(Output::Send(ack.clone()));
                 if self.reliable {
-                    self.terminate(); // Timer D is nought.
+                    self.terminate(); // Timer D is zero.
                 } else {
                     self.message = Some(ack);
                 }
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_delivered_once_and_acknowledged_only_when_the_owner_says_so() {
+    fn a_failure_response_is_delivered_once_and_acknowledged_on_request() {
         // RFC 3261 §17.1.1.2 would send ACK at once; nothing is acknowledged before it is recorded.
         let mut invite = called(false);
         assert_eq!(handle(&mut invite, 1000, response(486)), [deliver(486)]);
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn timer_d_is_nought_over_tcp_once_the_ack_is_given() {
+    fn timer_d_is_zero_over_tcp_once_the_ack_is_given() {
         let mut invite = called(true);
         assert_eq!(handle(&mut invite, 1000, response(486)), [deliver(486)]);
         let end = [send("ACK"), Output::Terminated];
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transport_error_ends_it_while_something_of_ours_is_on_the_way() {
+    fn a_transport_error_terminates_while_a_request_is_outstanding() {
         // RFC 3261 §17.1.4.
         let end = [Output::TransportFailed, Output::Terminated];
         assert_eq!(
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_that_knows_of_a_ringing_peer_sends_nothing_but_what_it_is_asked_to() {
+    fn a_transaction_restored_in_proceeding_sends_only_on_request() {
         let mut ringing = InviteClient::proceed(Times::default(), false, bytes("INVITE"));
         assert_eq!(ringing.poll_output(), None);
         assert_eq!(ringing.poll_timeout(), None);
@@ -449,9 +449,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_course_ends_by_timer(course in any_course(any_client_input()), reliable: bool) {
+        fn any_input_sequence_ends_by_timer(inputs in any_inputs(any_client_input()), reliable: bool) {
             let mut invite = client(reliable);
-            let mut outputs = batter(&mut invite, course);
+            let mut outputs = run_inputs(&mut invite, inputs);
             // Only a final response ends a ringing INVITE; the owner limits the ringing time.
             invite.handle(at(240_000), response(487));
             outputs.extend(drain(&mut invite));
@@ -459,11 +459,11 @@ mod tests {
         }
 
         #[test]
-        fn cancel_is_asked_for_at_most_once_and_never_before_a_response(course in any_course(any_client_input())) {
-            let outputs = batter(&mut client(false), course);
+        fn cancel_is_asked_for_at_most_once_and_never_before_a_response(inputs in any_inputs(any_client_input())) {
+            let outputs = run_inputs(&mut client(false), inputs);
             let cancel = outputs.iter().position(|o| *o == Output::SendCancel);
-            let heard = outputs.iter().position(|o| matches!(o, Output::Deliver { .. }));
-            prop_assert!(cancel.is_none() || cancel > heard);
+            let delivered = outputs.iter().position(|o| matches!(o, Output::Deliver { .. }));
+            prop_assert!(cancel.is_none() || cancel > delivered);
             prop_assert!(outputs.iter().filter(|o| **o == Output::SendCancel).count() <= 1);
         }
     }

@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn timer_i_is_nought_over_tcp() {
+    fn timer_i_is_zero_over_tcp() {
         let mut invite = server(true);
         handle(&mut invite, 0, respond(486, "486"));
         assert_eq!(
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transport_error_is_told_and_the_transaction_goes_on() {
+    fn a_transport_error_is_reported_and_the_transaction_continues() {
         // RFC 6026 §7.1, the amended figure 7.
         let mut invite = server(false);
         assert_eq!(
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_shell_repeats_once_not_in_bursts() {
+    fn a_late_timeout_retransmits_only_once() {
         let mut invite = server(false);
         handle(&mut invite, 0, respond(486, "486"));
         invite.handle_timeout(at(20_000));
@@ -356,9 +356,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_course_ends_by_timer(course in any_course(any_server_input()), reliable: bool) {
+        fn any_input_sequence_ends_by_timer(inputs in any_inputs(any_server_input()), reliable: bool) {
             let mut invite = server(reliable);
-            let mut outputs = batter(&mut invite, course);
+            let mut outputs = run_inputs(&mut invite, inputs);
             // Only its owner can end a transaction that it never answered.
             invite.handle(at(240_000), respond(500, "500"));
             outputs.extend(drain(&mut invite));

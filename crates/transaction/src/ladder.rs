@@ -88,7 +88,7 @@ pub(crate) fn any_client_input() -> impl Strategy<Value = ClientInput> {
 }
 
 /// Hands in `inputs` at their times, firing no timer or all, and gives every output.
-pub(crate) fn batter<M>(machine: &mut M, inputs: Vec<(u64, M::Input)>) -> Vec<Output>
+pub(crate) fn run_inputs<M>(machine: &mut M, inputs: Vec<(u64, M::Input)>) -> Vec<Output>
 where
     M: Machine<Output = Output>,
     M::Input: Debug,
@@ -105,7 +105,7 @@ where
 }
 
 /// Inputs with waits of up to ten seconds between them.
-pub(crate) fn any_course<I: Debug>(
+pub(crate) fn any_inputs<I: Debug>(
     input: impl Strategy<Value = I>,
 ) -> impl Strategy<Value = Vec<(u64, I)>> {
     proptest::collection::vec((0u64..10_000, input), 0..24)

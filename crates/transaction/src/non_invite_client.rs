@@ -107,7 +107,7 @@ impl Machine for NonInviteClient {
                 self.deadlines.clear_all();
                 self.request = None;
                 if self.reliable {
-                    self.terminate(); // Timer K is nought.
+                    self.terminate(); // Timer K is zero.
                 } else {
                     self.state = State::Completed;
                     self.deadlines.set(Timer::K, now + self.times.t4);
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn timer_k_is_nought_over_tcp() {
+    fn timer_k_is_zero_over_tcp() {
         let mut request = asked(true);
         assert_eq!(
             handle(&mut request, 1000, response(481)),
@@ -255,9 +255,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_course_ends_by_timer(course in any_course(any_client_input()), reliable: bool) {
+        fn any_input_sequence_ends_by_timer(inputs in any_inputs(any_client_input()), reliable: bool) {
             let mut request = client(reliable);
-            let outputs = batter(&mut request, course);
+            let outputs = run_inputs(&mut request, inputs);
             assert_ends(&mut request, outputs);
         }
     }

@@ -91,7 +91,7 @@ impl Machine for NonInviteServer {
             (State::Proceeding, ServerInput::Respond { message, .. }) => {
                 self.outputs.push(Output::Send(message.clone()));
                 if self.reliable {
-                    self.terminate(); // Timer J is nought.
+                    self.terminate(); // Timer J is zero.
                 } else {
                     self.state = State::Completed;
                     self.last = Some(message);
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn timer_j_is_nought_over_tcp() {
+    fn timer_j_is_zero_over_tcp() {
         let mut request = server(true);
         assert_eq!(
             handle(&mut request, 0, respond(200, "200")),
@@ -217,9 +217,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_course_ends_by_timer(course in any_course(any_server_input()), reliable: bool) {
+        fn any_input_sequence_ends_by_timer(inputs in any_inputs(any_server_input()), reliable: bool) {
             let mut request = server(reliable);
-            let mut outputs = batter(&mut request, course);
+            let mut outputs = run_inputs(&mut request, inputs);
             // Only its owner can end a transaction that it never answered.
             request.handle(at(240_000), respond(500, "500"));
             outputs.extend(drain(&mut request));

@@ -81,5 +81,5 @@ impl Times {
     }
 }
 
-/// A retransmission interval of nought would never let `handle_timeout` end.
+/// A retransmission interval of zero would never let `handle_timeout` end.
 const SHORTEST: Duration = Duration::from_millis(1);
