@@ -30,7 +30,7 @@ impl Algorithm {
         };
         [Algorithm::Md5, Algorithm::Sha256]
             .into_iter()
-            .find(|it| name.eq_ignore_ascii_case(it.name().as_bytes()))
+            .find(|algorithm| name.eq_ignore_ascii_case(algorithm.name().as_bytes()))
     }
 
     /// The hash of parts that colons separate, as lower-case hexadecimal digits: RFC 7616's `H(a ":" b …)`.

@@ -147,25 +147,27 @@ pub fn respond(
     cnonce: &[u8],
 ) -> Result<Response, Refusal> {
     let algorithm = Scheme::of(offered.algorithm).ok_or(Refusal::Unknown)?;
-    let counts = match offered.qop {
+    let has_qop = match offered.qop {
         None => false,
         Some(list) => {
             let mut words = list.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
-            words
-                .any(|word| word.eq_ignore_ascii_case(b"auth"))
-                .then_some(true)
-                .ok_or(Refusal::Unknown)?
+            if !words.any(|word| word.eq_ignore_ascii_case(b"auth")) {
+                return Err(Refusal::Unknown);
+            }
+            true
         }
     };
     let mut ha1 = algorithm.hash(&[username.as_bytes(), offered.realm, password.as_bytes()]);
     if algorithm.is_session() {
-        // The cnonce is sent with a qop alone.
-        counts.then_some(()).ok_or(Refusal::Unknown)?;
+        // A session algorithm needs the cnonce, which is sent only with a qop.
+        if !has_qop {
+            return Err(Refusal::Unknown);
+        }
         ha1 = algorithm.hash(&[&ha1, offered.nonce, cnonce]);
     }
     let ha2 = algorithm.hash(&[method, uri]);
     let nc = format!("{count:08x}");
-    let response = if counts {
+    let response = if has_qop {
         algorithm.hash(&[&ha1, offered.nonce, nc.as_bytes(), cnonce, b"auth", &ha2])
     } else {
         algorithm.hash(&[&ha1, offered.nonce, &ha2])
@@ -177,7 +179,7 @@ pub fn respond(
         uri: uri.to_vec(),
         response,
         algorithm: offered.algorithm.map(|_| algorithm),
-        counted: counts.then(|| (count, cnonce.to_vec())),
+        counted: has_qop.then(|| (count, cnonce.to_vec())),
         opaque: offered.opaque.map(<[u8]>::to_vec),
     })
 }
@@ -212,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn rfc_7616_3_9_1_is_answered_as_it_says() {
+    fn rfc_7616_3_9_1_example_gets_its_response() {
         assert_eq!(mufasa(b"MD5"), b"8ca523f5e9506fed4657c9700eebdbec");
         assert_eq!(
             mufasa(b"SHA-256"),

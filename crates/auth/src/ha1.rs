@@ -22,7 +22,8 @@ impl Ha1 {
     /// Hashes a password.
     pub fn new(username: &str, realm: &str, password: &str) -> Ha1 {
         let parts = [username.as_bytes(), realm.as_bytes(), password.as_bytes()];
-        let (mut md5, mut sha256) = ([0; 16], [0; 32]);
+        let mut md5 = [0; 16];
+        let mut sha256 = [0; 32];
         fill(&mut md5, joined::<Md5>(&parts).as_ref());
         fill(&mut sha256, joined::<Sha256>(&parts).as_ref());
         Ha1 { md5, sha256 }
@@ -59,7 +60,9 @@ impl fmt::Debug for Ha1 {
 }
 
 fn fill(out: &mut [u8], from: &[u8]) {
-    out.iter_mut().zip(from).for_each(|(to, byte)| *to = *byte);
+    for (to, byte) in out.iter_mut().zip(from) {
+        *to = *byte;
+    }
 }
 
 #[cfg(test)]
@@ -76,7 +79,7 @@ mod tests {
 
     /// I-39.
     #[test]
-    fn i39_it_prints_nothing_of_itself() {
+    fn i39_ha1_prints_no_hash() {
         let text = format!(
             "{:?} {:#?}",
             Ha1::new("a", "b", "canary"),
@@ -89,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn two_are_the_same_only_if_both_hashes_are() {
+    fn ha1s_are_equal_only_if_both_hashes_are() {
         let ha1 = Ha1::new("a", "b", "c");
         assert!(bool::from(ha1.is(&ha1.clone())));
         assert!(!bool::from(ha1.is(&Ha1 {

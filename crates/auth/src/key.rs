@@ -27,7 +27,9 @@ pub fn twilio_signature(key: &[u8], url: &str) -> [u8; 20] {
 pub(crate) fn mac(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     let key = hmac::Key::new(hmac::HMAC_SHA256, key);
     let mut context = hmac::Context::with_key(&key);
-    parts.iter().for_each(|part| context.update(part));
+    for part in parts {
+        context.update(part);
+    }
     let sum = context.sign();
     std::array::from_fn(|i| sum.as_ref().get(i).copied().unwrap_or_default())
 }
@@ -77,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn digits_are_read_as_they_were_written_and_nothing_else_is() {
+    fn hex_round_trips_and_other_text_is_rejected() {
         let mut out = [0; 2];
         assert_eq!((read_hex(b"0af9", &mut out), out), (Some(()), [0x0A, 0xF9]));
         for bad in [&b"0AF9"[..], b"0af", b"0af9f", b"0ag9", b""] {

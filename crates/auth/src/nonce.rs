@@ -41,10 +41,10 @@ pub struct Use {
 /// A nonce as written in a challenge.
 pub type NonceText = [u8; TEXT];
 
-/// Time (6), salt (8), failures (1) and sum (12), in digits.
-const TEXT: usize = 2 * (SAID + SUM);
-const SAID: usize = 15;
-const SUM: usize = 12;
+/// Time (6), salt (8), failures (1) and MAC (12), in hexadecimal digits.
+const TEXT: usize = 2 * (PAYLOAD + TAG);
+const PAYLOAD: usize = 15;
+const TAG: usize = 12;
 
 impl NonceKey {
     /// The key of a cluster's nonces, from the cluster's key.
@@ -54,23 +54,24 @@ impl NonceKey {
 
     /// A nonce as text.
     pub fn write(&self, nonce: &Nonce) -> NonceText {
-        let said = said(nonce);
+        let payload = payload(nonce);
         let mut text = Vec::with_capacity(TEXT);
-        push_hex(&mut text, &said);
-        push_hex(&mut text, &self.sum(&said));
+        push_hex(&mut text, &payload);
+        push_hex(&mut text, &self.sum(&payload));
         std::array::from_fn(|i| text.get(i).copied().unwrap_or(b'0'))
     }
 
     /// Reads a nonce that this cluster made, whenever that was. `None` for any other.
     pub fn read(&self, text: &[u8]) -> Option<Nonce> {
-        let (said_text, sum_text) = text.split_at_checked(2 * SAID)?;
-        let (mut said, mut sum) = ([0; SAID], [0; SUM]);
-        read_hex(said_text, &mut said)?;
-        read_hex(sum_text, &mut sum)?;
-        if !bool::from(self.sum(&said).ct_eq(&sum)) {
+        let (payload_text, tag_text) = text.split_at_checked(2 * PAYLOAD)?;
+        let mut payload = [0; PAYLOAD];
+        let mut sum = [0; TAG];
+        read_hex(payload_text, &mut payload)?;
+        read_hex(tag_text, &mut sum)?;
+        if !bool::from(self.sum(&payload).ct_eq(&sum)) {
             return None;
         }
-        let (time, rest) = said.split_at_checked(6)?;
+        let (time, rest) = payload.split_at_checked(6)?;
         let (salt, failed) = rest.split_at_checked(8)?;
         let number = |bytes: &[u8]| {
             bytes
@@ -84,8 +85,8 @@ impl NonceKey {
         })
     }
 
-    fn sum(&self, said: &[u8; SAID]) -> [u8; SUM] {
-        let whole = mac(&self.0, &[said]);
+    fn sum(&self, payload: &[u8; PAYLOAD]) -> [u8; TAG] {
+        let whole = mac(&self.0, &[payload]);
         std::array::from_fn(|i| whole.get(i).copied().unwrap_or_default())
     }
 }
@@ -120,7 +121,7 @@ fn is_past(issued: ClusterTime, now: ClusterTime) -> bool {
     issued + NONCE_LIFETIME <= now
 }
 
-fn said(nonce: &Nonce) -> [u8; SAID] {
+fn payload(nonce: &Nonce) -> [u8; PAYLOAD] {
     let time = nonce.issued.0.to_be_bytes().into_iter().skip(2);
     let mut bytes = time.chain(nonce.salt.to_be_bytes()).chain([nonce.failed]);
     std::array::from_fn(|_| bytes.next().unwrap_or_default())
@@ -137,14 +138,14 @@ mod tests {
     };
 
     #[test]
-    fn any_node_of_the_cluster_reads_what_one_wrote_and_no_other_cluster_does() {
+    fn a_nonce_is_valid_on_every_node_of_its_cluster_only() {
         let text = NonceKey::new(b"the cluster's key").write(&NONCE);
         assert_eq!(NonceKey::new(b"the cluster's key").read(&text), Some(NONCE));
         assert_eq!(NonceKey::new(b"another's").read(&text), None);
     }
 
     #[test]
-    fn a_nonce_with_any_digit_changed_is_none_of_ours() {
+    fn a_nonce_with_any_digit_changed_is_rejected() {
         let key = NonceKey::new(b"key");
         let text = key.write(&NONCE);
         for place in 0..text.len() {
@@ -158,8 +159,9 @@ mod tests {
     }
 
     #[test]
-    fn it_is_good_for_its_lifetime_and_not_a_moment_longer() {
-        let (issued, life) = (ClusterTime(1_000), NONCE_LIFETIME.as_millis() as u64);
+    fn a_nonce_expires_exactly_after_its_lifetime() {
+        let issued = ClusterTime(1_000);
+        let life = NONCE_LIFETIME.as_millis() as u64;
         let nonce = Nonce { issued, ..NONCE };
         assert!(
             !nonce.is_stale(ClusterTime(0)),

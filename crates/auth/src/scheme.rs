@@ -25,7 +25,7 @@ impl Scheme {
         let name = name.unwrap_or(b"MD5");
         NAMES
             .into_iter()
-            .find(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+            .find(|known| name.eq_ignore_ascii_case(known.as_bytes()))
             .map(Scheme)
     }
 

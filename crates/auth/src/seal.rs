@@ -66,7 +66,8 @@ impl Seal {
     fn decrypt(&self, owner: &str, username: &str, sealed: &[u8]) -> Option<Zeroizing<String>> {
         let (nonce, bytes) = sealed.split_first_chunk::<NONCE_LEN>()?;
         let mut bytes = Zeroizing::new(bytes.to_vec());
-        let (nonce, label) = (Nonce::assume_unique_for_key(*nonce), label(owner, username));
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        let label = label(owner, username);
         let password = self
             .cipher()
             .open_in_place(nonce, Aad::from(label), &mut bytes)
@@ -108,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_is_had_again_by_its_cluster_for_its_account_alone() {
+    fn a_password_decrypts_only_for_its_cluster_and_account() {
         let seal = Seal::new(b"the cluster's key");
         let sealed = seal.close("carrier-a", "acct-1", "canary");
         assert_eq!(
@@ -132,7 +133,8 @@ mod tests {
 
     #[test]
     fn a_secondary_key_decrypts_and_never_encrypts() {
-        let (old, new) = (Seal::new(b"old"), Seal::new(b"new"));
+        let old = Seal::new(b"old");
+        let new = Seal::new(b"new");
         let both = Seal::new(b"new").with_secondary(b"old");
         assert!(both.open("g", "u", &old.close("g", "u", "one")).is_some());
         assert!(both.open("g", "u", &new.close("g", "u", "one")).is_some());
@@ -144,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_password_gives_the_same_bytes_and_another_a_nonce_of_its_own() {
+    fn encryption_is_deterministic_with_a_nonce_per_password() {
         let seal = Seal::new(b"key");
         let sealed = seal.close("g", "u", "one");
         assert_eq!(sealed, seal.close("g", "u", "one"));

@@ -79,12 +79,10 @@ pub fn check(
     let (Some(algorithm), Some(nc)) = (Algorithm::of(claim.algorithm), nc) else {
         return wrong;
     };
-    let nobody = Ha1::nobody();
-    let ha1 = account.unwrap_or(&nobody).hex(algorithm);
-    let (nc_text, cnonce) = (
-        claim.nc.unwrap_or_default(),
-        claim.cnonce.unwrap_or_default(),
-    );
+    let dummy = Ha1::nobody();
+    let ha1 = account.unwrap_or(&dummy).hex(algorithm);
+    let nc_text = claim.nc.unwrap_or_default();
+    let cnonce = claim.cnonce.unwrap_or_default();
     let ha2 = algorithm.hash(&[claim.method, claim.uri]);
     let expected = match claim.qop {
         Some(_) => algorithm.hash(&[&ha1, claim.nonce, nc_text, cnonce, b"auth", &ha2]),
@@ -95,15 +93,17 @@ pub fn check(
     let is_right = bool::from(given.ct_eq(&expected))
         & account.is_some()
         & taken.algorithms.contains(&algorithm);
-    match is_right {
-        false => wrong,
-        true if nonce.is_stale(now) => Checked::Stale,
-        true => Checked::Right(Use {
-            issued: nonce.issued,
-            salt: nonce.salt,
-            nc,
-        }),
+    if !is_right {
+        return wrong;
     }
+    if nonce.is_stale(now) {
+        return Checked::Stale;
+    }
+    Checked::Right(Use {
+        issued: nonce.issued,
+        salt: nonce.salt,
+        nc,
+    })
 }
 
 /// `nc-value = 8LHEX`, at least one.
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn the_right_password_is_right_for_a_fresh_nonce_and_stale_for_an_old_one() {
+    fn a_correct_password_is_accepted_unless_the_nonce_is_stale() {
         let nonce = nonce(0);
         let response = response(Algorithm::Md5, &nonce, b"00000001");
         let check = |now| check(&key(), now, &claim(&nonce, &response), Some(&ha1()), BOTH);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_wrong_and_says_how_often_it_was() {
+    fn a_wrong_response_reports_the_earlier_failures() {
         let nonce = nonce(1);
         let right = response(Algorithm::Md5, &nonce, b"00000001");
         let good = claim(&nonce, &right);
@@ -272,7 +272,7 @@ mod tests {
 
     /// An account that requires SHA-256 can't be downgraded to MD5.
     #[test]
-    fn an_algorithm_that_the_account_does_not_take_is_wrong() {
+    fn an_algorithm_that_the_account_does_not_accept_is_rejected() {
         let nonce = nonce(0);
         for (algorithm, name) in [(Algorithm::Md5, "MD5"), (Algorithm::Sha256, "SHA-256")] {
             let response = response(algorithm, &nonce, b"00000001");
@@ -293,7 +293,7 @@ mod tests {
                 .algorithms
                 .iter()
                 .copied()
-                .filter(|it| *it != algorithm)
+                .filter(|other| *other != algorithm)
                 .collect();
             assert_eq!(
                 check(&key(), NOW, &claim, Some(&ha1()), only(&others)),
@@ -304,7 +304,7 @@ mod tests {
 
     /// RFC 2617 §3.2.2.1: without `qop` the response is of HA1, the nonce and HA2 alone.
     #[test]
-    fn an_answer_without_qop_is_one_use_of_its_nonce_where_it_is_taken() {
+    fn a_response_without_qop_uses_its_nonce_once_if_allowed() {
         let nonce = nonce(0);
         let ha2 = Algorithm::Md5.hash(&[b"INVITE", b"sip:bob@example.net"]);
         let response = Algorithm::Md5.hash(&[&ha1().hex(Algorithm::Md5), &nonce, &ha2]);
@@ -359,7 +359,7 @@ mod tests {
 
     /// A forger could else try passwords against nonces that count no failures.
     #[test]
-    fn a_nonce_of_somebody_else_makes_the_claim_worthless() {
+    fn a_foreign_nonce_counts_as_no_credentials() {
         let foreign = NonceKey::new(b"other").write(&Nonce {
             issued: NOW,
             salt: 7,
