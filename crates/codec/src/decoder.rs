@@ -54,8 +54,8 @@ impl Decoder {
                     *decoder = None;
                     *decimator = Some(Box::new(Decimator::new()));
                 }
-                return self.opus(PACKET_MS_MAX, out, |it, size, to| {
-                    it.decode(payload, size, to)
+                return self.opus(PACKET_MS_MAX, out, |opus, size, to| {
+                    opus.decode(payload, size, to)
                 });
             }
             _ if payload.len() > PACKET_MS_MAX * 8 => return false,
@@ -74,13 +74,14 @@ impl Decoder {
 
     /// Appends audio in place of so many lost milliseconds. Opus may find their end in `next`, the packet after them.
     pub fn conceal(&mut self, ms: usize, next: &[u8], out: &mut Vec<i16>) {
-        let (start, count) = (out.len(), ms * self.rate.per_ms());
+        let start = out.len();
+        let count = ms * self.rate.per_ms();
         match &mut self.state {
             State::G711(_, concealer) | State::G722(_, concealer) => concealer.conceal(count, out),
             State::Opus(..) if ms >= 10 => {
-                _ = self.opus(ms / 10 * 10, out, |it, size, to| {
-                    it.decode_fec(next, size, to)
-                })
+                _ = self.opus(ms / 10 * 10, out, |opus, size, to| {
+                    opus.decode_fec(next, size, to)
+                });
             }
             State::Opus(..) => {}
         }

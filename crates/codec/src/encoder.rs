@@ -91,9 +91,10 @@ impl Default for StereoOpus {
         let mut encoder = OpusEncoder::new(8_000, 2, Application::RestrictedLowDelay)
             .ok()
             .map(Box::new);
-        encoder
-            .iter_mut()
-            .for_each(|it| (it.bitrate_bps, it.complexity) = (40_000, COMPLEXITY));
+        if let Some(opus) = &mut encoder {
+            opus.bitrate_bps = 40_000;
+            opus.complexity = COMPLEXITY;
+        }
         StereoOpus(encoder)
     }
 }
@@ -130,7 +131,7 @@ fn encode_opus(
     let mut packet = [0; OPUS_PACKET_MAX];
     let length = encoder
         .as_mut()
-        .and_then(|it| it.encode_i16(samples, frame, &mut packet).ok());
+        .and_then(|opus| opus.encode_i16(samples, frame, &mut packet).ok());
     out.extend(packet.iter().take(length.unwrap_or(0)));
 }
 

@@ -61,7 +61,7 @@ impl Resampler {
     pub fn convert(&mut self, samples: &[i16]) -> Vec<i16> {
         self.0
             .as_mut()
-            .map(|it| it.resample(samples))
+            .map(|resampler| resampler.resample(samples))
             .unwrap_or_default()
     }
 }

@@ -14,8 +14,8 @@ fn tone(rate: Rate, ms: usize) -> Vec<i16> {
 /// The amplitude of the 440 Hz component.
 fn level(rate: Rate, samples: &[i16]) -> f32 {
     let sum = |wave: fn(f32) -> f32| {
-        let each = |(n, it): (usize, &i16)| {
-            f32::from(*it) * wave(TAU * 440.0 * n as f32 / rate.hertz() as f32)
+        let each = |(n, sample): (usize, &i16)| {
+            f32::from(*sample) * wave(TAU * 440.0 * n as f32 / rate.hertz() as f32)
         };
         samples.iter().enumerate().map(each).sum::<f32>()
     };
@@ -39,11 +39,12 @@ fn packets(codec: AudioCodec, rate: Rate, ptime: usize) -> Vec<Vec<u8>> {
 fn every_codec_carries_a_tone_at_every_packet_time() {
     for (codec, other) in AudioCodec::ALL
         .into_iter()
-        .flat_map(|it| [(it, None), (it, Some(AudioCodec::G722))])
+        .flat_map(|codec| [(codec, None), (codec, Some(AudioCodec::G722))])
     {
         for ptime in [10, 20, 40, 60] {
             let rate = Rate::of(codec, other);
-            let (mut decoder, mut out) = (Decoder::new(codec, rate), Vec::new());
+            let mut decoder = Decoder::new(codec, rate);
+            let mut out = Vec::new();
             assert!(
                 packets(codec, rate, ptime)
                     .iter()
@@ -63,14 +64,12 @@ fn every_codec_carries_a_tone_at_every_packet_time() {
 fn a_lost_packet_is_replaced_by_the_sound_before_it() {
     for codec in AudioCodec::ALL {
         let rate = Rate::of(codec, None);
-        let (packets, mut decoder, mut out) = (
-            packets(codec, rate, 20),
-            Decoder::new(codec, rate),
-            Vec::new(),
-        );
-        packets[..20]
-            .iter()
-            .for_each(|packet| _ = decoder.decode(packet, &mut out));
+        let packets = packets(codec, rate, 20);
+        let mut decoder = Decoder::new(codec, rate);
+        let mut out = Vec::new();
+        for packet in &packets[..20] {
+            _ = decoder.decode(packet, &mut out);
+        }
         out.clear();
         decoder.conceal(20, &packets[21], &mut out);
         assert_eq!(out.len(), 20 * rate.per_ms());
@@ -85,13 +84,17 @@ fn a_lost_packet_is_replaced_by_the_sound_before_it() {
 /// G.711 Appendix I.2.4: the signal is zero after 60 ms.
 #[test]
 fn concealment_fades_to_silence() {
-    let (mut decoder, mut out) = (Decoder::new(AudioCodec::Pcma, Rate::Narrow), Vec::new());
-    packets(AudioCodec::Pcma, Rate::Narrow, 20)
-        .iter()
-        .for_each(|packet| _ = decoder.decode(packet, &mut out));
+    let mut decoder = Decoder::new(AudioCodec::Pcma, Rate::Narrow);
+    let mut out = Vec::new();
+    for packet in &packets(AudioCodec::Pcma, Rate::Narrow, 20) {
+        _ = decoder.decode(packet, &mut out);
+    }
     out.clear();
     decoder.conceal(100, &[], &mut out);
-    assert!(out[..80].iter().any(|it| *it > 7_000) && out[481..].iter().all(|it| *it == 0));
+    assert!(
+        out[..80].iter().any(|sample| *sample > 7_000)
+            && out[481..].iter().all(|sample| *sample == 0)
+    );
 }
 
 #[test]
@@ -99,11 +102,9 @@ fn a_decoder_recovers_from_damaged_packets() {
     let mut rng = machine::Rng::from_u64(7);
     for codec in [AudioCodec::G722, AudioCodec::Opus] {
         let rate = Rate::of(codec, None);
-        let (good, mut decoder, mut out) = (
-            packets(codec, rate, 20),
-            Decoder::new(codec, rate),
-            Vec::new(),
-        );
+        let good = packets(codec, rate, 20);
+        let mut decoder = Decoder::new(codec, rate);
+        let mut out = Vec::new();
         for _ in 0..2_000 {
             let damaged: Vec<u8> = (0..rng.below(200)).map(|_| rng.below(256) as u8).collect();
             out.clear();
@@ -111,8 +112,9 @@ fn a_decoder_recovers_from_damaged_packets() {
             assert!(out.len() <= 120 * rate.per_ms());
         }
         out.clear();
-        good.iter()
-            .for_each(|packet| _ = decoder.decode(packet, &mut out));
+        for packet in &good {
+            _ = decoder.decode(packet, &mut out);
+        }
         assert!(
             (6_500.0..9_000.0).contains(&level(rate, &out[out.len() * 3 / 4..])),
             "{codec:?}"
@@ -132,11 +134,11 @@ fn resampling_keeps_a_tone() {
 #[test]
 fn the_laws_are_translated_by_table() {
     assert_eq!(
-        [0xFF, 0x80, 0x00].map(|it| translation(Law::Mu)[it]),
+        [0xFF, 0x80, 0x00].map(|byte| translation(Law::Mu)[byte]),
         [0xD5, 0xAA, 0x2A]
     );
     assert_eq!(
-        [0xD5, 0xAA, 0x2A].map(|it| translation(Law::A)[it]),
+        [0xD5, 0xAA, 0x2A].map(|byte| translation(Law::A)[byte]),
         [0xFE, 0x80, 0x00]
     );
 }
