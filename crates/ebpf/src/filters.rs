@@ -25,8 +25,8 @@ impl FilterId {
     pub fn of(first: SocketAddr) -> FilterId {
         let hash = crate::rule::address(first)
             .into_iter()
-            .fold(0_u32, |it, byte| {
-                it.wrapping_mul(257).wrapping_add(byte.into())
+            .fold(0_u32, |hash, byte| {
+                hash.wrapping_mul(257).wrapping_add(byte.into())
             });
         FilterId(hash.max(1).into())
     }
@@ -227,7 +227,7 @@ pub(crate) fn detach_except(id: FilterId, is_kept: &dyn Fn(u32) -> bool) {
     for interface in Interface::all()
         .into_iter()
         .flatten()
-        .filter(|it| !is_kept(it.index))
+        .filter(|interface| !is_kept(interface.index))
     {
         // Most interfaces have none.
         let _ = id.at(&interface.name).map(SchedClassifierLink::detach);

@@ -73,14 +73,14 @@ impl Forwarder {
     pub fn load(id: FilterId, is_forced: bool, traffic_class: u8) -> Result<Forwarder, String> {
         use rustix::thread::CapabilitySet as Set;
         let has = rustix::thread::capabilities(None)
-            .map_err(|it| it.to_string())?
+            .map_err(|error| error.to_string())?
             .effective;
         if !has.contains(Set::NET_ADMIN) || !has.intersects(Set::BPF | Set::SYS_ADMIN) {
             return Err("the process needs CAP_BPF and CAP_NET_ADMIN".to_owned());
         }
         let refused = |error: &dyn std::error::Error| {
             // A verifier's log follows the first line.
-            let cause = std::iter::successors(Some(error), |it| it.source())
+            let cause = std::iter::successors(Some(error), |error| error.source())
                 .last()
                 .map(ToString::to_string);
             let cause = cause.unwrap_or_default();
@@ -92,18 +92,17 @@ impl Forwarder {
         let mut loaded = aya::EbpfLoader::new()
             .btf(None)
             .load(OBJECT)
-            .map_err(|it| refused(&it))?;
+            .map_err(|error| refused(&error))?;
         let mut map = |name| loaded.take_map(name).ok_or("relay.o lacks a map");
         let passed = map("passed")?.try_into().map_err(|error| refused(&error))?;
-        let (rules, leases) = (map("rules")?.try_into(), map("leases")?.try_into());
-        let (rules, leases) = (
-            rules.map_err(|it| refused(&it))?,
-            leases.map_err(|it| refused(&it))?,
-        );
+        let rules = map("rules")?.try_into();
+        let leases = map("leases")?.try_into();
+        let rules = rules.map_err(|error| refused(&error))?;
+        let leases = leases.map_err(|error| refused(&error))?;
         program(&mut loaded)
             .ok_or("relay.o lacks its program")?
             .load()
-            .map_err(|it| refused(&it))?;
+            .map_err(|error| refused(&error))?;
         let routes = Routes::open(is_forced, traffic_class)
             .map_err(|error| format!("routes can't be read: {error}"))?;
         let filters = Arc::new(Mutex::new(Filters::new(id, loaded)));
@@ -157,7 +156,7 @@ impl Forwarder {
         self.revision
     }
 
-    /// What on this host keeps plain streams from getting a rule.
+    /// The conditions on this host that keep plain streams from getting a rule.
     pub fn obstacle(&self) -> Option<String> {
         if self.has_ipsec {
             Some(IPSEC.to_owned())
@@ -239,7 +238,7 @@ impl Forwarder {
         let lease = self
             .senders
             .iter()
-            .position(|it| *it == sender)
+            .position(|known| *known == sender)
             .unwrap_or_else(|| {
                 self.senders.push(sender);
                 self.senders.len() - 1
@@ -262,7 +261,7 @@ impl Forwarder {
         self.rules
             .get(&rule::address(receiver), 0)
             .ok()
-            .map(|it| Counters::decode(&it))
+            .map(|bytes| Counters::decode(&bytes))
     }
 
     /// Removes the rule for a local port, and gives its last counters.
@@ -314,7 +313,9 @@ mod tests {
     fn the_object_is_built_from_the_present_source() {
         let digest = format!("{:x}", Sha256::digest(include_bytes!("../bpf/relay.c")));
         assert!(
-            super::OBJECT.windows(64).any(|it| it == digest.as_bytes()),
+            super::OBJECT
+                .windows(64)
+                .any(|window| window == digest.as_bytes()),
             "run `cargo xtask ebpf`"
         );
     }

@@ -36,7 +36,7 @@ impl Interface {
         Ok(Netlink::route()?
             .ask(RTM_GETLINK, DUMP, &[0; 16])?
             .iter()
-            .filter_map(|it| Interface::read(it))
+            .filter_map(|message| Interface::read(message))
             .collect())
     }
 }
@@ -55,14 +55,13 @@ pub(crate) struct Routes {
 
 impl Routes {
     pub fn open(takes_loopback: bool, traffic_class: u8) -> io::Result<Routes> {
-        let (netlink, (routes, interfaces)) = (Netlink::route()?, Default::default());
         Ok(Routes {
-            netlink,
+            netlink: Netlink::route()?,
             takes_loopback,
             traffic_class,
             expires_at: Instant::ZERO,
-            routes,
-            interfaces,
+            routes: BTreeMap::new(),
+            interfaces: BTreeMap::new(),
         })
     }
 

@@ -65,17 +65,15 @@ impl Rule<'_> {
             traffic_class,
         } = *self;
         let addresses = [offload.source, offload.sender, offload.destination].map(address);
-        let (until, newest) = (
-            until.map_or(u64::MAX, |it| clocks.to_kernel(it)),
-            position.map_or(0, |it| it.newest),
-        );
-        let source = position.map_or([0; 5], |it| {
+        let until = until.map_or(u64::MAX, |until| clocks.to_kernel(until));
+        let newest = position.map_or(0, |position| position.newest);
+        let source = position.map_or([0; 5], |position| {
             [
-                u32::from(it.base) + 1,
-                it.ssrc,
-                it.transit,
-                it.timestamp,
-                it.jitter_x16,
+                u32::from(position.base) + 1,
+                position.ssrc,
+                position.transit,
+                position.timestamp,
+                position.jitter_x16,
             ]
         });
         let bytes = addresses.into_iter().flatten();
@@ -97,7 +95,7 @@ impl Rule<'_> {
     }
 }
 
-/// What a rule has forwarded since it was inserted.
+/// The traffic that a rule has forwarded since it was inserted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// The number of packets.
@@ -136,10 +134,12 @@ impl Counters {
         }
     }
 
-    /// What was forwarded after an earlier reading; `None` if nothing was.
+    /// The traffic forwarded since an earlier reading; `None` if there was none.
     pub fn since(&self, earlier: &Counters) -> Option<Forwarded> {
-        let (last_at, last_payload, position) =
-            self.last.filter(|_| self.packets > earlier.packets)?;
+        if self.packets <= earlier.packets {
+            return None;
+        }
+        let (last_at, last_payload, position) = self.last?;
         Some(Forwarded {
             packets: self.packets - earlier.packets,
             bytes: self.bytes.saturating_sub(earlier.bytes),

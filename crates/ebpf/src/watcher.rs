@@ -11,7 +11,7 @@ use syscall::netlink::{DUMP, Netlink};
 use crate::filters::{self, Filters};
 use crate::nat::{Ruleset, RulesetReader};
 
-/// What the host does to packets that the program would bypass.
+/// The host's packet processing that the program would bypass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Host {
     pub has_ipsec: bool,

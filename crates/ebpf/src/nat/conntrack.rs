@@ -7,7 +7,7 @@ use syscall::netlink::{NESTED, Netlink, attribute};
 
 use super::{IPPROTO_UDP, family, find_number, octets};
 
-/// What connection tracking knows of a flow.
+/// The state of a flow in connection tracking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tracking {
     /// It has no entry: no packet has passed the firewall lately, or the flow is not tracked.
