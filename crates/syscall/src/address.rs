@@ -98,10 +98,13 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_family_or_a_short_address_names_nobody() {
-        let nobody: SocketAddr = "0.0.0.0:0".parse().expect("literal");
-        assert_eq!(RawAddress::unspecified().to_rust(RawAddress::ROOM), nobody);
+    fn an_unknown_family_or_a_short_address_is_unspecified() {
+        let any_address: SocketAddr = "0.0.0.0:0".parse().expect("literal");
+        assert_eq!(
+            RawAddress::unspecified().to_rust(RawAddress::ROOM),
+            any_address
+        );
         let (raw, _) = RawAddress::from_rust("192.0.2.1:5060".parse().expect("literal"));
-        assert_eq!(raw.to_rust(4), nobody);
+        assert_eq!(raw.to_rust(4), any_address);
     }
 }

@@ -50,7 +50,8 @@ impl DescriptorHolder {
         let parent = unsafe { OwnedFd::from_raw_fd(parent) };
         let task = vec![Task { parent, exchange }];
         let mut stack = vec![0_u128; STACK_BYTES / size_of::<u128>()];
-        let (mut all, mut before) = (MaybeUninit::uninit(), MaybeUninit::uninit());
+        let mut all = MaybeUninit::uninit();
+        let mut before = MaybeUninit::uninit();
         // SAFETY: each signal set is written before it is read. The child has an aligned stack of its own, and blocks all
         // signals, so it runs no handler of ours. It only reads `task`. The buffers of both vectors stay in place until
         // `drop` has reaped it.
@@ -140,7 +141,8 @@ extern "C" fn hold(task: *mut c_void) -> c_int {
         }
     }
     let kept = [closed_last.as_raw_fd(), requests.as_raw_fd()];
-    let (low, high) = (kept[0].min(kept[1]), kept[0].max(kept[1]));
+    let low = kept[0].min(kept[1]);
+    let high = kept[0].max(kept[1]);
     for (first, last) in [(high + 1, c_int::MAX), (low + 1, high - 1), (0, low - 1)] {
         if first <= last {
             // SAFETY: the owners of these descriptors have ended with the parent. If the call fails, the exit closes them.

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_rises_to_what_is_wanted_and_never_falls() {
+    fn the_limit_is_raised_as_requested_and_never_lowered() {
         let before = open_files().expect("get");
         let wanted = before.ceiling.min(before.now + 1);
         let after = raise_open_files(wanted).expect("raise");

@@ -51,7 +51,8 @@ impl SharedMemory {
         if result != 0 {
             return Err(io::Error::from_raw_os_error(result));
         }
-        let (protection, flags) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_SHARED);
+        let protection = libc::PROT_READ | libc::PROT_WRITE;
+        let flags = libc::MAP_SHARED;
         // SAFETY: the kernel chooses the place, and the file is as long as the mapping.
         let at = unsafe {
             libc::mmap(
@@ -113,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_written_is_there_again_and_one_process_has_it() {
+    fn written_memory_persists_and_is_locked_to_one_process() {
         let path = Path::new("/dev/shm").join(format!("banyan-test-{}", std::process::id()));
         let mut memory = SharedMemory::open(&path, 8_192).expect("/dev/shm is in memory");
         assert!(memory.as_ref().iter().all(|byte| *byte == 0));

@@ -44,7 +44,7 @@ impl Netlink {
             Type::from(libc::SOCK_RAW).cloexec(),
             Some(Protocol::from(protocol)),
         )?;
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(READ_TIMEOUT))?;
         Ok(Netlink {
             socket,
             sequence: 0,
@@ -150,7 +150,7 @@ pub const DUMP: u16 = 0x300;
 /// The flag in the kind of an attribute that consists of attributes.
 pub const NESTED: u16 = 0x8000;
 
-const PATIENCE: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 const HEAD: usize = 16;
 const ATTRIBUTE_HEAD: usize = 4;
 const NLMSG_ERROR: u16 = 2;

@@ -20,7 +20,7 @@ pub enum FrameFilter {
 ///
 /// # Errors
 /// The process lacks CAP_NET_RAW, or there is no such interface.
-pub fn packet_socket(interface: u32, hears: FrameFilter) -> io::Result<OwnedFd> {
+pub fn packet_socket(interface: u32, filter: FrameFilter) -> io::Result<OwnedFd> {
     // With protocol 0 the socket receives nothing until it is bound to its interface. SAFETY: the call takes no
     // pointers.
     let raw = unsafe { libc::socket(libc::AF_PACKET, libc::SOCK_RAW | libc::SOCK_CLOEXEC, 0) };
@@ -33,7 +33,7 @@ pub fn packet_socket(interface: u32, hears: FrameFilter) -> io::Result<OwnedFd> 
     let mut address: libc::sockaddr_ll = unsafe { mem::zeroed() };
     address.sll_family = libc::AF_PACKET as libc::sa_family_t;
     address.sll_ifindex = i32::try_from(interface).map_err(|_| io::ErrorKind::InvalidInput)?;
-    address.sll_protocol = match hears {
+    address.sll_protocol = match filter {
         FrameFilter::Nothing => 0,
         FrameFilter::Everything => (libc::ETH_P_ALL as u16).to_be(),
         FrameFilter::Arriving(ether_type) => ether_type.to_be(),

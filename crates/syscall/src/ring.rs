@@ -41,7 +41,8 @@ impl Ring {
     /// # Errors
     /// `io_uring` is forbidden, or the kernel is older than 5.6.
     pub fn new() -> io::Result<Ring> {
-        let (uring, mut probe) = (IoUring::builder().dontfork().build(ENTRIES)?, Probe::new());
+        let uring = IoUring::builder().dontfork().build(ENTRIES)?;
+        let mut probe = Probe::new();
         uring.submitter().register_probe(&mut probe)?;
         let codes = [
             opcode::Recv::CODE,
@@ -49,7 +50,7 @@ impl Ring {
             opcode::Send::CODE,
             opcode::SendMsg::CODE,
         ];
-        if !codes.into_iter().all(|it| probe.is_supported(it)) {
+        if !codes.into_iter().all(|code| probe.is_supported(code)) {
             return Err(io::ErrorKind::Unsupported.into());
         }
         Ok(Ring {
@@ -82,9 +83,9 @@ impl Ring {
             }));
         // SAFETY: the sockets and the exclusive buffers are borrowed for `'a`, which outlasts this call.
         unsafe { self.run() };
-        self.requests.iter().map(|it| {
-            let length = usize::try_from(it.result?).ok()?;
-            Some((it.address.to_rust(it.header.msg_namelen), length))
+        self.requests.iter().map(|request| {
+            let length = usize::try_from(request.result?).ok()?;
+            Some((request.address.to_rust(request.header.msg_namelen), length))
         })
     }
 
@@ -110,10 +111,11 @@ impl Ring {
         // SAFETY: the sockets and the bytes are borrowed for `'a`, which outlasts this call. A send only reads the bytes.
         unsafe { self.run() };
         // A connected socket reports an ICMP message about an earlier datagram once, instead of sending.
-        self.requests.retain_mut(|it| {
-            it.result
+        self.requests.retain_mut(|request| {
+            request
+                .result
                 .take()
-                .is_some_and(|it| it < 0 && it != -libc::EAGAIN)
+                .is_some_and(|result| result < 0 && result != -libc::EAGAIN)
         });
         // SAFETY: as above.
         unsafe { self.run() };
@@ -133,7 +135,7 @@ impl Ring {
                 // Its queue has requests that must never run.
                 self.uring = None;
             }
-            for request in batch.iter_mut().filter(|it| it.result.is_none()) {
+            for request in batch.iter_mut().filter(|request| request.result.is_none()) {
                 // SAFETY: as above.
                 request.result = Some(unsafe { request.call() });
             }
@@ -206,7 +208,8 @@ impl Request {
     ) -> Request {
         // SAFETY: the C structure has only numbers and pointers, for which all-zero bytes are a valid value.
         let mut header: libc::msghdr = unsafe { mem::zeroed() };
-        (header.msg_namelen, header.msg_iovlen) = (length, 1);
+        header.msg_namelen = length;
+        header.msg_iovlen = 1;
         let buffer = libc::iovec {
             iov_base: buffer.cast(),
             iov_len: buffer.len().min(i32::MAX as usize),
@@ -229,11 +232,9 @@ impl Request {
     }
 
     fn entry(&mut self) -> squeue::Entry {
-        let (socket, bytes, length) = (
-            Fd(self.socket),
-            self.buffer.iov_base.cast(),
-            self.buffer.iov_len as u32,
-        );
+        let socket = Fd(self.socket);
+        let bytes = self.buffer.iov_base.cast();
+        let length = self.buffer.iov_len as u32;
         match self.operation {
             Operation::Recv => opcode::Recv::new(socket, bytes, length)
                 .flags(RECEIVE)
@@ -253,7 +254,8 @@ impl Request {
     /// # Safety
     /// The request's socket and buffer are valid.
     unsafe fn call(&mut self) -> i32 {
-        let (socket, libc::iovec { iov_base, iov_len }) = (self.socket, self.buffer);
+        let socket = self.socket;
+        let libc::iovec { iov_base, iov_len } = self.buffer;
         // SAFETY: the caller's promise; the kernel stays within the lengths that it is given.
         let length = unsafe {
             match self.operation {
@@ -331,7 +333,7 @@ mod tests {
             let requests = sockets
                 .iter()
                 .zip(&mut buffers)
-                .map(|(it, to)| (it.0.as_fd(), it.1, &mut to[..]));
+                .map(|(socket, to)| (socket.0.as_fd(), socket.1, &mut to[..]));
             let received: Vec<_> = ring.receive(requests).collect();
             assert_eq!(
                 received,
@@ -348,14 +350,14 @@ mod tests {
             let [(peer, to), (plain, plain_at), (connected, connected_at)] =
                 ["127.0.0.1:0"; 3].map(bind);
             connected.connect(to).expect("connect");
-            let bytes: Vec<[u8; 1]> = (0..100).map(|it| [it]).collect();
-            ring.send(bytes.iter().map(|it| match it[0] {
+            let bytes: Vec<[u8; 1]> = (0..100).map(|number| [number]).collect();
+            ring.send(bytes.iter().map(|datagram| match datagram[0] {
                 // It has no peer.
-                7 => (plain.as_fd(), Destination::Connected, &it[..]),
-                odd if odd % 2 == 1 => (connected.as_fd(), Destination::Connected, &it[..]),
-                _ => (plain.as_fd(), Destination::Address(to), &it[..]),
+                7 => (plain.as_fd(), Destination::Connected, &datagram[..]),
+                odd if odd % 2 == 1 => (connected.as_fd(), Destination::Connected, &datagram[..]),
+                _ => (plain.as_fd(), Destination::Address(to), &datagram[..]),
             }));
-            for number in (0..100).filter(|it| *it != 7) {
+            for number in (0..100).filter(|number| *number != 7) {
                 assert_eq!(
                     next(&peer),
                     (

@@ -183,10 +183,8 @@ mod tests {
     use std::os::fd::AsFd;
 
     fn sockets() -> (UdpSocket, UdpSocket, SocketAddr) {
-        let (a, b) = (
-            UdpSocket::bind("127.0.0.1:0").expect("bind"),
-            UdpSocket::bind("127.0.0.1:0").expect("bind"),
-        );
+        let a = UdpSocket::bind("127.0.0.1:0").expect("bind");
+        let b = UdpSocket::bind("127.0.0.1:0").expect("bind");
         let to = b.local_addr().expect("bound");
         (a, b, to)
     }

@@ -43,16 +43,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_thread_reads_the_work_of_this_one_and_not_its_own() {
+    fn another_thread_reads_the_cpu_time_of_this_one() {
         const WORK: Duration = Duration::from_millis(50);
         let ours = ThreadClock::current().expect("Linux has them");
         while ours.used().expect("it runs") < WORK {}
         let read = move || {
-            [ours, ThreadClock::current().expect("Linux has them")].map(|it| it.used().ok())
+            [ours, ThreadClock::current().expect("Linux has them")].map(|clock| clock.used().ok())
         };
         let [ours, theirs] = std::thread::spawn(read).join().expect("it reads");
         assert!(
-            ours >= Some(WORK) && theirs.is_some_and(|it| it < WORK),
+            ours >= Some(WORK) && theirs.is_some_and(|used| used < WORK),
             "{ours:?} {theirs:?}"
         );
     }
