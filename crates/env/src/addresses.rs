@@ -44,9 +44,9 @@ pub struct HookState {
     pub home: String,
     /// The address.
     pub address: IpAddr,
-    /// What the hook was asked to do.
+    /// The requested action.
     pub action: HookAction,
-    /// How far it is.
+    /// Its progress.
     pub phase: HookPhase,
     /// When it began.
     pub began: Instant,

@@ -1,6 +1,6 @@
 //! Consumers of a stream's audio beside its two peers: SIPREC recorders, recording files and WebSocket streams.
 //!
-//! Each gets two tracks of 8 kHz: what the caller says, and what the caller is sent.
+//! Each gets two tracks of 8 kHz: the audio from the caller, and the audio sent to the caller.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,7 +77,7 @@ impl std::fmt::Debug for MediaStream {
     }
 }
 
-/// What the relay has for a file or a stream.
+/// The relay's output for a file or a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AttachmentOutput {
     /// A piece of a recording.
@@ -102,7 +102,7 @@ pub enum AttachmentOutput {
     Mark(String),
 }
 
-/// What a voice bot asks for.
+/// A command from a voice bot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BotCommand {
     /// Queue this µ-law audio.
@@ -115,14 +115,14 @@ pub enum BotCommand {
     Finish,
 }
 
-/// What became of a file or a stream.
+/// A change in the state of a file or a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AttachmentEvent {
     /// The stream's peer has closed the connection.
     Closed,
     /// The stream has ended by a fault, or the storage takes no audio. The text is a word for the call's record.
     Failed(&'static str),
-    /// The storage has refused a part, which is tried again, or a listener has stalled. Both go on.
+    /// The storage has refused a part, which is tried again, or a listener has stalled. The attachment continues.
     Delayed,
     /// The recording lacks the audio between these milliseconds.
     Gap(u32, u32),

@@ -81,7 +81,7 @@ pub enum DigitMethod {
     Info,
 }
 
-/// What a peer asks of the Opus that it is sent (RFC 7587 §6.1). The default is that of an SDP without `a=fmtp`.
+/// A peer's parameters for the Opus that it receives (RFC 7587 §6.1). The default is that of an SDP without `a=fmtp`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OpusParameters {
     /// `maxaveragebitrate`.
@@ -115,7 +115,7 @@ impl OpusParameters {
     }
 }
 
-/// What one peer sends and receives.
+/// The formats that one peer sends and receives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AudioFormat {
     /// The codec that it is sent.
@@ -163,7 +163,12 @@ impl Audio {
         let (true, Some(a), Some(b)) = (self.is_transcoded, &self.ingress, &self.egress) else {
             return false;
         };
-        let is_g711 = |it: &AudioFormat| it.received.iter().all(|(_, codec)| codec.law().is_some());
+        let is_g711 = |format: &AudioFormat| {
+            format
+                .received
+                .iter()
+                .all(|(_, codec)| codec.law().is_some())
+        };
         let has_same_digits = match (a.digits, b.digits) {
             (DigitMethod::Events(a), DigitMethod::Events(b)) => a.clock_rate == b.clock_rate,
             (a, b) => a == b,
@@ -173,8 +178,11 @@ impl Audio {
 
     /// Whether the stream counts in the node's budget for G.722 and Opus.
     pub fn is_costly(&self) -> bool {
-        let is_costly =
-            |it: &Option<AudioFormat>| it.as_ref().is_some_and(|it| it.codec.law().is_none());
+        let is_costly = |format: &Option<AudioFormat>| {
+            format
+                .as_ref()
+                .is_some_and(|format| format.codec.law().is_none())
+        };
         is_costly(&self.ingress)
             || is_costly(&self.egress)
             || (self.is_transcoded && self.egress.is_none())

@@ -4,7 +4,7 @@ use machine::{Instant, WallTime};
 
 /// The node's clocks.
 pub trait Clock: Send + Sync + 'static {
-    /// Monotonic time since the node's start; goes on while the machine sleeps (CLOCK_BOOTTIME).
+    /// Monotonic time since the node's start; it advances while the machine sleeps (CLOCK_BOOTTIME).
     fn now(&self) -> Instant;
     /// Wall-clock time, which may jump.
     fn wall(&self) -> WallTime;

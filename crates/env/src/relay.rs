@@ -218,7 +218,7 @@ pub enum RelayEvent {
         id: RelayId,
         /// The attachment's number.
         number: u16,
-        /// What has happened.
+        /// The event.
         event: AttachmentEvent,
     },
     /// During a playback, a DTMF digit was received from the side that is played to ([`Speech::to`]).
@@ -270,7 +270,7 @@ pub struct RelayFigures {
     pub egress: SideFigures,
 }
 
-/// What a relay serves at present, beside plain streams.
+/// A relay's current load, beside plain streams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RelayUsage {
     /// The streams that [`Audio::is_costly`].
@@ -349,7 +349,7 @@ pub trait Relay: Send + Sync + 'static {
         Err("this relay has no kernel path".to_owned())
     }
 
-    /// What on this host keeps the kernel path from forwarding some or all plain streams now.
+    /// The conditions on this host that keep the kernel path from forwarding some or all plain streams now.
     fn kernel_obstacle(&self) -> Option<String> {
         None
     }
@@ -364,7 +364,7 @@ pub trait Relay: Send + Sync + 'static {
 /// The longest time for which the kernel forwards without the process.
 pub const RULE_LIFE: Duration = Duration::from_secs(60);
 
-/// The local addresses at which the relay goes on without a lease.
+/// The local addresses at which the relay continues without a lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exempt {
     /// No other node can hold these: packets are forwarded, and prompts and tones are played.

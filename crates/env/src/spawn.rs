@@ -9,7 +9,7 @@ use machine::Instant;
 /// A boxed future that may move between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A running task; dropping the handle lets it go on.
+/// A running task; dropping the handle detaches it.
 pub trait Task: Send + Sync {
     /// Ends the task at its next suspension point.
     fn abort(&self);

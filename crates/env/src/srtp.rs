@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_as_long_as_its_suite_wants_it_and_never_printed() {
+    fn a_key_has_the_length_of_its_suite_and_is_never_printed() {
         for (suite, length) in [
             (SrtpSuite::AesCm80, 30),
             (SrtpSuite::AesCm32, 30),
