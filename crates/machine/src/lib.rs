@@ -28,9 +28,9 @@ pub use timers::Timers;
 
 /// A pure state machine: inputs and time in, outputs and the next timeout out.
 pub trait Machine {
-    /// What happened.
+    /// An event that the machine handles.
     type Input;
-    /// What to do, in the order in which it must be done.
+    /// An action for the owner. Actions are performed in order.
     type Output;
 
     /// Takes one input. Runs to completion; never waits.

@@ -110,12 +110,11 @@ impl WallTime {
 
     /// Year, month, day, hour, minute, second and millisecond in UTC.
     fn fields(self) -> [i64; 7] {
-        let (days, ms) = (self.0.div_euclid(DAY_MS), self.0.rem_euclid(DAY_MS));
+        let days = self.0.div_euclid(DAY_MS);
+        let ms = self.0.rem_euclid(DAY_MS);
         // chrono's range is smaller than ours. The calendar repeats every 400 years, so one cycle is enough.
-        let (cycles, day) = (
-            days.div_euclid(CYCLE_DAYS),
-            days.rem_euclid(CYCLE_DAYS) as i32,
-        );
+        let cycles = days.div_euclid(CYCLE_DAYS);
+        let day = days.rem_euclid(CYCLE_DAYS) as i32;
         let date = NaiveDate::from_num_days_from_ce_opt(UNIX_EPOCH_DAY + day).unwrap_or_default();
         let year = i64::from(date.year()) + cycles * 400;
         [

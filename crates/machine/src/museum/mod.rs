@@ -12,11 +12,11 @@ pub use plants::PLANTS;
 /// A bug that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Plant {
-    /// What the command line and the code call it.
+    /// Its name on the command line and in the code.
     pub name: &'static str,
-    /// What it does wrong.
+    /// The faulty behaviour.
     pub what: &'static str,
-    /// Who ran into it, or which rule it breaks.
+    /// The project that had this bug, or the rule that it breaks.
     pub lesson: &'static str,
     /// The options of `banyan-sim` for the worlds in which it is searched, unless a stored plan names it.
     pub world: &'static str,
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_planted_unless_somebody_plants_it() {
+    fn no_bug_is_planted_by_default() {
         assert!(PLANTS.iter().all(|plant| !planted(plant.name)));
         assert!(!plant("no-such-bug"));
     }
