@@ -218,7 +218,7 @@ impl Assembly<'_> {
     }
 }
 
-/// What a write does if the file exists.
+/// The behaviour of a write if the file exists.
 #[derive(Clone, Copy)]
 enum Mode {
     /// It fails.
@@ -333,11 +333,13 @@ impl<W: Write> OggOpus<W> {
     }
 
     fn encode(&mut self) -> Vec<u8> {
-        let (mut samples, taken) = ([0; 320], self.pending.len().min(640));
-        samples
-            .iter_mut()
-            .zip(self.pending.drain(..taken).as_slice().as_chunks().0)
-            .for_each(|(it, bytes)| *it = i16::from_le_bytes(*bytes));
+        let mut samples = [0; 320];
+        let taken = self.pending.len().min(640);
+        let pairs = self.pending[..taken].as_chunks().0;
+        for (sample, bytes) in samples.iter_mut().zip(pairs) {
+            *sample = i16::from_le_bytes(*bytes);
+        }
+        self.pending.drain(..taken);
         self.packets += 1;
         self.encoder.encode(&samples)
     }
@@ -377,7 +379,7 @@ impl<W: Write> Write for OggOpus<W> {
 /// The encoder's delay of 2.5 ms, at 48 kHz.
 const PRE_SKIP: u64 = 120;
 const RANGES_KEY: &str = "BANYAN_FRAMES=";
-/// So many ranges fit into `HEAD_BYTES`.
+/// The number of ranges that fit into `HEAD_BYTES`.
 const RANGES_MAX: usize = 500;
 const HEAD_BYTES: u64 = 16 << 10;
 /// Less audio than these 2 s does not get a file of its own. A takeover loses as much.

@@ -65,7 +65,7 @@ pub(crate) enum Work {
     Probe(ProbeSteps),
 }
 
-/// What a probe does, besides listing the probes of all nodes.
+/// The steps of a probe, besides listing the probes of all nodes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProbeSteps {
     /// Write this node's object, and read it back.
@@ -74,7 +74,7 @@ pub(crate) struct ProbeSteps {
     pub searches: bool,
 }
 
-/// What a successful job has found.
+/// The result of a successful job.
 #[derive(Debug, Default)]
 pub struct Outcome {
     /// The frame after the last stored part.

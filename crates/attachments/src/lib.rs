@@ -1,4 +1,4 @@
-//! The world's end of a call's attachments: WebSocket streams to voice bots and listeners, and recordings in a directory or in S3.
+//! The I/O for a call's attachments: WebSocket streams to voice bots and listeners, and recordings in a directory or in S3.
 //!
 //! The relay hands over audio without waiting; every queue here is bounded. Absent by design: SIP, RTP, and the state of calls.
 

@@ -73,7 +73,7 @@ pub fn recording_of(file: &str) -> Option<String> {
     call_of(&name).is_some().then_some(name)
 }
 
-/// What the names of all files of a recording begin with: `DATE/TENANT/CALL.`.
+/// The common prefix of the names of a recording's files: `DATE/TENANT/CALL.`.
 pub(crate) fn stem_of(recording: &str) -> &str {
     recording.trim_end_matches(|letter| letter != '.')
 }

@@ -155,7 +155,7 @@ mod tests {
             .iter()
             .chain(kept)
             .copied()
-            .filter(|it| directory.path().join(it).exists())
+            .filter(|name| directory.path().join(name).exists())
             .collect();
         assert_eq!(left, kept);
         assert_eq!(failed, failures);

@@ -28,7 +28,7 @@ pub struct Status {
 }
 
 impl Status {
-    /// What is wrong, and what to do.
+    /// The current problems, each with its remedy.
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
         if let Some(failure) = &self.store_failure {

@@ -74,11 +74,9 @@ impl Streams {
     }
 
     pub fn open(&self, stream: MediaStream, feedback: Arc<dyn Feedback>) -> Box<dyn Consumer> {
-        let ((sender, outputs), tls, allowed) = (
-            mpsc::channel(QUEUED_MAX),
-            self.tls.clone(),
-            self.allowed.clone(),
-        );
+        let (sender, outputs) = mpsc::channel(QUEUED_MAX);
+        let tls = self.tls.clone();
+        let allowed = self.allowed.clone();
         let hosts = self.hosts.clone();
         self.runtime.spawn(async move {
             let mut watch = StallWatch::new(Instant::now(), &stream, feedback.clone());
@@ -123,7 +121,8 @@ async fn connect(
     hosts: &dyn Hosts,
 ) -> Result<Socket, &'static str> {
     let request = upgrade_request(stream).ok_or("bad-url")?;
-    let (uri, is_secure) = (request.uri(), stream.url.starts_with("wss:"));
+    let uri = request.uri();
+    let is_secure = stream.url.starts_with("wss:");
     let host = uri
         .host()
         .unwrap_or_default()
@@ -136,31 +135,30 @@ async fn connect(
         .into_iter()
         .map(|address| SocketAddr::new(address, port))
         .collect();
-    if stream.is_restricted && !found.iter().all(|it| trunk::may_reach(it.ip(), allowed)) {
+    if stream.is_restricted
+        && !found
+            .iter()
+            .all(|address| trunk::may_reach(address.ip(), allowed))
+    {
         return Err("private-address");
     }
     let tcp = TcpStream::connect(&found[..])
         .await
         .map_err(|_| "unreachable")?;
     let _ = tcp.set_nodelay(true);
-    let connection: Box<dyn Connection> = match is_secure {
-        true => Box::new(
-            tls.connect(ServerName::try_from(host).map_err(|_| "bad-url")?, tcp)
-                .await
-                .map_err(|_| "tls")?,
-        ),
-        false => Box::new(tcp),
+    let connection: Box<dyn Connection> = if is_secure {
+        let name = ServerName::try_from(host).map_err(|_| "bad-url")?;
+        Box::new(tls.connect(name, tcp).await.map_err(|_| "tls")?)
+    } else {
+        Box::new(tcp)
     };
     let config = WebSocketConfig::default()
         .read_buffer_size(8 << 10)
         .max_message_size(Some(MESSAGE_MAX))
         .max_frame_size(Some(MESSAGE_MAX));
-    Ok(
-        tokio_tungstenite::client_async_with_config(request, connection, Some(config))
-            .await
-            .map_err(|_| "refused")?
-            .0,
-    )
+    let handshake = tokio_tungstenite::client_async_with_config(request, connection, Some(config));
+    let (socket, _) = handshake.await.map_err(|_| "refused")?;
+    Ok(socket)
 }
 
 /// The opening handshake, with the URL's user and password, and the signature. `None` if the URL is malformed.
@@ -203,59 +201,57 @@ impl Client {
         )
         .await?;
         send(&mut socket, self.start()).await?;
-        let (mut heard, mut received, mut pings) = (
-            Instant::now(),
-            0,
-            tokio::time::interval_at(Instant::now() + PING, PING),
-        );
+        let mut received_at = Instant::now();
+        let mut received_bytes = 0;
+        let mut pings = tokio::time::interval_at(Instant::now() + PING, PING);
         loop {
             let deadline = watch.poll_timeout();
             tokio::select! {
-                output = self.outputs.recv() => match output {
-                    Some(output) => if let Some(message) = self.encode(output) { send(&mut socket, message).await? },
-                    None => break,
-                },
-                message = socket.next() => match message {
-                    Some(Ok(Message::Close(_))) => {
-                        let _ = timeout(PING, socket.flush()).await;
-                        report_close(&self.stream, &*self.feedback);
-                        return Ok(());
-                    }
-                    Some(Ok(message)) => {
-                        (heard, received) = (Instant::now(), received + message.len() + 256);
-                        if message.is_pong() {
-                            watch.confirmed(heard);
+                            output = self.outputs.recv() => match output {
+                                Some(output) => if let Some(message) = self.encode(output) { send(&mut socket, message).await? },
+                                None => break,
+                            },
+                            message = socket.next() => match message {
+                                Some(Ok(Message::Close(_))) => {
+                                    let _ = timeout(PING, socket.flush()).await;
+                                    report_close(&self.stream, &*self.feedback);
+                                    return Ok(());
+                                }
+                                Some(Ok(message)) => {
+            received_at = Instant::now();
+            received_bytes += message.len() + 256;
+                                    if message.is_pong() {
+                                        watch.confirmed(received_at);
+                                    }
+                                    if received_bytes > RECEIVED_MAX || !self.execute(&message) {
+                                        return Err("flood");
+                                    }
+                                    tokio::task::yield_now().await;
+                                }
+                                Some(Err(_)) | None => return Err("connection-lost"),
+                            },
+                            () = sleep_until(deadline.unwrap_or(received_at)), if deadline.is_some() => {
+                                if watch.handle_timeout(Instant::now()) {
+                                    send(&mut socket, Message::Ping(Vec::new().into())).await?;
+                                }
+                            }
+                            _ = pings.tick() => {
+                                if received_at.elapsed() > SILENCE_MAX {
+                                    return Err("timeout");
+                                }
+                                received_bytes = 0;
+                                send(&mut socket, Message::Ping(Vec::new().into())).await?;
+                            }
                         }
-                        if received > RECEIVED_MAX || !self.obey(&message) {
-                            return Err("flood");
-                        }
-                        tokio::task::yield_now().await;
-                    }
-                    Some(Err(_)) | None => return Err("connection-lost"),
-                },
-                () = sleep_until(deadline.unwrap_or(heard)), if deadline.is_some() => {
-                    if watch.handle_timeout(Instant::now()) {
-                        send(&mut socket, Message::Ping(Vec::new().into())).await?;
-                    }
-                }
-                _ = pings.tick() => {
-                    if heard.elapsed() > SILENCE_MAX {
-                        return Err("timeout");
-                    }
-                    received = 0;
-                    send(&mut socket, Message::Ping(Vec::new().into())).await?;
-                }
-            }
         }
         let stop = self.message(
             "stop",
             json!({ "accountSid": self.stream.account, "callSid": self.stream.call }),
         );
-        let _ = send(&mut socket, stop)
-            .await
-            .and(send(&mut socket, Message::Close(None)).await);
+        let _ = send(&mut socket, stop).await;
+        let _ = send(&mut socket, Message::Close(None)).await;
         let _ = timeout(PING, async {
-            while socket.next().await.is_some_and(|it| it.is_ok()) {}
+            while socket.next().await.is_some_and(|message| message.is_ok()) {}
         })
         .await;
         Ok(())
@@ -311,19 +307,20 @@ impl Client {
         Message::text(message.to_string())
     }
 
-    /// Executes a bot's message; nonsense is ignored. False if its queue is full.
-    fn obey(&self, message: &Message) -> bool {
-        let value = message
-            .to_text()
-            .ok()
-            .filter(|_| self.stream.is_two_way)
-            .and_then(|it| serde_json::from_str::<Value>(it).ok());
+    /// Executes a bot's message; a malformed one is ignored. False if its queue is full.
+    fn execute(&self, message: &Message) -> bool {
+        let value = if self.stream.is_two_way {
+            let json = message.to_text().ok();
+            json.and_then(|json| serde_json::from_str::<Value>(json).ok())
+        } else {
+            None
+        };
         let text = |pointer| value.as_ref()?.pointer(pointer)?.as_str();
         let command = match text("/event") {
             Some("media") => text("/media/payload")
-                .and_then(|it| BASE64.decode(it).ok())
+                .and_then(|payload| BASE64.decode(payload).ok())
                 .map(BotCommand::Play),
-            Some("mark") => text("/mark/name").map(|it| BotCommand::Mark(it.to_owned())),
+            Some("mark") => text("/mark/name").map(|name| BotCommand::Mark(name.to_owned())),
             Some("clear") => Some(BotCommand::Clear),
             _ => None,
         };
@@ -405,7 +402,7 @@ impl StallWatch {
     }
 }
 
-/// Tells the call that the peer has closed a stream. A bot's queued audio is played before its call goes on.
+/// Reports to the call that the peer has closed a stream. A bot's queued audio is played before its call continues.
 pub fn report_close(stream: &MediaStream, feedback: &dyn Feedback) {
     if stream.is_two_way {
         feedback.command(BotCommand::Finish);

@@ -27,7 +27,7 @@ pub(crate) struct Backlog {
     /// Files that are due, and that the other nodes have not been asked about yet.
     unclaimed: Vec<String>,
     files_due: VecDeque<String>,
-    /// What the second nodes and the owners of copies have not been told yet.
+    /// Uploads not yet reported to the second nodes and the owners of copies.
     uploads: Vec<Upload>,
     /// The recordings of which the spool has lost audio, until their copies are dealt with.
     torn: BTreeSet<String>,

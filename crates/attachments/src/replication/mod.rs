@@ -195,7 +195,7 @@ impl Replication {
                 backlog.stored_elsewhere(recording, frames, has_file)
             }
             Body::Claim { round, has_audio } => {
-                match self.judge_claim(now, backlog, from, recording, has_audio) {
+                match self.response_to_claim(now, backlog, from, recording, has_audio) {
                     Response::Refuse => {}
                     Response::Busy => self.peers.send(from.node, recording, Body::Busy),
                     Response::StoreParts => {
@@ -229,7 +229,7 @@ impl Replication {
 
     /// A node with audio in its spool writes the file rather than one without; otherwise the lower id does. Since a grant
     /// withdraws this node's own claim, two claims never both succeed, whatever their order.
-    fn judge_claim(
+    fn response_to_claim(
         &self,
         now: Instant,
         backlog: &Backlog,
@@ -373,12 +373,12 @@ impl Replication {
     }
 }
 
-/// What a node does about another one's claim.
+/// A node's response to another node's claim.
 enum Response {
     Grant,
     /// It stores its audio as parts, and can grant the claim afterwards.
     StoreParts,
-    /// It is at work, and the claimant should go on waiting.
+    /// It is uploading, and the claimant should keep waiting.
     Busy,
     Refuse,
 }

@@ -17,7 +17,7 @@ pub(super) struct Peers {
 #[derive(Default)]
 struct Peer {
     /// When its last frame arrived; before the first, when it became known.
-    heard_at: Instant,
+    received_at: Instant,
     has_room: bool,
     /// The bytes of audio sent to it.
     sent: u64,
@@ -46,7 +46,7 @@ impl Peers {
         self.all.retain(|node, _| members.contains(node));
         for node in members {
             self.all.entry(*node).or_insert_with(|| Peer {
-                heard_at: now,
+                received_at: now,
                 ..Peer::default()
             });
         }
@@ -57,7 +57,7 @@ impl Peers {
         let Some(peer) = self.all.get_mut(&from) else {
             return false;
         };
-        peer.heard_at = now;
+        peer.received_at = now;
         peer.has_room = header.has_room;
         peer.received = header.sent;
         // After this node's restart, the other one still has the count of the earlier process.
@@ -65,7 +65,7 @@ impl Peers {
         true
     }
 
-    /// A frame could not be sent. The node gets no audio until it is heard again.
+    /// A frame could not be sent. The node gets no audio until its next frame arrives.
     pub fn send_failed(&mut self, node: u64) {
         if let Some(peer) = self.all.get_mut(&node) {
             peer.has_room = false;
@@ -75,7 +75,7 @@ impl Peers {
     pub fn is_reachable(&self, now: Instant, node: u64) -> bool {
         self.all
             .get(&node)
-            .is_some_and(|peer| now.since(peer.heard_at) < SILENCE_MAX)
+            .is_some_and(|peer| now.since(peer.received_at) < SILENCE_MAX)
     }
 
     pub fn reachable(&self, now: Instant) -> Vec<u64> {

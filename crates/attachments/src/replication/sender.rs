@@ -148,7 +148,9 @@ impl Sender {
         for recording in std::mem::take(&mut self.live) {
             match self.next_transmit(now, peers, backlog, &recording, WINDOW_BYTES) {
                 Next::Transmit(transmit) => transmits.push(transmit),
-                Next::Blocked => _ = self.live.insert(recording),
+                Next::Blocked => {
+                    self.live.insert(recording);
+                }
                 Next::Nothing => {}
             }
         }
@@ -161,7 +163,9 @@ impl Sender {
                     transmits.push(transmit);
                 }
                 Next::Blocked => break,
-                Next::Nothing => _ = self.behind.remove(&recording),
+                Next::Nothing => {
+                    self.behind.remove(&recording);
+                }
             }
         }
         transmits

@@ -25,7 +25,7 @@ struct Cluster {
     /// Whether the jobs that write files make no progress.
     holds_files: bool,
     /// Delays jobs, and loses a frame in ten.
-    chance: Option<Rng>,
+    faults: Option<Rng>,
     /// The names that have been written, each with its node.
     written: Vec<(u64, String)>,
 }
@@ -41,7 +41,7 @@ impl Cluster {
             isolated: BTreeSet::new(),
             jobs: Vec::new(),
             holds_files: false,
-            chance: None,
+            faults: None,
             written: Vec::new(),
         };
         for (id, parts_max) in (1..).zip(parts_max) {
@@ -119,9 +119,9 @@ impl Cluster {
         for (from, node) in &self.nodes {
             for (to, frame) in node.write_spool() {
                 let is_lost = self
-                    .chance
+                    .faults
                     .as_mut()
-                    .is_some_and(|chance| chance.below(10) == 0);
+                    .is_some_and(|faults| faults.below(10) == 0);
                 let is_cut = self.isolated.contains(from) || self.isolated.contains(&to);
                 if let Some(receiver) = self.nodes.get(&to)
                     && !is_lost
@@ -156,9 +156,9 @@ impl Cluster {
             let is_held = self.holds_files && matches!(job.0, Work::Assemble { .. });
             if is_held
                 || self
-                    .chance
+                    .faults
                     .as_mut()
-                    .is_some_and(|chance| chance.below(4) > 0)
+                    .is_some_and(|faults| faults.below(4) > 0)
             {
                 self.jobs.push((id, job));
                 continue;
@@ -376,7 +376,7 @@ fn without_a_second_node_audio_is_stored_in_parts_or_reported() {
 }
 
 #[test]
-fn copies_give_way_to_a_nodes_own_audio() {
+fn copies_are_evicted_for_a_nodes_own_audio() {
     let mut cluster = Cluster::with_spools([1_000, 16, 1_000]);
     cluster.set_failing(true);
     let call = cluster.nodes[&1].open(NAME, 0);
@@ -508,7 +508,7 @@ fn one_node_at_a_time_writes_a_whole_file_under_random_faults() {
     for seed in 0..40 {
         let mut rng = Rng::from_u64(seed);
         let mut cluster = Cluster::new();
-        cluster.chance = Some(rng.fork());
+        cluster.faults = Some(rng.fork());
         let mut expected = Vec::new();
         for _ in 0..4 {
             for node in cluster.nodes.values() {

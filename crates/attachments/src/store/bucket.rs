@@ -40,7 +40,7 @@ pub struct BucketSettings<'a> {
     pub region: &'a str,
     /// The folder that has all objects; empty for the whole bucket.
     pub prefix: &'a str,
-    /// Where the keys come from.
+    /// The source of the keys.
     pub credentials: Credentials<'a>,
     /// `AES256`, or the id of a KMS key.
     pub encryption: Option<&'a str>,

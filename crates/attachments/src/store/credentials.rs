@@ -10,7 +10,7 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential};
 use super::BucketError;
 use crate::lock;
 
-/// Where the credentials for a bucket come from.
+/// The source of a bucket's credentials.
 pub enum Credentials<'a> {
     /// A file with the access key id, the secret key and optionally a session token. It may change at any time.
     File(&'a Path),
