@@ -33,7 +33,7 @@ impl Dates {
                 .map_or_else(|| TimeZone::get(name), |offset| Ok(TimeZone::fixed(offset)));
             zone.map_err(|_| {
                 format!(
-                    "--time-zone {} is unknown; one is Europe/Berlin",
+                    "--time-zone {} is unknown: use a name such as Europe/Berlin",
                     shown(name)
                 )
             })
@@ -72,7 +72,7 @@ impl Dates {
         }
         let no_date = || {
             format!(
-                "{} is no date, such as 2027-01-31 or 31.01.2027",
+                "{} is not a date: write one such as 2027-01-31 or 31.01.2027",
                 shown(text)
             )
         };

@@ -33,7 +33,7 @@ pub(crate) fn read(
         * 20
         > start.len()
     {
-        return Err("this is neither text, nor XLSX, nor zip".to_owned());
+        return Err("the file is not text, XLSX or zip: save it as CSV or XLSX".to_owned());
     }
     let separator = match (
         layout.separator,
@@ -87,7 +87,7 @@ fn decoded<'a>(
     let encoding = match label {
         Some(label) => Encoding::for_label(label.as_bytes()).ok_or_else(|| {
             format!(
-                "--encoding {} is unknown; one is windows-1252",
+                "--encoding {} is unknown: use a name such as windows-1252",
                 shown(label)
             )
         })?,

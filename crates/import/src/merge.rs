@@ -187,7 +187,7 @@ fn kept_blocks_warning(prefixes: &BTreeSet<SmolStr>, withheld: usize) -> String 
         count => format!(", so {count} price(s) of the deck are withheld"),
     };
     format!(
-        "calls to {}{more} stay blocked, by hand or by an import of release 0.3{prices}: remove those blocks, or lift \
+        "calls to {}{more} stay blocked by hand-made blocks (without `imported = true`){prices}: remove those blocks, or lift \
          all with --unblock",
         listed.join(", ")
     )

@@ -55,7 +55,7 @@ impl Prices {
                 is_rounded: false,
             });
         }
-        let no_price = || format!("{} is no price", shown(text));
+        let no_price = || format!("{} is not a price", shown(text));
         let plain = cell::plain(text);
         let (before, number, after) = parts(&plain).ok_or_else(no_price)?;
         if before.contains(['-', '(']) || after.starts_with('-') {

@@ -191,7 +191,7 @@ impl RowReader<'_> {
             match plan {
                 Some(plan) if !is_of(&countries::calling_code(plan)) => {
                     return Err(format!(
-                        "{} is no number of {}: write it with a plus",
+                        "{} is not a number of {}: write it with a plus",
                         shown(number),
                         shown(country)
                     ));

@@ -17,7 +17,7 @@ impl Phones {
         let plan = |iso: &str| {
             NationalPlan::of(&iso.to_ascii_uppercase()).ok_or_else(|| {
                 format!(
-                    "--country {} is no country of ISO 3166, such as NL or GB",
+                    "--country {} is not an ISO 3166 country code such as NL or GB",
                     shown(iso)
                 )
             })
@@ -74,7 +74,7 @@ impl Phones {
         };
         if first.len() != last.len() || first > last {
             return Err(format!(
-                "{} is no range: its ends need equal lengths, the lower one first",
+                "{} is not a range: its ends need equal lengths, the lower one first",
                 shown(&both)
             ));
         }
@@ -137,7 +137,7 @@ impl Phones {
             .trim_start_matches('+')
             .replace([' ', '-', '.', '/', '(', ')'], "");
         if !is_digits(&digits) || digits.len() > WRITTEN_DIGITS_MAX {
-            return Err(format!("{} is no telephone number", shown(text)));
+            return Err(format!("{} is not a telephone number", shown(text)));
         }
         let found = match digits.strip_prefix("00") {
             // E.164 as it is stored.
@@ -151,7 +151,7 @@ impl Phones {
         {
             Some(number) => Ok(number),
             None if has_plus => Err(format!(
-                "{} is no telephone number: it needs a country code and 7 to 15 digits",
+                "{} is not a telephone number: it needs a country code and 7 to 15 digits",
                 shown(text)
             )),
             None if self.country.is_none() => Err(format!(
@@ -159,7 +159,7 @@ impl Phones {
                 shown(text)
             )),
             None => Err(format!(
-                "{} is no number of its country, and has no country code",
+                "{} is not a number of its country, and has no country code",
                 shown(text)
             )),
         }
@@ -192,7 +192,7 @@ pub(crate) fn consecutive(numbers: Vec<String>, quantity: &str) -> Result<Vec<St
         .parse::<u32>()
         .ok()
         .filter(|count| *count > 0);
-    let count = count.ok_or_else(|| format!("{} is no quantity of numbers", shown(quantity)))?;
+    let count = count.ok_or_else(|| format!("{} is not a quantity of numbers", shown(quantity)))?;
     match numbers.as_slice() {
         all if all.len() == count as usize || count == 1 => Ok(numbers),
         [first] => {

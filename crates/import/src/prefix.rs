@@ -26,7 +26,7 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>> {
     if text.contains(char::is_alphabetic)
         && (text.starts_with('#') || !text.contains(char::is_numeric))
     {
-        return Err(format!("{} is no prefix", shown(text)));
+        return Err(format!("{} is not a prefix", shown(text)));
     }
     let plain = cell::plain(text);
     let plain = cell::whole(plain.trim_matches(['[', ']', '{', '}', '\'']))?;
@@ -113,7 +113,7 @@ fn range(item: &str, part: Part) -> Result<Option<Vec<String>>> {
         )),
         (false, _) if is_dash && part == Part::Origin && first == "1" => Ok(None),
         (false, _) => Err(format!(
-            "{} is no range: write both ends in full, the lower one first",
+            "{} is not a range: write both ends in full, the lower one first",
             shown(item)
         )),
     }
@@ -168,7 +168,7 @@ fn digits(item: &str, part: Part) -> Result<String> {
             .replace([' ', '-', '(', ')'], "")
     };
     if !is_digits(&digits) {
-        return Err(format!("{} is no prefix", shown(item)));
+        return Err(format!("{} is not a prefix", shown(item)));
     }
     // A range or a list would repeat these digits in each of its prefixes.
     if digits.len() > 2 * DIGITS_MAX {

@@ -56,7 +56,9 @@ impl Source<'_> {
         self.budget.reserve(DIRECTORY_FACTOR * bytes.len())?;
         let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(damaged)?;
         if archive.len() > MEMBERS_MAX {
-            return Err(format!("the archive has more than {MEMBERS_MAX} members"));
+            return Err(format!(
+                "the archive has more than {MEMBERS_MAX} files: pack only those to import"
+            ));
         }
         let has = |member: &str| archive.index_for_name(member).is_some();
         if has("xl/workbook.bin") || has("META-INF/manifest.xml") {
@@ -126,7 +128,7 @@ impl Source<'_> {
         io::copy(&mut content, &mut io::sink()).map_err(damaged)?;
         match content.into_inner().read(&mut [0]).map_err(damaged)? {
             0 => Ok(()),
-            _ => Err(damaged("a member is larger than it declares")),
+            _ => Err(damaged("a file in it is larger than its declared size")),
         }
     }
 }

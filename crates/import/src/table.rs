@@ -68,7 +68,7 @@ impl Table {
         let given = options::pairs("--column", layout.columns)?;
         if let Some((role, _)) = given.iter().find(|(role, _)| !reading.roles.contains(role)) {
             return Err(format!(
-                "--column: {} is no role; roles are {}",
+                "--column: {} is not a role; the roles are {}",
                 shown(role),
                 reading.roles.join(", ")
             ));

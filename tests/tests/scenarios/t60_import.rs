@@ -93,7 +93,7 @@ fn rates(node: &Node) {
     let refused = piped(node, &amend, b"Code,Rate\n49150000,0.03\n32,soon\n");
     assert_eq!(
         (refused.status.code(), &report(&refused)["problems"]),
-        (Some(2), &json!(["line 3: `soon` is no price"]))
+        (Some(2), &json!(["line 3: `soon` is not a price"]))
     );
     assert_eq!(report(&refused)["file"]["columns"][1]["role"], "per_minute");
     let summary = report(&piped(node, &amend, b"Code,Rate\n49150000,0.03\n"))["summary"].take();

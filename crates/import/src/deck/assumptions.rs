@@ -53,7 +53,7 @@ impl Assumptions<'_> {
             .map(str::to_ascii_uppercase);
         if let Some(given) = given.as_deref().filter(|code| !is_code(code)) {
             return Err(format!(
-                "--currency {} is no code of ISO 4217, such as EUR",
+                "--currency {} is not an ISO 4217 code such as EUR",
                 shown(given)
             ));
         }

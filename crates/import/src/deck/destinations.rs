@@ -58,7 +58,7 @@ impl Destinations {
             .map(|code| code.trim_start_matches(['+', '0']));
         if let Some(code) = code.filter(|code| trunk::calling_code_of(code) != Some(code)) {
             return Err(format!(
-                "--country-code {} is no country code, such as 1 or 49",
+                "--country-code {} is not a country code such as 1 or 49",
                 shown(code)
             ));
         }
@@ -196,7 +196,7 @@ impl Destinations {
         }
         let joined = |area: String| match area.strip_prefix('0') {
             Some(rest) if rest.is_empty() || rest.starts_with('0') => {
-                Err(format!("{} is no area code", shown(&area)))
+                Err(format!("{} is not an area code", shown(&area)))
             }
             Some(rest) if phone::drops_zero(code) => Ok(format!("{code}{rest}")),
             _ => Ok(format!("{code}{area}")),
@@ -315,7 +315,7 @@ fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>> {
             || (1..3).contains(&national.len())
             || (nxx.is_some() && npa.contains(','))
         {
-            return Err(format!("{} is no NPA or NPA-NXX", shown(npa)));
+            return Err(format!("{} is not an NPA or NPA-NXX", shown(npa)));
         }
         all.extend(exchanges.is_empty().then(|| format!("1{national}")));
         all.extend(exchanges.iter().map(|nxx| format!("1{national}{nxx:0>3}")));
@@ -341,7 +341,7 @@ fn exact(text: &str) -> Result<&str> {
     if is_digits(digits) && digits.len() <= DIGITS_MAX {
         Ok(text)
     } else {
-        Err(format!("{} is no prefix", shown(text)))
+        Err(format!("{} is not a prefix", shown(text)))
     }
 }
 

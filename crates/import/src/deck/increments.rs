@@ -11,11 +11,14 @@ pub(super) fn pair(text: &str) -> Result<Option<[u32; 2]>> {
     };
     let wrong = |_| {
         let cause = if crate::date::is_date(text) {
-            "; a spreadsheet has made a date of them"
+            "; a spreadsheet has turned it into a date: format the column as text"
         } else {
             ""
         };
-        format!("{} are no increments, such as 60/1{cause}", shown(text))
+        format!(
+            "{} is not a pair of increments such as 60/1{cause}",
+            shown(text)
+        )
     };
     match (
         seconds(first).map_err(wrong)?,
@@ -97,7 +100,7 @@ pub(super) fn seconds(text: &str) -> Result<Option<u32>> {
         Some(0) => Ok(None),
         Some(seconds) if seconds <= SECONDS_MAX => Ok(Some(seconds)),
         _ => Err(format!(
-            "{} is no increment in seconds, from 1 to {SECONDS_MAX}",
+            "{} is not an increment of 1 to {SECONDS_MAX} seconds",
             shown(text)
         )),
     }

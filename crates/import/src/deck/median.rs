@@ -68,7 +68,7 @@ pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<(
             new,
             currency,
             &format!(
-                "these destinations hardly cost more than {}",
+                "these destinations rarely cost more than {}",
                 UnitPrice(DOMESTIC_MAX)
             ),
         )),

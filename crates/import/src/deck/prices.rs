@@ -173,7 +173,7 @@ impl<'a> PriceReader<'a> {
             if code == "$" || (super::is_code(&code) && code != "CTS") {
                 self.note_currency(Some(&code), at)?;
             } else if !unit.is_in_cents {
-                return Err(format!("{} is no currency, such as EUR", shown(cells.0)));
+                return Err(format!("{} is not a currency such as EUR", shown(cells.0)));
             }
             if unit.is_in_cents {
                 self.findings.unit_source = Some(self.table.describe(at));

@@ -208,7 +208,7 @@ impl<'a> RowReader<'a> {
             let start = prefix.get(..4).unwrap_or(prefix);
             if self.checked_starts.insert(start.into()) && !trunk::may_begin_a_number(start) {
                 reading.warn(&format!(
-                    "line {}: no country code begins like {prefix}",
+                    "line {}: {prefix} does not begin with a known country code",
                     row.line()
                 ));
             }

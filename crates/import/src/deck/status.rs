@@ -235,7 +235,7 @@ pub(super) fn directions(text: &str) -> Result<&'static [bool]> {
             Ok(&[false, true])
         }
         _ => Err(format!(
-            "{} is no direction: write inbound or outbound",
+            "{} is not a direction: write inbound or outbound",
             shown(text)
         )),
     }

@@ -216,7 +216,7 @@ pub(super) fn period(text: &str, column: usize, is_for_a_minute: bool) -> Result
     };
     period.ok_or_else(|| {
         format!(
-            "{} is no unit of this price, such as `per minute`, `60s` or `per call`: --column ignore={} leaves the \
+            "{} is not a unit for this price, such as `per minute`, `60s` or `per call`: --column ignore={} leaves the \
              column out",
             shown(text),
             letter(column)

@@ -37,7 +37,7 @@ pub(super) fn check(
                     ", which a tariff can't have: leave it out with --column ignore={letter}"
                 ),
                 _ => format!(
-                    ": say what they are with --column {} or ignore={letter}",
+                    ": give the column a role with --column {} or ignore={letter}",
                     choices.join(", ")
                 ),
             };
@@ -50,7 +50,7 @@ pub(super) fn check(
             let name = table.describe(at);
             let letter = letter(at);
             return Err(format!(
-                "{name} has flags: say what they are with --column enabled={letter}, blocked={letter} or ignore={letter}"
+                "{name} has flags: give the column a role with --column enabled={letter}, blocked={letter} or ignore={letter}"
             ));
         }
     }

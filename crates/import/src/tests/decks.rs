@@ -261,7 +261,7 @@ fn an_ambiguous_prefix_or_origin_is_refused_until_its_option_decides() {
         ),
         (
             "Prefix,Rate,Since\n49,1,2027-01-08\n",
-            "column C (Since) has dates: say what they are with --column",
+            "column C (Since) has dates: give the column a role with --column",
             |options| options.columns = some("ignore=C"),
             "+49 1",
         ),
@@ -278,15 +278,15 @@ fn a_bad_row_is_refused_with_its_line() {
         ("49,,", "the price is missing"),
         ("49,n/a,", "the price is missing"),
         ("49,-0.01,", "`-0.01` is negative"),
-        ("49,about 0.09,", "`about 0.09` is no price"),
-        ("49,0.01/sec,", "`0.01/sec` is no price"),
+        ("49,about 0.09,", "`about 0.09` is not a price"),
+        ("49,0.01/sec,", "`0.01/sec` is not a price"),
         ("49,1e20,", "`1e20` is too large"),
         ("49,0,012,", "the row has more cells than the header"),
         ("49,0,012,60/60", "the row has 4 cells and the header 3"),
-        ("#N/A,0.01,", "`#N/A` is no prefix"),
+        ("#N/A,0.01,", "`#N/A` is not a prefix"),
         (",0.01,", "the prefix is missing"),
         ("31-61,1,", "`31-61` may be a range or one prefix"),
-        ("49170-2,1,", "`49170-2` is no range"),
+        ("49170-2,1,", "`49170-2` is not a range"),
         (
             "\"1,201,200\",1,",
             "`1,201,200` may be one prefix or several",
@@ -297,7 +297,7 @@ fn a_bad_row_is_refused_with_its_line() {
         ),
         (
             "49,1,2027-01-01",
-            "`2027-01-01` are no increments, such as 60/1; a spreadsheet has made a date",
+            "`2027-01-01` is not a pair of increments such as 60/1; a spreadsheet has turned it into a date",
         ),
         (
             "49,USD 1,",
@@ -307,7 +307,7 @@ fn a_bad_row_is_refused_with_its_line() {
             "49,\"1,\n48,1,",
             "a quote opens a cell, and no quote closes it",
         ),
-        ("Germany,none,x", "`Germany` is no prefix"),
+        ("Germany,none,x", "`Germany` is not a prefix"),
     ] {
         let message = rates(format!(
             "Prefix,Rate,Billing\r\n31,€1,\r\n\r\n{row}\r\n32,1,\r\n"

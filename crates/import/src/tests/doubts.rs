@@ -119,7 +119,7 @@ fn an_unused_column_that_may_change_a_price_stops_the_import() {
     check_decided(&[
         (
             "Prefix,Rate,Extra\n49,0.01,0.05\n",
-            "column C (Extra) may hold prices: say what they are with --column per_minute=C, setup=C",
+            "column C (Extra) may hold prices: give the column a role with --column per_minute=C, setup=C",
             |options| options.columns = some("setup=C"),
             "+49 0.01 setup 0.05",
         ),

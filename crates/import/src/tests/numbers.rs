@@ -115,8 +115,8 @@ fn a_bad_row_is_refused_with_its_line() {
             "020-5550103,bakery",
             "`020-5550103` has no country code: name the country of national numbers with --country",
         ),
-        ("n/a,bakery", "`n/a` is no telephone number"),
-        ("+3120,bakery", "`+3120` is no telephone number"),
+        ("n/a,bakery", "`n/a` is not a telephone number"),
+        ("+3120,bakery", "`+3120` is not a telephone number"),
         (
             "+31205550102,shop",
             "`shop` has several trunks, such as north and south",
@@ -131,7 +131,7 @@ fn a_bad_row_is_refused_with_its_line() {
         ),
         (
             "+31205550119 - +31205550110,bakery",
-            "`+31205550119 - +31205550110` is no range",
+            "`+31205550119 - +31205550110` is not a range",
         ),
         (
             "+31205000000 - +31205999999,bakery",
@@ -160,7 +160,7 @@ fn a_country_may_be_a_name_and_decides_about_ten_digits() {
     );
     assert!(
         read("TN,Country\n6465550143,Iceland\n", None)
-            .starts_with("line 2: `6465550143` is no number of `Iceland`")
+            .starts_with("line 2: `6465550143` is not a number of `Iceland`")
     );
     assert_eq!(
         read("TN,Country\n31205550101,Freedonia\n", None),
