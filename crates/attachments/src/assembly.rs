@@ -40,7 +40,7 @@ impl Assembly<'_> {
         if !names.is_empty()
             && let Err(error) = self.store.delete_all(&names)
         {
-            tracing::warn!(recording = self.name, %error, "parts can't be deleted; check the storage's permissions");
+            tracing::warn!(recording = self.name, %error, "the parts of a finished recording can't be deleted; check the storage's permissions");
         }
         Ok(())
     }
@@ -186,7 +186,7 @@ impl Assembly<'_> {
         self.store_opus(&name, &missing, Mode::Replace)?;
         tracing::warn!(
             file = name,
-            "audio that reached the storage after its recording has a file of its own"
+            "audio arrived after its recording was written, and is stored in a separate file"
         );
         Ok(())
     }

@@ -54,7 +54,7 @@ pub(crate) fn remove_files(store: &dyn Store, recording: &str) -> io::Result<()>
     for file in files_of(store, recording)?.iter().rev() {
         store.delete(&file.name)?;
         if let Err(error) = store.delete(&checksum_name(&file.name)) {
-            tracing::warn!(file = file.name, %error, "the checksum of a deleted recording can't be deleted");
+            tracing::warn!(file = file.name, %error, "the checksum of a deleted recording can't be deleted; check the storage's permissions");
         }
     }
     Ok(())

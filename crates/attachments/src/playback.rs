@@ -251,9 +251,9 @@ impl Playback {
     }
 
     fn admit(&self) -> io::Result<SemaphorePermit<'_>> {
-        self.readers
-            .try_acquire()
-            .map_err(|_| io::Error::other("too many requests are waiting for it"))
+        self.readers.try_acquire().map_err(|_| {
+            io::Error::other("too many requests are waiting for the storage; try again later")
+        })
     }
 }
 

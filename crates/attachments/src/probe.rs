@@ -49,7 +49,7 @@ impl Prober {
         if is_overdue && self.failure.is_none() {
             self.failure = Some(io::Error::new(
                 io::ErrorKind::TimedOut,
-                "it does not respond",
+                "the storage does not respond",
             ));
         }
     }

@@ -37,7 +37,7 @@ impl Status {
             ));
         } else if self.backlog_age >= BACKLOG_AGE_MAX {
             problems.push(format!(
-                "{} recordings have no file yet, the first since {} minutes; see the log for the storage's errors",
+                "{} recordings have no file yet, the oldest for {} minutes; see the log for the storage's errors",
                 self.backlog,
                 self.backlog_age.as_secs() / 60
             ));
@@ -52,7 +52,7 @@ impl Status {
         if !self.nodes_elsewhere.is_empty() {
             let nodes: Vec<String> = self.nodes_elsewhere.iter().map(u64::to_string).collect();
             problems.push(format!(
-                "this node's storage of recordings is not that of node {}; compare their [recording] and their mounts",
+                "this node does not share its storage of recordings with node {}; compare their [recording] and their mounts",
                 nodes.join(", ")
             ));
         }

@@ -97,7 +97,11 @@ impl Streams {
                 Err(_) => Err("timeout"),
             };
             if let Err(why) = result {
-                tracing::warn!(call = client.stream.call, why, "a stream has failed");
+                tracing::warn!(
+                    call = client.stream.call,
+                    why,
+                    "a WebSocket media stream has failed"
+                );
                 client.feedback.report(AttachmentEvent::Failed(why));
             }
         });

@@ -589,7 +589,8 @@ fn a_node_names_those_that_write_to_another_storage() {
     Node::start(&disk, 3, "local", &[1, 2], 100);
     node.run_for(30);
     assert!(
-        node.problems().contains("not that of node 3;"),
+        node.problems()
+            .contains("storage of recordings with node 3;"),
         "{}",
         node.problems()
     );
