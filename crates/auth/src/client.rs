@@ -62,7 +62,7 @@ pub enum Refusal {
     #[error("the challenge names another realm")]
     Realm,
     /// The challenge offers no supported algorithm or `qop`.
-    #[error("the challenge offers no algorithm or protection that is known")]
+    #[error("the challenge offers no supported algorithm or qop")]
     Unknown,
 }
 
