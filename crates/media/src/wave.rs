@@ -14,7 +14,7 @@ pub const RATE: u32 = 8_000;
 #[non_exhaustive]
 pub enum WaveError {
     /// They begin as no known audio file does.
-    #[error("this is no WAV file. If it is audio, {CONVERT}")]
+    #[error("this is not a WAV file. If it is audio, {CONVERT}")]
     NotWave,
     /// An audio file of another format, or a WAV file with another encoding.
     #[error("this is {0}, and only WAV with PCM or G.711 is played: {CONVERT}")]
@@ -32,7 +32,7 @@ pub enum WaveError {
     },
     /// The channel count or sample rate is implausible.
     #[error(
-        "it has {channels} channels at {rate} Hz, and 1 to 8 channels at 4,000 to 192,000 Hz are read"
+        "it has {channels} channels at {rate} Hz, but only 1 to 8 channels at 4,000 to 192,000 Hz are supported"
     )]
     Shape {
         /// Channels.
@@ -41,7 +41,7 @@ pub enum WaveError {
         rate: u32,
     },
     /// The file has no samples.
-    #[error("there is no audio in it")]
+    #[error("the WAV file has no audio")]
     Empty,
 }
 
