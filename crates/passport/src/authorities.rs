@@ -11,7 +11,7 @@ use crate::x509::X509;
 #[non_exhaustive]
 pub enum AuthoritiesError {
     /// The file contains no certificate.
-    #[error("there is no certificate in PEM form in it")]
+    #[error("the file has no certificate in PEM form")]
     None,
     /// One of them makes no sense.
     #[error("its certificate number {0} can't be read")]

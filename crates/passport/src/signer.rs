@@ -19,7 +19,7 @@ use crate::{Attestation, canonical};
 #[non_exhaustive]
 pub enum KeyError {
     /// The file contains no key.
-    #[error("there is no private key in PEM form in it")]
+    #[error("the file has no private key in PEM form")]
     NoKey,
     /// The key is for another algorithm.
     #[error(
