@@ -36,7 +36,7 @@ impl SharedMemory {
             .open(path)?;
         if !is_in_memory(&file)? {
             return Err(io::Error::other(
-                "it lies on a disk, which calls would wait for; /dev/shm is in memory",
+                "the file is on a disk, whose writes would delay calls; use a path in memory, such as /dev/shm",
             ));
         }
         file.try_lock()
