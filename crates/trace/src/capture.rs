@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_is_cut_says_so() {
+    fn a_truncated_message_has_a_comment() {
         let at = "192.0.2.1:5060".parse().expect("literal");
         let head = Head {
             at_us: 0,
@@ -189,6 +189,6 @@ mod tests {
         capture.push(0, &head, &[b'x'; 70_000]);
         let file = capture.end();
         let text = b"cut to 65507 of 70000 bytes";
-        assert!(file.windows(text.len()).any(|it| it == text));
+        assert!(file.windows(text.len()).any(|window| window == text));
     }
 }

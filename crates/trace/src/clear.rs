@@ -11,7 +11,8 @@ pub fn in_clear(message: &[u8]) -> Option<Vec<u8>> {
     let head = memmem::find(message, b"\r\n\r\n").or_else(|| memmem::find(message, b"\n\n"))?;
     memmem::find(message.get(head..)?, b"a=crypto:")?;
     let (head, body) = message.split_at_checked(head)?;
-    let (mut out, mut missing) = (head.to_vec(), 0);
+    let mut out = head.to_vec();
+    let mut missing = 0;
     for line in body.split_inclusive(|byte| *byte == b'\n') {
         let end = line
             .iter()
@@ -47,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secured_description_is_one_in_clear_of_the_same_length() {
+    fn srtp_sdp_becomes_plain_rtp_of_the_same_length() {
         let secured = "INVITE sip:b@b SIP/2.0\r\nContent-Length: 9\r\n\r\nv=0\r\nm=audio 4000 RTP/SAVP 8\r\n\
                        a=crypto:1 AES_CM_128_HMAC_SHA1_80 inline:****\r\na=crypto:2 x inline:*\r\na=sendrecv\r\n\
                        m=audio 0 RTP/SAVPF 8\r\n";
@@ -55,13 +56,13 @@ mod tests {
                         a=masked:1 AES_CM_128_HMAC_SHA1_80 inline:*****\r\na=masked:2 x inline:*\r\na=sendrecv\r\n\
                         m=audio 0 RTP/AVPF 8\r\n\n";
         let clear =
-            in_clear(secured.as_bytes()).map(|it| String::from_utf8_lossy(&it).into_owned());
+            in_clear(secured.as_bytes()).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         assert_eq!(clear.as_deref(), Some(expected));
         assert_eq!(expected.len(), secured.len());
     }
 
     #[test]
-    fn what_is_in_clear_stays_as_it_is() {
+    fn plain_sdp_is_unchanged() {
         for text in [
             "",
             "\r\n\r\n",

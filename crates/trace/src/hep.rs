@@ -22,15 +22,12 @@ pub fn hep(head: &Head, agent: u32, correlation: &str, message: &[u8]) -> Option
     let mut out = b"HEP3\0\0".to_vec();
     let is_v4 = from.is_ipv4() && to.is_ipv4();
     chunk(&mut out, 0x01, &[if is_v4 { AF_INET } else { AF_INET6 }]);
-    chunk(
-        &mut out,
-        0x02,
-        &[if head.transport == Transport::Udp {
-            UDP
-        } else {
-            TCP
-        }],
-    );
+    let protocol = if head.transport == Transport::Udp {
+        UDP
+    } else {
+        TCP
+    };
+    chunk(&mut out, 0x02, &[protocol]);
     for (kind, end) in [(0x03, from), (0x04, to)] {
         match end.ip() {
             IpAddr::V4(ip) if is_v4 => chunk(&mut out, kind, &ip.octets()),
@@ -55,9 +52,10 @@ pub fn hep(head: &Head, agent: u32, correlation: &str, message: &[u8]) -> Option
     chunk(&mut out, 0x0C, &agent.to_be_bytes());
     chunk(&mut out, 0x11, correlation.as_bytes());
     chunk(&mut out, 0x0F, message);
-    let length = u16::try_from(out.len())
-        .ok()
-        .filter(|_| out.len() <= LENGTH_MAX)?;
+    if out.len() > LENGTH_MAX {
+        return None;
+    }
+    let length = u16::try_from(out.len()).ok()?;
     out.splice(4..6, length.to_be_bytes());
     Some(out)
 }
@@ -75,7 +73,7 @@ mod tests {
     use crate::record::MessageDirection;
 
     #[test]
-    fn a_message_is_told_of_in_the_chunks_of_the_specification() {
+    fn a_message_is_encoded_in_hep3_chunks() {
         let head = Head {
             at_us: 1_000_000 * 0x0102_0304 + 5,
             way: MessageDirection::Out,

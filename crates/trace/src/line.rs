@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_in_short_says_why() {
+    fn the_summary_of_a_rejection_has_its_reason() {
         let text = "SIP/2.0 503 Service Unavailable\r\nVia: SIP/2.0/UDP a;branch=z9hG4bK1\r\nFrom: <sip:a@a>;tag=x\r\n\
                     To: <sip:b@b>;tag=0000010000000007i0123456789abcdef\r\nCall-ID: one\r\nCSeq: 2 INVITE\r\n\
                     Warning: 399 home \"limits.concurrent: office has 30 calls\"\r\nReason: Q.850;cause=42\r\n\r\n";

@@ -10,7 +10,7 @@ pub fn mask(message: &mut [u8]) {
     let head = memmem::find(message, b"\r\n\r\n").or_else(|| memmem::find(message, b"\n\n"));
     let (head, body) = message.split_at_mut(head.unwrap_or(message.len()));
     // Parts of a body have fields of their own.
-    let mut types_digits = DIGITS.iter().any(|word| contains(body, word));
+    let mut has_dtmf = DIGITS.iter().any(|word| contains(body, word));
     let mut is_credential = false;
     for line in head.split_mut(|byte| *byte == b'\n') {
         // A folded line goes on with the field before it (RFC 3261 §7.3.1).
@@ -24,7 +24,7 @@ pub fn mask(message: &mut [u8]) {
             credentials(line);
         }
         if starts(line, b"content-type") || starts(line, b"c") {
-            types_digits |= DIGITS.iter().any(|word| contains(line, word));
+            has_dtmf |= DIGITS.iter().any(|word| contains(line, word));
         }
         passwords(line);
         // Header fields that a URI carries along (RFC 3261 §19.1.1).
@@ -34,10 +34,12 @@ pub fn mask(message: &mut [u8]) {
     }
     for line in body.split_mut(|byte| *byte == b'\n') {
         description(line);
-        if types_digits {
-            line.iter_mut()
-                .filter(|byte| byte.is_ascii_digit() || **byte == b'#')
-                .for_each(|byte| *byte = MASK);
+        if has_dtmf {
+            for byte in line.iter_mut() {
+                if byte.is_ascii_digit() || *byte == b'#' {
+                    *byte = MASK;
+                }
+            }
             after(line, b"signal=", |byte| byte == b'\r');
         }
     }
@@ -125,10 +127,9 @@ fn after(line: &mut [u8], word: &[u8], is_end: impl Fn(u8) -> bool + Copy) {
 }
 
 fn cover(bytes: &mut [u8], is_end: impl Fn(u8) -> bool) {
-    bytes
-        .iter_mut()
-        .take_while(|byte| !is_end(**byte))
-        .for_each(|byte| *byte = MASK);
+    for byte in bytes.iter_mut().take_while(|byte| !is_end(**byte)) {
+        *byte = MASK;
+    }
 }
 
 /// The end offsets of all case-insensitive matches of `word`.
@@ -208,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_and_typed_digits_are_masked() {
+    fn keys_and_dtmf_digits_are_masked() {
         let with = |kind: &str, body: &str| {
             format!("INFO sip:b@b SIP/2.0\r\nContent-Type: {kind}\r\n\r\n{body}")
         };
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_that_comes_makes_it_stumble() {
+    fn arbitrary_input_causes_no_panic() {
         for text in [
             "",
             "\r\n\r\n",

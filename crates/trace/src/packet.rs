@@ -57,10 +57,11 @@ fn octets(ip: IpAddr) -> [u8; 16] {
 /// The Internet checksum (RFC 1071) of parts, each but the last of an even length.
 pub fn checksum(parts: &[&[u8]]) -> u16 {
     let pairs = parts.iter().flat_map(|part| part.chunks(2));
-    let sum: u64 = pairs
-        .map(|it| u64::from(*it.first().unwrap_or(&0)) << 8 | u64::from(*it.get(1).unwrap_or(&0)))
+    let mut sum: u64 = pairs
+        .map(|pair| {
+            u64::from(*pair.first().unwrap_or(&0)) << 8 | u64::from(*pair.get(1).unwrap_or(&0))
+        })
         .sum();
-    let mut sum = sum;
     while sum > 0xFFFF {
         sum = (sum & 0xFFFF) + (sum >> 16);
     }

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_caller_said_waits_until_it_is_known_whose_call_it_is() {
+    fn a_callers_messages_wait_until_their_call_is_known() {
         for is_chosen in [true, false] {
             let mut picker = Picker::default();
             assert!(picker.pass(head(1), invite("in", "x"), |_| None).is_empty());
@@ -185,7 +185,7 @@ mod tests {
                     .is_empty()
             );
             let wanted = picker.pass(head(3), onward(), |call| {
-                known(is_chosen).filter(|_| call == CALL)
+                if call == CALL { known(is_chosen) } else { None }
             });
             let times: Vec<u64> = wanted.iter().map(|(head, _)| head.at_us).collect();
             assert_eq!(times, if is_chosen { vec![1, 3] } else { vec![] });
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_became_a_call_is_forgotten() {
+    fn messages_without_a_call_expire() {
         let mut picker = Picker::default();
         picker.pass(head(1), invite("in", "x"), |_| None);
         picker.pass(head(MEMORY_US + 1), invite("other", "x"), |_| None);

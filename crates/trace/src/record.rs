@@ -59,7 +59,8 @@ impl Head {
         let mut out = [0; HEAD];
         out[..4].copy_from_slice(&length.to_be_bytes());
         out[4..12].copy_from_slice(&self.at_us.to_be_bytes());
-        (out[12], out[13]) = (way, transport);
+        out[12] = way;
+        out[13] = transport;
         out[14..14 + ADDRESS].copy_from_slice(&written(self.local));
         out[14 + ADDRESS..].copy_from_slice(&written(self.remote));
         out

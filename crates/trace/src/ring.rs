@@ -10,7 +10,7 @@ use crate::record::{HEAD, Head};
 
 const MAGIC: &[u8; 8] = b"BANTRC01";
 const START: usize = 24;
-/// No ring comes as far.
+/// Positions beyond this are taken for corruption.
 const POSITION_MAX: u64 = 1 << 62;
 
 /// Messages in a piece of memory that never grows.
@@ -27,14 +27,16 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
             let bytes = memory
                 .as_ref()
                 .get(at..at + 8)
-                .and_then(|it| it.first_chunk::<8>());
-            bytes.map_or(0, |it| u64::from_ne_bytes(*it))
+                .and_then(|bytes| bytes.first_chunk::<8>());
+            bytes.map_or(0, |bytes| u64::from_ne_bytes(*bytes))
         };
-        let (begin, end) = (number(8), number(16));
+        let begin = number(8);
+        let end = number(16);
         let is_ring = memory.as_ref().starts_with(MAGIC);
         let mut ring = Ring { memory, begin, end };
         if !is_ring || !ring.is_whole() {
-            (ring.begin, ring.end) = (0, 0);
+            ring.begin = 0;
+            ring.end = 0;
             ring.set(0, MAGIC);
             ring.note();
         }
@@ -61,10 +63,10 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
     /// Keeps a message; one that would take more than half of the memory is not kept.
     pub fn push(&mut self, head: &Head, message: &[u8]) {
         let needed = (HEAD + message.len()) as u64;
-        let Some(length) = u32::try_from(message.len())
-            .ok()
-            .filter(|_| needed <= self.room() / 2)
-        else {
+        if needed > self.room() / 2 {
+            return;
+        }
+        let Ok(length) = u32::try_from(message.len()) else {
             return;
         };
         while self.end + needed - self.begin > self.room() {
@@ -126,7 +128,8 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
     }
 
     fn note(&mut self) {
-        let (begin, end) = (self.begin.to_ne_bytes(), self.end.to_ne_bytes());
+        let begin = self.begin.to_ne_bytes();
+        let end = self.end.to_ne_bytes();
         self.set(8, &begin);
         self.set(16, &end);
     }
@@ -156,7 +159,9 @@ mod tests {
     }
 
     fn kept<M: AsRef<[u8]> + AsMut<[u8]>>(ring: &Ring<M>, max: usize) -> Vec<(Head, Vec<u8>)> {
-        let (mut out, mut piece, mut from) = (Vec::new(), Vec::new(), 0);
+        let mut out = Vec::new();
+        let mut piece = Vec::new();
+        let mut from = 0;
         while let Some(span) = ring.copy(from, max, &mut piece) {
             out.extend(Records::of(&piece).map(|(_, head, message)| (head, message.to_vec())));
             from = span.end;
@@ -171,7 +176,7 @@ mod tests {
         for at in 0..95 {
             ring.push(&head(at), &[at as u8; 48]);
             let expected: Vec<_> = (at.saturating_sub(9)..=at)
-                .map(|it| (head(it), vec![it as u8; 48]))
+                .map(|n| (head(n), vec![n as u8; 48]))
                 .collect();
             assert_eq!(kept(&ring, 250), expected);
         }
@@ -193,10 +198,13 @@ mod tests {
     }
 
     #[test]
-    fn what_outlived_its_process_is_opened_again_and_nonsense_is_not() {
+    fn a_ring_is_reopened_unless_it_is_corrupt() {
         let mut ring = Ring::open(vec![0; 1_024]);
-        (0..30).for_each(|at| ring.push(&head(at), &[7; 48]));
-        let (memory, before) = (ring.memory.clone(), kept(&ring, 100));
+        for at in 0..30 {
+            ring.push(&head(at), &[7; 48]);
+        }
+        let memory = ring.memory.clone();
+        let before = kept(&ring, 100);
         assert_eq!(kept(&Ring::open(memory.clone()), 100), before);
         assert!(kept(&Ring::open(vec![0xFF; 1_024]), 100).is_empty());
         let mut torn = memory.clone();

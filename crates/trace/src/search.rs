@@ -57,7 +57,7 @@ impl Search {
         let names: BTreeSet<Vec<u8>> = names
             .into_iter()
             .take(NAMES_MAX)
-            .filter(|it| !it.is_empty())
+            .filter(|name| !name.is_empty())
             .collect();
         let numbers = names
             .iter()
@@ -74,7 +74,9 @@ impl Search {
             .chain(ends.map(Option::unwrap_or_default))
             .filter(|word| !word.is_empty());
         let finders = finders(words);
-        let (legs, next, found) = (BTreeSet::new(), Vec::new(), BTreeMap::new());
+        let legs = BTreeSet::new();
+        let next = Vec::new();
+        let found = BTreeMap::new();
         Search {
             names,
             numbers,
@@ -112,7 +114,7 @@ impl Search {
     fn may_be_in(&self, bytes: &[u8]) -> bool {
         self.finders
             .as_ref()
-            .is_none_or(|finders| finders.iter().any(|it| it.find(bytes).is_some()))
+            .is_none_or(|finders| finders.iter().any(|finder| finder.find(bytes).is_some()))
     }
 
     /// A leg of a number's call. A busy number has more than can be shown: the last ones are followed, and those wholly.
@@ -147,7 +149,9 @@ impl Search {
             self.is_cut = true;
         }
         self.found.insert(position, record.to_vec());
-        names.into_iter().for_each(|name| self.follow(name));
+        for name in names {
+            self.follow(name);
+        }
     }
 
     fn follow(&mut self, name: Vec<u8>) {
@@ -174,12 +178,12 @@ impl Search {
             .any(|user| self.numbers.iter().any(|number| is_same(user, number)))
     }
 
-    /// Whether names were found that all of memory is to be looked through for.
+    /// Starts another pass. Returns whether this one has found new names to search for.
     pub fn again(&mut self) -> bool {
         self.numbers.clear();
-        std::mem::take(&mut self.legs)
-            .into_iter()
-            .for_each(|(_, name)| self.follow(name));
+        for (_, name) in std::mem::take(&mut self.legs) {
+            self.follow(name);
+        }
         let next = std::mem::take(&mut self.next);
         self.finders = finders(next.iter().map(Vec::as_slice));
         !next.is_empty()
@@ -223,7 +227,8 @@ impl Found {
         let new = others
             .messages()
             .filter(|(head, message)| !known.contains(&(head.at_us, message)));
-        let (mut more, mut is_cut) = (Vec::new(), others.is_cut);
+        let mut more = Vec::new();
+        let mut is_cut = others.is_cut;
         for (head, message) in new {
             if self.records.len() + more.len() > BYTES_MAX {
                 is_cut = true;
@@ -262,9 +267,8 @@ pub fn spellings(name: &str) -> Vec<Vec<u8>> {
         .bytes()
         .all(|byte| byte.is_ascii_digit());
     // E.164 §6.1: at most 15 digits. A call id in hex is longer.
-    let number =
-        Some(number).filter(|it| is_number && (3..=16).contains(&it.len()) && id.is_none());
-    let number = number.map(|number| [NUMBER, number.as_bytes()].concat());
+    let is_number = is_number && (3..=16).contains(&number.len()) && id.is_none();
+    let number = is_number.then(|| [NUMBER, number.as_bytes()].concat());
     ids.chain([name.as_bytes().to_vec()])
         .chain(number)
         .collect()
@@ -355,12 +359,10 @@ mod tests {
     }
 
     /// A call of two legs, and two others, one of which mentions it.
-    fn spoken() -> Vec<String> {
+    fn call_messages() -> Vec<String> {
         let digest = "0123456789abcdef";
-        let (ours, tag) = (
-            format!("z9hG4bKb{CALL}{digest}"),
-            format!(";tag={CALL}i{digest}"),
-        );
+        let ours = format!("z9hG4bKb{CALL}{digest}");
+        let tag = format!(";tag={CALL}i{digest}");
         let egress = format!(";tag={CALL}e{digest}");
         vec![
             message("INVITE sip:b@b SIP/2.0", "in", ";tag=x", "", "z9hG4bK1"),
@@ -394,7 +396,8 @@ mod tests {
         }
         let mut search = Search::new(spellings(name));
         loop {
-            let (mut from, mut piece) = (0, Vec::new());
+            let mut from = 0;
+            let mut piece = Vec::new();
             while let Some(span) = ring.copy(from, 500, &mut piece) {
                 search.look(span.start, &piece);
                 from = span.end;
@@ -406,7 +409,7 @@ mod tests {
     }
 
     fn found(name: &str) -> Vec<String> {
-        let found = found_among(&spoken(), name);
+        let found = found_among(&call_messages(), name);
         found
             .messages()
             .map(|(_, message)| String::from_utf8_lossy(message).into_owned())
@@ -415,7 +418,7 @@ mod tests {
 
     #[test]
     fn ex31_any_name_of_a_call_leads_to_both_of_its_legs_and_to_nothing_else() {
-        let all = spoken();
+        let all = call_messages();
         let call = [&all[0], &all[2], &all[3], &all[5]].map(Clone::clone);
         // The call that a trunk forwards has the 40th bit of its counter set.
         for name in [CALL, "in", "out", " out\n", "0000018000000007"] {
@@ -460,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_busy_number_the_last_calls_are_found_and_all_that_was_said_in_them() {
+    fn a_busy_number_yields_its_latest_calls_in_full() {
         let digest = "0123456789abcdef";
         let invite = |from: &str, call_id: &str, branch: &str| {
             format!(
@@ -469,15 +472,11 @@ mod tests {
             )
         };
         let call = |n: usize| {
-            let (id, caller, callee) = (
-                format!("{:016x}", (1u64 << 40) + n as u64),
-                format!("a{n}."),
-                format!("b{n}."),
-            );
-            let (ours, tag) = (
-                format!("z9hG4bKb{id}{digest}"),
-                format!(";tag={id}i{digest}"),
-            );
+            let id = format!("{:016x}", (1u64 << 40) + n as u64);
+            let caller = format!("a{n}.");
+            let callee = format!("b{n}.");
+            let ours = format!("z9hG4bKb{id}{digest}");
+            let tag = format!(";tag={id}i{digest}");
             [
                 invite("0201234567", &caller, "z9hG4bK1"),
                 invite("+31201234567", &callee, &ours),
@@ -489,7 +488,7 @@ mod tests {
         let found = found_among(&messages, "+31201234567");
         let texts: Vec<_> = found
             .messages()
-            .map(|(_, it)| String::from_utf8_lossy(it).into_owned())
+            .map(|(_, message)| String::from_utf8_lossy(message).into_owned())
             .collect();
         // 200 legs are 100 calls, of four messages each: those from the 51st on.
         assert!(
@@ -502,12 +501,10 @@ mod tests {
     }
 
     #[test]
-    fn what_was_found_in_two_places_is_there_once() {
-        let messages = spoken();
-        let (some, all) = (
-            found_among(&messages[..4], "out"),
-            found_among(&messages, "out"),
-        );
+    fn merged_results_have_no_duplicates() {
+        let messages = call_messages();
+        let some = found_among(&messages[..4], "out");
+        let all = found_among(&messages, "out");
         let times = |found: &Found| {
             found
                 .messages()
