@@ -47,55 +47,53 @@ impl Applied for ApplyListener {
                 Delta::Call(record) => parts
                     .site
                     .call_watch
-                    .tell(|| CallChange::Changed(record.clone())),
+                    .publish(|| CallChange::Changed(record.clone())),
                 Delta::Summary(summary) => parts
                     .site
                     .call_watch
-                    .tell(|| CallChange::Summary(summary.clone())),
+                    .publish(|| CallChange::Summary(summary.clone())),
                 Delta::Cdr(seq, cdr) => {
                     parts
                         .site
                         .call_watch
-                        .tell(|| CallChange::Recorded(*seq, cdr.clone()));
+                        .publish(|| CallChange::Recorded(*seq, cdr.clone()));
                 }
                 _ => {}
             }
             match delta {
                 Delta::Resources(resources) => {
                     parts.source_names.publish();
-                    parts
-                        .site
-                        .archive()
-                        .into_iter()
-                        .for_each(|archive| archive.reconfigure(resources));
+                    if let Some(archive) = parts.site.archive() {
+                        archive.reconfigure(resources);
+                    }
                     if planted("lowered-limit-drops-calls")
                         && parts.site.cluster.is_beyond_a_limit()
                     {
-                        parts.calls.ids().into_iter().for_each(|call| {
+                        for call in parts.calls.ids() {
                             parts.calls.hang_up(call);
-                        });
+                        }
                     }
                 }
-                Delta::Retired(resources) => crate::world::free_behind_calls(resources.clone()),
+                Delta::Retired(resources) => crate::world::drop_in_background(resources.clone()),
                 Delta::HomeMoved { from, to, .. } => {
                     if from.is_some() && *to == Some(parts.site.cluster.node()) {
                         add(&parts.site.metrics.takeovers);
                     }
-                    parts.keeper.look();
+                    parts.keeper.wake();
                 }
                 Delta::Evicted(_) => add(&parts.site.metrics.evictions),
                 Delta::CallEnded(record) => ended = Some(record),
                 Delta::Cdr(_, cdr) if cdr.node_end == parts.site.cluster.node() => {
                     lock(&parts.site.metrics.tally).add(cdr);
                     parts.unmatched.note(parts.site.now(), cdr);
-                    parts.site.ended_calls.tell(cdr, ended);
+                    parts.site.ended_calls.publish(cdr, ended);
                     if let Some(archive) = parts.site.archive().filter(|archive| archive.is_on()) {
                         archive.end(cdr, &parts.site.cluster.resources());
                     }
                 }
-                Delta::Shards => parts.keeper.look(),
+                Delta::Shards => parts.keeper.wake(),
                 Delta::HandedOver(record) if parts.calls.has(record.id) => {
-                    parts.calls.tell(record.id, Msg::Wake);
+                    parts.calls.send(record.id, Msg::Wake);
                 }
                 Delta::Adopted { record, .. } | Delta::HandedOver(record) => {
                     parts.keeper.adopt(record)
@@ -119,11 +117,9 @@ impl Applied for ApplyListener {
         let Some(parts) = self.parts() else { return };
         parts.source_names.publish();
         let resources = parts.site.cluster.resources();
-        parts
-            .site
-            .archive()
-            .into_iter()
-            .for_each(|archive| archive.reconfigure(&resources));
+        if let Some(archive) = parts.site.archive() {
+            archive.reconfigure(&resources);
+        }
         parts.keeper.adopt_all();
     }
 

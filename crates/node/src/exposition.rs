@@ -68,10 +68,9 @@ impl Parts {
             registered,
         );
         self.site.ended_calls.write(&mut out);
-        self.site
-            .archive()
-            .into_iter()
-            .for_each(|archive| archive.write(&mut out));
+        if let Some(archive) = self.site.archive() {
+            archive.write(&mut out);
+        }
         self.write_transport(&mut out);
         self.write_cluster(&mut out);
         self.write_retention(&mut out);
@@ -95,7 +94,7 @@ impl Parts {
             .config
             .recordings
             .as_ref()
-            .map_or(0, |it| it.retention_failures());
+            .map_or(0, |recordings| recordings.retention_failures());
         gauge(
             out,
             "recording_retention_failures",
@@ -252,7 +251,6 @@ impl Parts {
         );
     }
 
-    #[expect(clippy::too_many_lines)]
     fn write_cluster(&self, out: &mut String) {
         let status = self.site.cluster.cluster().status();
         gauge(
@@ -289,6 +287,11 @@ impl Parts {
             needed,
         );
         self.write_lease(out, standing.stalls);
+        self.write_log(out, &status);
+        self.write_state(out);
+    }
+
+    fn write_log(&self, out: &mut String, status: &cluster::Status) {
         gauge(
             out,
             "log_applied_index",
@@ -358,7 +361,6 @@ impl Parts {
             "from a batch's sending until it was applied here",
             &commits,
         );
-        self.write_state(out);
     }
 
     fn write_state(&self, out: &mut String) {
@@ -416,7 +418,8 @@ impl Parts {
     }
 
     fn write_lease(&self, out: &mut String, stalls: u64) {
-        let (may_send, kept) = (self.site.cluster.may_send(), self.lease.kept_count() as u64);
+        let may_send = self.site.cluster.may_send();
+        let kept = self.lease.kept_count() as u64;
         gauge(
             out,
             "lease",
@@ -458,7 +461,7 @@ fn write_shards(state: &State, out: &mut String) {
         "shards beside the main group",
         shards().count() as u64,
     );
-    let stuck = shards().filter(|it| !it.has_majority(state)).count();
+    let stuck = shards().filter(|shard| !shard.has_majority(state)).count();
     gauge(
         out,
         "shards_without_majority",
@@ -469,16 +472,14 @@ fn write_shards(state: &State, out: &mut String) {
         out,
         "shard_calls",
         "live calls that shards keep",
-        shards().map(|it| it.calls as u64).sum(),
+        shards().map(|shard| shard.calls as u64).sum(),
     );
 }
 
 /// Appends the build information. The commit comes from `BANYAN_COMMIT` in cargo's environment.
 fn write_build(out: &mut String) {
-    let (version, commit) = (
-        env!("CARGO_PKG_VERSION"),
-        option_env!("BANYAN_COMMIT").unwrap_or_default(),
-    );
+    let version = env!("CARGO_PKG_VERSION");
+    let commit = option_env!("BANYAN_COMMIT").unwrap_or_default();
     header(
         out,
         "build_info",
@@ -497,12 +498,13 @@ fn write_limits(state: &State, out: &mut String) {
     let trunks = resources
         .trunks
         .values()
-        .map(|it| (Scope::Trunk(it.name.clone()), &it.limits));
+        .map(|trunk| (Scope::Trunk(trunk.name.clone()), &trunk.limits));
     let gateways = resources
         .gateways
         .values()
-        .map(|it| (Scope::Gateway(it.name.clone()), &it.limits));
-    let (mut used, mut limits) = (String::new(), String::new());
+        .map(|gateway| (Scope::Gateway(gateway.name.clone()), &gateway.limits));
+    let mut used = String::new();
+    let mut limits = String::new();
     for (scope, set) in trunks.chain(gateways) {
         let Usage {
             concurrent,
@@ -570,25 +572,25 @@ fn write_sinks(state: &State, out: &mut String) {
         "sink_delivered_seq",
         "the last CDR that a sink has",
         "gauge",
-        &|it, _| it.delivered,
+        &|progress, _| progress.delivered,
     );
     write(
         "sink_behind",
         "CDRs that a sink does not have yet",
         "gauge",
-        &|it, made| made.saturating_sub(it.delivered),
+        &|progress, made| made.saturating_sub(progress.delivered),
     );
     write(
         "sink_failing",
         "whether a sink is not reached, or takes no CDRs",
         "gauge",
-        &|it, _| u64::from(it.fails),
+        &|progress, _| u64::from(progress.fails),
     );
     write(
         "sink_errors_total",
         "times a sink was not reached, or did not take CDRs",
         "counter",
-        &|it, _| it.errors,
+        &|progress, _| progress.errors,
     );
 }
 
@@ -650,12 +652,12 @@ fn write_certificates(tls: Option<&transport::Tls>, out: &mut String) {
         (
             "certificate_start_seconds",
             "when this node's certificate starts, in seconds since 1970",
-            validity.map(|it| it.starts),
+            validity.map(|validity| validity.starts),
         ),
         (
             "certificate_end_seconds",
             "when this node's certificate ends, in seconds since 1970",
-            validity.map(|it| it.ends),
+            validity.map(|validity| validity.ends),
         ),
     ] {
         header(out, name, help, "gauge");
@@ -689,14 +691,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buckets_of_a_histogram_count_all_that_was_no_slower() {
+    fn histogram_buckets_are_cumulative() {
         let mut sample = SyncSample {
             count: 6,
             sum_ns: 9_000_000,
             ..SyncSample::default()
         };
         // Three within 50 us, two within 100 us, one beyond a second.
-        (sample.buckets[0], sample.buckets[1], sample.buckets[14]) = (3, 2, 1);
+        sample.buckets[0] = 3;
+        sample.buckets[1] = 2;
+        sample.buckets[14] = 1;
         let mut text = String::new();
         histogram(&mut text, "x_seconds", "x", &sample);
         for line in [

@@ -233,15 +233,18 @@ impl NodeHandle {
         let rest = members
             .iter()
             .filter(|member| member.is_voter && member.node != node);
-        let (there, down): (Vec<NodeId>, Vec<NodeId>) = self.cluster().read(|state| {
-            let is_there = |id: &NodeId| state.node(*id).is_some_and(|node| node.alive);
-            rest.map(|member| member.node).partition(is_there)
+        let (alive, down): (Vec<NodeId>, Vec<NodeId>) = self.cluster().read(|state| {
+            let is_alive = |id: &NodeId| state.node(*id).is_some_and(|node| node.alive);
+            rest.map(|member| member.node).partition(is_alive)
         });
         if planted("needed-node-removed") {
             return None;
         }
-        let is_needed = there.len() <= down.len();
-        down.first().copied().filter(|_| is_needed)
+        // Without `node`, the live voters must still be a majority.
+        if alive.len() > down.len() {
+            return None;
+        }
+        down.first().copied()
     }
 
     /// Ensures that the cluster no longer counts a node as alive.
@@ -269,8 +272,8 @@ impl NodeHandle {
                     state
                         .shards()
                         .iter()
-                        .find(|(_, it)| it.replicas.contains(&node))
-                        .map(|(id, it)| (id, it.calls))
+                        .find(|(_, shard)| shard.replicas.contains(&node))
+                        .map(|(id, shard)| (id, shard.calls))
                 };
                 self.until(RETIRE_MAX, || self.cluster().read(keeps).is_none())
                     .await;
@@ -368,16 +371,16 @@ impl NodeHandle {
         let world = &self.parts.site.world;
         tokio::select! {
             biased;
-            given = task => Some(given),
+            output = task => Some(output),
             () = world.spawn.sleep_until(world.clock.now() + limit) => None,
         }
     }
 
     /// Waits for a condition. False on timeout.
-    async fn until(&self, limit: Duration, mut is_so: impl FnMut() -> bool) -> bool {
+    async fn until(&self, limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
         let world = &self.parts.site.world;
         let deadline = world.clock.now() + limit;
-        while !is_so() {
+        while !condition() {
             if world.clock.now() >= deadline {
                 return false;
             }

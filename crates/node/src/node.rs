@@ -20,13 +20,13 @@ use crate::calls::paid_calls;
 use crate::calls::suspended_calls::SuspendedCalls;
 use crate::observe::call_watch::{CallChange, CallWatch};
 use crate::observe::ended_calls::{Audience, EndedCalls};
-use crate::observe::full::Full;
+use crate::observe::shed_reason::ShedReason;
 use crate::observe::trace_buffer::TraceBuffer;
 use crate::parts::Parts;
 use crate::site::Site;
-use crate::site::chance::Chance;
 use crate::site::home::Sockets;
 use crate::site::networks::Published;
+use crate::site::random::Random;
 use crate::site::readiness::Readiness;
 use crate::site::replica::{Opened, Replica};
 use crate::status::traces::TraceReply;
@@ -51,7 +51,7 @@ const DRAIN_POLL: Duration = Duration::from_millis(100);
 /// The time limit for moving homes.
 const MOVE_MAX: Duration = Duration::from_secs(10);
 /// The time that calls get to complete their BYE when a drain hangs them up.
-const GOODBYE: Duration = Duration::from_secs(4);
+const HANGUP_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Node {
     /// Starts a node: binds its addresses, opens its log, announces itself, restores the calls of its previous process,
@@ -87,10 +87,11 @@ impl Node {
         {
             cluster.cluster().shards().handed_over(held.home).await;
         }
-        let (metrics, readiness) = (Metrics::default(), Readiness::new());
-        let chance = Chance::new(rng, incarnation, config.first_id);
+        let metrics = Metrics::default();
+        let readiness = Readiness::new();
+        let random = Random::new(rng, incarnation, config.first_id);
         let refused = Mutex::default();
-        let is_told = config.trace_bytes > 0 || config.collector.is_some() || config.trace_disk;
+        let is_traced = config.trace_bytes > 0 || config.collector.is_some() || config.trace_disk;
         let trace_buffer = || {
             TraceBuffer::new(
                 world.clock.clone(),
@@ -98,15 +99,16 @@ impl Node {
                 config.trace_file.as_deref(),
             )
         };
-        let trace_buffer = is_told.then(trace_buffer);
-        let (ended_calls, call_watch) = (EndedCalls::default(), CallWatch::default());
+        let trace_buffer = is_traced.then(trace_buffer);
+        let ended_calls = EndedCalls::default();
+        let call_watch = CallWatch::default();
         let site = Site {
             world,
             config,
             secret,
             cluster,
             metrics,
-            chance,
+            random,
             readiness,
             health: Arc::default(),
             time: Mutex::default(),
@@ -116,7 +118,7 @@ impl Node {
             call_watch,
         };
         let parts = Arc::new(Parts::new(site));
-        parts.signing.tend();
+        parts.signing.refresh();
         parts.calls.start().await?;
         parts.trunks.start()?;
         listener.attach(&parts);
@@ -132,7 +134,7 @@ impl Node {
         let (held, _) = fixed.ok_or(StartError::NoHome)?;
         node.parts.keeper.enter(&own, held, sockets).await?;
         let keeper = node.parts.keeper.clone();
-        keeper.look();
+        keeper.wake();
         node.parts
             .site
             .spawn("homes", async move { keeper.keep_homes(own).await });
@@ -243,9 +245,9 @@ impl NodeHandle {
         parts
             .site
             .metrics
-            .supplies
+            .system
             .out()
-            .and_then(Full::lacks)
+            .and_then(ShedReason::lacks)
             .unwrap_or("the node starts")
     }
 
@@ -262,7 +264,8 @@ impl NodeHandle {
     /// Converts resources to the form in which the cluster stores them, which keeps only as much of each password as is
     /// needed.
     pub fn with_passwords_kept(&self, set: Vec<Resource>) -> Vec<Resource> {
-        let (realm, seal) = (&self.parts.site.config.domain, &self.parts.seal);
+        let realm = &self.parts.site.config.domain;
+        let seal = &self.parts.seal;
         set.into_iter()
             .map(|resource| resource.with_passwords_kept(realm, seal))
             .collect()
@@ -570,7 +573,8 @@ impl NodeHandle {
 
     /// Gives the floating homes away, after a wait of at most `limit` for ringing calls. `None` if a commit is overdue.
     async fn move_homes(&self, limit: Duration) -> Option<()> {
-        let (cluster, keeper) = (&self.parts.site.cluster, &self.parts.keeper);
+        let cluster = &self.parts.site.cluster;
+        let keeper = &self.parts.keeper;
         self.within(MOVE_MAX, cluster.drain()).await?;
         keeper.limit_ringing_wait(limit);
         while let Some(home) = cluster.to_yield().filter(|home| !home.is_own) {
@@ -586,23 +590,23 @@ impl NodeHandle {
     }
 
     /// Hangs up the given calls. Returns whether the node has no calls at all shortly afterwards.
-    async fn end_calls(&self, meant: Vec<CallId>) -> bool {
-        if !meant.is_empty() {
-            tracing::warn!(calls = meant.len(), "drain: ending the calls that are left");
+    async fn end_calls(&self, calls: Vec<CallId>) -> bool {
+        if !calls.is_empty() {
+            tracing::warn!(calls = calls.len(), "drain: ending the calls that are left");
         }
-        for call in meant {
+        for call in calls {
             self.parts
                 .calls
-                .tell(call, Msg::input(Input::Hangup("node drains")));
+                .send(call, Msg::input(Input::Hangup("node drains")));
         }
-        self.wait_for_calls(GOODBYE).await
+        self.wait_for_calls(HANGUP_TIMEOUT).await
     }
 
     /// Ends the node: actors stop, the log is closed.
     pub async fn stop(&self) {
         self.parts.site.readiness.stop();
         self.parts.transport.flush();
-        self.parts.keeper.farewell().await;
+        self.parts.keeper.leave_cluster().await;
         self.parts.site.cluster.cluster().close().await;
         self.parts.transport.streams.close();
         self.parts.calls.stop();
@@ -658,7 +662,7 @@ impl NodeHandle {
 async fn keep_lease(parts: Arc<Parts>) {
     loop {
         // This runs before the lease restores the addresses, so held messages are sent one check later.
-        parts.transport.look();
+        parts.transport.check_held();
         if parts.lease.propagate() {
             parts.emergencies.report();
         }
@@ -680,11 +684,11 @@ async fn tick(parts: Arc<Parts>) {
         parts.calls.tick();
         if !parts.calls.common.sessions.is_empty() {
             parts.site.world.relay.poll_events(&mut events);
-            events
-                .drain(..)
-                .for_each(|event| parts.calls.common.sessions.noticed(event));
+            for event in events.drain(..) {
+                parts.calls.common.sessions.noticed(event);
+            }
             for call in parts.site.cluster.read(cluster::State::queue_turns) {
-                parts.calls.tell(call, Msg::input(Input::Turn));
+                parts.calls.send(call, Msg::input(Input::Turn));
             }
         }
     }
@@ -716,16 +720,16 @@ async fn housekeeping(parts: Arc<Parts>) {
         }
         parts.keeper.end_reservations();
         parts.keeper.note_holders();
-        parts.trunks.tend();
+        parts.trunks.reconcile();
         parts
             .trunks
             .probe_contacts(&parts.calls.common.silent_contacts);
-        parts.source_names.tend();
-        parts.shared_names.tend();
-        parts.signing.tend();
+        parts.source_names.refresh();
+        parts.shared_names.share();
+        parts.signing.refresh();
         parts.refusals.report();
-        paid_calls::tend(&parts.site, &parts.calls);
-        suspended_calls.tend(&parts.site, &parts.calls);
+        paid_calls::enforce(&parts.site, &parts.calls);
+        suspended_calls.tick(&parts.site, &parts.calls);
         parts
             .calls
             .common

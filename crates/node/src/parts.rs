@@ -179,11 +179,14 @@ struct Base {
 
 impl Base {
     fn new(site: &Arc<Site>, sink: StreamSink) -> Base {
-        let (site, homes) = (site.clone(), Arc::new(Homes::default()));
+        let site = site.clone();
+        let homes = Arc::new(Homes::default());
         let lease = Arc::new(Lease::new(site.clone()));
         let forwarding = Arc::new(Forwarding::new(site.clone()));
         let (counters, streams) = streams(&site, sink);
-        let (to_homes, to_lease, to_others) = (homes.clone(), lease.clone(), forwarding.clone());
+        let to_homes = homes.clone();
+        let to_lease = lease.clone();
+        let to_others = forwarding.clone();
         let transport =
             TransportLayer::new(&site, counters, streams, to_homes, to_lease, to_others);
         let transport = Arc::new(transport);
@@ -270,7 +273,7 @@ impl Base {
                 self.responder.clone(),
             )),
             authenticator,
-            whereabouts: RegisteredAddresses::new(self.site.clone()),
+            registered_addresses: RegisteredAddresses::new(self.site.clone()),
             undialled: undialled.clone(),
             connection_calls: Mutex::default(),
             rules: Rules {
@@ -282,7 +285,8 @@ impl Base {
 }
 
 fn streams(site: &Site, sink: StreamSink) -> (Arc<Counters>, Streams) {
-    let (world, counters) = (&site.world, Arc::new(Counters::default()));
+    let world = &site.world;
+    let counters = Arc::new(Counters::default());
     let streams = Streams::new(
         world.network.clone(),
         world.clock.clone(),

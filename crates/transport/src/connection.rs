@@ -39,9 +39,9 @@ pub(crate) enum FarEnd {
     /// Plain TCP: only its address is known.
     Address,
     /// An inbound TLS connection, with the client's certificate if it has presented a valid one.
-    Came(Verified),
+    Inbound(Verified),
     /// An outbound TLS connection with a verified certificate, and the one that we were to present.
-    Proved(CertificateDer<'static>, ClientCertificate),
+    Outbound(CertificateDer<'static>, ClientCertificate),
 }
 
 /// An outbound TLS connection that its peer has refused. In TLS 1.3 a client learns that after its own handshake is over
@@ -62,7 +62,7 @@ struct State {
     known: bool,
     /// The time of the last byte sent or received; initially, of opening.
     active: Instant,
-    heard: bool,
+    has_received: bool,
     /// The time since which a message has been incomplete.
     partial: Option<Instant>,
     /// The time of the peer's end of stream.
@@ -101,10 +101,10 @@ impl Connection {
             has_failed: false,
             known: is_dialled,
             active: now,
-            heard: is_dialled,
+            has_received: is_dialled,
             partial: None,
             ended: None,
-            unconfirmed: matches!(far, FarEnd::Proved(..)).then(VecDeque::new),
+            unconfirmed: matches!(far, FarEnd::Outbound(..)).then(VecDeque::new),
         };
         let Peer {
             connection: id,
@@ -149,14 +149,14 @@ impl Connection {
         names: Option<&Names>,
         ours: &ClientCertificate,
     ) -> bool {
-        let for_who_came = peer.connection == Peer::CAME;
+        let is_for_inbound = peer.connection == Peer::CAME;
         match &self.far {
             FarEnd::Address => !peer.secure,
-            FarEnd::Came(_) => peer.secure && for_who_came,
-            FarEnd::Proved(certificate, presented) => {
-                !for_who_came
+            FarEnd::Inbound(_) => peer.secure && is_for_inbound,
+            FarEnd::Outbound(certificate, presented) => {
+                !is_for_inbound
                     && presented == ours
-                    && names.is_some_and(|names| names.are_proved_by(certificate))
+                    && names.is_some_and(|names| names.match_certificate(certificate))
             }
         }
     }
@@ -165,10 +165,10 @@ impl Connection {
     pub(crate) fn is_certified_as(&self, name: &str) -> bool {
         let certificate = match &self.far {
             FarEnd::Address => None,
-            FarEnd::Came(verified) => verified.get(),
-            FarEnd::Proved(certificate, _) => Some(certificate),
+            FarEnd::Inbound(verified) => verified.get(),
+            FarEnd::Outbound(certificate, _) => Some(certificate),
         };
-        certificate.is_some_and(|it| Names::host(name).are_proved_by(it))
+        certificate.is_some_and(|certificate| Names::host(name).match_certificate(certificate))
     }
 
     /// Queues a message. A peer that does not read loses its connection, and the message comes back.
@@ -228,7 +228,7 @@ impl Connection {
             state.has_failed = true;
             return true;
         }
-        let idle = match (state.known, state.heard) {
+        let idle = match (state.known, state.has_received) {
             (true, _) => limits.idle,
             (false, true) => limits.stranger_idle,
             (false, false) => limits.first_byte,
@@ -288,14 +288,12 @@ impl Connection {
                 .closed(self.peer(), ClosedBy::Peer(unsent.into())),
             Close::Local => {
                 let has_failed = lock(&self.state).has_failed;
-                shared.sink.closed(
-                    self.peer(),
-                    if has_failed {
-                        ClosedBy::Peer(Vec::new())
-                    } else {
-                        ClosedBy::Us
-                    },
-                );
+                let by = if has_failed {
+                    ClosedBy::Peer(Vec::new())
+                } else {
+                    ClosedBy::Us
+                };
+                shared.sink.closed(self.peer(), by);
                 for message in unsent {
                     shared.sink.unreachable(self.peer(), message);
                 }
@@ -338,11 +336,11 @@ impl Connection {
                         let done = state.queue.pop_front().unwrap_or_default();
                         state.queued_bytes = state.queued_bytes.saturating_sub(done.len());
                         shared.sink.sent(self.peer(), &done);
-                        let unconfirmed = state.unconfirmed.as_mut();
-                        unconfirmed
-                            .filter(|it| it.len() < shared.limits.dial_queue_max)
-                            .into_iter()
-                            .for_each(|it| it.push_back(done.clone()));
+                        if let Some(unconfirmed) = &mut state.unconfirmed
+                            && unconfirmed.len() < shared.limits.dial_queue_max
+                        {
+                            unconfirmed.push_back(done.clone());
+                        }
                     }
                 }
             }
@@ -395,7 +393,7 @@ impl Connection {
             Poll::Ready(Ok(_)) => {}
         }
         let result = self.take(shared, reader);
-        // More may be there: others first, then us again.
+        // More may be waiting. Yield to other tasks before reading it.
         cx.waker().wake_by_ref();
         match result {
             Ok(()) => Poll::Pending,
@@ -431,7 +429,7 @@ impl Connection {
         let mut state = lock(&self.state);
         state.active = now;
         state.unconfirmed = None;
-        state.heard |= messages > 0;
+        state.has_received |= messages > 0;
         state.partial = match (reader.framer.pending(), messages) {
             (0, _) => None,
             // A new message has begun since the last whole one.

@@ -26,7 +26,9 @@ pub async fn receive(
     take: impl Fn(SocketAddr, &[u8]) + Send,
     mut done: impl FnMut(usize) + Send,
 ) -> io::Result<()> {
-    let (mut batch, mut pacing, mut next) = (Batch::default(), Pacing::default(), Read::OnArrival);
+    let mut batch = Batch::default();
+    let mut pacing = Pacing::default();
+    let mut next = Read::OnArrival;
     loop {
         batch.clear();
         match next {
@@ -72,7 +74,8 @@ impl Pacing {
             } else {
                 0
             };
-            (self.window_ends, self.count) = (now + WINDOW, 0);
+            self.window_ends = now + WINDOW;
+            self.count = 0;
         }
         self.count += count;
         if self.count_before < BUSY {

@@ -40,7 +40,7 @@ struct Lane {
     queue: Mutex<Vec<Outgoing>>,
     /// Whether what is queued waits for [`Outbox::open`].
     held: AtomicBool,
-    /// The number of `look` calls for which the queue has waited for the right to send.
+    /// The number of `tick` calls for which the queue has waited for the right to send.
     waits: AtomicU32,
 }
 
@@ -51,16 +51,17 @@ const WAITING_MAX: usize = 1024;
 
 /// Whether a message is still worth sending late. An ACK has no retransmission timer; and a retransmitted BYE may reach
 /// another node at this address, which does not know the call.
-fn stays_true(message: &[u8]) -> bool {
+fn is_worth_sending_late(message: &[u8]) -> bool {
     let is_of_bye = |line: &[u8]| line.starts_with(b"CSeq:") && line.ends_with(b" BYE\r");
     message.starts_with(b"ACK ")
-        || (message.starts_with(b"SIP/2.0 200 ") && message.split(|it| *it == b'\n').any(is_of_bye))
+        || (message.starts_with(b"SIP/2.0 200 ")
+            && message.split(|byte| *byte == b'\n').any(is_of_bye))
 }
 
 impl Outbox {
     /// An outbox without sockets. `may_send` is checked before each batch; datagrams that may not be sent are dropped,
     /// since their transaction retransmits them or they are soon stale. Only an ACK and the 200 to a BYE wait, for some
-    /// calls of [`Outbox::look`].
+    /// calls of [`Outbox::tick`].
     pub fn new(counters: Arc<Counters>, may_send: MaySend) -> Outbox {
         Outbox {
             lanes: Mutex::default(),
@@ -80,8 +81,10 @@ impl Outbox {
     /// Adds the socket for its local address. Datagrams are queued until it is opened, since the address may not be
     /// assigned to this machine yet.
     pub fn add(&self, socket: Arc<dyn Datagrams>) {
-        let (local, queue) = (socket.local(), Mutex::new(Vec::with_capacity(FULL)));
-        let (held, waits) = (AtomicBool::new(true), AtomicU32::new(0));
+        let local = socket.local();
+        let queue = Mutex::new(Vec::with_capacity(FULL));
+        let held = AtomicBool::new(true);
+        let waits = AtomicU32::new(0);
         lock(&self.lanes).push(Lane {
             local,
             socket,
@@ -94,12 +97,11 @@ impl Outbox {
     /// From now on, what is queued from this address leaves.
     pub fn open(&self, local: SocketAddr) {
         let lanes = lock(&self.lanes);
-        lanes
-            .iter()
-            .filter(|lane| lane.local == local)
-            .for_each(|lane| {
+        for lane in lanes.iter() {
+            if lane.local == local {
                 lane.held.store(false, Ordering::Relaxed);
-            });
+            }
+        }
         self.waker.wake();
     }
 
@@ -125,15 +127,15 @@ impl Outbox {
         true
     }
 
-    /// Sends a datagram at once, whether or not anything may leave: an answer that promises nothing. False if no
+    /// Sends a datagram at once, without asking `may_send`. It must commit to nothing. False if no
     /// socket is bound there.
-    pub fn say(&self, local: SocketAddr, to: SocketAddr, bytes: Bytes) -> bool {
+    pub fn send_unleased(&self, local: SocketAddr, to: SocketAddr, bytes: Bytes) -> bool {
         let lanes = lock(&self.lanes);
         let Some(lane) = lanes.iter().find(|lane| lane.local == local) else {
             return false;
         };
         Counters::count(&self.counters.sends);
-        self.hand_over(lane, &[Outgoing { to, bytes }]);
+        self.transmit(lane, &[Outgoing { to, bytes }]);
         true
     }
 
@@ -147,10 +149,10 @@ impl Outbox {
         }
     }
 
-    /// Called periodically: sends waiting datagrams if the right to send is back, and drops them after `looks_max`
+    /// Called periodically: sends waiting datagrams if the right to send is back, and drops them after `ticks_max`
     /// calls without it. Otherwise the ACK for an answer committed just before the node got its lease would be sent
     /// only on the callee's next retransmission, up to 4 s later, or after the BYE.
-    pub fn look(&self, looks_max: u32) {
+    pub fn tick(&self, ticks_max: u32) {
         for lane in lock(&self.lanes)
             .iter()
             .filter(|lane| !lane.held.load(Ordering::Relaxed))
@@ -163,7 +165,7 @@ impl Outbox {
             if lane
                 .waits
                 .fetch_add(u32::from(!queue.is_empty()), Ordering::Relaxed)
-                >= looks_max
+                >= ticks_max
             {
                 self.forget(lane, &mut queue);
             }
@@ -183,7 +185,7 @@ impl Outbox {
     fn send(&self, lane: &Lane, queue: &mut Vec<Outgoing>) {
         if !(self.may_send)(lane.local) {
             let before = queue.len();
-            queue.retain(|datagram| stays_true(&datagram.bytes));
+            queue.retain(|datagram| is_worth_sending_late(&datagram.bytes));
             Counters::add(&self.counters.datagrams_dropped, before - queue.len());
             if queue.len() >= WAITING_MAX {
                 self.forget(lane, queue);
@@ -191,7 +193,7 @@ impl Outbox {
             return;
         }
         Counters::count(&self.counters.sends);
-        let taken = self.hand_over(lane, queue);
+        let taken = self.transmit(lane, queue);
         Counters::add(
             &self.counters.datagrams_dropped,
             queue.len().saturating_sub(taken),
@@ -200,7 +202,7 @@ impl Outbox {
         lane.waits.store(0, Ordering::Relaxed);
     }
 
-    fn hand_over(&self, lane: &Lane, datagrams: &[Outgoing]) -> usize {
+    fn transmit(&self, lane: &Lane, datagrams: &[Outgoing]) -> usize {
         let witness = self
             .witness
             .as_ref()
@@ -250,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leaves_from_an_address_waits_until_it_is_opened() {
+    fn datagrams_wait_until_their_address_is_opened() {
         let local = "192.0.2.1:5060".parse().expect("literal");
         let wire = Arc::new(Wire {
             local,
@@ -259,37 +261,43 @@ mod tests {
         let outbox = Outbox::new(Arc::new(Counters::default()), Box::new(|_| true));
         outbox.add(wire.clone());
         let count = FULL + 6;
-        (0..count).for_each(|_| assert!(outbox.push(local, local, Bytes::from_static(b"held"))));
+        for _ in 0..count {
+            assert!(outbox.push(local, local, Bytes::from_static(b"held")));
+        }
         outbox.flush();
         assert_eq!(lock(&wire.sent).len(), 0);
         outbox.open(local);
         outbox.flush();
         assert_eq!(lock(&wire.sent).len(), count);
         // From now on a full batch leaves at once.
-        (0..FULL).for_each(|_| assert!(outbox.push(local, local, Bytes::from_static(b"open"))));
+        for _ in 0..FULL {
+            assert!(outbox.push(local, local, Bytes::from_static(b"open")));
+        }
         assert_eq!(lock(&wire.sent).len(), count + FULL);
     }
 
     #[test]
-    fn of_all_answers_only_the_200_to_a_bye_is_said_late() {
-        assert!(stays_true(b"SIP/2.0 200 OK\r\nCSeq: 2 BYE\r\n\r\n"));
-        assert!(!stays_true(b"SIP/2.0 481 No\r\nCSeq: 2 BYE\r\n\r\n"));
-        assert!(!stays_true(
+    fn the_200_to_a_bye_is_the_only_response_sent_late() {
+        assert!(is_worth_sending_late(
+            b"SIP/2.0 200 OK\r\nCSeq: 2 BYE\r\n\r\n"
+        ));
+        assert!(!is_worth_sending_late(
+            b"SIP/2.0 481 No\r\nCSeq: 2 BYE\r\n\r\n"
+        ));
+        assert!(!is_worth_sending_late(
             b"SIP/2.0 200 OK\r\nCSeq: 1 INVITE\r\nAllow: ACK, BYE\r\n\r\n"
         ));
     }
 
     #[test]
-    fn an_ack_that_may_not_leave_waits_for_some_looks_and_a_refusal_is_forgotten() {
+    fn without_a_lease_an_ack_is_held_and_a_rejection_is_dropped() {
         let local = "192.0.2.1:5060".parse().expect("literal");
         let wire = Arc::new(Wire {
             local,
             sent: Mutex::default(),
         });
-        let (may, counters) = (
-            Arc::new(AtomicBool::new(false)),
-            Arc::new(Counters::default()),
-        );
+        let may = Arc::new(AtomicBool::new(false));
+        let counters = Arc::new(Counters::default());
         let asked = may.clone();
         let outbox = Outbox::new(
             counters.clone(),
@@ -300,10 +308,10 @@ mod tests {
         assert!(outbox.push(local, local, Bytes::from_static(b"ACK sip:a SIP/2.0")));
         assert!(outbox.push(local, local, Bytes::from_static(b"SIP/2.0 503 No")));
         outbox.flush();
-        outbox.look(2);
+        outbox.tick(2);
         assert_eq!(lock(&wire.sent).len(), 0);
         may.store(true, Ordering::Relaxed);
-        outbox.look(2);
+        outbox.tick(2);
         assert_eq!(
             *lock(&wire.sent),
             [Bytes::from_static(b"ACK sip:a SIP/2.0")],
@@ -311,9 +319,11 @@ mod tests {
         );
         may.store(false, Ordering::Relaxed);
         assert!(outbox.push(local, local, Bytes::from_static(b"ACK sip:b SIP/2.0")));
-        (0..3).for_each(|_| outbox.look(2));
+        for _ in 0..3 {
+            outbox.tick(2);
+        }
         may.store(true, Ordering::Relaxed);
-        outbox.look(2);
+        outbox.tick(2);
         assert_eq!(lock(&wire.sent).len(), 1, "that is over");
         assert_eq!(counters.datagrams_dropped.load(Ordering::Relaxed), 2);
     }

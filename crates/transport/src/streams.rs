@@ -124,7 +124,7 @@ pub(crate) struct Shared {
     dialling: Mutex<BTreeMap<DialKey, VecDeque<Bytes>>>,
     tls: Option<Tls>,
     handshakes: Mutex<Budget>,
-    complaints: Mutex<BTreeMap<SocketAddr, Instant>>,
+    warned_at: Mutex<BTreeMap<SocketAddr, Instant>>,
 }
 
 /// A connection that is being opened.
@@ -155,9 +155,9 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Pause where peers connect faster than handshakes may be made; they wait in the listener's queue.
 const HANDSHAKE_PAUSE: Duration = Duration::from_millis(5);
 /// The minimum interval between warnings about one peer's certificate.
-const COMPLAINT: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of peers tracked for these warnings.
-const COMPLAINTS_MAX: usize = 256;
+const WARNED_PEERS_MAX: usize = 256;
 
 impl Streams {
     /// No stream yet. Without `tls` there are plain ones only.
@@ -182,7 +182,7 @@ impl Streams {
             dialling: Mutex::default(),
             tls,
             handshakes: Mutex::default(),
-            complaints: Mutex::default(),
+            warned_at: Mutex::default(),
         }))
     }
 
@@ -249,7 +249,7 @@ impl Streams {
     pub fn is_open(&self, connection: u64) -> bool {
         lock(&self.0.table)
             .by_id(connection)
-            .is_some_and(|it| it.takes(&[]))
+            .is_some_and(|connection| connection.takes(&[]))
     }
 
     /// Whether a connection between these addresses is open, and its peer has not ended it.
@@ -260,7 +260,9 @@ impl Streams {
             connection: 0,
             secure: false,
         };
-        lock(&self.0.table).between(peer).any(|it| it.takes(&[]))
+        lock(&self.0.table)
+            .between(peer)
+            .any(|connection| connection.takes(&[]))
     }
 
     /// The numbers of the open connections between two addresses, the newest first.
@@ -273,8 +275,8 @@ impl Streams {
         };
         lock(&self.0.table)
             .between(peer)
-            .filter(|it| it.takes(&[]))
-            .map(|it| it.id)
+            .filter(|connection| connection.takes(&[]))
+            .map(|connection| connection.id)
             .collect()
     }
 
@@ -286,7 +288,7 @@ impl Streams {
     /// Whether the peer of an open connection has presented a valid certificate for this name.
     pub fn is_certified_as(&self, connection: u64, name: &str) -> bool {
         let connection = lock(&self.0.table).by_id(connection).cloned();
-        connection.is_some_and(|it| it.is_certified_as(name))
+        connection.is_some_and(|connection| connection.is_certified_as(name))
     }
 
     /// The number of open connections, and how many of them are from unknown sources.
@@ -331,11 +333,13 @@ impl Streams {
     /// Closes the connections of these addresses of ours.
     pub fn close_where(&self, is_ours: impl Fn(SocketAddr) -> bool) {
         // Abort pending dials: their local address may belong to another node by the time they complete.
-        lock(&self.0.dialling).retain(|way, _| !is_ours(way.local));
+        lock(&self.0.dialling).retain(|key, _| !is_ours(key.local));
         let all = lock(&self.0.table).all();
-        all.iter()
-            .filter(|connection| is_ours(connection.local))
-            .for_each(|connection| connection.close());
+        for connection in all {
+            if is_ours(connection.local) {
+                connection.close();
+            }
+        }
     }
 
     fn find(&self, peer: Peer, message: &[u8]) -> Option<Arc<Connection>> {
@@ -365,14 +369,14 @@ impl Streams {
 
     fn dial(&self, peer: Peer, message: Bytes) {
         let names = self.names(peer, &message);
-        let way = DialKey {
+        let key = DialKey {
             local: peer.local,
             remote: peer.remote,
             names,
             ours: self.client_certificate(peer, &message),
         };
         let mut dialling = lock(&self.0.dialling);
-        if let Some(waiting) = dialling.get_mut(&way) {
+        if let Some(waiting) = dialling.get_mut(&key) {
             if waiting.len() < self.0.limits.dial_queue_max {
                 waiting.push_back(message);
                 return;
@@ -387,11 +391,11 @@ impl Streams {
             );
             return;
         }
-        dialling.insert(way.clone(), VecDeque::from([message]));
+        dialling.insert(key.clone(), VecDeque::from([message]));
         drop(dialling);
         self.0
             .spawn
-            .spawn("tcp dial", Box::pin(self.0.clone().open(way)));
+            .spawn("tcp dial", Box::pin(self.0.clone().open(key)));
     }
 }
 
@@ -411,7 +415,7 @@ impl Shared {
                     if !secure {
                         self.admit(stream, peer, FarEnd::Address);
                     } else if let Some((stream, verified)) = self.secured(stream, peer).await {
-                        self.admit(stream, peer, FarEnd::Came(verified));
+                        self.admit(stream, peer, FarEnd::Inbound(verified));
                     }
                 }
                 Err(error) => {
@@ -424,7 +428,7 @@ impl Shared {
         }
     }
 
-    /// An accepted connection under TLS, if its peer may have one; where there are too many, they come one by one.
+    /// Wraps an accepted connection in TLS. Beyond the handshake rate, known peers wait and others are refused.
     async fn secured(
         &self,
         stream: Box<dyn Stream>,
@@ -459,7 +463,7 @@ impl Shared {
         }
     }
 
-    /// Takes in an accepted connection, the oldest stranger making room where there is none.
+    /// Adds an accepted connection. At a limit, the oldest one of an unknown source is closed first.
     fn admit(self: &Arc<Shared>, stream: Box<dyn Stream>, peer: Peer, far: FarEnd) {
         let mut table = lock(&self.table);
         for connection in table.make_room(&self.limits, peer.remote.ip()) {
@@ -485,7 +489,7 @@ impl Shared {
         is_dialled: bool,
     ) -> Arc<Connection> {
         let peer = Peer {
-            connection: table.draw(),
+            connection: table.next_id(),
             ..peer
         };
         let connection = Arc::new(Connection::new(
@@ -500,50 +504,49 @@ impl Shared {
     }
 
     /// Opens a connection and sends what waits for it. A peer that refuses us without a certificate gets the node's.
-    async fn open(self: Arc<Shared>, way: DialKey) {
-        let Some(mut refusal) = self.connect(&way, &way.ours).await else {
+    async fn open(self: Arc<Shared>, key: DialKey) {
+        let Some(mut refusal) = self.connect(&key, &key.ours).await else {
             return;
         };
         if is_alert(&refusal.error)
             && self
                 .tls
                 .as_ref()
-                .is_some_and(|tls| tls.withholds(&way.ours))
+                .is_some_and(|tls| tls.withholds(&key.ours))
         {
-            match lock(&self.dialling).entry(way.clone()) {
+            match lock(&self.dialling).entry(key.clone()) {
                 Entry::Vacant(entry) => entry.insert(refusal.messages),
                 // A later message has begun another connection.
                 Entry::Occupied(mut entry) => {
-                    return refusal
-                        .messages
-                        .into_iter()
-                        .rev()
-                        .for_each(|it| entry.get_mut().push_front(it));
+                    for message in refusal.messages.into_iter().rev() {
+                        entry.get_mut().push_front(message);
+                    }
+                    return;
                 }
             };
-            let Some(again) = self.connect(&way, &ClientCertificate::Node).await else {
+            let Some(again) = self.connect(&key, &ClientCertificate::Node).await else {
                 return;
             };
             refusal = again;
         }
-        self.complain(&way, &refusal.error);
+        self.log_failure(&key, &refusal.error);
         for message in refusal.messages {
-            self.sink.unreachable(way.peer(), message);
+            self.sink.unreachable(key.peer(), message);
         }
     }
 
     /// Opens a connection and serves it until it ends. Gives the messages for it if it was never established.
     async fn connect(
         self: &Arc<Shared>,
-        way: &DialKey,
+        key: &DialKey,
         ours: &ClientCertificate,
     ) -> Option<Refusal> {
         let deadline = self.spawn.sleep_until(self.clock.now() + self.limits.dial);
-        let opened = match select(Box::pin(self.reach(way, ours)), deadline).await {
+        let opened = match select(Box::pin(self.reach(key, ours)), deadline).await {
             Either::Left((result, _)) => result,
             Either::Right(_) => Err(io::ErrorKind::TimedOut.into()),
         };
-        let messages = lock(&self.dialling).remove(way)?;
+        let messages = lock(&self.dialling).remove(key)?;
         let (stream, far) = match opened {
             Ok(opened) => opened,
             Err(error) => return Some(Refusal { error, messages }),
@@ -551,7 +554,7 @@ impl Shared {
         Counters::count(&self.counters.dialled);
         let connection = self.enter(
             &mut lock(&self.table),
-            way.peer(),
+            key.peer(),
             stream.local(),
             far,
             true,
@@ -565,11 +568,11 @@ impl Shared {
     /// Connects, and under TLS makes the handshake.
     async fn reach(
         &self,
-        way: &DialKey,
+        key: &DialKey,
         ours: &ClientCertificate,
     ) -> io::Result<(Box<dyn Stream>, FarEnd)> {
-        let stream = self.network.dial(way.local, way.remote).await?;
-        let Some(names) = &way.names else {
+        let stream = self.network.dial(key.local, key.remote).await?;
+        let Some(names) = &key.names else {
             return Ok((stream, FarEnd::Address));
         };
         let tls = self
@@ -577,21 +580,21 @@ impl Shared {
             .as_ref()
             .ok_or_else(|| io::Error::other("[sip.tls] is not set"))?;
         let (stream, proof) = tls.connect(stream, names, ours).await?;
-        Ok((stream, FarEnd::Proved(proof, way.ours.clone())))
+        Ok((stream, FarEnd::Outbound(proof, key.ours.clone())))
     }
 
     /// Logs why a connection can't be opened, as a rate-limited warning if an operator must act.
-    fn complain(&self, way: &DialKey, error: &io::Error) {
-        let remote = way.remote;
-        let Some((names, advice)) = way.names.as_ref().zip(advice(error)) else {
+    fn log_failure(&self, key: &DialKey, error: &io::Error) {
+        let remote = key.remote;
+        let Some((names, advice)) = key.names.as_ref().zip(advice(error)) else {
             return tracing::debug!(%remote, %error, "cannot connect");
         };
         Counters::count(&self.counters.handshakes_failed);
         let now = self.clock.now();
-        let mut complaints = lock(&self.complaints);
-        complaints.retain(|_, said| now.since(*said) < COMPLAINT);
-        if complaints.len() < COMPLAINTS_MAX && !complaints.contains_key(&remote) {
-            complaints.insert(remote, now);
+        let mut warned_at = lock(&self.warned_at);
+        warned_at.retain(|_, logged_at| now.since(*logged_at) < WARNING_INTERVAL);
+        if warned_at.len() < WARNED_PEERS_MAX && !warned_at.contains_key(&remote) {
+            warned_at.insert(remote, now);
             let called = names.words();
             tracing::warn!(
                 "no TLS with {remote}, called {called}: {error}; {advice}. It counts as unreachable"

@@ -38,7 +38,7 @@ const PROTECTED_MAX: usize = RESERVE / 2;
 
 impl Table {
     /// The id for a new connection.
-    pub(crate) fn draw(&mut self) -> u64 {
+    pub(crate) fn next_id(&mut self) -> u64 {
         self.last += 1;
         self.last
     }
@@ -46,7 +46,7 @@ impl Table {
     /// The connections that must go before one more from `address` may come in.
     pub(crate) fn make_room(&self, limits: &StreamLimits, address: IpAddr) -> Vec<Arc<Connection>> {
         let mut out: Vec<u64> = Vec::new();
-        let same = self.strangers_by_address.get(&neighbourhood(address));
+        let same = self.strangers_by_address.get(&source_key(address));
         if let Some(same) = same.filter(|same| same.len() >= limits.strangers_per_address_max) {
             out.extend(same.first());
         } else if self.strangers.len() >= limits.strangers_max {
@@ -74,7 +74,7 @@ impl Table {
         let mut by_address: BTreeMap<IpAddr, Vec<u64>> = BTreeMap::new();
         for connection in self.surplus.iter().filter_map(|id| self.by_id.get(id)) {
             by_address
-                .entry(neighbourhood(connection.remote.ip()))
+                .entry(source_key(connection.remote.ip()))
                 .or_default()
                 .push(connection.id);
         }
@@ -127,7 +127,7 @@ impl Table {
             self.add_regular(id, connection.remote.ip());
         } else {
             self.strangers.insert(id);
-            let address = neighbourhood(connection.remote.ip());
+            let address = source_key(connection.remote.ip());
             self.strangers_by_address
                 .entry(address)
                 .or_default()
@@ -156,7 +156,7 @@ impl Table {
     fn free_place_for(&mut self, address: IpAddr) -> bool {
         let own = self
             .regular_by_address
-            .get(&neighbourhood(address))
+            .get(&source_key(address))
             .map_or(0, BTreeSet::len);
         let Some(largest) = self
             .regular_by_address
@@ -183,7 +183,7 @@ impl Table {
 
     fn add_regular(&mut self, id: u64, address: IpAddr) {
         self.regular_by_address
-            .entry(neighbourhood(address))
+            .entry(source_key(address))
             .or_default()
             .insert(id);
         if self.protected.remove(&id) {
@@ -223,7 +223,8 @@ impl Table {
 
     /// The open connections between two addresses, newest first.
     pub(crate) fn between(&self, peer: Peer) -> impl Iterator<Item = &Arc<Connection>> {
-        let (local, remote) = (peer.local, peer.remote);
+        let local = peer.local;
+        let remote = peer.remote;
         let all = self
             .by_peer
             .range((local, remote, 0)..=(local, remote, u64::MAX))
@@ -234,14 +235,14 @@ impl Table {
     /// The connection that a peer names by its number. A number from another process must not select a different peer's
     /// connection.
     pub(crate) fn numbered(&self, peer: Peer, message: &[u8]) -> Option<&Arc<Connection>> {
-        let is_its = |it: &&Arc<Connection>| {
-            it.is_secure() == peer.secure
-                && it.local == peer.local
-                && it.remote.ip() == peer.remote.ip()
+        let is_same_peer = |connection: &&Arc<Connection>| {
+            connection.is_secure() == peer.secure
+                && connection.local == peer.local
+                && connection.remote.ip() == peer.remote.ip()
         };
         self.by_id(peer.connection)
-            .filter(is_its)
-            .filter(|it| it.takes(message))
+            .filter(is_same_peer)
+            .filter(|connection| connection.takes(message))
     }
 
     /// Any connection that may carry a message to a peer.
@@ -253,7 +254,7 @@ impl Table {
         ours: &ClientCertificate,
     ) -> Option<&Arc<Connection>> {
         self.between(peer)
-            .find(|it| it.carries(peer, names, ours) && it.takes(message))
+            .find(|connection| connection.carries(peer, names, ours) && connection.takes(message))
     }
 
     /// The connections of known peers.
@@ -280,7 +281,7 @@ impl Table {
 }
 
 fn remove_from(by_address: &mut BTreeMap<IpAddr, BTreeSet<u64>>, connection: &Connection) {
-    let address = neighbourhood(connection.remote.ip());
+    let address = source_key(connection.remote.ip());
     if let Some(same) = by_address.get_mut(&address) {
         same.remove(&connection.id);
         if same.is_empty() {
@@ -290,7 +291,7 @@ fn remove_from(by_address: &mut BTreeMap<IpAddr, BTreeSet<u64>>, connection: &Co
 }
 
 /// The key by which connections are counted: an IPv4 address, or an IPv6 /64, since a subscriber has a whole one.
-fn neighbourhood(address: IpAddr) -> IpAddr {
+fn source_key(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(_) => address,
         IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from(u128::from(v6) & !u128::from(u64::MAX))),

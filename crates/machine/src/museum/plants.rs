@@ -430,11 +430,11 @@ pub static PLANTS: &[Plant] = &[
         "a successor opens connections before the address of its home is up",
         "I-8",
     )
-    .by_test("what_is_said_from_an_address_waits_until_it_has_come_however_long_that_takes"),
+    .by_test("messages_wait_for_their_address_without_a_limit"),
     plant("abandoned-callee-left", "a home moves while a cancelled callee has not responded", "I-8")
         .by_test("a_node_that_stops_waits_to_cancel_a_silent_callee"),
     plant("held-sends-dropped", "a message for a connection is dropped while the node has no lease", "I-8")
-        .by_test("what_waited_is_said_in_its_order_and_once"),
+        .by_test("held_messages_are_sent_once_and_in_order"),
     plant(
         "source-port-dialled",
         "a lost connection is opened again to the port that it came from",

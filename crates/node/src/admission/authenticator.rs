@@ -23,7 +23,7 @@ use crate::sip::incoming::{Incoming, is_named};
 use crate::site::Site;
 
 /// The sender of a request.
-pub(crate) enum Caller {
+pub(crate) enum Identification {
     /// An identified party.
     Admitted(Admission),
     /// The sender must authenticate; these are the header lines of the challenge.
@@ -93,15 +93,15 @@ impl Authenticator {
     }
 
     /// Identifies the sender of an INVITE or REGISTER.
-    pub(crate) fn identify(&self, incoming: &Incoming<'_>) -> Caller {
+    pub(crate) fn identify(&self, incoming: &Incoming<'_>) -> Identification {
         let message = &incoming.message;
         let registers = message.method() == Some(Method::Register);
         let uri = message.request_uri().ok();
         let from = message.from().ok().and_then(|from| from.parse_uri().ok());
         let header = |name: &str| message.find(name.as_bytes()).and_then(text);
         let claim = credentials(message, &incoming.context.domain);
-        let username = claim.and_then(|it| username(&it, &incoming.context.resources));
-        let asked = RequestOrigin {
+        let username = claim.and_then(|claim| username(&claim, &incoming.context.resources));
+        let origin = RequestOrigin {
             source: incoming.flow.remote,
             transport: incoming.flow.transport,
             local_port: incoming.flow.local.port(),
@@ -122,19 +122,19 @@ impl Authenticator {
             is_certified_as: &|name| self.streams.is_certified_as(incoming.flow.connection, name),
         };
         let resources = &incoming.context.resources;
-        let ask = |asked: &RequestOrigin<'_>| {
+        let ask = |origin: &RequestOrigin<'_>| {
             if registers {
-                resources.identify_registrant(asked)
+                resources.identify_registrant(origin)
             } else {
-                resources.identify(asked)
+                resources.identify(origin)
             }
         };
-        let identified = ask(&asked);
+        let identified = ask(&origin);
         let is_named = is_named(incoming.context, &incoming.flow);
-        let is_banned = !is_named && self.is_banned(asked.source.ip());
-        if is_banned && !self.is_spared(incoming, claim.map(|_| &asked)) {
+        let is_banned = !is_named && self.is_banned(origin.source.ip());
+        if is_banned && !self.is_spared(incoming, claim.map(|_| &origin)) {
             refusals::note(&self.site, incoming, Rule::Banned, "");
-            return Caller::Banned;
+            return Identification::Banned;
         }
         let Some(claim) = claim else {
             return self.unclaimed(incoming, identified, 0);
@@ -151,40 +151,42 @@ impl Authenticator {
             };
             return match self.check(incoming, &claim, Some((&trunk, account))) {
                 Checked::Right(used)
-                    if !self.site.cluster.is_unused(&used) && !self.is_copy(incoming) =>
+                    if !self.site.cluster.is_unused(&used) && !self.is_retransmission(incoming) =>
                 {
                     if self
                         .replacing
                         .is_retransmission(&self.site, incoming, &party)
                     {
-                        return Caller::Admitted(Admission {
+                        return Identification::Admitted(Admission {
                             party,
                             strip,
                             proof: Some(used),
                         });
                     }
                     add(&self.site.metrics.replays);
-                    self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, true)
+                    self.ask_again(incoming, &ask(&origin.unnamed()), &trunk, true)
                 }
                 Checked::Right(used) => {
-                    self.proved(&asked);
+                    self.proved(&origin);
                     self.replacing.insert(&self.site, incoming);
-                    Caller::Admitted(Admission {
+                    Identification::Admitted(Admission {
                         party,
                         strip,
                         proof: Some(used),
                     })
                 }
-                Checked::Stale => self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, true),
-                Checked::Foreign => self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, false),
+                Checked::Stale => self.ask_again(incoming, &ask(&origin.unnamed()), &trunk, true),
+                Checked::Foreign => {
+                    self.ask_again(incoming, &ask(&origin.unnamed()), &trunk, false)
+                }
                 Checked::Wrong { failed, salt } => {
-                    self.guessed(&asked, is_named, salt);
-                    let offered = offered(&ask(&asked.unnamed()), &trunk);
+                    self.count_wrong_password(&origin, is_named, salt);
+                    let offered = offered(&ask(&origin.unnamed()), &trunk);
                     self.wrong(incoming, &offered, failed)
                 }
             };
         }
-        self.unadmitted(incoming, &claim, &asked, identified)
+        self.unadmitted(incoming, &claim, &origin, identified)
     }
 
     /// Answers credentials that no trunk takes from this source.
@@ -192,17 +194,17 @@ impl Authenticator {
         &self,
         incoming: &Incoming<'_>,
         claim: &Credentials<'_>,
-        asked: &RequestOrigin<'_>,
+        origin: &RequestOrigin<'_>,
         identified: Identified,
-    ) -> Caller {
+    ) -> Identification {
         // An unknown username costs the same work as an account whose trunk does not admit this source.
-        let owner = asked
+        let owner = origin
             .username
             .and_then(|name| incoming.context.resources.owner_of(name));
         let owner = owner.filter(|(trunk, _)| trunk.access.takes(AuthMethod::Digest));
         let checked = self.check(incoming, claim, owner);
         if let Checked::Wrong { salt, .. } = checked {
-            self.guessed(asked, is_named(incoming.context, &incoming.flow), salt);
+            self.count_wrong_password(origin, is_named(incoming.context, &incoming.flow), salt);
         }
         match (checked, owner, identified) {
             (
@@ -223,10 +225,10 @@ impl Authenticator {
     }
 
     /// Records that a request carried a correct password.
-    fn proved(&self, asked: &RequestOrigin<'_>) {
-        let source = asked.source.ip();
+    fn proved(&self, origin: &RequestOrigin<'_>) {
+        let source = origin.source.ip();
         lock(&self.site.refused).proved(source);
-        lock(&self.bans).proved(self.site.now(), source, asked.username.unwrap_or_default());
+        lock(&self.bans).proved(self.site.now(), source, origin.username.unwrap_or_default());
         self.proven.note(anywhere(source), PROVEN);
     }
 
@@ -237,17 +239,15 @@ impl Authenticator {
         incoming: &Incoming<'_>,
         with_credentials: Option<&RequestOrigin<'_>>,
     ) -> bool {
-        let (source, is_emergency) = (incoming.flow.remote.ip(), may_be_emergency(incoming));
+        let source = incoming.flow.remote.ip();
+        let is_emergency = may_be_emergency(incoming);
         let spares =
             |username| lock(&self.bans).spares(self.site.now(), source, username, is_emergency);
         match with_credentials {
-            Some(asked) => spares(asked.username),
+            Some(origin) => spares(origin.username),
             None => {
-                let from = incoming
-                    .message
-                    .from()
-                    .ok()
-                    .and_then(|from| from.parse_uri().ok());
+                let from = incoming.message.from().ok();
+                let from = from.and_then(|from| from.parse_uri().ok());
                 is_emergency
                     || self.has_proven(source)
                     || spares(from.and_then(|uri| text(uri.user?)))
@@ -257,20 +257,28 @@ impl Authenticator {
 
     /// Whether this INVITE was already decided, perhaps by a node that has since failed. It used up its nonce itself,
     /// and the quorum will return the same outcome again; a fresh challenge would create a second call.
-    fn is_copy(&self, incoming: &Incoming<'_>) -> bool {
+    fn is_retransmission(&self, incoming: &Incoming<'_>) -> bool {
         if planted("copy-with-credentials-challenged") {
             return false;
         }
-        let (cluster, message) = (&self.site.cluster, &incoming.message);
-        let key = call::route::invite_key(&incoming.context.secret, message)
-            .filter(|_| message.method() == Some(Method::Invite));
+        let cluster = &self.site.cluster;
+        let message = &incoming.message;
+        let key = call::route::invite_key(&incoming.context.secret, message);
+        if message.method() != Some(Method::Invite) {
+            return false;
+        }
         cluster.may_send() && key.is_some_and(|key| cluster.read(|state| state.has_decided(&key)))
     }
 
     /// Identifies a sender that has no credentials.
-    fn unclaimed(&self, incoming: &Incoming<'_>, identified: Identified, failed: u8) -> Caller {
+    fn unclaimed(
+        &self,
+        incoming: &Incoming<'_>,
+        identified: Identified,
+        failed: u8,
+    ) -> Identification {
         let admitted = |party, strip| {
-            Caller::Admitted(Admission {
+            Identification::Admitted(Admission {
                 party,
                 strip,
                 proof: None,
@@ -299,12 +307,12 @@ impl Authenticator {
             Identified::Claimed { .. } => self.refused(incoming, &Reject::NotIdentified),
             Identified::Unknown => {
                 refusals::note(&self.site, incoming, Rule::UnknownSource, "");
-                Caller::Unknown
+                Identification::Unknown
             }
         }
     }
 
-    fn refused(&self, incoming: &Incoming<'_>, why: &Reject) -> Caller {
+    fn refused(&self, incoming: &Incoming<'_>, why: &Reject) -> Identification {
         let answer = reject::policy(why);
         let rule = if *why == Reject::WrongCredentials {
             Rule::WrongCredentials
@@ -312,7 +320,7 @@ impl Authenticator {
             Rule::Policy
         };
         refusals::note(&self.site, incoming, rule, &answer.text);
-        Caller::Refused(answer)
+        Identification::Refused(answer)
     }
 
     fn ask_again(
@@ -321,13 +329,18 @@ impl Authenticator {
         unnamed: &Identified,
         trunk: &Arc<Trunk>,
         stale: bool,
-    ) -> Caller {
+    ) -> Identification {
         self.challenged(incoming, &offered(unnamed, trunk), 0, stale)
     }
 
     /// Handles wrong credentials: one more challenge, then a rejection. The response does not depend on whether the
     /// username exists.
-    fn wrong(&self, incoming: &Incoming<'_>, offered: &[DigestAlgorithm], failed: u8) -> Caller {
+    fn wrong(
+        &self,
+        incoming: &Incoming<'_>,
+        offered: &[DigestAlgorithm],
+        failed: u8,
+    ) -> Identification {
         add(&self.site.metrics.wrong_credentials);
         tracing::debug!(source = %incoming.flow.remote, failed, "wrong credentials");
         if failed > 0 {
@@ -340,13 +353,13 @@ impl Authenticator {
     /// Counts wrong credentials against their source, which is banned after too many. A source that a trunk names is
     /// never banned, whatever its phones do. A response to a nonce that was issued to another source does not count,
     /// since its address may be spoofed.
-    fn guessed(&self, asked: &RequestOrigin<'_>, is_named: bool, salt: u64) {
-        let source = asked.source.ip();
+    fn count_wrong_password(&self, origin: &RequestOrigin<'_>, is_named: bool, salt: u64) {
+        let source = origin.source.ip();
         // During a ban every wrong password counts, or a nonce of another address would lift the limit.
         if is_named || (salt & MARK != self.mark(source) && !self.is_banned(source)) {
             return;
         }
-        if lock(&self.bans).wrong_for(self.site.now(), source, asked.username) {
+        if lock(&self.bans).wrong_for(self.site.now(), source, origin.username) {
             add(&self.site.metrics.bans);
             let seconds = BAN.as_secs();
             tracing::warn!(%source, seconds, "too many wrong passwords: the source is not heard for a while");
@@ -368,11 +381,11 @@ impl Authenticator {
         offered: &[DigestAlgorithm],
         failed: u8,
         stale: bool,
-    ) -> Caller {
+    ) -> Identification {
         if offered.is_empty() {
             return self.refused(incoming, &Reject::NotIdentified);
         }
-        Caller::Challenged(self.challenge_lines(incoming, offered, failed, stale))
+        Identification::Challenged(self.challenge_lines(incoming, offered, failed, stale))
     }
 
     /// The header lines of a challenge, with a nonce of its own: one for each algorithm, in order (RFC 8760 §2.4).
@@ -384,13 +397,9 @@ impl Authenticator {
         stale: bool,
     ) -> Vec<u8> {
         let issued = self.site.cluster.time();
-        let salt = self.site.chance.number() & !MARK | self.mark(incoming.flow.remote.ip());
-        let salt = self
-            .site
-            .cluster
-            .cluster()
-            .shards()
-            .salt(salt, incoming.message.method() == Some(Method::Invite));
+        let salt = self.site.random.number() & !MARK | self.mark(incoming.flow.remote.ip());
+        let is_invite = incoming.message.method() == Some(Method::Invite);
+        let salt = self.site.cluster.cluster().shards().salt(salt, is_invite);
         let nonce = self.nonces.write(&Nonce {
             issued,
             salt,
@@ -417,9 +426,13 @@ impl Authenticator {
         account: Option<(&Arc<Trunk>, u8)>,
     ) -> Checked {
         let field = |name: &[u8]| claim.get(name).map(std::borrow::Cow::into_owned);
-        let (uri, nonce, response) = (field(b"uri"), field(b"nonce"), field(b"response"));
-        let (algorithm, qop) = (field(b"algorithm"), field(b"qop"));
-        let (nc, cnonce) = (field(b"nc"), field(b"cnonce"));
+        let uri = field(b"uri");
+        let nonce = field(b"nonce");
+        let response = field(b"response");
+        let algorithm = field(b"algorithm");
+        let qop = field(b"qop");
+        let nc = field(b"nc");
+        let cnonce = field(b"cnonce");
         let claim = Claim {
             method: incoming
                 .message
@@ -442,7 +455,7 @@ impl Authenticator {
                 .access
                 .digest
                 .iter()
-                .map(|it| it.algorithm())
+                .map(|digest| digest.algorithm())
                 .collect(),
             None => Vec::new(),
         };
@@ -457,7 +470,8 @@ impl Authenticator {
 
 /// Whether this is an INVITE for an emergency number, if its caller turns out to be a trunk.
 pub(crate) fn may_be_emergency(incoming: &Incoming<'_>) -> bool {
-    let (message, resources) = (&incoming.message, &incoming.context.resources);
+    let message = &incoming.message;
+    let resources = &incoming.context.resources;
     message.method() == Some(Method::Invite)
         && trunk::DialPlan::may_be_emergency(resources, &call::called_user(message, 0))
 }
@@ -483,10 +497,10 @@ fn common(candidates: &[Arc<Trunk>]) -> Vec<DigestAlgorithm> {
             all.push(*algorithm);
         }
     }
-    let by_all = |it: &&DigestAlgorithm| {
+    let by_all = |algorithm: &&DigestAlgorithm| {
         candidates
             .iter()
-            .all(|trunk| trunk.access.digest.contains(it))
+            .all(|trunk| trunk.access.digest.contains(algorithm))
     };
     let shared: Vec<DigestAlgorithm> = all.iter().filter(by_all).copied().collect();
     if shared.is_empty() { all } else { shared }
@@ -505,17 +519,22 @@ pub(crate) fn challenge_kind(message: &Message<'_>) -> (u16, Name) {
 fn credentials<'a>(message: &Message<'a>, realm: &str) -> Option<Credentials<'a>> {
     let names = [Name::ProxyAuthorization, Name::Authorization];
     let mut all = names.iter().flat_map(|name| message.credentials(*name));
-    all.find(|it| it.is_digest() && it.realm().is_some_and(|r| *r == *realm.as_bytes()))
+    all.find(|claim| claim.is_digest() && claim.realm().is_some_and(|r| *r == *realm.as_bytes()))
 }
 
 /// The username in the credentials. Phones write `DOMAIN\user` unescaped, although RFC 3261 §25.1 requires the
 /// backslash to be escaped, so an unknown name is looked up again in its raw form.
 fn username(claim: &Credentials<'_>, resources: &Resources) -> Option<String> {
-    let said = String::from_utf8(claim.username()?.into_owned()).ok()?;
+    let unescaped = String::from_utf8(claim.username()?.into_owned()).ok()?;
     let plain = text(claim.raw(b"username")?)?.trim_matches('"');
-    let is_plain =
-        plain != said && resources.owner_of(&said).is_none() && resources.owner_of(plain).is_some();
-    Some(if is_plain { plain.to_owned() } else { said })
+    let is_plain = plain != unescaped
+        && resources.owner_of(&unescaped).is_none()
+        && resources.owner_of(plain).is_some();
+    Some(if is_plain {
+        plain.to_owned()
+    } else {
+        unescaped
+    })
 }
 
 /// Whether a user of our domain is the address of record of an account: its username, with or without the domain part
@@ -570,7 +589,7 @@ mod tests {
     }
 
     #[test]
-    fn what_all_candidates_take_is_offered_and_else_what_any_takes() {
+    fn common_algorithms_are_offered_and_else_their_union() {
         use DigestAlgorithm::{Md5, Sha256};
         assert_eq!(common(&[takes(&[Sha256, Md5])]), [Sha256, Md5]);
         assert_eq!(common(&[takes(&[Md5]), takes(&[Sha256, Md5])]), [Md5]);

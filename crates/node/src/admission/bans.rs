@@ -37,11 +37,11 @@ struct Failures {
 
 impl Failures {
     fn add(&mut self, now: Instant) {
-        self.until = self.until.max(now) + FORGOTTEN;
+        self.until = self.until.max(now) + LEAK_INTERVAL;
     }
 
     fn are_too_many(self, now: Instant) -> bool {
-        self.until.since(now) > FORGOTTEN * GUESSES
+        self.until.since(now) > LEAK_INTERVAL * BURST_MAX
     }
 }
 
@@ -88,28 +88,25 @@ impl Bans {
         username: Option<&str>,
     ) -> bool {
         let is_spared = self.is_banned(now, source) && self.proven(now, source, username).is_some();
-        match username
-            .filter(|_| is_spared)
-            .and_then(|name| self.accounts.get_mut(name))
-        {
-            Some(account) => {
-                account.wrong.add(now);
-                false
-            }
-            None => self.wrong(now, source),
+        if is_spared && let Some(account) = username.and_then(|name| self.accounts.get_mut(name)) {
+            account.wrong.add(now);
+            return false;
         }
+        self.wrong(now, source)
     }
 
     /// An account has authenticated.
     pub(crate) fn proved(&mut self, now: Instant, source: IpAddr, username: &str) {
         let source = network(source);
         if let Some(known) = self.accounts.get_mut(username) {
-            (known.source, known.at) = (source, now);
+            known.source = source;
+            known.at = now;
             return;
         }
         // Accounts may have been deleted. Pruning at each power of two keeps the amortised cost constant.
         if self.accounts.len().is_power_of_two() {
-            self.accounts.retain(|_, it| now.since(it.at) < SPARED);
+            self.accounts
+                .retain(|_, account| now.since(account.at) < EXEMPT_FOR);
         }
         self.accounts.insert(
             username.to_owned(),
@@ -136,15 +133,15 @@ impl Bans {
                     && self
                         .sources
                         .get(&network(source))
-                        .is_none_or(|it| !it.wrong.are_too_many(now))
+                        .is_none_or(|guesses| !guesses.wrong.are_too_many(now))
             }
         }
     }
 
     fn proven(&self, now: Instant, source: IpAddr, username: Option<&str>) -> Option<&Proven> {
-        self.accounts
-            .get(username?)
-            .filter(|it| it.source == network(source) && now.since(it.at) < SPARED)
+        self.accounts.get(username?).filter(|account| {
+            account.source == network(source) && now.since(account.at) < EXEMPT_FOR
+        })
     }
 
     /// Whether a source is banned now.
@@ -178,13 +175,13 @@ fn network(source: IpAddr) -> IpAddr {
 }
 
 /// The number of wrong passwords tolerated in a burst; one more starts a ban.
-const GUESSES: u32 = 10;
+const BURST_MAX: u32 = 10;
 /// The time after which one wrong password expires.
-const FORGOTTEN: Duration = Duration::from_secs(6);
+const LEAK_INTERVAL: Duration = Duration::from_secs(6);
 /// The duration of a ban.
 pub(crate) const BAN: Duration = Duration::from_secs(300);
 /// The time for which a correct password exempts its account from bans; longer than any registration.
-const SPARED: Duration = Duration::from_secs(24 * 3_600);
+const EXEMPT_FOR: Duration = Duration::from_secs(24 * 3_600);
 /// The maximum number of sources tracked.
 const SOURCES_MAX: usize = 10_000;
 
@@ -241,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_sources_takes_no_more_room_and_frees_nobody() {
+    fn a_flood_of_sources_is_bounded_and_lifts_no_ban() {
         let mut bans = Bans::default();
         let guesser = source("192.0.2.9");
         for _ in 0..11 {
@@ -256,7 +253,8 @@ mod tests {
 
     #[test]
     fn a_ban_spares_proven_accounts_and_emergency_calls_and_limits_their_wrong_passwords() {
-        let (mut bans, shared) = (Bans::default(), source("192.0.2.9"));
+        let mut bans = Bans::default();
+        let shared = source("192.0.2.9");
         bans.proved(at(0), shared, "doctor");
         bans.proved(at(0), source("192.0.2.10"), "elsewhere");
         assert!((0..11).any(|_| bans.wrong_for(at(1), shared, Some("bakery"))));
@@ -264,17 +262,21 @@ mod tests {
             [false, true].map(|sos| bans.spares(at(now), shared, Some(name), sos))
         };
         assert_eq!(
-            ["doctor", "bakery", "elsewhere"].map(|it| spared(&bans, 2, it)),
+            ["doctor", "bakery", "elsewhere"].map(|name| spared(&bans, 2, name)),
             [[true; 2], [false, true], [false, true]]
         );
         // Eleven at once, and then one every six seconds.
-        (0..11).for_each(|n| assert!(!bans.wrong_for(at(2), shared, Some(&format!("guess{n}")))));
+        for n in 0..11 {
+            assert!(!bans.wrong_for(at(2), shared, Some(&format!("guess{n}"))));
+        }
         assert_eq!(
             [spared(&bans, 2, "bakery"), spared(&bans, 2, "doctor")],
             [[false; 2], [true; 2]]
         );
         assert_eq!(spared(&bans, 8, "bakery"), [false, true]);
-        (0..11).for_each(|_| assert!(!bans.wrong_for(at(8), shared, Some("doctor"))));
+        for _ in 0..11 {
+            assert!(!bans.wrong_for(at(8), shared, Some("doctor")));
+        }
         assert_eq!(
             [spared(&bans, 8, "doctor"), spared(&bans, 14, "doctor")],
             [[false; 2], [true; 2]]

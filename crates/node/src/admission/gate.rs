@@ -7,7 +7,7 @@
 use cluster::Backlog;
 use machine::Instant;
 
-use crate::observe::full::Full;
+use crate::observe::shed_reason::ShedReason;
 use crate::runtime::mailbox::Lag;
 use crate::site::overload_limits::OverloadLimits;
 
@@ -56,7 +56,7 @@ impl Gate {
     }
 
     /// The reason to shed a new call now, if any.
-    pub(crate) fn full(&self, now: Instant, load: Load) -> Option<Full> {
+    pub(crate) fn shed_reason(&self, now: Instant, load: Load) -> Option<ShedReason> {
         let Load {
             backlog,
             calls,
@@ -66,38 +66,38 @@ impl Gate {
         // A thread that was only descheduled briefly has a short queue, and does not count.
         let lags = lag.items >= LAG_ITEMS_MIN && lag.oldest > self.limits.queue_delay;
         if calls >= self.limits.calls {
-            Some(Full::Calls)
+            Some(ShedReason::Calls)
         } else if in_setup >= self.limits.unanswered_calls {
-            Some(Full::Setup)
+            Some(ShedReason::Setup)
         } else if backlog.commands >= self.limits.pending_commands
             || backlog.oldest > self.limits.commit_delay
         {
-            Some(Full::Backlog)
+            Some(ShedReason::Backlog)
         } else if lags
             || self
                 .busy_since
                 .is_some_and(|since| now.since(since) > self.limits.queue_delay)
         {
-            Some(Full::Busy)
+            Some(ShedReason::Busy)
         } else if self.is_late || lag.oldest > self.limits.scheduling_delay {
-            Some(Full::Late)
+            Some(ShedReason::Late)
         } else {
             None
         }
     }
 
     /// The threshold of work that is half reached, if any. From here on a tenant's flood is shed.
-    pub(crate) fn pressure(&self, now: Instant, load: Load) -> Option<Full> {
+    pub(crate) fn pressure(&self, now: Instant, load: Load) -> Option<ShedReason> {
         let delay = self.limits.queue_delay / 2;
         let lags = load.lag.items >= LAG_ITEMS_MIN / 2 && load.lag.oldest > delay;
         if load.backlog.commands >= self.limits.pending_commands.div_ceil(2) {
-            Some(Full::Backlog)
+            Some(ShedReason::Backlog)
         } else if lags
             || self
                 .busy_since
                 .is_some_and(|since| now.since(since) > delay)
         {
-            Some(Full::Busy)
+            Some(ShedReason::Busy)
         } else {
             None
         }
@@ -129,19 +129,25 @@ mod tests {
             },
             ..NONE
         };
-        assert_eq!(gate.full(at(0), backlog(4, 10)), None);
-        assert_eq!(gate.full(at(0), backlog(5, 0)), Some(Full::Backlog));
-        assert_eq!(gate.full(at(0), backlog(1, 11)), Some(Full::Backlog));
+        assert_eq!(gate.shed_reason(at(0), backlog(4, 10)), None);
+        assert_eq!(
+            gate.shed_reason(at(0), backlog(5, 0)),
+            Some(ShedReason::Backlog)
+        );
+        assert_eq!(
+            gate.shed_reason(at(0), backlog(1, 11)),
+            Some(ShedReason::Backlog)
+        );
 
         gate.batch(at(0), true);
-        assert_eq!(gate.full(at(1_000), NONE), None);
-        assert_eq!(gate.full(at(1_001), NONE), Some(Full::Busy));
+        assert_eq!(gate.shed_reason(at(1_000), NONE), None);
+        assert_eq!(gate.shed_reason(at(1_001), NONE), Some(ShedReason::Busy));
         gate.batch(at(1_001), false);
 
         gate.tick(at(2_000), at(0));
-        assert_eq!(gate.full(at(2_000), NONE), None);
+        assert_eq!(gate.shed_reason(at(2_000), NONE), None);
         gate.tick(at(4_001), at(2_000));
-        assert_eq!(gate.full(at(4_001), NONE), Some(Full::Late));
+        assert_eq!(gate.shed_reason(at(4_001), NONE), Some(ShedReason::Late));
     }
 
     #[test]
@@ -151,7 +157,7 @@ mod tests {
                 items,
                 oldest: Duration::from_millis(ms),
             };
-            Gate::default().full(
+            Gate::default().shed_reason(
                 Instant::ZERO,
                 Load {
                     lag,
@@ -162,7 +168,7 @@ mod tests {
         assert_eq!([full(5_000, 50), full(20, 200)], [None, None]);
         assert_eq!(
             [full(5_000, 200), full(20, 600)],
-            [Some(Full::Busy), Some(Full::Late)]
+            [Some(ShedReason::Busy), Some(ShedReason::Late)]
         );
     }
 
@@ -184,32 +190,32 @@ mod tests {
     }
 
     #[test]
-    fn a_receive_queue_that_never_runs_dry_closes_the_gate_until_it_does() {
+    fn a_receive_queue_that_is_never_empty_closes_the_gate() {
         let mut gate = Gate::default();
         gate.batch(at(0), true);
         gate.batch(at(100), true);
-        assert_eq!(gate.full(at(100), NONE), None);
+        assert_eq!(gate.shed_reason(at(100), NONE), None);
         gate.batch(at(101), true);
-        assert_eq!(gate.full(at(101), NONE), Some(Full::Busy));
+        assert_eq!(gate.shed_reason(at(101), NONE), Some(ShedReason::Busy));
         gate.batch(at(102), false);
-        assert_eq!(gate.full(at(102), NONE), None);
+        assert_eq!(gate.shed_reason(at(102), NONE), None);
         gate.batch(at(103), true);
-        assert_eq!(gate.full(at(150), NONE), None);
+        assert_eq!(gate.shed_reason(at(150), NONE), None);
     }
 
     #[test]
     fn a_late_task_closes_the_gate_until_one_is_on_time() {
         let mut gate = Gate::default();
         gate.tick(at(550), at(50));
-        assert_eq!(gate.full(at(550), NONE), None);
+        assert_eq!(gate.shed_reason(at(550), NONE), None);
         gate.tick(at(1_051), at(550));
-        assert_eq!(gate.full(at(1_051), NONE), Some(Full::Late));
+        assert_eq!(gate.shed_reason(at(1_051), NONE), Some(ShedReason::Late));
         gate.tick(at(1_101), at(1_100));
-        assert_eq!(gate.full(at(1_101), NONE), None);
+        assert_eq!(gate.shed_reason(at(1_101), NONE), None);
     }
 
     #[test]
-    fn a_backlog_of_commits_and_a_full_house_close_the_gate() {
+    fn commit_backlog_and_call_limits_close_the_gate() {
         let gate = Gate::default();
         let backlog = |commands, s| Load {
             backlog: Backlog {
@@ -218,21 +224,27 @@ mod tests {
             },
             ..NONE
         };
-        assert_eq!(gate.full(at(0), backlog(8_191, 3)), None);
-        assert_eq!(gate.full(at(0), backlog(8_192, 1)), Some(Full::Backlog));
-        assert_eq!(gate.full(at(0), backlog(1, 4)), Some(Full::Backlog));
+        assert_eq!(gate.shed_reason(at(0), backlog(8_191, 3)), None);
         assert_eq!(
-            gate.full(
+            gate.shed_reason(at(0), backlog(8_192, 1)),
+            Some(ShedReason::Backlog)
+        );
+        assert_eq!(
+            gate.shed_reason(at(0), backlog(1, 4)),
+            Some(ShedReason::Backlog)
+        );
+        assert_eq!(
+            gate.shed_reason(
                 at(0),
                 Load {
                     calls: 200_000,
                     ..NONE
                 }
             ),
-            Some(Full::Calls)
+            Some(ShedReason::Calls)
         );
         assert_eq!(
-            gate.full(
+            gate.shed_reason(
                 at(0),
                 Load {
                     in_setup: 9_999,
@@ -242,14 +254,14 @@ mod tests {
             None
         );
         assert_eq!(
-            gate.full(
+            gate.shed_reason(
                 at(0),
                 Load {
                     in_setup: 10_000,
                     ..NONE
                 }
             ),
-            Some(Full::Setup)
+            Some(ShedReason::Setup)
         );
     }
 }

@@ -12,7 +12,7 @@ use futures::future::{Either, join};
 use trunk::Cnam;
 
 use crate::Page;
-use crate::admission::answers::{Answers, fetch, until};
+use crate::admission::lookup_cache::{LookupCache, fetch, until};
 use crate::admission::number_lookups::NumberLookups;
 use crate::admission::verifier::Verifier;
 use crate::calls::actor::call::Begin;
@@ -25,7 +25,7 @@ pub(crate) struct Inquiries {
     verifier: Verifier,
     numbers: Arc<NumberLookups>,
     /// By the URL of the query.
-    names: Answers<Option<Arc<str>>>,
+    names: LookupCache<Option<Arc<str>>>,
 }
 
 impl Inquiries {
@@ -35,7 +35,7 @@ impl Inquiries {
             verifier: Verifier::new(site.clone()),
             site,
             numbers,
-            names: Answers::good_for(NAME_GOOD),
+            names: LookupCache::ttl(NAME_TTL),
         }
     }
 
@@ -75,7 +75,10 @@ impl Inquiries {
         Begin::Inquiry(
             arrival,
             join(findings, numbers)
-                .map(|(it, numbers)| Findings { numbers, ..it })
+                .map(|(findings, numbers)| Findings {
+                    numbers,
+                    ..findings
+                })
                 .boxed(),
         )
     }
@@ -163,7 +166,7 @@ fn name_in(body: &[u8]) -> Option<String> {
         _ => String::from_utf8_lossy(body).into_owned(),
     };
     let name = text
-        .split(|it: char| it.is_whitespace() || it.is_control())
+        .split(|c: char| c.is_whitespace() || c.is_control())
         .filter(|word| !word.is_empty());
     let name: String = name
         .collect::<Vec<_>>()
@@ -177,7 +180,7 @@ fn name_in(body: &[u8]) -> Option<String> {
 
 /// The longest time a call waits for look-ups, regardless of `[cnam]`.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
-const NAME_GOOD: Duration = Duration::from_secs(3_600);
+const NAME_TTL: Duration = Duration::from_secs(3_600);
 const NAME_BYTES: u64 = 4 << 10;
 /// The maximum number of characters in a name.
 const NAME_MAX: usize = 64;
@@ -187,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_a_text_or_stands_in_an_object() {
+    fn cnam_is_read_from_text_or_json() {
         let check = |body: &str, expected: Option<&str>| {
             assert_eq!(name_in(body.as_bytes()).as_deref(), expected, "{body}");
         };

@@ -26,7 +26,7 @@ impl Listings {
     pub(super) fn get(&self, key: &str, now: Instant) -> Option<Pending> {
         self.by_key
             .get(key)
-            .filter(|it| it.peek().is_none_or(|(_, expires)| now < *expires))
+            .filter(|lookup| lookup.peek().is_none_or(|(_, expires)| now < *expires))
             .cloned()
     }
 

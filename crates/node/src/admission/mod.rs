@@ -1,12 +1,12 @@
 //! The checks that an out-of-dialog request must pass (authentication, bans, overload, caller look-ups) and their rejections.
 
-pub(crate) mod answers;
 pub(crate) mod authenticator;
 pub(crate) mod bans;
 mod floods;
 pub(crate) mod gate;
 pub(crate) mod inquiries;
 mod listings;
+pub(crate) mod lookup_cache;
 pub(crate) mod number_lookups;
 pub(crate) mod overload;
 pub(crate) mod recent_invites;

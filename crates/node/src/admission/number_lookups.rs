@@ -14,8 +14,8 @@ use tokio::sync::oneshot;
 use trunk::locate::RecordKind;
 use trunk::{Answer, Listing, LookedUp, NumberQuery, Question, SipTarget};
 
-use crate::admission::answers::until;
 use crate::admission::listings::{Listings, Outcome, Pending};
+use crate::admission::lookup_cache::until;
 use crate::lock;
 use crate::observe::metrics::add;
 use crate::sip::client_request::ClientRequests;
@@ -53,7 +53,7 @@ impl NumberLookups {
     pub(crate) fn start(self: &Arc<Self>, home: &Arc<Home>, queries: Vec<NumberQuery>) -> Started {
         let all: Vec<(Pending, NumberQuery)> = queries
             .into_iter()
-            .map(|it| (self.one(home, &it), it))
+            .map(|query| (self.one(home, &query), query))
             .collect();
         let cached = all
             .iter()
@@ -70,7 +70,11 @@ impl NumberLookups {
     }
 
     fn one(self: &Arc<Self>, home: &Arc<Home>, query: &NumberQuery) -> Pending {
-        let servers = query.service.servers.iter().map(|it| it.uri(&query.user()));
+        let servers = query
+            .service
+            .servers
+            .iter()
+            .map(|server| server.uri(&query.user()));
         let asked = query.enum_name().unwrap_or_else(|| servers.collect());
         // A shorter `cache` takes effect at once.
         let key = format!("{} {asked} {}", query.e164, query.service.cache.as_secs());
@@ -90,7 +94,8 @@ impl NumberLookups {
 
     async fn ask(self: Arc<Self>, home: Arc<Home>, query: NumberQuery) -> Outcome {
         add(&self.site.metrics.number_lookups);
-        let (end, cache) = (self.site.now() + query.service.timeout, query.service.cache);
+        let end = self.site.now() + query.service.timeout;
+        let cache = query.service.cache;
         let found = match query.enum_name() {
             Some(name) => until(&self.site, end, self.ask_enum(name, &query.e164)).await,
             None => self
@@ -108,16 +113,11 @@ impl NumberLookups {
     }
 
     async fn ask_enum(&self, name: String, e164: &str) -> Result<(Listing, Duration), Arc<str>> {
-        match self
-            .site
-            .world
-            .resolver
-            .query_uncached(Question {
-                name,
-                kind: RecordKind::Naptr,
-            })
-            .await
-        {
+        let question = Question {
+            name,
+            kind: RecordKind::Naptr,
+        };
+        match self.site.world.resolver.query_uncached(question).await {
             Answer::Said(records, ttl) => {
                 let listing = Listing::in_records(e164, &records.naptr);
                 Ok((
@@ -140,15 +140,16 @@ impl NumberLookups {
         for (place, server) in servers.iter().enumerate() {
             let now = self.site.now();
             let end = now + end.since(now) / (servers.len() - place) as u32;
-            let (tell, told) = oneshot::channel();
+            let (sender, receiver) = oneshot::channel();
             self.site.spawn(
                 "number query",
                 self.clone()
-                    .ask_server(home.clone(), server.clone(), query.clone(), end, tell),
+                    .ask_server(home.clone(), server.clone(), query.clone(), end, sender),
             );
-            let told =
-                told.map(|told| told.unwrap_or_else(|_| Err("the server can't be reached".into())));
-            result = until(&self.site, end, told).await;
+            let result_of_server = receiver.map(|received| {
+                received.unwrap_or_else(|_| Err("the server can't be reached".into()))
+            });
+            result = until(&self.site, end, result_of_server).await;
             if result.is_ok() {
                 break;
             }
@@ -163,12 +164,14 @@ impl NumberLookups {
         server: SipTarget,
         query: NumberQuery,
         end: Instant,
-        tell: oneshot::Sender<Result<Listing, Arc<str>>>,
+        sender: oneshot::Sender<Result<Listing, Arc<str>>>,
     ) {
         let Some(flow) = self.locator.flows_to(&home, &server).await.first().copied() else {
             return;
         };
-        let (context, user, series) = (home.context(), query.user(), self.site.chance.name());
+        let context = home.context();
+        let user = query.user();
+        let series = self.site.random.unique_id();
         let requests = |id, cseq| {
             let request = ClientRequest {
                 context: &context,
@@ -185,30 +188,29 @@ impl NumberLookups {
         };
         let initial =
             [Method::Invite, Method::Cancel].map(|method| requests(series, 1).initial(method));
-        let mut tell = Some(tell);
+        let mut sender = Some(sender);
         let on_final = |response: &sip::Message<'_>| {
             let is_call = response.status().is_some_and(|status| status < 300);
-            if let Some(tell) = tell.take() {
+            if let Some(sender) = sender.take() {
                 // Nobody waits for a late result.
-                drop(tell.send(number_query::listing(&query.e164, response).map_err(Arc::from)));
+                let _ =
+                    sender.send(number_query::listing(&query.e164, response).map_err(Arc::from));
                 if is_call {
-                    let (id, pending) = (self.site.chance.name(), self.requests.clone());
+                    let id = self.site.random.unique_id();
+                    let pending = self.requests.clone();
                     let bye = requests(id, 2).after(Method::Bye, response);
                     self.site.spawn("number query", async move {
-                        drop(pending.ask(id, flow, bye).await)
+                        pending.ask(id, flow, bye).await;
                     });
                 }
             }
             // The ACK of a 2xx is a transaction of its own (RFC 3261 §17.1.1.3).
-            requests(
-                if is_call {
-                    self.site.chance.name()
-                } else {
-                    series
-                },
-                1,
-            )
-            .after(Method::Ack, response)
+            let id = if is_call {
+                self.site.random.unique_id()
+            } else {
+                series
+            };
+            requests(id, 1).after(Method::Ack, response)
         };
         self.requests
             .invite((series, flow), initial, end, on_final)

@@ -15,9 +15,9 @@ use crate::admission::refusals;
 use crate::admission::responder::Responder;
 use crate::calls::dispatcher::Dispatcher;
 use crate::lock;
-use crate::observe::full::Full;
 use crate::observe::metrics::Drop;
 use crate::observe::refused_sources::Rule;
+use crate::observe::shed_reason::ShedReason;
 use crate::sip::incoming::Incoming;
 use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
@@ -65,25 +65,29 @@ impl Overload {
     }
 
     /// The reason to shed a new call now, if any.
-    pub(crate) fn full(&self) -> Option<Full> {
-        let (readiness, lacking) = (&self.site.readiness, self.site.metrics.supplies.out());
+    pub(crate) fn shed_reason(&self) -> Option<ShedReason> {
+        let readiness = &self.site.readiness;
+        let lacking = self.site.metrics.system.out();
         if lacking.is_some() {
             return lacking;
         }
         if !readiness.takes_calls() {
             let only_disk = readiness.is_active() && !readiness.is_drained();
             return Some(if only_disk {
-                Full::Disk
+                ShedReason::Disk
             } else {
-                Full::Stopping
+                ShedReason::Stopping
             });
         }
         let load = self.load();
-        lock(&self.gate).full(self.site.now(), load)
+        lock(&self.gate).shed_reason(self.site.now(), load)
     }
 
     /// The reason to shed a new call for its tenant's flood, if any. `tenant` is only called under pressure.
-    pub(crate) fn flooded_by<'a>(&self, tenant: impl FnOnce() -> Option<&'a Name>) -> Option<Full> {
+    pub(crate) fn flooded_by<'a>(
+        &self,
+        tenant: impl FnOnce() -> Option<&'a Name>,
+    ) -> Option<ShedReason> {
         let now = self.site.now();
         let load = self.load();
         let pressure = lock(&self.gate).pressure(now, load)?;
@@ -107,7 +111,7 @@ impl Overload {
     }
 
     /// Sends a stateless 503.
-    pub(crate) fn refuse(&self, incoming: &Incoming<'_>, why: Full) {
+    pub(crate) fn refuse(&self, incoming: &Incoming<'_>, why: ShedReason) {
         self.site.metrics.shed(why);
         tracing::debug!(?why, "a new call is refused");
         refusals::note(&self.site, incoming, Rule::Shed, why.label());
@@ -119,16 +123,16 @@ impl Overload {
     /// Sends 503 to a new call while there is no majority, from the node's own address or a kept one. It commits to
     /// nothing, so it needs no lease. At other addresses nothing is sent.
     pub(crate) fn refuse_unleased(&self, incoming: &Incoming<'_>) {
-        let Some(flow) = self.responder.way_back(incoming) else {
+        let Some(flow) = self.responder.response_flow(incoming) else {
             return;
         };
         if !self.transport.answers_unleased(flow.local) || !self.site.readiness.has_started() {
             return self.site.metrics.dropped(Drop::Ignored);
         }
         let why = if self.site.readiness.leaves().is_some() {
-            Full::Stopping
+            ShedReason::Stopping
         } else {
-            Full::NoQuorum
+            ShedReason::NoQuorum
         };
         self.site.metrics.shed(why);
         refusals::note(&self.site, incoming, Rule::Shed, why.label());

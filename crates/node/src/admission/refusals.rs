@@ -98,7 +98,11 @@ impl Refusals {
         let mut asked = BTreeSet::new();
         for node in nodes.into_iter().filter(|node| *node != own) {
             let is_sent = self.site.cluster.ask(node, frame.clone());
-            if is_sent { &mut asked } else { &mut all.silent }.insert(node);
+            if is_sent {
+                asked.insert(node);
+            } else {
+                all.silent.insert(node);
+            }
         }
         let mut timeout = self.site.sleep(ANSWER_MAX);
         while !asked.is_empty() {
@@ -160,7 +164,7 @@ impl Questions {
 /// Encodes one line per entry, with tab-separated fields. Tabs and line ends inside fields are already escaped.
 fn write(refusals: &[Refusal]) -> String {
     let mut out = String::new();
-    for it in refusals {
+    for refusal in refusals {
         let Refusal {
             source,
             rule,
@@ -171,8 +175,9 @@ fn write(refusals: &[Refusal]) -> String {
             number,
             from,
             advice,
-        } = it;
-        let (first_at, last_at) = (first_at.0, last_at.0);
+        } = refusal;
+        let first_at = first_at.0;
+        let last_at = last_at.0;
         out += &format!(
             "{source}\t{rule}\t{count}\t{first_at}\t{last_at}\t{method}\t{number}\t{from}\t{advice}\n"
         );

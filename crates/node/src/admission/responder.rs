@@ -44,7 +44,7 @@ impl Responder {
 
     /// Sends a stateless response.
     pub(crate) fn answer(&self, incoming: &Incoming<'_>, bytes: Bytes) {
-        let Some(flow) = self.way_back(incoming) else {
+        let Some(flow) = self.response_flow(incoming) else {
             return;
         };
         // A node without a lease does not know the calls of its successor, and 481 would end one.
@@ -81,7 +81,7 @@ impl Responder {
     }
 
     /// Sends a stateless response with only a status.
-    pub(crate) fn refuse_plainly(&self, incoming: &Incoming<'_>, status: u16) {
+    pub(crate) fn refuse_with_status(&self, incoming: &Incoming<'_>, status: u16) {
         self.refuse(
             incoming,
             status,
@@ -99,7 +99,7 @@ impl Responder {
     }
 
     /// Sends 503 with Retry-After.
-    pub(crate) fn refuse_for_now(&self, incoming: &Incoming<'_>) {
+    pub(crate) fn refuse_overloaded(&self, incoming: &Incoming<'_>) {
         self.refuse(incoming, 503, self.overloaded(incoming));
     }
 
@@ -107,13 +107,13 @@ impl Responder {
     pub(crate) fn overloaded(&self, incoming: &Incoming<'_>) -> Bytes {
         incoming
             .stateless()
-            .overloaded(&incoming.message, self.site.chance.retry_after())
+            .overloaded(&incoming.message, self.site.random.retry_after())
     }
 
     /// Builds a 503 with Retry-After that names the exhausted system resource.
     pub(crate) fn lacking(&self, incoming: &Incoming<'_>, what: &'static str) -> Bytes {
         let answer = Answer {
-            retry_after_s: Some(self.site.chance.retry_after()),
+            retry_after_s: Some(self.site.random.retry_after()),
             ..Answer::new(503, what)
         };
         incoming.stateless().refuse(&incoming.message, &answer)
@@ -146,7 +146,7 @@ impl Responder {
     }
 
     /// The flow for the response to a request; `None` if its Via gives no destination.
-    pub(crate) fn way_back(&self, incoming: &Incoming<'_>) -> Option<Flow> {
+    pub(crate) fn response_flow(&self, incoming: &Incoming<'_>) -> Option<Flow> {
         let flow = incoming.flow;
         if flow.transport != Transport::Udp {
             return Some(flow);

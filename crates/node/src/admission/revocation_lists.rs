@@ -9,7 +9,7 @@ use futures::future::join_all;
 use machine::Instant;
 use passport::{Authorities, Certificate, Invalid, ListWarning, RevocationList, UnverifiedList};
 
-use crate::admission::answers::{Answer, Answers, fetch_foreign, until};
+use crate::admission::lookup_cache::{Answer, LookupCache, fetch_foreign, until};
 use crate::lock;
 use crate::site::Site;
 
@@ -17,7 +17,7 @@ use crate::site::Site;
 pub(crate) struct RevocationLists {
     site: Arc<Site>,
     /// The fetches that run, or that need not be repeated yet.
-    fetches: Answers<()>,
+    fetches: LookupCache<()>,
     known: Arc<Mutex<BTreeMap<String, Known>>>,
 }
 
@@ -33,7 +33,7 @@ impl RevocationLists {
     pub(crate) fn new(site: Arc<Site>) -> RevocationLists {
         RevocationLists {
             site,
-            fetches: Answers::good_for(REFRESH),
+            fetches: LookupCache::ttl(REFRESH),
             known: Arc::default(),
         }
     }
@@ -85,7 +85,8 @@ impl RevocationLists {
                 named_by.clone(),
                 authorities.clone(),
             );
-            let (known, url) = (self.known.clone(), url.to_owned());
+            let known = self.known.clone();
+            let url = url.to_owned();
             fetched
                 .map(move |result| keep(&mut lock(&known), url, result))
                 .boxed()
@@ -96,7 +97,7 @@ impl RevocationLists {
             || before
                 .list
                 .as_ref()
-                .is_some_and(|it| it.is_current(self.site.wall()))
+                .is_some_and(|list| list.is_current(self.site.wall()))
         {
             return before;
         }
@@ -112,7 +113,7 @@ async fn fetch(
     authorities: Arc<Authorities>,
 ) -> Answer<RevocationList> {
     let fetched = UnverifiedList::read(&fetch_foreign(&site, &url, BYTES_MAX).await?)
-        .map_err(|it| it.to_string())?;
+        .map_err(|error| error.to_string())?;
     let verified = match (
         fetched.verify(&named_by, &authorities, site.wall()),
         fetched.signer_url(),

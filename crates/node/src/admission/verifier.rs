@@ -11,7 +11,7 @@ use passport::{
     Authorities, Certificate, Invalid, Kind, Token, Verstat, check_url, is_same_number,
 };
 
-use crate::admission::answers::{Answer, Answers, fetch_foreign, until};
+use crate::admission::lookup_cache::{Answer, LookupCache, fetch_foreign, until};
 use crate::admission::revocation_lists::RevocationLists;
 use crate::site::Site;
 
@@ -19,7 +19,7 @@ use crate::site::Site;
 pub(crate) struct Verifier {
     site: Arc<Site>,
     /// By URL.
-    certificates: Answers<Result<Arc<Certificate>, Invalid>>,
+    certificates: LookupCache<Result<Arc<Certificate>, Invalid>>,
     lists: RevocationLists,
 }
 
@@ -45,7 +45,7 @@ impl Verifier {
         Verifier {
             lists: RevocationLists::new(site.clone()),
             site,
-            certificates: Answers::good_for(CERTIFICATE_GOOD),
+            certificates: LookupCache::ttl(CERTIFICATE_TTL),
         }
     }
 
@@ -55,27 +55,31 @@ impl Verifier {
         let Some(authorities) = &self.site.config.authorities else {
             return Findings::default();
         };
-        let (mut tokens, mut failures) = (Vec::new(), Vec::new());
+        let mut tokens = Vec::new();
+        let mut failures = Vec::new();
         for value in &claim.tokens {
             match Token::read(value) {
                 Ok(token) => tokens.extend(token),
                 Err(why) => failures.push(why.into()),
             }
         }
-        while tokens.iter().any(|it| it.kind() != Kind::Div) {
+        while tokens.iter().any(|token| token.kind() != Kind::Div) {
             // The claims are checked first, so that no certificate is fetched for a token of another call.
             let chain = match self.chain(&tokens, claim) {
                 Ok(chain) => chain,
                 Err(why) => {
                     // After a token was dropped, the gap that it left is not the cause.
-                    failures.extend(failures.is_empty().then_some(why));
+                    if failures.is_empty() {
+                        failures.push(why);
+                    }
                     break;
                 }
             };
             let members = || chain.iter().filter_map(|index| tokens.get(*index));
             let results =
                 join_all(members().map(|token| self.verify_one(token, authorities, end))).await;
-            let (mut remarks, mut dropped) = (Vec::new(), Vec::new());
+            let mut remarks = Vec::new();
+            let mut dropped = Vec::new();
             for (index, result) in chain.iter().zip(results) {
                 match result {
                     Ok(more) => remarks.extend(more),
@@ -99,7 +103,7 @@ impl Verifier {
                 .into_iter()
                 .enumerate()
                 .filter(|(index, _)| !dropped.contains(index))
-                .map(|it| it.1)
+                .map(|(_, token)| token)
                 .collect();
         }
         failed(&failures)
@@ -130,7 +134,7 @@ impl Verifier {
             .world
             .documents
             .as_ref()
-            .is_some_and(|it| it.is_listed(url))
+            .is_some_and(|documents| documents.is_listed(url))
         {
             check_url(url).map_err(|why| Unverified::Unfetched(why.to_string().into()))?;
         }
@@ -167,7 +171,8 @@ impl Verifier {
         authorities: &Arc<Authorities>,
     ) -> impl Future<Output = Answer<Result<Arc<Certificate>, Invalid>>> + use<> {
         self.certificates.of(&self.site, url, || {
-            let (site, authorities) = (self.site.clone(), authorities.clone());
+            let site = self.site.clone();
+            let authorities = authorities.clone();
             let read = move |bytes: Vec<u8>| {
                 Certificate::read(&bytes, &authorities, site.wall()).map(Arc::new)
             };
@@ -182,8 +187,8 @@ impl Verifier {
 fn failed(failures: &[Unverified]) -> Findings {
     let invalid = failures
         .iter()
-        .find(|it| matches!(it, Unverified::Invalid(_)));
-    let why = invalid.or(failures.first()).map(|it| match it {
+        .find(|failure| matches!(failure, Unverified::Invalid(_)));
+    let why = invalid.or(failures.first()).map(|failure| match failure {
         Unverified::Invalid(why) => format!("identity.stir: {why}"),
         Unverified::Unfetched(why) => {
             format!("identity.stir: its certificate can't be fetched: {why}")
@@ -205,5 +210,5 @@ fn failed(failures: &[Unverified]) -> Findings {
 }
 
 /// The time for which a certificate is cached (ATIS-1000074 §5.3.1). Its validity and CRLs are checked for each call.
-const CERTIFICATE_GOOD: Duration = Duration::from_secs(24 * 3_600);
+const CERTIFICATE_TTL: Duration = Duration::from_secs(24 * 3_600);
 pub(super) const CERTIFICATE_BYTES: u64 = 64 << 10;

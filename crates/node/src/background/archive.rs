@@ -18,7 +18,7 @@ use trace::{Found, Passed, Picker, Search, mask, push_record};
 
 use crate::NodeHandle;
 use crate::observe::archive::{Archive, Entry, Stats, known};
-use crate::observe::supply::{Level, SystemResource, SystemResources};
+use crate::observe::system_resources::{Level, SystemResource, SystemResources};
 use crate::site::Site;
 
 /// The retention limits.
@@ -48,7 +48,7 @@ pub fn keep(node: &NodeHandle, directory: PathBuf, limits: Limits) -> io::Result
         is_failing: false,
         stats: stats.clone(),
         clock: site.world.clock.clone(),
-        supplies: site.metrics.supplies.clone(),
+        system: site.metrics.system.clone(),
     };
     // The thread must not keep the node alive: the last owner of the node has to wait for its pending disk writes.
     let writer = Writer {
@@ -120,7 +120,7 @@ struct TraceFiles {
     is_failing: bool,
     stats: Arc<Stats>,
     clock: Arc<dyn Clock>,
-    supplies: Arc<SystemResources>,
+    system: Arc<SystemResources>,
 }
 
 struct Open {
@@ -162,7 +162,7 @@ impl TraceFiles {
 
     fn write(&mut self, records: &[u8]) -> io::Result<()> {
         // Calls need the remaining space: without it, new calls are rejected.
-        if self.supplies.level(SystemResource::Disk) != Level::Good {
+        if self.system.level(SystemResource::Disk) != Level::Good {
             return Err(io::Error::other("little is left of the disk"));
         }
         let now_us = self.clock.wall_us();
@@ -339,7 +339,7 @@ mod tests {
 
     /// A file of another version, one that was torn, and none at all.
     #[test]
-    fn what_is_no_file_of_ours_has_nothing_to_say() {
+    fn foreign_files_are_not_searched() {
         let directory = tempfile::tempdir().expect("a directory");
         assert_eq!(
             find(&directory.path().join("none"), vec![b"a".to_vec()]),

@@ -88,7 +88,7 @@ impl Target {
         let to = self
             .name
             .to_socket_addrs()?
-            .min_by_key(|it| (it.is_ipv6(), *it))
+            .min_by_key(|address| (address.is_ipv6(), *address))
             .ok_or(io::ErrorKind::NotFound)?;
         if self.socket.as_ref().is_none_or(|(_, known)| *known != to) {
             let any: IpAddr = if to.is_ipv4() {

@@ -50,7 +50,7 @@ pub fn watch(node: &NodeHandle, of_homes: BTreeSet<String>) -> io::Result<()> {
             let Some(health) = health.upgrade() else {
                 return;
             };
-            // A request that fails says nothing about the interfaces.
+            // A failed request leaves the health unchanged.
             if let Ok(found) = watch.check(poll == 0) {
                 failed_polls = if found.faults.is_empty() {
                     0
@@ -66,8 +66,8 @@ pub fn watch(node: &NodeHandle, of_homes: BTreeSet<String>) -> io::Result<()> {
     };
     thread::Builder::new()
         .name("banyan-links".to_owned())
-        .spawn(work)
-        .map(drop)
+        .spawn(work)?;
+    Ok(())
 }
 
 struct Watch {

@@ -12,7 +12,7 @@ use env::Clock;
 use machine::{Instant, WallTime};
 use rustix::process::{Resource, getrlimit};
 
-use crate::observe::supply::{Headroom, Level, SystemResource, SystemResources};
+use crate::observe::system_resources::{Headroom, Level, SystemResource, SystemResources};
 use crate::{NodeHandle, World};
 
 /// The interval between checks.
@@ -28,34 +28,35 @@ const JUMP_MIN_MS: i64 = 2_000;
 /// The thread can't be created.
 pub fn watch(node: &NodeHandle, directory: &Path) -> std::io::Result<()> {
     // The thread must not keep the node alive: the last owner of the node has to wait for its pending disk writes.
-    let supplies = std::sync::Arc::downgrade(&node.parts.site.metrics.supplies);
+    let system = std::sync::Arc::downgrade(&node.parts.site.metrics.system);
     let World { clock, .. } = node.parts.site.world.clone();
     let directory = directory.to_owned();
-    let look = move || {
+    let poll = move || {
         let mut last = (clock.now(), clock.wall());
-        while let Some(supplies) = supplies.upgrade() {
-            check(&supplies, &directory);
-            last = check_time(&supplies, &*clock, last);
-            drop(supplies);
+        while let Some(system) = system.upgrade() {
+            check(&system, &directory);
+            last = check_time(&system, &*clock, last);
+            drop(system);
             thread::sleep(EVERY);
         }
     };
     thread::Builder::new()
         .name("banyan-machine".to_owned())
-        .spawn(look)
-        .map(drop)
+        .spawn(poll)?;
+    Ok(())
 }
 
-fn check(supplies: &SystemResources, directory: &Path) {
-    for supply in SystemResource::ALL {
-        let left = match supply {
+fn check(system: &SystemResources, directory: &Path) {
+    for resource in SystemResource::ALL {
+        let left = match resource {
             SystemResource::Disk => disk(directory),
             SystemResource::Files => files(),
             SystemResource::Memory => memory(),
         };
         let left = left.unwrap_or_default();
-        let (before, now) = supplies.note(supply, left);
-        let (what, Headroom { free, size }) = (supply.name(), left);
+        let (before, now) = system.note(resource, left);
+        let what = resource.name();
+        let Headroom { free, size } = left;
         match now {
             _ if now == before => {}
             Level::Good => tracing::info!(what, free, size, "there is enough again"),
@@ -74,8 +75,8 @@ fn check(supplies: &SystemResources, directory: &Path) {
                 "nearly nothing is left: no new calls are taken"
             ),
         }
-        if supply == SystemResource::Disk && now > before {
-            let bytes = supplies.records.load(Ordering::Relaxed);
+        if resource == SystemResource::Disk && now > before {
+            let bytes = system.records.load(Ordering::Relaxed);
             tracing::warn!(
                 bytes,
                 "what call detail records take of the disk; [records] removes old ones"
@@ -86,19 +87,20 @@ fn check(supplies: &SystemResources, directory: &Path) {
 
 /// Records stalls and clock jumps since the last check. Returns the time of this one.
 fn check_time(
-    supplies: &SystemResources,
+    system: &SystemResources,
     clock: &dyn Clock,
     last: (Instant, WallTime),
 ) -> (Instant, WallTime) {
-    let (now, wall) = (clock.now(), clock.wall());
+    let now = clock.now();
+    let wall = clock.wall();
     let passed = now.since(last.0);
     if passed > EVERY + STILL_MIN {
-        supplies.stood_still.fetch_add(1, Ordering::Relaxed);
+        system.stood_still.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(seconds = passed.as_secs(), "this process stood still");
     }
     let ahead_ms = wall.0 - last.1.0 - i64::try_from(passed.as_millis()).unwrap_or(i64::MAX);
     if ahead_ms.abs() > JUMP_MIN_MS {
-        supplies.clock_jumps.fetch_add(1, Ordering::Relaxed);
+        system.clock_jumps.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(seconds = ahead_ms / 1_000, "the machine's clock has jumped");
     }
     (now, wall)
@@ -106,14 +108,14 @@ fn check_time(
 
 /// The disk space available to an unprivileged process.
 fn disk(directory: &Path) -> Option<Headroom> {
-    let it = rustix::fs::statvfs(directory).ok()?;
+    let stat = rustix::fs::statvfs(directory).ok()?;
     // Blocks reserved for root do not count.
-    let size = it
+    let size = stat
         .f_blocks
-        .saturating_sub(it.f_bfree.saturating_sub(it.f_bavail));
+        .saturating_sub(stat.f_bfree.saturating_sub(stat.f_bavail));
     Some(Headroom {
-        free: it.f_bavail * it.f_frsize,
-        size: size * it.f_frsize,
+        free: stat.f_bavail * stat.f_frsize,
+        size: size * stat.f_frsize,
     })
 }
 

@@ -23,34 +23,32 @@ pub struct Keeper {
 /// # Errors
 /// The thread can't be created.
 pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
-    let (cluster, (stop, stopped)) = (node.cluster().clone(), channel());
-    let (supplies, clock) = (
-        node.parts.site.metrics.supplies.clone(),
-        node.parts.site.world.clock.clone(),
-    );
-    let (reporter, site) = (node.parts.reporter.clone(), node.parts.site.clone());
+    let cluster = node.cluster().clone();
+    let (stop, stopped) = channel();
+    let system = node.parts.site.metrics.system.clone();
+    let clock = node.parts.site.world.clock.clone();
+    let reporter = node.parts.reporter.clone();
+    let site = node.parts.site.clone();
     let work = move || {
         crate::world::step_behind_calls();
-        supplies
-            .records
-            .store(cluster.cdr_bytes(), Ordering::Relaxed);
-        let (mut watch, mut tend_at, mut watch_at) =
-            (BillingWatch::default(), clock.now(), clock.now());
+        system.records.store(cluster.cdr_bytes(), Ordering::Relaxed);
+        let mut watch = BillingWatch::default();
+        let mut maintain_at = clock.now();
+        let mut watch_at = clock.now();
         let mut pause = STEP / 10;
         while stopped.recv_timeout(std::mem::replace(&mut pause, STEP))
             == Err(RecvTimeoutError::Timeout)
         {
             // Leaves nearly all CPU time and disk bandwidth to calls.
-            let rested = |began| clock.now() + (clock.now().since(began) * REST).min(6 * PAUSE);
+            let after_pause =
+                |began| clock.now() + (clock.now().since(began) * REST).min(6 * PAUSE);
             let began = clock.now();
-            if began >= tend_at {
+            if began >= maintain_at {
                 let age = age_by_own_clock(retention, reporter.clocks().reached(), clock.wall());
                 let is_busy = cluster.tend_cdrs(Retention { age, ..retention });
-                supplies
-                    .records
-                    .store(cluster.cdr_bytes(), Ordering::Relaxed);
-                tend_at = if is_busy {
-                    rested(began)
+                system.records.store(cluster.cdr_bytes(), Ordering::Relaxed);
+                maintain_at = if is_busy {
+                    after_pause(began)
                 } else {
                     began + PAUSE
                 };
@@ -58,7 +56,7 @@ pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
             let began = clock.now();
             if began >= watch_at {
                 watch.look(&cluster, site.wall());
-                watch_at = rested(began);
+                watch_at = after_pause(began);
             }
         }
     };
@@ -86,7 +84,7 @@ impl Drop for Keeper {
         self.stop = None;
         if let Some(thread) = self.thread.take() {
             // A panic of the thread has already been reported.
-            drop(thread.join());
+            let _ = thread.join();
         }
     }
 }

@@ -43,11 +43,13 @@ impl CallDirectory {
 
     /// Forgets a call.
     pub(crate) fn remove(&mut self, id: CallId, key: &InviteKey) {
-        self.in_setup -= usize::from(
-            self.by_id
-                .remove(&id)
-                .is_some_and(|entry| entry.is_in_setup),
-        );
+        if self
+            .by_id
+            .remove(&id)
+            .is_some_and(|entry| entry.is_in_setup)
+        {
+            self.in_setup -= 1;
+        }
         if self.by_key.get(key) == Some(&id) {
             self.by_key.remove(key);
         }

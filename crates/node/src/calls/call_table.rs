@@ -9,8 +9,8 @@ use ractor::{ActorId, ActorRef};
 use trunk::Name;
 
 use crate::calls::actor::call::Msg;
-use crate::calls::actor::carrier::Carrier;
 use crate::calls::actor::media::{MediaHandle, Session};
+use crate::calls::actor::passivation::Runner;
 use crate::calls::emergency::Committer;
 use crate::calls::tenant_shares::CallPlaces;
 use crate::site::home::Home;
@@ -18,7 +18,7 @@ use crate::site::home::Home;
 /// One live call.
 pub(crate) struct Live {
     /// Its actor, or its state while it has none.
-    pub(crate) carrier: Carrier,
+    pub(crate) runner: Runner,
     /// Its media session, if media is anchored.
     pub(crate) media: Option<(Session, MediaHandle)>,
     /// The key that finds it for a retransmitted INVITE and for CANCEL.
@@ -91,7 +91,7 @@ impl CallTable {
 
     /// The actor that carries a call, unless the call is passivated.
     pub(crate) fn actor(&self, id: CallId) -> Option<ActorRef<Msg>> {
-        self.by_id.get(&id)?.carrier.actor().cloned()
+        self.by_id.get(&id)?.runner.actor().cloned()
     }
 
     /// The call.
@@ -108,7 +108,7 @@ impl CallTable {
     pub(crate) fn by_actor(&self, actor: ActorId) -> Option<CallId> {
         self.by_id
             .iter()
-            .find(|(_, live)| live.carrier.actor().is_some_and(|it| it.get_id() == actor))
+            .find(|(_, live)| live.runner.actor().is_some_and(|own| own.get_id() == actor))
             .map(|(id, _)| *id)
     }
 

@@ -42,7 +42,8 @@ impl Dispatcher {
         common: Common,
         transport: &Arc<TransportLayer>,
     ) -> Dispatcher {
-        let (common, world) = (Arc::new(common), &site.world);
+        let common = Arc::new(common);
+        let world = &site.world;
         let main = Calls::new(
             site.clone(),
             common.clone(),
@@ -72,16 +73,20 @@ impl Dispatcher {
 
     /// Calls may begin from now on.
     pub(crate) async fn start(&self) -> Result<(), SpawnErr> {
-        self.threads().for_each(Calls::open);
-        self.ask_all(|calls, done| drop(done.send(calls.supervisors.start(calls))))
-            .await
-            .into_iter()
-            .collect()
+        for calls in self.threads() {
+            calls.open();
+        }
+        let started = self.ask_all(|calls, done| {
+            let _ = done.send(calls.supervisors.start(calls));
+        });
+        started.await.into_iter().collect()
     }
 
     /// Stops all call and media actors.
     pub(crate) fn stop(&self) {
-        self.threads().for_each(|calls| calls.supervisors.stop());
+        for calls in self.threads() {
+            calls.supervisors.stop();
+        }
     }
 
     /// The calls of the thread that carries this one.
@@ -145,13 +150,13 @@ impl Dispatcher {
     }
 
     /// Sends a message to a call. False if this node does not have it.
-    pub(crate) fn tell(&self, id: CallId, msg: Msg) -> bool {
+    pub(crate) fn send(&self, id: CallId, msg: Msg) -> bool {
         self.of(id).is_some_and(|calls| calls.pass(id, msg))
     }
 
     /// An operator ends a call; false if this node does not carry it.
     pub(crate) fn hang_up(&self, id: CallId) -> bool {
-        self.tell(id, Msg::input(Input::Hangup("operator")))
+        self.send(id, Msg::input(Input::Hangup("operator")))
     }
 
     /// Assigns a call to a thread and starts its actor there.
@@ -172,7 +177,7 @@ impl Dispatcher {
         self.threads()
             .nth(thread)
             .unwrap_or(&self.main)
-            .on_its_thread(move |calls| calls.begin(call));
+            .run_on_thread(move |calls| calls.begin(call));
     }
 
     /// Rebuilds a call of a home from its committed record.
@@ -184,7 +189,9 @@ impl Dispatcher {
     /// A command of a call was applied.
     pub(crate) fn applied(&self, id: CallId, outcome: Outcome) {
         match self.common.emergencies.settle(id, &outcome) {
-            Settled::Other => drop(self.tell(id, Msg::input(Input::Applied(outcome)))),
+            Settled::Other => {
+                self.send(id, Msg::input(Input::Applied(outcome)));
+            }
             Settled::Recorded => {
                 tracing::info!(call = %id, "a majority has recorded what the call did alone");
                 self.recall(id);
@@ -197,7 +204,7 @@ impl Dispatcher {
     /// The outcome of a call's command is unknown: rebuilds the call from its record, or drops it if it has none.
     pub(crate) fn recall(&self, id: CallId) {
         if let Some(calls) = self.of(id) {
-            calls.on_its_thread(move |calls| calls.recall(id));
+            calls.run_on_thread(move |calls| calls.recall(id));
         }
     }
 
@@ -240,7 +247,7 @@ impl Dispatcher {
     pub(crate) fn tick(&self) {
         if !self.further.is_empty() {
             let worked = self.threads().map(|calls| calls.thread.busy()).collect();
-            lock(&self.shares).look(self.main.site.now(), worked);
+            lock(&self.shares).sample(self.main.site.now(), worked);
         }
     }
 
@@ -285,7 +292,7 @@ impl Dispatcher {
     ) -> impl Future<Output = Vec<T>> {
         let ask = |calls: &Arc<Calls>| {
             let (done, answer) = oneshot::channel();
-            calls.on_its_thread(move |calls| work(calls, done));
+            calls.run_on_thread(move |calls| work(calls, done));
             answer
         };
         let answers: Vec<_> = self.threads().map(ask).collect();

@@ -104,31 +104,32 @@ impl Unrecorded {
 
     /// The commands that the calls of this home still have to propose.
     fn unproposed(&mut self, home: HomeId) -> Vec<(CallId, Vec<CallCommand>)> {
-        let ready = self
-            .calls
-            .iter_mut()
-            .filter(|(_, it)| it.home == home && it.awaited == 0);
-        let unproposed = ready.map(|(id, journal)| {
+        let mut unproposed = Vec::new();
+        for (id, journal) in &mut self.calls {
+            if journal.home != home || journal.awaited > 0 {
+                continue;
+            }
             let commands = journal
                 .history
                 .get(journal.proposed..)
                 .unwrap_or_default()
                 .to_vec();
-            (journal.proposed, journal.awaited) = (journal.history.len(), commands.len());
-            (*id, commands)
-        });
+            journal.proposed = journal.history.len();
+            journal.awaited = commands.len();
+            if !commands.is_empty() {
+                unproposed.push((*id, commands));
+            }
+        }
         unproposed
-            .filter(|(_, commands)| !commands.is_empty())
-            .collect()
     }
 
     /// Gives another home to the calls of lost homes of which nothing is proposed.
     fn rehome(&mut self, is_lost: impl Fn(HomeId) -> bool, to: HomeId) {
-        let stranded = self
-            .calls
-            .values_mut()
-            .filter(|it| it.proposed == 0 && is_lost(it.home));
-        stranded.for_each(|journal| journal.home = to);
+        for journal in self.calls.values_mut() {
+            if journal.proposed == 0 && is_lost(journal.home) {
+                journal.home = to;
+            }
+        }
     }
 
     /// A majority has decided on the next of a call's commands.
@@ -194,10 +195,10 @@ impl EmergencyCalls {
 
     /// Registers a call that begins without a majority. False if there are too many.
     pub(crate) fn begin(&self, id: CallId, home: HomeId) -> bool {
-        let mut solo = lock(&self.unrecorded);
-        let has_room = solo.calls.len() < UNRECORDED_MAX;
+        let mut unrecorded = lock(&self.unrecorded);
+        let has_room = unrecorded.calls.len() < UNRECORDED_MAX;
         if has_room {
-            solo.calls.insert(id, Journal::new(home));
+            unrecorded.calls.insert(id, Journal::new(home));
             add(&self.site.metrics.solo);
             tracing::warn!(call = %id, "no majority can be reached: an emergency call goes on without one");
         }
@@ -206,10 +207,13 @@ impl EmergencyCalls {
 
     /// The committer for a call that begins or is rebuilt now.
     pub(crate) fn committer(&self, id: CallId) -> Committer {
-        let solo = lock(&self.unrecorded);
-        solo.calls.get(&id).map_or(Committer::Quorum, |journal| {
-            Committer::Node(journal.recorded.clone())
-        })
+        let unrecorded = lock(&self.unrecorded);
+        unrecorded
+            .calls
+            .get(&id)
+            .map_or(Committer::Quorum, |journal| {
+                Committer::Node(journal.recorded.clone())
+            })
     }
 
     /// Stores a proposal and returns its local outcome, if this node commits the call alone.
@@ -227,7 +231,8 @@ impl EmergencyCalls {
             .iter()
             .max_by_key(|home| self.site.config.is_own(home.media))
         {
-            let (cluster, node) = (&self.site.cluster, Some(self.site.cluster.node()));
+            let cluster = &self.site.cluster;
+            let node = Some(self.site.cluster.node());
             let is_elsewhere =
                 |home: &cluster::state::Home| home.floating().is_some() && home.holder != node;
             let is_lost = |id| cluster.read(|state| state.home(id).is_none_or(is_elsewhere));
@@ -293,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn what_such_a_call_proposes_counts_at_once_and_others_wait() {
+    fn an_unrecorded_call_commits_locally_and_others_do_not() {
         let mut solo = solo();
         assert_eq!(solo.note(id(1), &attempt(2)), Some(Outcome::Target(2)));
         assert_eq!(solo.note(id(1), &cancel()), Some(Outcome::Done));
@@ -301,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_learns_all_of_it_in_order_and_once() {
+    fn the_journal_is_proposed_once_and_in_order() {
         let mut solo = solo();
         solo.note(id(1), &attempt(1));
         solo.note(id(1), &cancel());
@@ -319,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_too_late_for_an_epoch_is_told_again_in_the_next() {
+    fn stale_commands_are_proposed_again_in_the_next_epoch() {
         let mut solo = solo();
         solo.note(id(1), &attempt(1));
         solo.note(id(1), &cancel());
@@ -336,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_others_have_adopted_is_theirs() {
+    fn an_adopted_call_is_given_up() {
         let mut solo = solo();
         solo.note(id(1), &attempt(1));
         solo.note(id(1), &cancel());

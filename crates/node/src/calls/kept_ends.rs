@@ -41,7 +41,7 @@ impl KeptEnds {
             if let Some(holder) = site.cluster.holder_of(id) {
                 send_end(site, holder, id, side, at);
             } else {
-                calls.tell(id, Msg::input(Input::HungUp(side, at)));
+                calls.send(id, Msg::input(Input::HungUp(side, at)));
             }
         }
     }

@@ -27,8 +27,8 @@ use ractor::{ActorId, ActorProcessingErr, ActorRef};
 use trunk::Name;
 
 use crate::calls::actor::call::{Begin, Msg, State};
-use crate::calls::actor::carrier::Carrier;
-use crate::calls::actor::media::{self, MediaHandle, MediaSessions};
+use crate::calls::actor::media::{self, MediaSessions};
+use crate::calls::actor::passivation::Runner;
 use crate::calls::actor::supervisor::Supervisors;
 use crate::calls::call_directory::CallDirectory;
 use crate::calls::call_table::{CallTable, Live};
@@ -82,11 +82,9 @@ pub(crate) struct NewCall {
 impl NewCall {
     /// A call of a home, to be rebuilt from its committed record.
     pub(crate) fn recorded(home: Arc<Home>, record: Arc<CallRecord>) -> NewCall {
-        let (id, key, party) = (
-            record.id,
-            record.admit.key,
-            record.admit.party.name().clone(),
-        );
+        let id = record.id;
+        let key = record.admit.key;
+        let party = record.admit.party.name().clone();
         NewCall {
             id,
             key,
@@ -104,7 +102,7 @@ impl NewCall {
 }
 
 /// The calls of one thread and their dependencies. Other threads change them only through [`Calls::pass`] and
-/// [`Calls::on_its_thread`].
+/// [`Calls::run_on_thread`].
 pub(crate) struct Calls {
     pub(crate) site: Arc<Site>,
     pub(crate) common: Arc<Common>,
@@ -119,7 +117,7 @@ pub(crate) struct Calls {
 
 /// Work that the main thread posts to another thread.
 enum Job {
-    Tell(CallId, Msg),
+    Send(CallId, Msg),
     Do(Work),
 }
 
@@ -149,9 +147,12 @@ impl Calls {
 
     /// Starts the thread's background tasks.
     pub(crate) fn open(self: &Arc<Calls>) {
-        let (world, calls) = (&self.site.world, self.clone());
+        let world = &self.site.world;
+        let calls = self.clone();
         self.outlet.open(&*self.thread, &*world.spawn);
-        let fire = move |call| _ = calls.tell(call, Msg::Due);
+        let fire = move |call| {
+            calls.send(call, Msg::Due);
+        };
         self.thread.spawn(
             "timers",
             Box::pin(
@@ -160,11 +161,12 @@ impl Calls {
                     .run(world.clock.clone(), self.thread.clone(), fire),
             ),
         );
-        let (Some(inbox), calls) = (&self.inbox, self.clone()) else {
-            return;
-        };
+        let Some(inbox) = &self.inbox else { return };
+        let calls = self.clone();
         inbox.open(&*world.spawn, &*self.thread, move |job| match job {
-            Job::Tell(id, msg) => drop(calls.tell(id, msg)),
+            Job::Send(id, msg) => {
+                calls.send(id, msg);
+            }
             Job::Do(work) => work(&calls),
         });
     }
@@ -175,7 +177,7 @@ impl Calls {
     }
 
     /// Runs `work` on the thread of these calls, after everything that the main thread has posted before.
-    pub(crate) fn on_its_thread(
+    pub(crate) fn run_on_thread(
         self: &Arc<Calls>,
         work: impl FnOnce(&Arc<Calls>) + Send + 'static,
     ) {
@@ -188,18 +190,16 @@ impl Calls {
     /// Sends a message to a call from any thread, even if its actor has not started yet.
     pub(crate) fn pass(self: &Arc<Calls>, id: CallId, msg: Msg) -> bool {
         let Some(inbox) = &self.inbox else {
-            return self.tell(id, msg);
+            return self.send(id, msg);
         };
         let is_from_outside =
             matches!(&msg, Msg::Input(input) if matches!(**input, Input::Received { .. }));
-        let is_posted = inbox.post_within(
-            if is_from_outside {
-                QUEUED_MAX
-            } else {
-                usize::MAX
-            },
-            Job::Tell(id, msg),
-        );
+        let items_max = if is_from_outside {
+            QUEUED_MAX
+        } else {
+            usize::MAX
+        };
+        let is_posted = inbox.post_within(items_max, Job::Send(id, msg));
         if !is_posted {
             self.site.metrics.dropped(Drop::Ignored);
         }
@@ -239,39 +239,40 @@ impl Calls {
             begin,
         } = call;
         let committer = self.common.emergencies.committer(id);
-        let carrier = self.spawn_actor(State::new(
+        let runner = self.spawn_actor(State::new(
             &self.site,
             id,
             home.clone(),
             committer.clone(),
             (context, begin),
         ));
-        if carrier.actor().is_none() {
+        if runner.actor().is_none() {
             self.forget(id, Vec::new());
             return lock(&self.common.directory).remove(id, &key);
         }
         let mut table = lock(&self.table);
         match table.get_mut(id) {
             // A successor of an actor that failed.
-            Some(live) => (live.carrier, live.home, live.committer) = (carrier, home, committer),
+            Some(live) => {
+                live.runner = runner;
+                live.home = home;
+                live.committer = committer;
+            }
             None => {
-                let (media, is_over, restored, ports, borrowed, places) = Default::default();
-                table.insert(
-                    id,
-                    Live {
-                        carrier,
-                        media,
-                        key,
-                        is_over,
-                        committer,
-                        home,
-                        party,
-                        restored,
-                        ports,
-                        borrowed,
-                        places,
-                    },
-                );
+                let live = Live {
+                    runner,
+                    media: None,
+                    key,
+                    is_over: false,
+                    committer,
+                    home,
+                    party,
+                    restored: false,
+                    ports: Vec::new(),
+                    borrowed: Vec::new(),
+                    places: None,
+                };
+                table.insert(id, live);
                 add(&self.site.metrics.calls);
             }
         }
@@ -295,7 +296,9 @@ impl Calls {
             None
         };
         match known {
-            Some(outcome) => drop(self.tell(id, Msg::input(Input::Applied(outcome)))),
+            Some(outcome) => {
+                self.send(id, Msg::input(Input::Applied(outcome)));
+            }
             None => self.site.cluster.propose(id, home.id, home.epoch, command),
         }
     }
@@ -306,11 +309,11 @@ impl Calls {
             Event::Answered => tenant_shares::end_setup(self, id),
             Event::Ended(_) | Event::Refused(_) => {
                 tenant_shares::end_setup(self, id);
-                let leaving = lock(&self.table).linger(id);
+                let evicted = lock(&self.table).linger(id);
                 // The evicted call's peer never sent its ACK, and newer calls need the room.
-                leaving
-                    .into_iter()
-                    .for_each(|leaving| self.abandon(leaving));
+                if let Some(evicted) = evicted {
+                    self.abandon(evicted);
+                }
             }
             Event::HostFailed(host, failure) => self.common.failed_hosts.report(host, failure),
             Event::ContactSilent { host, is_probed } => {
@@ -335,7 +338,7 @@ impl Calls {
             return;
         };
         sub(&self.site.metrics.calls);
-        if let Carrier::Passivated(state) = &live.carrier {
+        if let Runner::Passivated(state) = &live.runner {
             self.wheel.set(id, state.deadline(), None);
         }
         if let Some((_, media)) = live.media {
@@ -355,9 +358,9 @@ impl Calls {
         }
         let now = self.site.now();
         live.home.ports.release(now, &live.ports);
-        live.borrowed
-            .iter()
-            .for_each(|(home, ports)| home.ports.release(now, ports));
+        for (home, ports) in &live.borrowed {
+            home.ports.release(now, ports);
+        }
         if !remains.is_empty() {
             self.common.responses.insert(now, remains);
         }
@@ -381,12 +384,11 @@ impl Calls {
             return calls.len();
         }
         // No other node knows an emergency call that began without a majority, so it stays here.
-        let gone = |call: &CallId| !self.is_unrecorded(*call);
-        calls
-            .iter()
-            .copied()
-            .filter(gone)
-            .for_each(|call| self.abandon(call));
+        for &call in &calls {
+            if !self.is_unrecorded(call) {
+                self.abandon(call);
+            }
+        }
         calls.len()
     }
 
@@ -415,7 +417,9 @@ impl Calls {
     /// Starts new actors for the media sessions that had this actor or supervisor. Returns the call of one of them.
     fn restart_media(&self, failed: ActorId) -> Option<CallId> {
         let sessions = self.common.sessions.under(failed);
-        sessions.iter().for_each(MediaHandle::restart);
+        for session in &sessions {
+            session.restart();
+        }
         sessions.first().map(|media| media.session().call)
     }
 
@@ -428,7 +432,7 @@ impl Calls {
                 return;
             };
             // A passivated call has no actor that could have failed.
-            let Some(actor) = live.carrier.actor() else {
+            let Some(actor) = live.runner.actor() else {
                 return;
             };
             (actor.get_id(), std::mem::replace(&mut live.restored, true))
@@ -437,7 +441,7 @@ impl Calls {
         let task = async move {
             calls.site.cluster.barrier().await;
             // Through the main thread's queue, behind the outcomes that were meant for the failed actor.
-            calls.on_its_thread(move |calls| {
+            calls.run_on_thread(move |calls| {
                 if calls.is_with(id, failed) && (again || !calls.restart_from_record(id)) {
                     calls.release(id);
                 }
@@ -451,7 +455,7 @@ impl Calls {
     pub(crate) fn recall(self: &Arc<Calls>, id: CallId) {
         if self.actor(id).is_none() {
             // A passivated call gets an actor to replace.
-            self.tell(id, Msg::Wake);
+            self.send(id, Msg::Wake);
         }
         let Some(actor) = self.actor(id) else { return };
         let calls = self.clone();
@@ -467,7 +471,7 @@ impl Calls {
 
     /// Whether a call still belongs to this actor. Its home may have been lost and regained meanwhile.
     pub(crate) fn is_with(&self, id: CallId, actor: ActorId) -> bool {
-        self.actor(id).is_some_and(|it| it.get_id() == actor)
+        self.actor(id).is_some_and(|own| own.get_id() == actor)
     }
 
     /// Starts a new actor from the call's record. False if there is no record.
@@ -481,7 +485,7 @@ impl Calls {
         // An emergency call of a lost floating home is recorded at another home, and needs ports there.
         let has_moved = lock(&self.table)
             .get(id)
-            .is_some_and(|it| it.home.id != home.id);
+            .is_some_and(|live| live.home.id != home.id);
         if has_moved && let Some(media) = self.release_media(id) {
             media.send(media::Msg::Remove(None));
         }

@@ -18,7 +18,7 @@ const END_MS: u64 = 500;
 const AHEAD: Duration = Duration::from_secs(2);
 
 /// Renews or ends the credit-limited calls of this node.
-pub(crate) fn tend(site: &Site, calls: &Dispatcher) {
+pub(crate) fn enforce(site: &Site, calls: &Dispatcher) {
     limit_rules(site, calls);
     let now = site.cluster.cluster().time();
     let own = own_calls(site, calls);
@@ -42,7 +42,7 @@ pub(crate) fn tend(site: &Site, calls: &Dispatcher) {
             LimitedBy::CapPerDay => "tenant.cap_per_day: the cap is reached",
             _ => "tenant.credit: no money is left",
         };
-        calls.tell(id.original(), Msg::input(Input::Hangup(reason)));
+        calls.send(id.original(), Msg::input(Input::Hangup(reason)));
     }
 }
 
@@ -51,7 +51,8 @@ pub(crate) fn limit_rules(site: &Site, calls: &Dispatcher) {
     if site.world.relay.kernel_rules().is_err() {
         return;
     }
-    let (now, time) = (site.now(), site.cluster.cluster().time());
+    let now = site.now();
+    let time = site.cluster.cluster().time();
     let own = own_calls(site, calls);
     let mut all = site.cluster.read(|state| state.paid_ends(&own));
     // The earliest of a call's reservations comes last, and stays in the map.

@@ -21,7 +21,7 @@ pub(crate) struct SuspendedCalls {
 
 impl SuspendedCalls {
     /// Runs at each maintenance tick.
-    pub(crate) fn tend(&mut self, site: &Site, calls: &Dispatcher) {
+    pub(crate) fn tick(&mut self, site: &Site, calls: &Dispatcher) {
         let resources = site.cluster.resources();
         if !resources.suspensions().ends_any_calls() {
             return;
@@ -46,15 +46,15 @@ impl SuspendedCalls {
             .into_iter()
             .filter_map(|id| site.cluster.record(id))
             .collect();
-        let emergencies = records.iter().filter(|it| it.admit.emergency);
+        let emergencies = records.iter().filter(|record| record.admit.emergency);
         let transferred: BTreeSet<CallId> = emergencies
-            .filter_map(|it| Some(it.admit.facts.link?.call))
+            .filter_map(|record| Some(record.admit.facts.link?.call))
             .collect();
         for record in records
             .iter()
-            .filter(|it| must_end(it, &resources) && !transferred.contains(&it.id))
+            .filter(|record| must_end(record, &resources) && !transferred.contains(&record.id))
         {
-            calls.tell(record.id, Msg::input(Input::Hangup("suspended")));
+            calls.send(record.id, Msg::input(Input::Hangup("suspended")));
         }
     }
 }
@@ -62,16 +62,19 @@ impl SuspendedCalls {
 /// Whether a call has a leg to such a trunk or is forwarded by it, and is no emergency call.
 fn must_end(record: &CallRecord, resources: &Resources) -> bool {
     let last = record.attempts.last();
-    let forwarded = last.and_then(|it| it.forwarded.as_deref());
+    let forwarded = last.and_then(|attempt| attempt.forwarded.as_deref());
     // A transfer gives a side another party, while the first one may still pay.
     let present = [Side::Ingress, Side::Egress].map(|side| record.party(side));
-    let parties = [Some(&record.admit.party), last.map(|it| &it.party)]
-        .into_iter()
-        .chain(present)
-        .flatten();
+    let parties = [
+        Some(&record.admit.party),
+        last.map(|attempt| &attempt.party),
+    ]
+    .into_iter()
+    .chain(present)
+    .flatten();
     let mut trunks = parties
         .filter_map(Party::trunk)
-        .chain(forwarded.map(|it| &it.trunk));
+        .chain(forwarded.map(|leg| &leg.trunk));
     // The tenant pays on if its trunk is deleted during the call.
     let payers = [
         record.admit.plan.tenant.as_ref(),
@@ -86,7 +89,7 @@ fn must_end(record: &CallRecord, resources: &Resources) -> bool {
     is_suspended
         && !record.admit.emergency
         && !forwarded
-            .is_some_and(|it| trunk::DialPlan::is_emergency(resources, &it.trunk, &it.called))
+            .is_some_and(|leg| trunk::DialPlan::is_emergency(resources, &leg.trunk, &leg.called))
 }
 
 /// The most ticks between two rounds.

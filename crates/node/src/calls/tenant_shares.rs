@@ -41,7 +41,8 @@ pub(crate) struct CallPlaces {
 
 /// The setting of a limit on the node's calls of which a tenant's new call would exceed its share.
 pub(super) fn exceeded_share(calls: &Calls, tenant: &Name) -> Option<&'static str> {
-    let (pools, limits) = (&calls.common.pools, &calls.site.config.overload);
+    let pools = &calls.common.pools;
+    let limits = &calls.site.config.overload;
     let (live, unanswered) = lock(&calls.common.directory).load();
     // The directory has the new call already.
     let free = |limit: usize, used: usize| limit.saturating_sub(used.saturating_sub(1));
@@ -107,7 +108,8 @@ pub(super) fn count_transcoding(calls: &Calls, id: CallId, index: u8, entry: &Re
         places.transcoded_streams & !bit
     };
     if streams != places.transcoded_streams {
-        let (tenant, count) = (places.tenant.clone(), streams.count_ones() as usize);
+        let tenant = places.tenant.clone();
+        let count = streams.count_ones() as usize;
         places.transcoded_streams = streams;
         places.transcoding = Some(calls.common.pools.transcoding.hold(Some(tenant), count));
     }

@@ -17,7 +17,7 @@ pub(crate) struct ThreadShares {
     /// The position in the current round.
     turn: u32,
     /// The time of the last sample, and each thread's CPU time until then.
-    looked: (Instant, Vec<Duration>),
+    last_sample: (Instant, Vec<Duration>),
 }
 
 /// Calls in a round, where shares follow the load.
@@ -25,7 +25,7 @@ const ROUND: u32 = 64;
 /// In per cent of its time: above this a thread gives shares away,
 const BUSY: u32 = 75;
 /// below this it has room for more,
-const ROOMY: u32 = 55;
+const HAS_ROOM: u32 = 55;
 /// and below this it takes those of later threads back.
 const IDLE: u32 = 40;
 /// One share moves for each such percentage of difference.
@@ -41,12 +41,12 @@ impl ThreadShares {
                 ROUND * u32::from(thread == 0)
             }
         };
-        let looked = (Instant::ZERO, vec![Duration::ZERO; threads]);
+        let last_sample = (Instant::ZERO, vec![Duration::ZERO; threads]);
         ThreadShares {
             shares: (0..threads).map(share).collect(),
             is_even,
             turn: 0,
-            looked,
+            last_sample,
         }
     }
 
@@ -62,18 +62,24 @@ impl ThreadShares {
     }
 
     /// Takes a sample of each thread's total CPU time.
-    pub(crate) fn look(&mut self, now: Instant, worked: Vec<Duration>) {
-        let passed = now.since(self.looked.0).as_micros().max(1);
+    pub(crate) fn sample(&mut self, now: Instant, cpu_times: Vec<Duration>) {
+        let passed = now.since(self.last_sample.0).as_micros().max(1);
         let percent = |(until_now, before): (&Duration, &Duration)| {
             (until_now.saturating_sub(*before).as_micros() * 100 / passed).min(100) as u32
         };
-        let loads: Vec<u32> = worked.iter().zip(&self.looked.1).map(percent).collect();
-        self.looked = (now, worked);
-        if let Some((from, to, count)) = self.wanted(&loads).filter(|_| !self.is_even)
+        let loads: Vec<u32> = cpu_times
+            .iter()
+            .zip(&self.last_sample.1)
+            .map(percent)
+            .collect();
+        self.last_sample = (now, cpu_times);
+        if !self.is_even
+            && let Some((from, to, count)) = self.wanted(&loads)
             && let Ok([from, to]) = self.shares.get_disjoint_mut([from, to])
         {
             let count = count.min(*from);
-            (*from, *to) = (*from - count, *to + count);
+            *from -= count;
+            *to += count;
         }
     }
 
@@ -84,7 +90,7 @@ impl ThreadShares {
             || all().filter(|(thread, _)| self.shares.get(*thread).is_some_and(|share| *share > 0));
         let (busiest, most) = in_use().max_by_key(|(_, load)| *load)?;
         if most > BUSY {
-            let roomy = all().find(|(_, load)| *load < ROOMY);
+            let roomy = all().find(|(_, load)| *load < HAS_ROOM);
             let (to, load) = roomy.or_else(|| all().min_by_key(|(_, load)| *load))?;
             return Some((busiest, to, (most - load) / STEP));
         }
@@ -104,22 +110,24 @@ mod tests {
         let mut loads = Vec::new();
         for _ in 0..100 {
             let mut calls = vec![0; shares.shares.len()];
-            (0..ROUND).for_each(|_| calls[shares.next()] += 1);
+            for _ in 0..ROUND {
+                calls[shares.next()] += 1;
+            }
             loads = calls.iter().map(|calls| calls * percent / ROUND).collect();
             loads[0] += percent / 10;
-            let (at, before) = shares.looked.clone();
+            let (at, before) = shares.last_sample.clone();
             let tick = Duration::from_millis(50);
-            let worked = before
+            let cpu_times = before
                 .iter()
                 .zip(&loads)
                 .map(|(before, load)| *before + tick * *load.min(&100) / 100);
-            shares.look(at + tick, worked.collect());
+            shares.sample(at + tick, cpu_times.collect());
         }
         loads
     }
 
     #[test]
-    fn a_main_thread_that_has_time_wakes_no_other() {
+    fn calls_stay_on_an_idle_main_thread() {
         assert_eq!(settled(&mut ThreadShares::new(4, false), 60), [66, 0, 0, 0]);
     }
 
@@ -137,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn where_all_are_busy_none_is_overloaded_while_another_has_time() {
+    fn load_is_balanced_when_all_threads_are_busy() {
         let loads = settled(&mut ThreadShares::new(2, false), 170);
         assert!(
             loads.iter().all(|load| (85..=100).contains(load)),

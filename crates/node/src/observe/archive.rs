@@ -103,7 +103,8 @@ impl Archive {
 
     /// Searches the files for the call with one of these names.
     pub(crate) async fn find(&self, names: Vec<Vec<u8>>) -> Found {
-        let (directory, find) = (self.directory.clone(), self.find);
+        let directory = self.directory.clone();
+        let find = self.find;
         // A search that panicked has found nothing.
         tokio::task::spawn_blocking(move || find(&directory, names))
             .await

@@ -47,7 +47,7 @@ impl Attempts {
         let all: Vec<_> = self
             .0
             .iter()
-            .map(|(name, it)| (format!("gateway=\"{name}\""), it))
+            .map(|(name, gateway)| (format!("gateway=\"{name}\""), gateway))
             .collect();
         let help = "attempts at each gateway in calls that have ended, by result and SIP status";
         header(out, "gateway_attempts_total", help, "counter");
@@ -64,8 +64,9 @@ impl Attempts {
             "PDD: from the INVITE to a gateway until its first 18x or its answer",
             "histogram",
         );
-        all.iter()
-            .for_each(|(label, it)| it.delay.write(out, name, label, &DELAYS_MS));
+        for (label, gateway) in &all {
+            gateway.delay.write(out, name, label, &DELAYS_MS);
+        }
         let name = "gateway_call_duration_seconds";
         header(
             out,
@@ -73,8 +74,9 @@ impl Attempts {
             "ACD: from a gateway's answer to the end of the call",
             "histogram",
         );
-        all.iter()
-            .for_each(|(label, it)| it.duration.write(out, name, label, &DURATIONS_MS));
+        for (label, gateway) in &all {
+            gateway.duration.write(out, name, label, &DURATIONS_MS);
+        }
     }
 }
 
@@ -90,8 +92,8 @@ pub(crate) fn write_demotions(state: &State, out: &mut String) {
         .resources()
         .gateways
         .values()
-        .filter(|it| it.quality.is_on())
-        .map(|it| &it.name)
+        .filter(|gateway| gateway.quality.is_on())
+        .map(|gateway| &gateway.name)
     {
         let is_demoted = u8::from(state.demotion(name).is_some());
         let _ = writeln!(

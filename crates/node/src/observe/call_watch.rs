@@ -41,19 +41,20 @@ impl<T> CallWatch<T> {
     /// Subscribes, replacing any earlier subscriber. The stream ends when more than `waiting_max` items are queued, or
     /// when it is dropped.
     pub(crate) fn begin(&self, waiting_max: usize) -> Receiver<T> {
-        let (sender, news) = sync_channel(waiting_max);
+        let (sender, receiver) = sync_channel(waiting_max);
         *lock(&self.to) = Some(sender);
         self.is_on.store(true, Ordering::Release);
-        news
+        receiver
     }
 
-    pub(crate) fn tell(&self, news: impl FnOnce() -> T) {
+    pub(crate) fn publish(&self, change: impl FnOnce() -> T) {
         if !self.is_on.load(Ordering::Acquire) {
             return;
         }
         let mut to = lock(&self.to);
         let Some(sender) = &*to else { return };
-        if let Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) = sender.try_send(news())
+        if let Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) =
+            sender.try_send(change())
         {
             *to = None;
             self.is_on.store(false, Ordering::Release);
@@ -66,21 +67,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_does_not_keep_up_hears_the_end_and_begins_again() {
+    fn a_slow_subscriber_is_dropped_and_can_subscribe_again() {
         let watch = CallWatch::default();
         let mut made = 0;
-        let mut tell = |watch: &CallWatch<u32>| {
-            watch.tell(|| {
+        let mut publish_next = |watch: &CallWatch<u32>| {
+            watch.publish(|| {
                 made += 1;
                 made
             });
         };
-        tell(&watch);
+        publish_next(&watch);
         let news = watch.begin(2);
-        (0..5).for_each(|_| tell(&watch));
+        for _ in 0..5 {
+            publish_next(&watch);
+        }
         assert_eq!(news.iter().collect::<Vec<_>>(), [1, 2], "then it ends");
         let again = watch.begin(2);
-        tell(&watch);
+        publish_next(&watch);
         // The third item overflowed the queue, and without a subscriber no item is built.
         assert_eq!(again.try_recv(), Ok(4));
     }

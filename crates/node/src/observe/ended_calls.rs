@@ -44,7 +44,7 @@ pub(crate) struct EndedCalls {
     listener: OnceLock<SyncSender<EndedCall>>,
     /// Calls that have ended in a shard, until the main group has made their CDRs.
     expected: Mutex<VecDeque<Arc<CallRecord>>>,
-    told: Arc<DeliveryCounts>,
+    counts: Arc<DeliveryCounts>,
 }
 
 impl EndedCalls {
@@ -54,7 +54,7 @@ impl EndedCalls {
         let _ = self.listener.set(sender);
         Audience {
             calls,
-            told: self.told.clone(),
+            told: self.counts.clone(),
         }
     }
 
@@ -66,7 +66,7 @@ impl EndedCalls {
     }
 
     /// A call has ended. `record` is that of the call which ended last.
-    pub(crate) fn tell(&self, cdr: &Arc<Cdr>, record: Option<&Arc<CallRecord>>) {
+    pub(crate) fn publish(&self, cdr: &Arc<Cdr>, record: Option<&Arc<CallRecord>>) {
         let Some(listener) = self.listener.get() else {
             return;
         };
@@ -79,14 +79,12 @@ impl EndedCalls {
                 let at = expected.iter().position(|record| record.id == cdr.id)?;
                 expected.drain(..=at).next_back()
             });
-        if listener
-            .try_send(EndedCall {
-                cdr: cdr.clone(),
-                record,
-            })
-            .is_err()
-        {
-            self.told.lost.fetch_add(1, Ordering::Relaxed);
+        let ended = EndedCall {
+            cdr: cdr.clone(),
+            record,
+        };
+        if listener.try_send(ended).is_err() {
+            self.counts.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
 
@@ -99,8 +97,8 @@ impl EndedCalls {
             "counter",
         );
         for (outcome, count) in [
-            ("delivered", &self.told.delivered),
-            ("lost", &self.told.lost),
+            ("delivered", &self.counts.delivered),
+            ("lost", &self.counts.lost),
         ] {
             let count = count.load(Ordering::Relaxed);
             let _ = writeln!(

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::lock;
-use crate::observe::full::Full;
 use crate::observe::service_metrics::ServiceMetrics;
-use crate::observe::supply::SystemResources;
+use crate::observe::shed_reason::ShedReason;
+use crate::observe::system_resources::SystemResources;
 use crate::observe::tally::Tally;
 
 /// Why a received message was dropped without a response.
@@ -80,7 +80,7 @@ pub struct Metrics {
     /// Call actors that failed.
     pub failed: AtomicU64,
     /// INVITEs shed before they cost anything, by reason.
-    shed: [AtomicU64; Full::ALL.len()],
+    shed: [AtomicU64; ShedReason::ALL.len()],
     /// Messages of peers that broke the protocol.
     pub peer_errors: AtomicU64,
     /// Challenges sent.
@@ -120,7 +120,7 @@ pub struct Metrics {
     /// Failures of recorders, bots and listeners.
     pub(crate) services: Mutex<ServiceMetrics>,
     /// The headroom of system resources.
-    pub(crate) supplies: Arc<SystemResources>,
+    pub(crate) system: Arc<SystemResources>,
 }
 
 #[derive(Debug)]
@@ -148,7 +148,7 @@ impl Metrics {
     }
 
     /// Counts an INVITE refused before it cost anything.
-    pub(crate) fn shed(&self, why: Full) {
+    pub(crate) fn shed(&self, why: ShedReason) {
         if let Some(counter) = self.shed.get(why as usize) {
             add(counter);
         }
@@ -173,7 +173,6 @@ impl Metrics {
     }
 
     /// Appends the node's own metrics in the Prometheus text format.
-    #[expect(clippy::too_many_lines)]
     pub fn write(&self, out: &mut String) {
         let gauges: [(&str, &str, &AtomicU64); 3] = [
             ("calls", "live calls on this node", &self.calls),
@@ -183,7 +182,15 @@ impl Metrics {
         for (name, help, value) in gauges {
             gauge(out, name, help, get(value));
         }
-        let counters: [(&str, &str, &AtomicU64); 29] = [
+        self.write_call_counters(out);
+        self.write_peer_counters(out);
+        self.write_rejections(out);
+        lock(&self.tally).write(out);
+        self.system.write(out);
+    }
+
+    fn write_call_counters(&self, out: &mut String) {
+        let counters = [
             (
                 "requests_received_total",
                 "SIP requests received",
@@ -238,6 +245,15 @@ impl Metrics {
                 "call actors that failed",
                 &self.failed,
             ),
+        ];
+        for (name, help, value) in counters {
+            counter(out, name, help, get(value));
+        }
+    }
+
+    /// The counters about peers: their errors, authentication, registrations, probes, look-ups and media.
+    fn write_peer_counters(&self, out: &mut String) {
+        let counters = [
             (
                 "peer_errors_total",
                 "messages of peers that broke the protocol",
@@ -313,9 +329,6 @@ impl Metrics {
         for (name, help, value) in counters {
             counter(out, name, help, get(value));
         }
-        self.write_rejections(out);
-        lock(&self.tally).write(out);
-        self.supplies.write(out);
     }
 
     fn write_rejections(&self, out: &mut String) {
@@ -338,7 +351,7 @@ impl Metrics {
             "INVITEs refused before they cost anything",
             "counter",
         );
-        for ((_, label), count) in Full::ALL.iter().zip(&self.shed) {
+        for ((_, label), count) in ShedReason::ALL.iter().zip(&self.shed) {
             let _ = writeln!(
                 out,
                 "banyan_invites_shed_total{{reason=\"{label}\"}} {}",
@@ -411,10 +424,10 @@ mod tests {
             metrics.dropped(why);
             assert_eq!(metrics.drops(why), 1);
         }
-        for (index, (why, _)) in Full::ALL.into_iter().enumerate() {
+        for (index, (why, _)) in ShedReason::ALL.into_iter().enumerate() {
             assert_eq!(why as usize, index, "the table is in the order of the enum");
         }
-        metrics.shed(Full::Late);
+        metrics.shed(ShedReason::Late);
         metrics.refused(403);
         let mut text = String::new();
         metrics.write(&mut text);

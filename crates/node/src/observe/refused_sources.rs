@@ -101,9 +101,9 @@ impl Wanted {
             None => uri.host.to_vec(),
         };
         Wanted {
-            method: shown(method.as_ref().map_or(&b""[..], Method::as_bytes)),
-            number: shown(called.and_then(|uri| uri.user).unwrap_or_default()),
-            from: shown(&from.map(address).unwrap_or_default()),
+            method: escape(method.as_ref().map_or(&b""[..], Method::as_bytes)),
+            number: escape(called.and_then(|uri| uri.user).unwrap_or_default()),
+            from: escape(&from.map(address).unwrap_or_default()),
         }
     }
 }
@@ -167,7 +167,7 @@ struct Row {
     written: Option<Instant>,
     /// The rejections that have not been logged, and the time of the last log line.
     unlogged: u64,
-    said: Option<Instant>,
+    logged_at: Option<Instant>,
 }
 
 impl RefusedSources {
@@ -202,7 +202,9 @@ impl RefusedSources {
         row.last = now;
         let is_read = left > 0 && row.written.is_none_or(|at| now.since(at) >= SECOND);
         if is_read {
-            (row.wanted, row.why, row.written) = (wanted(), shown(why.as_bytes()), Some(now));
+            row.wanted = wanted();
+            row.why = escape(why.as_bytes());
+            row.written = Some(now);
         }
         self.second = Some((began, left - usize::from(is_read)));
     }
@@ -236,7 +238,7 @@ impl RefusedSources {
             .values()
             .next()
             .and_then(|key| self.rows.get(key))
-            .is_some_and(|it| it.is_old(now))
+            .is_some_and(|row| row.is_old(now))
         {
             self.forget_oldest();
         }
@@ -250,7 +252,7 @@ impl RefusedSources {
         let due = self
             .rows
             .iter()
-            .filter(|(key, row)| row.is_refusal(key.1, now) && row.is_news(now));
+            .filter(|(key, row)| row.is_refusal(key.1, now) && row.is_due(now));
         let mut due: Vec<(u64, Key)> = due.map(|(key, row)| (row.unlogged, *key)).collect();
         if due.is_empty() {
             return LogBatch::default();
@@ -264,14 +266,15 @@ impl RefusedSources {
         };
         due.truncate(left);
         left -= due.len();
-        let began = self
-            .minute
-            .filter(|_| !is_new)
-            .map_or(now, |(began, _)| began);
+        let began = match self.minute {
+            Some((began, _)) if !is_new => began,
+            _ => now,
+        };
         self.minute = Some((began, left));
         let line = |(count, key): (u64, Key)| {
             let row = self.rows.get_mut(&key)?;
-            (row.unlogged, row.said) = (0, Some(now));
+            row.unlogged = 0;
+            row.logged_at = Some(now);
             Some(Refusal {
                 count,
                 ..row.show(key, now, wall)
@@ -301,7 +304,7 @@ impl Row {
             why: String::new(),
             written: None,
             unlogged: 0,
-            said: None,
+            logged_at: None,
         }
     }
 
@@ -310,10 +313,12 @@ impl Row {
         rule != Rule::NoCredentials || now.since(self.first) >= ANSWER_MAX
     }
 
-    fn is_news(&self, now: Instant) -> bool {
+    fn is_due(&self, now: Instant) -> bool {
         self.unlogged > 0
             && now.since(self.last) < 2 * MINUTE
-            && self.said.is_none_or(|said| now.since(said) >= MINUTE)
+            && self
+                .logged_at
+                .is_none_or(|logged_at| now.since(logged_at) >= MINUTE)
     }
 
     fn is_old(&self, now: Instant) -> bool {
@@ -343,7 +348,7 @@ impl Row {
 
 /// Escapes control characters and invisible characters in untrusted text, so that no terminal or log parser interprets
 /// them.
-fn shown(bytes: &[u8]) -> String {
+fn escape(bytes: &[u8]) -> String {
     let mut out = String::new();
     for c in String::from_utf8_lossy(bytes.get(..BYTES_MAX).unwrap_or(bytes)).chars() {
         match c {
@@ -411,7 +416,7 @@ mod tests {
         let all = sources.list(at(100), WALL);
         let brief: Vec<_> = all
             .iter()
-            .map(|it| (it.source, it.rule.as_str(), it.count))
+            .map(|refusal| (refusal.source, refusal.rule.as_str(), refusal.count))
             .collect();
         assert_eq!(
             brief,
@@ -430,9 +435,10 @@ mod tests {
     }
 
     #[test]
-    fn false_addresses_push_out_the_oldest_and_take_no_more_room() {
+    fn spoofed_sources_evict_the_oldest_entries() {
         let mut sources = RefusedSources::default();
-        let (silent, steady) = (ip("192.0.2.7"), ip("192.0.2.8"));
+        let silent = ip("192.0.2.7");
+        let steady = ip("192.0.2.8");
         note(&mut sources, 0, silent, Rule::UnknownSource);
         for from in 0..10_000 {
             note(&mut sources, 1, number(from), Rule::UnknownSource);
@@ -445,12 +451,12 @@ mod tests {
             (SOURCES_MAX, SOURCES_MAX)
         );
         let listed = sources.list(at(1), WALL);
-        assert!(listed.iter().all(|it| it.source != silent));
+        assert!(listed.iter().all(|refusal| refusal.source != silent));
         assert_eq!(
             listed
                 .iter()
-                .find(|it| it.source == steady)
-                .map(|it| it.count),
+                .find(|refusal| refusal.source == steady)
+                .map(|refusal| refusal.count),
             Some(10)
         );
     }
@@ -459,10 +465,10 @@ mod tests {
     fn the_log_has_a_line_a_minute_for_a_source_and_counts_what_was_between() {
         let mut sources = RefusedSources::default();
         let source = ip("192.0.2.7");
-        let mut said = Vec::new();
+        let mut logged_at = Vec::new();
         for s in 0..150 {
             note(&mut sources, s, source, Rule::UnknownSource);
-            said.extend(
+            logged_at.extend(
                 sources
                     .due_lines(at(s), WALL)
                     .lines
@@ -470,7 +476,7 @@ mod tests {
                     .map(|line| (s, line.count)),
             );
         }
-        assert_eq!(said, [(0, 1), (60, 60), (120, 60)]);
+        assert_eq!(logged_at, [(0, 1), (60, 60), (120, 60)]);
         // The 29 since then are logged when their minute is over, and nothing after that.
         let later: Vec<_> = (150..900)
             .flat_map(|s| sources.due_lines(at(s), WALL).lines)
@@ -485,7 +491,9 @@ mod tests {
     #[test]
     fn many_sources_have_twenty_lines_a_minute_and_the_number_of_the_others() {
         let mut sources = RefusedSources::default();
-        (0..50).for_each(|from| note(&mut sources, 1, number(from), Rule::UnknownSource));
+        for from in 0..50 {
+            note(&mut sources, 1, number(from), Rule::UnknownSource);
+        }
         note(&mut sources, 1, number(49), Rule::UnknownSource);
         let first = sources.due_lines(at(1), WALL);
         assert_eq!((first.lines.len(), first.more), (20, 30));
@@ -502,7 +510,8 @@ mod tests {
 
     #[test]
     fn a_flood_has_its_texts_read_once_a_second_and_five_hundred_times_at_most() {
-        let (mut sources, mut read) = (RefusedSources::default(), 0);
+        let mut sources = RefusedSources::default();
+        let mut read = 0;
         let mut knock = |s, source| {
             let before = read;
             let wanted = || {
@@ -522,9 +531,10 @@ mod tests {
     }
 
     #[test]
-    fn who_answers_a_challenge_was_not_refused_and_who_does_not_was() {
+    fn only_an_unanswered_challenge_counts_as_a_rejection() {
         let mut sources = RefusedSources::default();
-        let (telephone, exchange) = (ip("192.0.2.7"), ip("192.0.2.8"));
+        let telephone = ip("192.0.2.7");
+        let exchange = ip("192.0.2.8");
         note(&mut sources, 0, telephone, Rule::NoCredentials);
         note(&mut sources, 0, exchange, Rule::NoCredentials);
         assert_eq!(
@@ -539,7 +549,7 @@ mod tests {
             sources
                 .list(at(10), WALL)
                 .iter()
-                .map(|it| it.source)
+                .map(|refusal| refusal.source)
                 .collect::<Vec<_>>(),
             [exchange]
         );
@@ -549,7 +559,10 @@ mod tests {
         note(&mut sources, 11, exchange, Rule::WrongCredentials);
         let listed = sources.list(at(30), WALL);
         assert_eq!(
-            listed.iter().map(|it| it.rule.as_str()).collect::<Vec<_>>(),
+            listed
+                .iter()
+                .map(|refusal| refusal.rule.as_str())
+                .collect::<Vec<_>>(),
             ["wrong_credentials"]
         );
     }
@@ -565,38 +578,38 @@ mod tests {
     }
 
     #[test]
-    fn what_was_wanted_is_the_called_number_or_the_account_to_register() {
+    fn the_summary_has_the_called_number_or_the_registering_account() {
         let request = |line: &str, from: &str| {
             format!(
                 "{line} SIP/2.0\r\nVia: SIP/2.0/UDP 192.0.2.7;branch=z9hG4bK-1\r\nFrom: {from};tag=1\r\n\
                  To: <sip:desk-1@example.org>\r\nCall-ID: 1\r\nCSeq: 1 INVITE\r\nContent-Length: 0\r\n\r\n"
             )
         };
-        let it = wanted(&request(
+        let summary = wanted(&request(
             "INVITE sip:+31201234567@example.org",
             "\"Ann\" <sip:ann@192.0.2.7>",
         ));
         assert_eq!(
-            (&*it.method, &*it.number, &*it.from),
+            (&*summary.method, &*summary.number, &*summary.from),
             ("INVITE", "+31201234567", "ann@192.0.2.7")
         );
-        let it = wanted(&request(
+        let summary = wanted(&request(
             "REGISTER sip:example.org",
             "<sip:desk-1@example.org>",
         ));
         assert_eq!(
-            (&*it.method, &*it.number, &*it.from),
+            (&*summary.method, &*summary.number, &*summary.from),
             ("REGISTER", "desk-1", "desk-1@example.org")
         );
     }
 
     #[test]
-    fn nothing_that_a_terminal_obeys_is_kept_and_long_texts_are_cut() {
-        assert_eq!(shown(b"\x1b[2Jann\r\n"), "\\u{1b}[2Jann\\r\\n");
+    fn control_characters_are_escaped_and_long_texts_truncated() {
+        assert_eq!(escape(b"\x1b[2Jann\r\n"), "\\u{1b}[2Jann\\r\\n");
         // Right-to-left override, which turns round what follows.
-        assert_eq!(shown("a\u{202e}b".as_bytes()), "a\\u{202e}b");
-        assert_eq!(shown("Zoë \"z\"".as_bytes()), "Zoë \"z\"");
-        assert_eq!(shown(&[b'7'; 2_000]), "7".repeat(80));
-        assert_eq!(shown(&[0xff, b'a']), "\u{fffd}a");
+        assert_eq!(escape("a\u{202e}b".as_bytes()), "a\\u{202e}b");
+        assert_eq!(escape("Zoë \"z\"".as_bytes()), "Zoë \"z\"");
+        assert_eq!(escape(&[b'7'; 2_000]), "7".repeat(80));
+        assert_eq!(escape(&[0xff, b'a']), "\u{fffd}a");
     }
 }

@@ -36,19 +36,23 @@ impl Tally {
             let rule = rule(&cdr.reason);
             match self.refused.get_mut(rule) {
                 Some(count) => *count += 1,
-                None => drop(self.refused.insert(rule.to_owned(), 1)),
+                None => {
+                    self.refused.insert(rule.to_owned(), 1);
+                }
             }
         }
         self.traffic.add(cdr);
         self.attempts.add(cdr);
         self.queues.add(cdr);
         // The call that forwards another has the same media.
-        let qualities = [cdr.ingress_quality, cdr.egress_quality]
-            .into_iter()
-            .flatten();
-        qualities
-            .filter(|_| !cdr.is_forward())
-            .for_each(|quality| self.add_quality(quality));
+        if !cdr.is_forward() {
+            for quality in [cdr.ingress_quality, cdr.egress_quality]
+                .into_iter()
+                .flatten()
+            {
+                self.add_quality(quality);
+            }
+        }
     }
 
     fn add_quality(&mut self, quality: LegQuality) {
@@ -65,11 +69,9 @@ impl Tally {
                 .iter()
                 .position(|bound| mos_x100 <= *bound)
                 .unwrap_or(SCORES.len());
-            self.scores
-                .iter_mut()
-                .skip(at)
-                .take(1)
-                .for_each(|count| *count += 1);
+            if let Some(count) = self.scores.get_mut(at) {
+                *count += 1;
+            }
             self.score_x100 += u64::from(mos_x100);
             self.jitter_us += u64::from(jitter_us);
         }
@@ -172,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn scores_stand_in_the_first_bucket_that_holds_them() {
+    fn mos_is_counted_in_the_first_matching_bucket() {
         let mut tally = Tally::default();
         for mos_x100 in [430, 431, 500, 0] {
             tally.add_quality(LegQuality {
@@ -193,7 +195,10 @@ mod tests {
             "banyan_rtp_mos_bucket{le=\"+Inf\"} 3",
             "banyan_rtp_jitter_seconds_sum 0.006",
         ] {
-            assert!(text.lines().any(|it| it == line), "{line}\n{text}");
+            assert!(
+                text.lines().any(|written| written == line),
+                "{line}\n{text}"
+            );
         }
     }
 }

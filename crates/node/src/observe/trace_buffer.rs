@@ -72,10 +72,8 @@ impl TraceBuffer {
     ) -> Arc<TraceBuffer> {
         let ring = |memory| Mutex::new(Ring::open(memory));
         let aside = bytes / SET_ASIDE;
-        let calls = match file
-            .filter(|_| bytes > 0)
-            .map(|file| (file, SharedMemory::open(file, bytes - aside)))
-        {
+        let file = if bytes > 0 { file } else { None };
+        let calls = match file.map(|file| (file, SharedMemory::open(file, bytes - aside))) {
             Some((_, Ok(memory))) => Memory::Shared(memory),
             Some((file, Err(error))) => {
                 tracing::warn!(
@@ -164,7 +162,7 @@ impl TraceBuffer {
         }
         let was_on_the_wire =
             head.way != MessageDirection::Unsent && head.remote != call::Flow::INTERNAL;
-        if let Some(collector) = self.collector.get().filter(|_| was_on_the_wire) {
+        if was_on_the_wire && let Some(collector) = self.collector.get() {
             // Messages are dropped if the collector falls behind.
             let _ = collector.try_send((head, message.to_vec()));
         }
@@ -182,13 +180,13 @@ impl TraceBuffer {
         // It is never closed.
         let _turn = self.searches.acquire().await;
         let Some(archive) = self.archive.get() else {
-            return self.remember(names).await;
+            return self.find_in_memory(names).await;
         };
-        let found = self.remember(names.clone()).await;
+        let found = self.find_in_memory(names.clone()).await;
         found.with(&archive.find(names).await)
     }
 
-    async fn remember(&self, names: Vec<Vec<u8>>) -> Found {
+    async fn find_in_memory(&self, names: Vec<Vec<u8>>) -> Found {
         let mut search = Search::new(names);
         let mut piece = Vec::with_capacity(PIECE);
         let displaced = self.displaced();
@@ -216,7 +214,8 @@ impl TraceBuffer {
         let Some(since_us) = self.since_us() else {
             return Vec::new();
         };
-        let (mut records, mut piece) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut piece = Vec::new();
         let mut from = 0;
         loop {
             let Some(span) = lock(&self.reserve).ring().copy(from, PIECE, &mut piece) else {

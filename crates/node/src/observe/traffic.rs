@@ -71,7 +71,9 @@ impl<const N: usize> Times<N> {
             .iter()
             .position(|bound| ms <= *bound)
             .and_then(|at| self.counts.get_mut(at));
-        slot.into_iter().for_each(|count| *count += 1);
+        if let Some(count) = slot {
+            *count += 1;
+        }
         self.count += 1;
         self.sum_ms += ms;
     }
@@ -123,7 +125,9 @@ struct RtpStats {
 impl Calls {
     fn add(&mut self, cdr: &Cdr) {
         let outcome = self.outcomes.get_mut(Outcome::of(cdr) as usize);
-        outcome.into_iter().for_each(|count| *count += 1);
+        if let Some(count) = outcome {
+            *count += 1;
+        }
         // Without an 18x, post-dial delay ends at the 200.
         if let Some(progress_at) = cdr.ringing_at.or(cdr.answered_at) {
             let delay = u64::try_from(progress_at.0 - cdr.started_at.0).unwrap_or(0);
@@ -179,7 +183,9 @@ impl Traffic {
             cdr.egress_quality
         };
         // The call that forwards another has the same media.
-        if let Some(quality) = quality.filter(|_| !cdr.is_forward()) {
+        if !cdr.is_forward()
+            && let Some(quality) = quality
+        {
             calls.add_quality(quality);
         }
     }
@@ -194,12 +200,12 @@ impl Traffic {
         let trunks: Vec<_> = self
             .trunks
             .iter()
-            .map(|(it, calls)| (format!("trunk=\"{it}\""), calls))
+            .map(|(name, calls)| (format!("trunk=\"{name}\""), calls))
             .collect();
         let gateways: Vec<_> = self
             .gateways
             .iter()
-            .map(|(it, calls)| (format!("gateway=\"{it}\""), calls))
+            .map(|(name, calls)| (format!("gateway=\"{name}\""), calls))
             .collect();
         header(
             out,
@@ -207,14 +213,14 @@ impl Traffic {
             "calls of each trunk that have ended, by outcome",
             "counter",
         );
-        trunks
-            .iter()
-            .for_each(|(label, it)| it.write_outcomes(out, "trunk_calls_total", label));
+        for (label, calls) in &trunks {
+            calls.write_outcomes(out, "trunk_calls_total", label);
+        }
         let help = "calls of each gateway that have ended, by outcome; a call that tried several counts for the last";
         header(out, "gateway_calls_total", help, "counter");
-        gateways
-            .iter()
-            .for_each(|(label, it)| it.write_outcomes(out, "gateway_calls_total", label));
+        for (label, calls) in &gateways {
+            calls.write_outcomes(out, "gateway_calls_total", label);
+        }
         let name = "post_dial_delay_seconds";
         header(
             out,
@@ -222,14 +228,14 @@ impl Traffic {
             "from a trunk's INVITE until it rang or was answered",
             "histogram",
         );
-        trunks
-            .iter()
-            .for_each(|(label, it)| it.delay.write(out, name, label, &DELAYS_MS));
+        for (label, calls) in &trunks {
+            calls.delay.write(out, name, label, &DELAYS_MS);
+        }
         let name = "gateway_post_dial_delay_seconds";
         header(out, name, "the same by gateway", "histogram");
-        gateways
-            .iter()
-            .for_each(|(label, it)| it.delay.write(out, name, label, &DELAYS_MS));
+        for (label, calls) in &gateways {
+            calls.delay.write(out, name, label, &DELAYS_MS);
+        }
         let name = "call_duration_seconds";
         header(
             out,
@@ -237,19 +243,19 @@ impl Traffic {
             "from the answer to the end of each trunk's calls",
             "histogram",
         );
-        trunks
-            .iter()
-            .for_each(|(label, it)| it.duration.write(out, name, label, &DURATIONS_MS));
-        write_sound(out, &gateways);
+        for (label, calls) in &trunks {
+            calls.duration.write(out, name, label, &DURATIONS_MS);
+        }
+        write_rtp(out, &gateways);
     }
 }
 
-fn write_sound(out: &mut String, gateways: &[(String, &Calls)]) {
+fn write_rtp(out: &mut String, gateways: &[(String, &Calls)]) {
     let rtp = || {
         gateways
             .iter()
-            .map(|(label, it)| (label, &it.rtp))
-            .filter(|(_, it)| it.packets > 0)
+            .map(|(label, calls)| (label, &calls.rtp))
+            .filter(|(_, rtp)| rtp.packets > 0)
     };
     header(
         out,
@@ -257,11 +263,11 @@ fn write_sound(out: &mut String, gateways: &[(String, &Calls)]) {
         "RTP packets received from each gateway",
         "counter",
     );
-    for (label, it) in rtp() {
+    for (label, rtp) in rtp() {
         let _ = writeln!(
             out,
             "banyan_gateway_rtp_packets_total{{{label}}} {}",
-            it.packets
+            rtp.packets
         );
     }
     header(
@@ -270,22 +276,26 @@ fn write_sound(out: &mut String, gateways: &[(String, &Calls)]) {
         "RTP packets that were missing among them",
         "counter",
     );
-    for (label, it) in rtp() {
+    for (label, rtp) in rtp() {
         let _ = writeln!(
             out,
             "banyan_gateway_rtp_packets_lost_total{{{label}}} {}",
-            it.lost
+            rtp.lost
         );
     }
     let help = "estimated opinion score of what each gateway sends, 1 to 5";
     header(out, "gateway_rtp_mos", help, "summary");
-    for (label, it) in rtp().filter(|(_, it)| it.scored > 0) {
+    for (label, rtp) in rtp().filter(|(_, rtp)| rtp.scored > 0) {
         let _ = writeln!(
             out,
             "banyan_gateway_rtp_mos_sum{{{label}}} {}",
-            it.score_x100 as f64 / 100.0
+            rtp.score_x100 as f64 / 100.0
         );
-        let _ = writeln!(out, "banyan_gateway_rtp_mos_count{{{label}}} {}", it.scored);
+        let _ = writeln!(
+            out,
+            "banyan_gateway_rtp_mos_count{{{label}}} {}",
+            rtp.scored
+        );
     }
 }
 
@@ -400,9 +410,9 @@ mod tests {
             rejected("office", 503),
             rejected("shop", 603),
         ];
-        all.iter()
-            .chain([&cancelled, &refused])
-            .for_each(|cdr| traffic.add(cdr));
+        for cdr in all.iter().chain([&cancelled, &refused]) {
+            traffic.add(cdr);
+        }
         let text = text(&mut traffic, &["office", "shop"]);
         for line in [
             "banyan_trunk_calls_total{trunk=\"office\",outcome=\"answered\"} 1",
@@ -414,7 +424,10 @@ mod tests {
             "banyan_gateway_calls_total{gateway=\"carrier\",outcome=\"answered\"} 1",
             "banyan_gateway_calls_total{gateway=\"carrier\",outcome=\"failed_6xx\"} 1",
         ] {
-            assert!(text.lines().any(|it| it == line), "{line}\n{text}");
+            assert!(
+                text.lines().any(|written| written == line),
+                "{line}\n{text}"
+            );
         }
         assert!(
             !text.contains("outcome=\"refused\"} 0")
@@ -423,15 +436,15 @@ mod tests {
     }
 
     #[test]
-    fn delay_duration_and_sound_are_those_of_answered_calls() {
+    fn pdd_duration_and_rtp_are_counted_for_answered_calls() {
         let mut traffic = Traffic::default();
-        [
+        for cdr in [
             answered("office"),
             answered("office"),
             rejected("office", 486),
-        ]
-        .iter()
-        .for_each(|it| traffic.add(it));
+        ] {
+            traffic.add(&cdr);
+        }
         let text = text(&mut traffic, &["office"]);
         for line in [
             "banyan_post_dial_delay_seconds_bucket{trunk=\"office\",le=\"1\"} 0",
@@ -445,23 +458,27 @@ mod tests {
             "banyan_gateway_rtp_mos_sum{gateway=\"carrier\"} 8.8",
             "banyan_gateway_rtp_packets_lost_total{gateway=\"carrier\"} 4",
         ] {
-            assert!(text.lines().any(|it| it == line), "{line}\n{text}");
+            assert!(
+                text.lines().any(|written| written == line),
+                "{line}\n{text}"
+            );
         }
     }
 
     #[test]
-    fn quiet_trunks_have_no_line_and_deleted_ones_none_any_more() {
+    fn idle_and_deleted_trunks_have_no_series() {
         let names: Vec<String> = (0..1_000).map(|number| format!("trunk-{number}")).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let mut traffic = Traffic::default();
         let empty = text(&mut traffic, &names).len();
-        names
-            .iter()
-            .take(10)
-            .for_each(|name| traffic.add(&answered(name)));
+        for name in names.iter().take(10) {
+            traffic.add(&answered(name));
+        }
         let few = text(&mut traffic, &names);
         assert!(few.len() < empty + 20_000, "{} and {empty}", few.len());
-        names.iter().for_each(|name| traffic.add(&answered(name)));
+        for name in &names {
+            traffic.add(&answered(name));
+        }
         let all = text(&mut traffic, &names).len();
         assert!(all < empty + 1_500_000, "{all}");
         assert!(!text(&mut traffic, &["trunk-7"]).contains("trunk-8"));

@@ -18,15 +18,11 @@ impl Unmatched {
         if !cdr.reason.starts_with("number: ") || !self.has_line(now) {
             return;
         }
-        let (caller, number, from) = (
-            cdr.trunk.as_ref().or(cdr.gateway.as_ref()),
-            &cdr.facts.to,
-            &cdr.facts.from,
-        );
-        let (caller, status) = (
-            caller.map(ToString::to_string).unwrap_or_default(),
-            cdr.sip_status,
-        );
+        let caller = cdr.trunk.as_ref().or(cdr.gateway.as_ref());
+        let number = &cdr.facts.to;
+        let from = &cdr.facts.from;
+        let caller = caller.map(ToString::to_string).unwrap_or_default();
+        let status = cdr.sip_status;
         // Strings are logged in quotes, so that text from a caller can't imitate a log field.
         tracing::info!(
             caller,

@@ -15,7 +15,7 @@ use transport::Standing;
 use trunk::settings::{Access, Nat};
 use trunk::{Host, Party, Reject, Share, Transport, Trunk};
 
-use crate::admission::authenticator::{Admission, Authenticator, Caller, is_address_of};
+use crate::admission::authenticator::{Admission, Authenticator, Identification, is_address_of};
 use crate::admission::overload::Overload;
 use crate::admission::refusals;
 use crate::admission::responder::{Responder, rules_of};
@@ -68,7 +68,8 @@ impl AccountRegistrations {
         authenticator: Arc<Authenticator>,
         responder: Arc<Responder>,
     ) -> AccountRegistrations {
-        let (waiting, places) = (Mutex::default(), Pool::new(Share::THREE_QUARTERS));
+        let waiting = Mutex::default();
+        let places = Pool::new(Share::THREE_QUARTERS);
         AccountRegistrations {
             site,
             lease,
@@ -88,24 +89,24 @@ impl AccountRegistrations {
         if self.lease.is_cut_off() {
             return self.overload.refuse_unleased(incoming);
         }
-        if self.overload.full().is_some() {
-            return self.responder.refuse_for_now(incoming);
+        if self.overload.shed_reason().is_some() {
+            return self.responder.refuse_overloaded(incoming);
         }
         match self.authenticator.identify(incoming) {
-            Caller::Admitted(Admission {
+            Identification::Admitted(Admission {
                 party,
                 proof: Some(proof),
                 ..
             }) => {
                 self.registrant(incoming, &party, proof);
             }
-            Caller::Challenged(challenges) => {
+            Identification::Challenged(challenges) => {
                 self.responder.ask_for_credentials(incoming, &challenges)
             }
-            Caller::Refused(answer) => self.responder.refuse_with(incoming, &answer),
-            Caller::Admitted(_) => self.reject(incoming, &Reject::NotIdentified),
-            Caller::Unknown => self.site.metrics.dropped(Drop::UnknownSource),
-            Caller::Banned => self.site.metrics.dropped(Drop::Banned),
+            Identification::Refused(answer) => self.responder.refuse_with(incoming, &answer),
+            Identification::Admitted(_) => self.reject(incoming, &Reject::NotIdentified),
+            Identification::Unknown => self.site.metrics.dropped(Drop::UnknownSource),
+            Identification::Banned => self.site.metrics.dropped(Drop::Banned),
         }
     }
 
@@ -148,7 +149,11 @@ impl AccountRegistrations {
             return;
         }
         let index = usize::from(*account).saturating_sub(1);
-        let Some(username) = trunk.accounts.get(index).map(|it| it.username.clone()) else {
+        let Some(username) = trunk
+            .accounts
+            .get(index)
+            .map(|account| account.username.clone())
+        else {
             return;
         };
         let to = incoming
@@ -214,13 +219,15 @@ impl AccountRegistrations {
                 .is_none_or(|tenant| self.places.allows(tenant, 1, free));
             if free == 0 || (resources.has_shares() && !is_within_share) {
                 drop(waiting);
-                return self.responder.refuse_for_now(incoming);
+                return self.responder.refuse_overloaded(incoming);
             }
             waiting.insert(key);
         }
-        let (registrations, message, flow) =
-            (self.clone(), incoming.message.to_owned(), incoming.flow);
-        let (home, place) = (incoming.home.clone(), self.places.hold(tenant, 1));
+        let registrations = self.clone();
+        let message = incoming.message.to_owned();
+        let flow = incoming.flow;
+        let home = incoming.home.clone();
+        let place = self.places.hold(tenant, 1);
         let recorded = async move {
             let outcome = registrations
                 .site
@@ -261,7 +268,7 @@ impl AccountRegistrations {
                 add(&self.site.metrics.replays);
                 return match self.authenticator.identify(&incoming) {
                     // This node has applied the nonce use by now, too.
-                    Caller::Challenged(challenges) => {
+                    Identification::Challenged(challenges) => {
                         self.responder.ask_for_credentials(&incoming, &challenges)
                     }
                     _ => self.reject(&incoming, &Reject::NotIdentified),
@@ -271,7 +278,7 @@ impl AccountRegistrations {
             Registered::OutOfOrder => (500, incoming.stateless().plain(&incoming.message, 500)),
             Registered::Unknown => return self.reject(&incoming, &Reject::NotIdentified),
         };
-        if let Some(flow) = self.responder.way_back(&incoming) {
+        if let Some(flow) = self.responder.response_flow(&incoming) {
             self.responder.remember(Remains {
                 key,
                 flow,
@@ -289,13 +296,15 @@ impl AccountRegistrations {
 /// Builds the 200 with all bindings of the account, and the Path of this REGISTER's (RFC 3261 §10.3, step 8; RFC 3327 §5.3).
 fn bound(incoming: &Incoming<'_>, bindings: &[Arc<Binding>], now: ClusterTime) -> Bytes {
     let message = &incoming.message;
-    let is_own = |it: &&Arc<Binding>| {
+    let is_own = |binding: &&Arc<Binding>| {
         message
             .call_id()
-            .is_ok_and(|id| id == it.call_id.as_bytes())
-            && message.cseq().is_ok_and(|(cseq, _)| cseq == it.cseq)
+            .is_ok_and(|id| id == binding.call_id.as_bytes())
+            && message.cseq().is_ok_and(|(cseq, _)| cseq == binding.cseq)
     };
-    let own = bindings.iter().find(|it| bindings.len() == 1 || is_own(it));
+    let own = bindings
+        .iter()
+        .find(|binding| bindings.len() == 1 || is_own(binding));
     incoming.stateless().with(message, 200, |writer| {
         for binding in bindings {
             let mut parameters = b">;expires=".to_vec();
@@ -308,7 +317,7 @@ fn bound(incoming: &Incoming<'_>, bindings: &[Arc<Binding>], now: ClusterTime) -
                 &[b"<", binding.place.contact.as_bytes(), &parameters],
             );
         }
-        for path in own.iter().flat_map(|it| &it.place.path) {
+        for path in own.iter().flat_map(|binding| &binding.place.path) {
             writer.header(Name::Path, &[path.as_bytes()]);
         }
     })
@@ -379,10 +388,10 @@ fn updates(
     let mut all: Vec<ContactUpdate> = Vec::new();
     for contact in contacts {
         let update = update(incoming, trunk, contact, header, at)?;
-        all.retain(|it| it.contact != update.contact);
+        all.retain(|earlier| earlier.contact != update.contact);
         all.push(update);
     }
-    all.sort_by_key(|it| std::cmp::Reverse(it.device.q));
+    all.sort_by_key(|update| std::cmp::Reverse(update.device.q));
     Ok(all)
 }
 
@@ -424,14 +433,14 @@ fn device(address: &NameAddr<'_>) -> Device {
             address
                 .params
                 .get(name)
-                .filter(|it| !it.is_empty() && it.len() <= PARAMETER_MAX),
+                .filter(|value| !value.is_empty() && value.len() <= PARAMETER_MAX),
         )
     };
     let q = get(b"q")
         .and_then(|q| q.parse::<f32>().ok())
         .filter(|q| (0.0..=1.0).contains(q));
-    let instance =
-        get(b"+sip.instance").map(|it| format!("{it};{}", get(b"reg-id").unwrap_or_default()));
+    let instance = get(b"+sip.instance")
+        .map(|instance| format!("{instance};{}", get(b"reg-id").unwrap_or_default()));
     Device {
         id: 0,
         q: q.map_or(1000, |q| (q * 1000.0).round() as u16),
@@ -459,15 +468,17 @@ fn place(
     wanted: u32,
     at: WallTime,
 ) -> Result<Place, Bad> {
-    let (message, flow, access) = (&incoming.message, incoming.flow, &trunk.settings.access);
+    let message = &incoming.message;
+    let flow = incoming.flow;
+    let access = &trunk.settings.access;
     let path: Vec<String> = message
         .values(Name::Path)
-        .map(|value| text(Some(value)).filter(|_| NameAddr::parse(value).is_some()))
+        .map(|value| NameAddr::parse(value).and_then(|_| text(Some(value))))
         .collect::<Option<_>>()
         .ok_or(Bad::Request("Path"))?;
     let first = message.values(Name::Path).next().and_then(NameAddr::parse);
     let first = first
-        .map(|it| it.parse_uri().map_err(|_| Bad::Request("Path")))
+        .map(|hop| hop.parse_uri().map_err(|_| Bad::Request("Path")))
         .transpose()?;
     let hop = first.as_ref().unwrap_or(uri);
     let (host, port, transport) = next_hop(hop).ok_or(Bad::Request("Contact: no host"))?;
@@ -520,8 +531,8 @@ fn place(
         expires_s: wanted.min(longest.min(access.expires_max.max(access.expires_min))),
         user_agent: message
             .find(b"User-Agent")
-            .map(|it| it.get(..64).unwrap_or(it))
-            .and_then(|it| text(Some(it))),
+            .map(|agent| agent.get(..64).unwrap_or(agent))
+            .and_then(|agent| text(Some(agent))),
         at,
     })
 }

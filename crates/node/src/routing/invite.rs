@@ -8,7 +8,7 @@ use machine::museum::planted;
 use transport::Standing;
 use trunk::{Name, Party, Transport, Trunk};
 
-use crate::admission::authenticator::{Admission, Authenticator, Caller, may_be_emergency};
+use crate::admission::authenticator::{Admission, Authenticator, Identification, may_be_emergency};
 use crate::admission::inquiries::Inquiries;
 use crate::admission::overload::Overload;
 use crate::admission::responder::{Responder, rules_of};
@@ -16,8 +16,8 @@ use crate::calls::NewCall;
 use crate::calls::actor::call::Msg;
 use crate::calls::dispatcher::Dispatcher;
 use crate::calls::emergency::EmergencyCalls;
-use crate::observe::full::Full;
 use crate::observe::metrics::{Drop, add};
+use crate::observe::shed_reason::ShedReason;
 use crate::sip::forwarding::Forwarding;
 use crate::sip::incoming::Incoming;
 use crate::sip::transport_layer::TransportLayer;
@@ -67,7 +67,7 @@ impl Invites {
         let Some(key) = route::invite_key(&incoming.context.secret, &incoming.message) else {
             return self.site.metrics.dropped(Drop::Malformed);
         };
-        if self.is_copy(incoming, &key) {
+        if self.is_retransmission(incoming, &key) {
             return;
         }
         if incoming.flow.is_internal() {
@@ -83,24 +83,26 @@ impl Invites {
             return self.overload.refuse_unleased(incoming);
         }
         let no_room = self.no_room(&key);
-        if let Some(why) = no_room.filter(|_| !self.has_room_for_emergency(incoming, &key)) {
+        if let Some(why) = no_room
+            && !self.has_room_for_emergency(incoming, &key)
+        {
             return self.refuse(incoming, &key, why);
         }
         let caller = self.authenticator.identify(incoming);
-        if let Caller::Admitted(admission) = &caller
+        if let Identification::Admitted(admission) = &caller
             && let Some(why) = no_room.or_else(|| self.flood(incoming, admission))
             && !is_emergency(incoming, admission)
         {
             return self.refuse(incoming, &key, why);
         }
         match caller {
-            Caller::Admitted(admission) => self.begin(incoming, key, admission, false),
-            Caller::Challenged(challenges) => {
+            Identification::Admitted(admission) => self.begin(incoming, key, admission, false),
+            Identification::Challenged(challenges) => {
                 self.responder.ask_for_credentials(incoming, &challenges)
             }
-            Caller::Refused(answer) => self.responder.refuse_with(incoming, &answer),
-            Caller::Unknown => self.site.metrics.dropped(Drop::UnknownSource),
-            Caller::Banned => self.site.metrics.dropped(Drop::Banned),
+            Identification::Refused(answer) => self.responder.refuse_with(incoming, &answer),
+            Identification::Unknown => self.site.metrics.dropped(Drop::UnknownSource),
+            Identification::Banned => self.site.metrics.dropped(Drop::Banned),
         }
     }
 
@@ -129,19 +131,19 @@ impl Invites {
     fn replace(&self, incoming: &Incoming<'_>) {
         match call::replaced_call(&incoming.message) {
             _ if !call::has_valid_replaces(&incoming.message) => {
-                self.responder.refuse_plainly(incoming, 400)
+                self.responder.refuse_with_status(incoming, 400)
             }
             Some(call) if self.calls.has(call) => incoming.deliver(&self.calls, call),
             // A live call that can't be reached is about to be restored, and gets the retransmission.
             Some(call)
-                if self.forwarding.pass_on(call, incoming) || self.site.cluster.is_live(call) => {}
-            _ => self.responder.refuse_plainly(incoming, 481),
+                if self.forwarding.forward(call, incoming) || self.site.cluster.is_live(call) => {}
+            _ => self.responder.refuse_with_status(incoming, 481),
         }
     }
 
     /// Whether this is a retransmission. If so, it has been handed to its call or answered from the cache, here or on
     /// another node.
-    fn is_copy(&self, incoming: &Incoming<'_>, key: &InviteKey) -> bool {
+    fn is_retransmission(&self, incoming: &Incoming<'_>, key: &InviteKey) -> bool {
         if planted("copy-admitted") {
             return false;
         }
@@ -150,14 +152,14 @@ impl Invites {
         }
         let Some(call) = self.calls.by_key(key) else {
             return self.responder.replay(incoming) == Standing::Known
-                || self.forwarding.pass_on_copy(Some(*key), incoming);
+                || self.forwarding.forward_retransmission(Some(*key), incoming);
         };
         let gives_up =
             self.lease.answers_at(incoming.flow.local.ip()) && !self.calls.is_unrecorded(call);
         if gives_up && self.lease.is_cut_off() && self.site.cluster.record(call).is_none() {
             // The caller need not wait any longer. If a majority admits the call after all, it ends.
             self.calls
-                .tell(call, Msg::input(Input::Hangup("no quorum")));
+                .send(call, Msg::input(Input::Hangup("no quorum")));
             self.overload.refuse_unleased(incoming);
         } else {
             incoming.deliver(&self.calls, call);
@@ -187,15 +189,17 @@ impl Invites {
             return Emergency::Early;
         }
         match self.authenticator.identify(incoming) {
-            Caller::Admitted(it) if is_emergency(incoming, &it) => Emergency::Call(it),
-            Caller::Challenged(challenges) => Emergency::Asked(challenges),
+            Identification::Admitted(admission) if is_emergency(incoming, &admission) => {
+                Emergency::Call(admission)
+            }
+            Identification::Challenged(challenges) => Emergency::Asked(challenges),
             _ => Emergency::No,
         }
     }
 
     /// Sends 407 to an emergency call. It commits to nothing, so it needs no lease.
     fn ask_unleased(&self, incoming: &Incoming<'_>, challenges: &[u8]) {
-        let Some(flow) = self.responder.way_back(incoming) else {
+        let Some(flow) = self.responder.response_flow(incoming) else {
             return;
         };
         add(&self.site.metrics.challenges);
@@ -207,14 +211,14 @@ impl Invites {
     }
 
     /// The reason to shed this INVITE, now or when it was first received.
-    fn no_room(&self, key: &InviteKey) -> Option<Full> {
+    fn no_room(&self, key: &InviteKey) -> Option<ShedReason> {
         self.overload
-            .full()
-            .or_else(|| self.overload.has_refused(key).then_some(Full::Busy))
+            .shed_reason()
+            .or_else(|| self.overload.has_refused(key).then_some(ShedReason::Busy))
     }
 
     /// The reason to shed this INVITE so that other tenants can still call.
-    fn flood(&self, incoming: &Incoming<'_>, admission: &Admission) -> Option<Full> {
+    fn flood(&self, incoming: &Incoming<'_>, admission: &Admission) -> Option<ShedReason> {
         if !incoming.context.resources.has_shares() {
             return None;
         }
@@ -229,9 +233,9 @@ impl Invites {
             && !self.overload.has_refused(key)
     }
 
-    fn refuse(&self, incoming: &Incoming<'_>, key: &InviteKey, why: Full) {
+    fn refuse(&self, incoming: &Incoming<'_>, key: &InviteKey, why: ShedReason) {
         let is_floating = !self.site.config.is_own(incoming.flow.local.ip());
-        if why == Full::Disk
+        if why == ShedReason::Disk
             && is_floating
             && may_be_emergency(incoming)
             && self.site.cluster.read(|state| state.nodes().len() > 1)
@@ -266,7 +270,9 @@ impl Invites {
             proof,
         } = admission;
         let proof = proof.map(|used| self.prove(incoming, &party, used));
-        if let Some(trunk) = trunk_of(incoming, &party).filter(|_| !incoming.flow.is_internal()) {
+        if !incoming.flow.is_internal()
+            && let Some(trunk) = trunk_of(incoming, &party)
+        {
             let access = &trunk.settings.access;
             if !access.methods.iter().any(|method| method == "INVITE") {
                 return self.responder.refuse_method(incoming, Some(access));
@@ -293,7 +299,7 @@ impl Invites {
         } else {
             self.home_of(incoming, &party, strip)
         };
-        let (id, seed) = self.site.chance.call();
+        let (id, seed) = self.site.random.call();
         if alone && !self.emergencies.begin(id, incoming.home.id) {
             return self.overload.refuse_unleased(incoming);
         }
@@ -301,7 +307,8 @@ impl Invites {
         let scope = party.name().clone();
         let invite = incoming.message.to_owned();
         let secures = self.site.cluster.secures();
-        let (has_details, findings) = (self.site.cluster.has_details(), Findings::default());
+        let has_details = self.site.cluster.has_details();
+        let findings = Findings::default();
         let flow = incoming.flow;
         let arrival = Arrival {
             invite,

@@ -129,7 +129,7 @@ impl Sink for StreamSink {
         }
         for request in switch.transport.resend_requests(flow) {
             if let Some(call) = sender_of_invite(&request).filter(|call| switch.calls.has(*call)) {
-                switch.calls.tell(call, Msg::input(Input::InviteLost(flow)));
+                switch.calls.send(call, Msg::input(Input::InviteLost(flow)));
             } else {
                 switch.unreachable(flow, request);
             }
@@ -138,7 +138,7 @@ impl Sink for StreamSink {
         for call in calls {
             switch
                 .calls
-                .tell(call, Msg::input(Input::Disconnected(flow)));
+                .send(call, Msg::input(Input::Disconnected(flow)));
         }
     }
 }

@@ -14,7 +14,7 @@ use sip::{Framing, Message, Method, OwnedMessage, ParseError};
 use transport::Standing;
 use trunk::Transport;
 
-use crate::admission::authenticator::{Authenticator, Caller};
+use crate::admission::authenticator::{Authenticator, Identification};
 use crate::admission::refusals;
 use crate::admission::responder::Responder;
 use crate::calls::actor::call::Msg;
@@ -25,7 +25,7 @@ use crate::observe::refused_sources::{Rule, Wanted};
 use crate::routing::account_registration::AccountRegistrations;
 use crate::routing::invite::Invites;
 use crate::sip::bindings::{ExpiringAddresses, RegisteredAddresses, UNDIALLED};
-use crate::sip::client_request::{ClientRequests, Heard};
+use crate::sip::client_request::{ClientRequests, RequestEvent};
 use crate::sip::connection_calls::ConnectionCalls;
 use crate::sip::forwarding::{Forwarded, Forwarding};
 use crate::sip::incoming::{Incoming, is_named};
@@ -42,7 +42,7 @@ impl Incoming<'_> {
             flow: self.flow,
         };
         // An actor that just failed: the peer retransmits, and the restored one answers.
-        calls.tell(call, Msg::input(input));
+        calls.send(call, Msg::input(input));
     }
 }
 
@@ -59,7 +59,7 @@ pub(crate) struct Switch {
     pub(crate) invites: Invites,
     pub(crate) registrations: Arc<AccountRegistrations>,
     /// The addresses of registered accounts, for authorising OPTIONS.
-    pub(crate) whereabouts: RegisteredAddresses,
+    pub(crate) registered_addresses: RegisteredAddresses,
     pub(crate) undialled: Arc<ExpiringAddresses>,
     pub(crate) connection_calls: Mutex<ConnectionCalls>,
     /// The protocol rules for requests whose trunk is not known yet.
@@ -114,9 +114,10 @@ impl Switch {
             .homes
             .all()
             .into_iter()
-            .min_by_key(|it| self.site.config.is_own(it.media))?;
+            .min_by_key(|home| self.site.config.is_own(home.media))?;
         let context = home.context();
-        let (invite, local) = (placing.invite(&context)?, context.addresses.first()?.1);
+        let invite = placing.invite(&context)?;
+        let local = context.addresses.first()?.1;
         let flow = Flow {
             transport: Transport::Udp,
             local,
@@ -246,7 +247,7 @@ impl Switch {
                 incoming.deliver(&self.calls, call);
                 Standing::Known
             }
-            None if call.is_some_and(|call| self.forwarding.pass_on_response(call, incoming)) => {
+            None if call.is_some_and(|call| self.forwarding.forward_response(call, incoming)) => {
                 Standing::Known
             }
             None => self.responder.replay(incoming),
@@ -297,13 +298,13 @@ impl Switch {
         let call = route::request(message);
         self.protect_connection(incoming, call);
         let Some(call) = call.filter(|call| self.calls.has(*call)) else {
-            if call.is_some_and(|call| self.forwarding.pass_on(call, incoming)) {
+            if call.is_some_and(|call| self.forwarding.forward(call, incoming)) {
                 return Standing::Known;
             }
             if self.responder.replay(incoming) == Standing::Known {
                 return Standing::Known;
             }
-            let asks_what_we_are = message.method() == Some(Method::Options);
+            let is_options = message.method() == Some(Method::Options);
             // A callee reached through a redirect or DNS may have an address that no gateway admits.
             let was_called = || {
                 if planted("callee-is-a-stranger") {
@@ -312,7 +313,7 @@ impl Switch {
                 route::is_from_a_callee(&incoming.context.secret, message)
             };
             let known = (is_known(incoming.context, &incoming.flow)
-                && (!asks_what_we_are || self.is_heard(incoming)))
+                && (!is_options || self.is_known_source(incoming)))
                 || was_called()
                 || incoming.flow.is_internal();
             // A call that is live is about to be restored, and gets the retransmission.
@@ -320,7 +321,7 @@ impl Switch {
                 self.site.metrics.dropped(Drop::Unmatched);
             } else if known {
                 // RFC 3261 §12.2.2: no such dialog.
-                self.responder.refuse_plainly(incoming, 481);
+                self.responder.refuse_with_status(incoming, 481);
             } else {
                 return self.stranger(incoming);
             }
@@ -346,10 +347,10 @@ impl Switch {
 
     /// Whether the source is known: a trunk or gateway names it, an account is registered there, or it has
     /// authenticated recently.
-    fn is_heard(&self, incoming: &Incoming<'_>) -> bool {
+    fn is_known_source(&self, incoming: &Incoming<'_>) -> bool {
         let source = incoming.flow.remote.ip();
         is_named(incoming.context, &incoming.flow)
-            || self.whereabouts.has(source)
+            || self.registered_addresses.has(source)
             || self.authenticator.has_proven(source)
     }
 
@@ -361,7 +362,7 @@ impl Switch {
             rejects = true;
         }
         if rejects && incoming.message.method() != Some(Method::Ack) {
-            self.responder.refuse_plainly(incoming, 403);
+            self.responder.refuse_with_status(incoming, 403);
         } else {
             self.site.metrics.dropped(Drop::UnknownSource);
         }
@@ -373,9 +374,9 @@ impl Switch {
         match key.and_then(|key| self.calls.by_key(&key)) {
             Some(call) => incoming.deliver(&self.calls, call),
             None if self.responder.replay(incoming) == Standing::Known => {}
-            None if self.forwarding.pass_on_copy(key, incoming) => {}
+            None if self.forwarding.forward_retransmission(key, incoming) => {}
             // RFC 3261 §9.2: nothing to cancel.
-            None => self.responder.refuse_plainly(incoming, 481),
+            None => self.responder.refuse_with_status(incoming, 481),
         }
     }
 
@@ -393,23 +394,25 @@ impl Switch {
             .access_at(remote, transport, local.port());
         if method == Method::Options {
             // RFC 3261 §11.2: what an INVITE would get. A PBX places no call over a trunk whose OPTIONS has no answer.
-            if !self.is_heard(incoming) {
+            if !self.is_known_source(incoming) {
                 match self.authenticator.identify(incoming) {
-                    Caller::Admitted(_) => {}
-                    Caller::Challenged(_)
+                    Identification::Admitted(_) => {}
+                    Identification::Challenged(_)
                         if incoming.context.resources.answers_options(
                             remote,
                             transport,
                             local.port(),
                         ) => {}
-                    Caller::Challenged(challenges) => {
+                    Identification::Challenged(challenges) => {
                         return self.responder.ask_for_credentials(incoming, &challenges);
                     }
-                    Caller::Refused(answer) => {
+                    Identification::Refused(answer) => {
                         return self.responder.refuse_with(incoming, &answer);
                     }
-                    Caller::Banned => return self.site.metrics.dropped(Drop::Banned),
-                    Caller::Unknown => return self.site.metrics.dropped(Drop::UnknownSource),
+                    Identification::Banned => return self.site.metrics.dropped(Drop::Banned),
+                    Identification::Unknown => {
+                        return self.site.metrics.dropped(Drop::UnknownSource);
+                    }
                 }
             }
             let answer = incoming.stateless().capabilities(&incoming.message, access);
@@ -424,7 +427,7 @@ impl Switch {
             _ => false,
         };
         if is_of_a_dialog {
-            return self.responder.refuse_plainly(incoming, 481);
+            return self.responder.refuse_with_status(incoming, 481);
         }
         // Allow lists REFER for this party, so 405 would be wrong (RFC 3261 §8.2.1).
         if method == Method::Refer && access.is_some_and(|access| access.serves(name)) {
@@ -438,26 +441,26 @@ impl Switch {
     /// Handles a frame that another node has forwarded.
     pub(crate) fn forwarded(&self, from: NodeId, bytes: &[u8]) {
         match self.forwarding.receive(from, bytes) {
-            Some(Forwarded::Leaves(flow, message)) => self.transport.send(flow, message),
+            Some(Forwarded::Send(flow, message)) => self.transport.send(flow, message),
             Some(Forwarded::Unsent(flow, message)) => {
                 if let Some(call) = Message::parse(&message, Framing::Stream)
                     .ok()
                     .as_ref()
                     .and_then(sender_of)
                 {
-                    self.calls.tell(call, Msg::input(Input::Unreachable(flow)));
+                    self.calls.send(call, Msg::input(Input::Unreachable(flow)));
                 }
             }
-            Some(Forwarded::Came(flow, message)) => self.came_elsewhere(flow, message),
+            Some(Forwarded::Received(flow, message)) => self.receive_forwarded(flow, message),
             Some(Forwarded::Ended(call, side, at)) => {
-                self.calls.tell(call, Msg::input(Input::HungUp(side, at)));
+                self.calls.send(call, Msg::input(Input::HungUp(side, at)));
             }
             None => {}
         }
     }
 
     /// Handles a message for a local call that another node received.
-    fn came_elsewhere(&self, flow: Flow, message: Bytes) {
+    fn receive_forwarded(&self, flow: Flow, message: Bytes) {
         let framing = if flow.transport == Transport::Udp {
             Framing::Datagram
         } else {
@@ -481,7 +484,7 @@ impl Switch {
             });
         if let Some(call) = call {
             self.calls
-                .tell(call, Msg::input(Input::Received { message, flow }));
+                .send(call, Msg::input(Input::Received { message, flow }));
         }
     }
 
@@ -498,10 +501,10 @@ impl Switch {
         };
         let view = message.view();
         self.transport.forget_request(&view);
-        if let Some(request) =
-            route::client_request(&self.site.secret, &view).filter(|_| view.is_request())
+        if view.is_request()
+            && let Some(request) = route::client_request(&self.site.secret, &view)
         {
-            self.requests.tell(request, || Heard::Unreachable);
+            self.requests.deliver(request, || RequestEvent::Unreachable);
             return;
         }
         match sender_of(&view) {
@@ -509,7 +512,7 @@ impl Switch {
                 self.forwarding.return_unsent(call, &flow, message.bytes())
             }
             Some(call) => {
-                self.calls.tell(call, Msg::input(Input::Unreachable(flow)));
+                self.calls.send(call, Msg::input(Input::Unreachable(flow)));
             }
             None => {}
         }

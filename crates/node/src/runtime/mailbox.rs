@@ -68,7 +68,8 @@ impl<T: Send + 'static> Mailbox<T> {
 
     /// Adds an item unless `items_max` are queued already. Returns whether it was added.
     pub(crate) fn post_within(&self, items_max: usize, item: T) -> bool {
-        let (now, mut queue) = (self.clock.now(), lock(&self.queue));
+        let now = self.clock.now();
+        let mut queue = lock(&self.queue);
         let before = queue.len();
         if before >= items_max {
             return false;
@@ -107,7 +108,9 @@ impl<T: Send + 'static> Mailbox<T> {
             if burst.is_empty() {
                 self.wake_reader.notified().await;
             } else {
-                burst.drain(..).for_each(&take);
+                for item in burst.drain(..) {
+                    take(item);
+                }
                 tokio::task::yield_now().await;
             }
         }
@@ -126,10 +129,14 @@ mod tests {
         let other = CallThread::start(1, clock.clone()).expect("a thread");
         let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
         let mailbox = Mailbox::new(clock.clone());
-        let take = move |item: usize| _ = sender.send((item, std::thread::current().id()));
+        let take = move |item: usize| {
+            let _ = sender.send((item, std::thread::current().id()));
+        };
         mailbox.open(&TokioSpawn::new(clock), &*other.spawn(), take);
         for length in 1..=3 * BURST {
-            (0..length).for_each(|item| mailbox.post(item));
+            for item in 0..length {
+                mailbox.post(item);
+            }
             for expected in 0..length {
                 let next = tokio::time::timeout(Duration::from_secs(20), receiver.recv()).await;
                 let (item, thread) = next.expect("the reader is woken").expect("it goes on");
@@ -140,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_nobody_reads_is_bounded_and_shows_as_lag() {
+    async fn an_unread_mailbox_is_bounded_and_reports_lag() {
         let mailbox = Mailbox::new(Arc::new(SystemClock::start()));
         assert_eq!(
             [1, 2, 3].map(|item| mailbox.post_within(2, item)),

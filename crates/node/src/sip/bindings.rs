@@ -21,7 +21,7 @@ use crate::site::Site;
 use crate::site::home_ports::HomePorts;
 
 /// Reads the replicated state for the calls of a home.
-pub(crate) struct Located {
+pub(crate) struct HomeBindings {
     pub(crate) cluster: Cluster,
     pub(crate) home: HomeId,
     pub(crate) streams: transport::Streams,
@@ -58,10 +58,11 @@ pub(crate) struct Death {
 /// A call that is rebuilt later than this after a takeover has been carried here.
 const TAKEOVER_MAX: Duration = Duration::from_secs(5);
 
-impl Located {
+impl HomeBindings {
     /// The next hop to a binding from this home.
     fn registered(&self, binding: &Binding) -> Registered {
-        let (place, flow) = (&binding.place, binding.place.flow);
+        let place = &binding.place;
+        let flow = binding.place.flow;
         let is_direct = place.path.is_empty();
         // RFC 5626 §4.3: nothing listens at such a Contact.
         let names_connection = flow.transport == Transport::Tcp
@@ -85,10 +86,8 @@ impl Located {
             && place.home == self.home
             && self.streams.is_connected(flow.local, flow.remote)
         {
-            (found.host, found.port) = (
-                Host::Ip(flow.remote.ip().to_canonical()),
-                Some(flow.remote.port()),
-            );
+            found.host = Host::Ip(flow.remote.ip().to_canonical());
+            found.port = Some(flow.remote.port());
         }
         if found.is_source
             && let Some(new) = self.reconnections.get(flow.remote)
@@ -102,17 +101,17 @@ impl Located {
     }
 }
 
-impl Bindings for Located {
+impl Bindings for HomeBindings {
     fn of(&self, trunk: &Name, account: u8) -> Option<Registered> {
         self.cluster
             .read(|state| state.binding(trunk, account))
-            .map(|it| self.registered(&it))
+            .map(|binding| self.registered(&binding))
     }
 
     fn all_of(&self, trunk: &Name, account: u8) -> Vec<(u32, Registered)> {
         let all = self.cluster.read(|state| state.bindings_of(trunk, account));
         all.iter()
-            .map(|it| (it.device.id, self.registered(it)))
+            .map(|binding| (binding.device.id, self.registered(binding)))
             .collect()
     }
 
@@ -139,10 +138,10 @@ impl Bindings for Located {
 
     fn led(&self, gateway: &Name, target: &SipTarget) -> Option<Registration> {
         self.cluster.read(|state| {
-            let (it, way) = state.way(gateway, target, self.home)?;
+            let (registration, way) = state.way(gateway, target, self.home)?;
             Some(Registration {
                 route: way.route.clone(),
-                user: it.username.clone(),
+                user: registration.username.clone(),
             })
         })
     }
@@ -265,7 +264,7 @@ impl Bindings for Located {
             state
                 .homes()
                 .filter_map(|(_, home)| home.floating())
-                .any(|it| it.address == address)
+                .any(|home| home.address == address)
         });
         is_floating
             || self
@@ -273,7 +272,7 @@ impl Bindings for Located {
                 .status()
                 .members
                 .iter()
-                .any(|it| it.at.is_some_and(|at| at.ip() == address))
+                .any(|member| member.at.is_some_and(|at| at.ip() == address))
     }
 
     fn restricts_targets(&self) -> bool {
@@ -304,10 +303,11 @@ impl Bindings for Located {
     }
 
     fn kept_elsewhere_for(&self) -> Option<Duration> {
-        self.kept_for.filter(|_| {
-            self.cluster
-                .read(|state| state.nodes().any(|(_, node)| !node.alive))
-        })
+        let kept_for = self.kept_for?;
+        let has_dead_node = self
+            .cluster
+            .read(|state| state.nodes().any(|(_, node)| !node.alive));
+        has_dead_node.then_some(kept_for)
     }
 
     fn awaits_address(&self) -> Option<Duration> {
@@ -339,11 +339,12 @@ impl ExpiringAddresses {
 
     /// Adds an address for the time `lasts`.
     pub(crate) fn note(&self, address: SocketAddr, lasts: Duration) {
-        let (now, mut until) = (self.clock.now(), lock(&self.until));
-        if until.len() >= LATELY_MAX {
+        let now = self.clock.now();
+        let mut until = lock(&self.until);
+        if until.len() >= ENTRIES_MAX {
             until.retain(|_, until| now < *until);
         }
-        if until.len() < LATELY_MAX {
+        if until.len() < ENTRIES_MAX {
             until.insert(address, now + lasts);
         }
     }
@@ -351,7 +352,7 @@ impl ExpiringAddresses {
 
 /// After a failed TCP connection, the time for which a large message alone does not cause another attempt.
 pub(crate) const UNDIALLED: Duration = Duration::from_secs(600);
-const LATELY_MAX: usize = 4_096;
+const ENTRIES_MAX: usize = 4_096;
 
 /// A cached set of the addresses at which accounts are registered. Unauthenticated requests query it, so it must be
 /// cheap.
@@ -395,8 +396,8 @@ impl RegisteredAddresses {
 /// The lifetime of the cache.
 const REFRESH: Duration = Duration::from_secs(1);
 
-impl fmt::Debug for Located {
+impl fmt::Debug for HomeBindings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Located")
+        f.write_str("HomeBindings")
     }
 }

@@ -15,7 +15,7 @@ pub(crate) fn of(resources: &Resources, bytes: &[u8]) -> ClientCertificate {
         .then(|| Message::parse(bytes, Framing::Stream).ok())
         .flatten();
     match message
-        .and_then(|it| settings(identities, &it))
+        .and_then(|message| settings(identities, &message))
         .map(|tls| tls.client_certificate.as_str())
     {
         None | Some("auto") => ClientCertificate::Auto,

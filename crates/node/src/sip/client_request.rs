@@ -21,13 +21,13 @@ pub(crate) struct ClientRequests {
     site: Arc<Site>,
     transport: Arc<TransportLayer>,
     /// The waiting tasks, by the id in the request's branch.
-    waiting: Mutex<BTreeMap<CallId, UnboundedSender<Heard>>>,
+    waiting: Mutex<BTreeMap<CallId, UnboundedSender<RequestEvent>>>,
 }
 
 /// An event of a pending request.
-pub(crate) enum Heard {
+pub(crate) enum RequestEvent {
     /// A response.
-    Answer(Box<OwnedMessage>),
+    Response(Box<OwnedMessage>),
     /// The request could not be sent.
     Unreachable,
 }
@@ -49,8 +49,8 @@ impl ClientRequests {
 
     /// Sends a request and waits for its final response. `None` on a timeout or transport error.
     pub(crate) async fn ask(&self, id: CallId, flow: Flow, request: Bytes) -> Option<OwnedMessage> {
-        let (tell, mut told) = unbounded_channel();
-        lock(&self.waiting).insert(id, tell);
+        let (sender, mut receiver) = unbounded_channel();
+        lock(&self.waiting).insert(id, sender);
         let _open = Open { requests: self, id };
         let reliable = flow.transport != Transport::Udp;
         let mut client =
@@ -67,15 +67,15 @@ impl ClientRequests {
                 }
             }
             let due = client.poll_timeout()?;
-            match self.heard(&mut told, due).await {
-                Some(Heard::Answer(message)) => {
+            match self.next_event(&mut receiver, due).await {
+                Some(RequestEvent::Response(message)) => {
                     let status = message.view().status().unwrap_or_default();
                     if status >= 200 {
                         return Some(*message);
                     }
                     client.handle(self.site.now(), ClientInput::Response { status });
                 }
-                Some(Heard::Unreachable) => {
+                Some(RequestEvent::Unreachable) => {
                     client.handle(self.site.now(), ClientInput::TransportError)
                 }
                 None => client.handle_timeout(self.site.now()),
@@ -92,8 +92,8 @@ impl ClientRequests {
         until: machine::Instant,
         mut on_final: impl FnMut(&Message<'_>) -> Bytes,
     ) {
-        let (tell, mut told) = unbounded_channel();
-        lock(&self.waiting).insert(id, tell);
+        let (sender, mut receiver) = unbounded_channel();
+        lock(&self.waiting).insert(id, sender);
         let _open = Open { requests: self, id };
         let reliable = flow.transport != Transport::Udp;
         let mut client =
@@ -112,17 +112,18 @@ impl ClientRequests {
             let Some(due) = client.poll_timeout().into_iter().chain(until).min() else {
                 return;
             };
-            let heard = self.heard(&mut told, due).await;
+            let event = self.next_event(&mut receiver, due).await;
             let now = self.site.now();
-            match heard {
+            match event {
                 // The response to the CANCEL has the same branch.
-                Some(Heard::Answer(it))
-                    if !it.view().cseq().is_ok_and(|(_, of)| of == Method::Invite) => {}
-                Some(Heard::Answer(message)) => {
-                    let (status, is_first) = (
-                        message.view().status().unwrap_or_default(),
-                        !client.is_final(),
-                    );
+                Some(RequestEvent::Response(message))
+                    if !message
+                        .view()
+                        .cseq()
+                        .is_ok_and(|(_, of)| of == Method::Invite) => {}
+                Some(RequestEvent::Response(message)) => {
+                    let status = message.view().status().unwrap_or_default();
+                    let is_first = !client.is_final();
                     client.handle(now, ClientInput::Response { status });
                     match status {
                         200..300 => self.transport.send(flow, on_final(&message.view())),
@@ -132,7 +133,7 @@ impl ClientRequests {
                         _ => {}
                     }
                 }
-                Some(Heard::Unreachable) => client.handle(now, ClientInput::TransportError),
+                Some(RequestEvent::Unreachable) => client.handle(now, ClientInput::TransportError),
                 None if until.take_if(|until| *until <= now).is_some() => {
                     client.handle(now, ClientInput::Cancel)
                 }
@@ -141,28 +142,30 @@ impl ClientRequests {
         }
     }
 
-    async fn heard(
+    async fn next_event(
         &self,
-        told: &mut UnboundedReceiver<Heard>,
+        receiver: &mut UnboundedReceiver<RequestEvent>,
         due: machine::Instant,
-    ) -> Option<Heard> {
+    ) -> Option<RequestEvent> {
         tokio::select! {
             biased;
-            heard = told.recv() => heard,
+            event = receiver.recv() => event,
             () = self.site.world.spawn.sleep_until(due) => None,
         }
     }
 
     /// Delivers a response to its pending request. False if there is none.
     pub(crate) fn answered(&self, id: CallId, incoming: &Incoming<'_>) -> bool {
-        self.tell(id, || Heard::Answer(Box::new(incoming.message.to_owned())))
+        self.deliver(id, || {
+            RequestEvent::Response(Box::new(incoming.message.to_owned()))
+        })
     }
 
     /// Delivers an event to a pending request. False if there is none.
-    pub(crate) fn tell(&self, id: CallId, heard: impl FnOnce() -> Heard) -> bool {
+    pub(crate) fn deliver(&self, id: CallId, event: impl FnOnce() -> RequestEvent) -> bool {
         lock(&self.waiting)
             .get(&id)
-            .is_some_and(|tell| tell.send(heard()).is_ok())
+            .is_some_and(|sender| sender.send(event()).is_ok())
     }
 }
 

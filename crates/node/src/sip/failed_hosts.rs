@@ -63,14 +63,12 @@ impl FailedHosts {
             return false;
         };
         if let Some(host) = read_address(address) {
-            self.note(
-                host,
-                if *is_silent == 1 {
-                    HostFailure::Silent
-                } else {
-                    HostFailure::Rejected
-                },
-            );
+            let failure = if *is_silent == 1 {
+                HostFailure::Silent
+            } else {
+                HostFailure::Rejected
+            };
+            self.note(host, failure);
         }
         true
     }

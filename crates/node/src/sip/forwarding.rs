@@ -21,9 +21,9 @@ use crate::sip::incoming::Incoming;
 use crate::site::Site;
 
 /// The sending node received a message for a call of the receiving node.
-const CAME: u8 = 0;
+const RECEIVED: u8 = 0;
 /// The receiving node is to send a message from one of its addresses.
-const LEAVES: u8 = 1;
+const SEND: u8 = 1;
 /// A party has hung up at a kept address.
 const ENDED: u8 = 2;
 /// The sending node could not send a message of the receiving node's call.
@@ -34,15 +34,15 @@ const HEAD: usize = 2 + 2 * ADDRESS;
 pub(crate) struct Forwarding {
     site: Arc<Site>,
     /// For each address at which a forwarded message was received, the node that has it.
-    ways: Mutex<BTreeMap<SocketAddr, NodeId>>,
+    nodes_by_address: Mutex<BTreeMap<SocketAddr, NodeId>>,
 }
 
 /// A message that another node has forwarded.
 pub(crate) enum Forwarded {
     /// That node received it for a call of this node.
-    Came(Flow, Bytes),
+    Received(Flow, Bytes),
     /// It is to be sent from an address of this node.
-    Leaves(Flow, Bytes),
+    Send(Flow, Bytes),
     /// That node could not send it for a call of this node.
     Unsent(Flow, Bytes),
     /// A party of a call of this node hung up at that node, at this time, while it kept the address.
@@ -54,19 +54,19 @@ impl Forwarding {
     pub(crate) fn new(site: Arc<Site>) -> Forwarding {
         Forwarding {
             site,
-            ways: Mutex::default(),
+            nodes_by_address: Mutex::default(),
         }
     }
 
     /// Forwards a message to the node that holds its call. False if no other node does. A message for a call that a
     /// shard has yet to hand over is dropped, and its sender retransmits it.
-    pub(crate) fn pass_on(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
+    pub(crate) fn forward(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
         let Some(holder) = self.site.cluster.holder_of(call) else {
             return self.site.cluster.is_on_its_way(call);
         };
         let passed = self.site.cluster.forward(
             holder,
-            frame(CAME, &incoming.flow, incoming.message.bytes()),
+            frame(RECEIVED, &incoming.flow, incoming.message.bytes()),
         );
         if passed {
             add(&self.site.metrics.forwarded);
@@ -76,8 +76,8 @@ impl Forwarding {
 
     /// The same for a response. A registered device may respond before this node has applied the call's admission, or
     /// after its end, and does not retransmit over its connection.
-    pub(crate) fn pass_on_response(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
-        if self.pass_on(call, incoming) {
+    pub(crate) fn forward_response(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
+        if self.forward(call, incoming) {
             return true;
         }
         let (Some(_), Some(node)) = (
@@ -86,9 +86,10 @@ impl Forwarding {
         ) else {
             return false;
         };
-        self.site
-            .cluster
-            .forward(node, frame(CAME, &incoming.flow, incoming.message.bytes()))
+        self.site.cluster.forward(
+            node,
+            frame(RECEIVED, &incoming.flow, incoming.message.bytes()),
+        )
     }
 
     /// The node that has admitted a call, if that is another.
@@ -100,21 +101,25 @@ impl Forwarding {
     }
 
     /// Forwards a retransmitted INVITE, or its CANCEL, to the node that holds the call.
-    pub(crate) fn pass_on_copy(&self, key: Option<InviteKey>, incoming: &Incoming<'_>) -> bool {
+    pub(crate) fn forward_retransmission(
+        &self,
+        key: Option<InviteKey>,
+        incoming: &Incoming<'_>,
+    ) -> bool {
         let call = key.and_then(|key| self.site.cluster.call_of(&key));
-        call.is_some_and(|call| self.pass_on(call, incoming))
+        call.is_some_and(|call| self.forward(call, incoming))
     }
 
     /// Sends a message from an address of another node's home.
-    pub(crate) fn leave_by_holder(&self, flow: &Flow, bytes: &Bytes) -> bool {
+    pub(crate) fn send_via_holder(&self, flow: &Flow, bytes: &Bytes) -> bool {
         // A floating home's address belongs to its holder; any other belongs to the node that forwarded a message from
         // it.
-        let way = || lock(&self.ways).get(&flow.local).copied();
+        let way = || lock(&self.nodes_by_address).get(&flow.local).copied();
         let named = self.site.config.home_with(flow.local.ip());
         let Some(holder) = self.site.cluster.holder_at(flow.local, named).or_else(way) else {
             return false;
         };
-        self.leave_by(holder, flow, bytes)
+        self.send_via(holder, flow, bytes)
     }
 
     /// The connection over which the peer of a flow has registered, and its node, if nothing else reaches that peer.
@@ -137,8 +142,8 @@ impl Forwarding {
     }
 
     /// Has another node send a message. Returns whether there is a link to it.
-    pub(crate) fn leave_by(&self, node: NodeId, flow: &Flow, bytes: &Bytes) -> bool {
-        self.site.cluster.forward(node, frame(LEAVES, flow, bytes))
+    pub(crate) fn send_via(&self, node: NodeId, flow: &Flow, bytes: &Bytes) -> bool {
+        self.site.cluster.forward(node, frame(SEND, flow, bytes))
     }
 
     /// Returns a message that could not be sent to the node that holds its call, if that is another.
@@ -177,11 +182,11 @@ impl Forwarding {
         if kind == UNSENT {
             return Some(Forwarded::Unsent(flow, message));
         }
-        if kind == LEAVES {
-            return Some(Forwarded::Leaves(flow, message));
+        if kind == SEND {
+            return Some(Forwarded::Send(flow, message));
         }
-        lock(&self.ways).insert(flow.local, from);
-        Some(Forwarded::Came(flow, message))
+        lock(&self.nodes_by_address).insert(flow.local, from);
+        Some(Forwarded::Received(flow, message))
     }
 }
 
@@ -241,7 +246,7 @@ fn read(bytes: &[u8]) -> Option<(u8, Flow, &[u8])> {
         remote: read_address(remote)?,
         connection: 0,
     };
-    [CAME, LEAVES, UNSENT]
+    [RECEIVED, SEND, UNSENT]
         .contains(kind)
         .then_some((*kind, flow, message))
 }
@@ -263,16 +268,16 @@ mod tests {
                 remote: parse(remote),
                 connection: 0,
             };
-            let bytes = frame(LEAVES, &flow, b"SIP/2.0 200 OK\r\n\r\n");
+            let bytes = frame(SEND, &flow, b"SIP/2.0 200 OK\r\n\r\n");
             assert_eq!(
                 read(&bytes),
-                Some((LEAVES, flow, &b"SIP/2.0 200 OK\r\n\r\n"[..]))
+                Some((SEND, flow, &b"SIP/2.0 200 OK\r\n\r\n"[..]))
             );
         }
     }
 
     #[test]
-    fn a_torn_or_foreign_frame_is_nothing() {
+    fn truncated_and_unknown_frames_are_rejected() {
         let at = "192.0.2.1:5060".parse().expect("an address");
         let flow = Flow {
             transport: Transport::Udp,
@@ -280,7 +285,7 @@ mod tests {
             remote: at,
             connection: 0,
         };
-        let whole = frame(CAME, &flow, b"");
+        let whole = frame(RECEIVED, &flow, b"");
         assert!((0..whole.len()).all(|len| read(&whole[..len]).is_none()));
         for (index, value) in [(0, 2), (1, 3), (2, 5)] {
             let mut foreign = whole.clone();

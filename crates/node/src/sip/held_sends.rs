@@ -34,7 +34,7 @@ pub(crate) struct HeldMessage {
 #[derive(Debug, Default)]
 pub(crate) struct HeldSends {
     waiting: Vec<HeldMessage>,
-    looks: u32,
+    ticks: u32,
     /// Addresses that this machine does not have yet.
     awaited: BTreeSet<SocketAddr>,
     /// By Call-ID, the flow of the last request that a peer has sent while messages were waiting.
@@ -116,19 +116,19 @@ impl HeldSends {
     }
 
     /// Counts one periodic check. After `checks_max` of them, the messages outside calls are dropped.
-    pub(crate) fn look(&mut self, checks_max: u32) {
-        self.looks = if self.waiting.is_empty() {
+    pub(crate) fn tick(&mut self, checks_max: u32) {
+        self.ticks = if self.waiting.is_empty() {
             0
         } else {
-            self.looks + 1
+            self.ticks + 1
         };
-        if self.looks > 0 && self.looks.is_multiple_of(checks_max + 1) {
-            let keeps_calls = self.looks < checks_max * CALL_FACTOR;
+        if self.ticks > 0 && self.ticks.is_multiple_of(checks_max + 1) {
+            let keeps_calls = self.ticks < checks_max * CALL_FACTOR;
             self.waiting.retain(|held| {
                 (keeps_calls && held.owner.is_some()) || self.awaited.contains(&held.flow.local)
             });
             if !keeps_calls {
-                self.looks = 0;
+                self.ticks = 0;
             }
         }
     }
@@ -178,17 +178,19 @@ mod tests {
     const THERE: &str = "192.0.2.2:5060";
 
     #[test]
-    fn what_is_said_from_an_address_waits_until_it_has_come_however_long_that_takes() {
+    fn messages_wait_for_their_address_without_a_limit() {
         let mut sends = held(&[(HERE, "a"), (THERE, "b"), (HERE, "c")]);
         sends.expect(flow(HERE).local);
         assert_eq!(words(sends.take(|_| true)), ["b"]);
-        (0..100).for_each(|_| sends.look(25));
+        for _ in 0..100 {
+            sends.tick(25);
+        }
         sends.open(flow(HERE).local);
         assert_eq!(words(sends.take(|_| true)), ["a", "c"]);
     }
 
     #[test]
-    fn what_waited_is_said_in_its_order_and_once() {
+    fn held_messages_are_sent_once_and_in_order() {
         let mut sends = held(&[(HERE, "first"), (THERE, "elsewhere"), (HERE, "second")]);
         assert!(sends.take(|_| false).is_empty());
         assert_eq!(
@@ -200,16 +202,20 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_counts_as_dead_has_nothing_left_to_say() {
+    fn held_messages_expire_with_the_detection_time() {
         let mut sends = held(&[(HERE, "late")]);
-        (0..20).for_each(|_| sends.look(20));
+        for _ in 0..20 {
+            sends.tick(20);
+        }
         assert_eq!(
             words(sends.take(|_| true)),
             ["late"],
             "the last look that it may wait for"
         );
         sends = held(&[(HERE, "too late")]);
-        (0..21).for_each(|_| sends.look(20));
+        for _ in 0..21 {
+            sends.tick(20);
+        }
         assert!(sends.take(|_| true).is_empty());
     }
 
@@ -222,7 +228,7 @@ mod tests {
                 ..message(HERE, "BYE")
             });
             for _ in 0..seconds * 50 {
-                sends.look(25);
+                sends.tick(25);
             }
             assert_eq!(words(sends.take(|_| true)), expected);
         }
@@ -247,16 +253,18 @@ mod tests {
     }
 
     #[test]
-    fn a_home_that_is_left_takes_its_words_along() {
+    fn releasing_a_home_drops_its_held_messages() {
         let mut sends = held(&[(HERE, "lost"), (THERE, "kept")]);
         sends.forget(flow(HERE).local);
         assert_eq!(words(sends.take(|_| true)), ["kept"]);
     }
 
     #[test]
-    fn no_more_wait_than_there_is_room_for() {
+    fn held_messages_are_bounded() {
         let mut sends = HeldSends::default();
-        (0..32_769).for_each(|_| sends.hold(message(HERE, "one")));
+        for _ in 0..32_769 {
+            sends.hold(message(HERE, "one"));
+        }
         assert_eq!(sends.take(|_| true).len(), 1);
     }
 }

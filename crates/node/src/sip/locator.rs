@@ -35,7 +35,7 @@ impl Locator {
         draw: u64,
     ) -> Vec<Hop> {
         let home = context.home;
-        let led = self.site.cluster.read(|state| {
+        let registrar = self.site.cluster.read(|state| {
             let (_, way) = state.way_to(home, |target| {
                 context
                     .resources
@@ -51,26 +51,32 @@ impl Locator {
             })
         });
         let mut hops = self.hosts(&context, wanted, draw).await;
-        if let Some(led) = led {
-            hops.retain(|hop| *hop != led);
-            hops.insert(0, led);
+        if let Some(registrar) = registrar {
+            hops.retain(|hop| *hop != registrar);
+            hops.insert(0, registrar);
         }
         hops
     }
 
     /// The hosts of a name in DNS order.
     pub(crate) async fn hosts(&self, context: &Context, wanted: Wanted, draw: u64) -> Vec<Hop> {
-        let mut may: Vec<Transport> = context.addresses.iter().map(|(over, _)| *over).collect();
-        may.dedup();
-        self.servers(&wanted, &may, draw).await
+        let mut transports: Vec<Transport> =
+            context.addresses.iter().map(|(over, _)| *over).collect();
+        transports.dedup();
+        self.servers(&wanted, &transports, draw).await
     }
 
     /// The hosts of a name over these transports.
-    pub(crate) async fn servers(&self, wanted: &Wanted, may: &[Transport], draw: u64) -> Vec<Hop> {
+    pub(crate) async fn servers(
+        &self,
+        wanted: &Wanted,
+        transports: &[Transport],
+        draw: u64,
+    ) -> Vec<Hop> {
         let mut known = BTreeMap::new();
         let deadline = self.resolver.deadline();
         for _ in 0..ROUNDS_MAX {
-            match locate::locate(wanted, may, draw, &known) {
+            match locate::locate(wanted, transports, draw, &known) {
                 Ok(hops) => return hops,
                 Err(missing) => {
                     let asked = missing.into_iter().map(|question| async move {

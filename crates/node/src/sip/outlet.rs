@@ -115,7 +115,9 @@ impl Outlet {
         match &self.to_main {
             Some(main) => main.post(ToMain::Flush(done)),
             // The waiter may have gone.
-            None => drop(done.send(())),
+            None => {
+                let _ = done.send(());
+            }
         }
     }
 }

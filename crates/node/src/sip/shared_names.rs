@@ -30,7 +30,7 @@ impl SharedNames {
     }
 
     /// Sends the answers that were used since the last call, and that no node has sent recently.
-    pub(crate) fn tend(&self) {
+    pub(crate) fn share(&self) {
         let mut answers = self.site.world.resolver.take_used();
         if answers.is_empty() {
             return;

@@ -24,27 +24,29 @@ struct ResolvedNames {
     /// The version of the resources whose names were resolved.
     version: Option<u64>,
     due: Instant,
-    is_asking: bool,
+    is_refreshing: bool,
 }
 
 impl ResolvedNames {
     /// Whether a refresh is due. If true, the caller must perform it.
     fn begin(&mut self, now: Instant, version: u64) -> bool {
-        if self.is_asking || (self.version == Some(version) && now < self.due) {
+        if self.is_refreshing || (self.version == Some(version) && now < self.due) {
             return false;
         }
-        (self.version, self.due, self.is_asking) = (Some(version), now + AGAIN, true);
+        self.version = Some(version);
+        self.due = now + REFRESH_INTERVAL;
+        self.is_refreshing = true;
         true
     }
 
     /// Stores the result of a refresh. Returns whether it has changed.
     fn end(&mut self, hosts: Hosts) -> bool {
-        self.is_asking = false;
-        let is_news = *self.hosts != hosts;
-        if is_news {
+        self.is_refreshing = false;
+        let has_changed = *self.hosts != hosts;
+        if has_changed {
             self.hosts = Arc::new(hosts);
         }
-        is_news
+        has_changed
     }
 }
 
@@ -75,8 +77,8 @@ impl SourceNames {
     }
 
     /// Resolves the names again when the resources have changed, and periodically. The DNS cache enforces the TTLs.
-    pub(crate) fn tend(self: &Arc<SourceNames>) {
-        self.targets.tend();
+    pub(crate) fn refresh(self: &Arc<SourceNames>) {
+        self.targets.refresh();
         let resources = self.site.cluster.resources();
         if !lock(&self.resolved).begin(self.site.now(), resources.version) {
             return;
@@ -171,10 +173,8 @@ impl SourceNames {
     /// sees the current value of both.
     pub(crate) fn publish(&self) {
         loop {
-            let (resources, hosts) = (
-                self.site.cluster.resources(),
-                lock(&self.resolved).hosts.clone(),
-            );
+            let resources = self.site.cluster.resources();
+            let hosts = lock(&self.resolved).hosts.clone();
             self.homes.set_resources(&seen(&resources, &hosts));
             let is_latest = Arc::ptr_eq(&hosts, &lock(&self.resolved).hosts);
             if is_latest && Arc::ptr_eq(&resources, &self.site.cluster.resources()) {
@@ -199,7 +199,7 @@ fn seen(resources: &Arc<Resources>, hosts: &Hosts) -> Arc<Resources> {
 }
 
 /// The interval at which expired DNS answers are refreshed.
-const AGAIN: Duration = Duration::from_secs(1);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {

@@ -52,7 +52,7 @@ impl TargetNames {
     }
 
     /// Starts the look-ups that are due.
-    pub(crate) fn tend(self: &Arc<TargetNames>) {
+    pub(crate) fn refresh(self: &Arc<TargetNames>) {
         let resources = self.site.cluster.resources();
         if resources.tenants.is_empty() {
             return;

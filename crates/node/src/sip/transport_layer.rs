@@ -65,21 +65,19 @@ impl TransportLayer {
         forwarding: Arc<Forwarding>,
     ) -> TransportLayer {
         let outbox = || {
-            let speaker = lease.clone();
-            let may_send = move |local: SocketAddr| speaker.may_send_from(local);
+            let lease = lease.clone();
+            let may_send = move |local: SocketAddr| lease.may_send_from(local);
             let witness = site
                 .trace_buffer
                 .clone()
                 .map(|trace_buffer| trace_buffer as Arc<dyn Witness>);
             Arc::new(Outbox::new(counters.clone(), Box::new(may_send)).seen_by(witness))
         };
-        let (outbox, further) = (
-            outbox(),
-            site.world.threads.iter().map(|_| outbox()).collect(),
-        );
+        let main_outbox = outbox();
+        let further = site.world.threads.iter().map(|_| outbox()).collect();
         TransportLayer {
             counters,
-            outbox,
+            outbox: main_outbox,
             further,
             streams,
             homes,
@@ -103,11 +101,11 @@ impl TransportLayer {
         match flow.transport {
             // Without a lease it is lost, and retransmitted like a datagram.
             _ if flow.is_internal() => {
-                self.loopback
-                    .get()
-                    .filter(|_| self.lease.may_send_from(flow.local))
-                    .into_iter()
-                    .for_each(|it| it(flow, &bytes));
+                if let Some(loopback) = self.loopback.get()
+                    && self.lease.may_send_from(flow.local)
+                {
+                    loopback(flow, &bytes);
+                }
             }
             Transport::Udp => self.send_datagram(&self.outbox, flow, bytes),
             Transport::Tcp | Transport::Tls
@@ -116,7 +114,7 @@ impl TransportLayer {
                 lock(&self.held).hold(HeldMessage { owner, flow, bytes });
             }
             Transport::Tcp | Transport::Tls if self.homes.at(flow.local).is_none() => {
-                self.forwarding.leave_by_holder(&flow, &bytes);
+                self.forwarding.send_via_holder(&flow, &bytes);
             }
             Transport::Tcp | Transport::Tls => {
                 self.send_held();
@@ -128,13 +126,15 @@ impl TransportLayer {
     /// Sends a datagram by the outbox of a thread.
     pub(crate) fn send_datagram(&self, outbox: &Outbox, flow: Flow, bytes: Bytes) {
         if !outbox.push(flow.local, flow.remote, bytes.clone()) {
-            self.forwarding.leave_by_holder(&flow, &bytes);
+            self.forwarding.send_via_holder(&flow, &bytes);
         }
     }
 
     /// Flushes the datagrams of all threads.
     pub(crate) fn flush(&self) {
-        self.outboxes().for_each(|outbox| outbox.flush());
+        for outbox in self.outboxes() {
+            outbox.flush();
+        }
     }
 
     fn outboxes(&self) -> impl Iterator<Item = &Arc<Outbox>> {
@@ -258,7 +258,7 @@ impl TransportLayer {
             if node == self.site.cluster.node() {
                 return self.streams.send(peer(registered), bytes);
             }
-            if self.forwarding.leave_by(node, &registered, &bytes) {
+            if self.forwarding.send_via(node, &registered, &bytes) {
                 return;
             }
         }
@@ -298,7 +298,9 @@ impl TransportLayer {
     pub(crate) fn send_unleased(&self, flow: Flow, bytes: Bytes) {
         match flow.transport {
             _ if !self.lease.answers_at(flow.local.ip()) => self.send(flow, bytes),
-            Transport::Udp => drop(self.outbox.say(flow.local, flow.remote, bytes)),
+            Transport::Udp => {
+                self.outbox.send_unleased(flow.local, flow.remote, bytes);
+            }
             Transport::Tcp | Transport::Tls => self.streams.send(peer(flow), bytes),
         }
     }
@@ -307,12 +309,14 @@ impl TransportLayer {
     pub(crate) fn send_reaction(&self, flow: Flow, bytes: Bytes) {
         match flow.transport {
             _ if !self.lease.keeps(flow.local.ip()) => self.send(flow, bytes),
-            _ if flow.is_internal() => self
-                .loopback
-                .get()
-                .into_iter()
-                .for_each(|it| it(flow, &bytes)),
-            Transport::Udp => drop(self.outbox.say(flow.local, flow.remote, bytes)),
+            _ if flow.is_internal() => {
+                if let Some(loopback) = self.loopback.get() {
+                    loopback(flow, &bytes);
+                }
+            }
+            Transport::Udp => {
+                self.outbox.send_unleased(flow.local, flow.remote, bytes);
+            }
             Transport::Tcp | Transport::Tls => self.send_over_stream(flow, bytes),
         }
     }
@@ -323,47 +327,47 @@ impl TransportLayer {
     }
 
     /// Checks the held messages periodically: sends them, or drops them after too many checks.
-    pub(crate) fn look(&self) {
-        self.outboxes().for_each(|outbox| outbox.look(CHECKS_MAX));
+    pub(crate) fn check_held(&self) {
+        for outbox in self.outboxes() {
+            outbox.tick(CHECKS_MAX);
+        }
         self.send_held();
-        lock(&self.held).look(CHECKS_MAX);
+        lock(&self.held).tick(CHECKS_MAX);
     }
 
     /// Starts to queue the messages from a home's addresses.
     pub(crate) fn bind(&self, sockets: &Sockets) {
         for outbox in self.outboxes() {
-            sockets
-                .datagrams
-                .iter()
-                .for_each(|socket| outbox.add(socket.clone()));
+            for socket in &sockets.datagrams {
+                outbox.add(socket.clone());
+            }
         }
         if self.brings_addresses {
-            sockets
-                .addresses
-                .iter()
-                .for_each(|(_, at)| lock(&self.held).expect(*at));
+            for (_, at) in &sockets.addresses {
+                lock(&self.held).expect(*at);
+            }
         }
     }
 
     /// Sends the queued messages, now that the home's addresses are on this machine.
     pub(crate) fn open(&self, sockets: &Sockets) {
         for outbox in self.outboxes() {
-            sockets
-                .addresses
-                .iter()
-                .for_each(|(_, at)| outbox.open(*at));
+            for (_, at) in &sockets.addresses {
+                outbox.open(*at);
+            }
         }
-        sockets
-            .addresses
-            .iter()
-            .for_each(|(_, at)| lock(&self.held).open(*at));
+        for (_, at) in &sockets.addresses {
+            lock(&self.held).open(*at);
+        }
         self.send_held();
     }
 
     /// Stops sending from a home and closes its connections.
     pub(crate) fn leave(&self, home: &Home) {
         for (_, at) in &home.context().addresses {
-            self.outboxes().for_each(|outbox| outbox.remove(*at));
+            for outbox in self.outboxes() {
+                outbox.remove(*at);
+            }
             lock(&self.held).forget(*at);
         }
         self.streams.close_where(|local| home.listens_at(local));

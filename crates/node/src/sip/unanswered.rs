@@ -236,10 +236,8 @@ mod tests {
 
     #[test]
     fn a_request_is_sent_again_three_times_and_in_order() {
-        let (info, bye) = (
-            request("INFO", "z", ";tag=2"),
-            request("BYE", "a", ";tag=2"),
-        );
+        let info = request("INFO", "z", ";tag=2");
+        let bye = request("BYE", "a", ";tag=2");
         let mut table = Unanswered::default();
         write(&mut table, 1, &info);
         write(&mut table, 1, &request("ACK", "b", ";tag=2"));
@@ -264,7 +262,8 @@ mod tests {
 
     #[test]
     fn a_response_to_an_invite_leaves_its_cancel_unanswered() {
-        let (invite, cancel) = (request("INVITE", "a", ""), request("CANCEL", "a", ""));
+        let invite = request("INVITE", "a", "");
+        let cancel = request("CANCEL", "a", "");
         let mut table = Unanswered::default();
         write(&mut table, 1, &invite);
         write(&mut table, 1, &cancel);

@@ -96,7 +96,7 @@ pub(crate) struct Home {
     /// Which of them are in use.
     pub(crate) ports: Arc<HomePorts>,
     context: Mutex<Arc<Context>>,
-    ears: Mutex<Vec<Box<dyn Task>>>,
+    receivers: Mutex<Vec<Box<dyn Task>>>,
     open_ends: AtomicUsize,
     is_left: AtomicBool,
     lingers: AtomicBool,
@@ -129,12 +129,12 @@ impl Home {
             media: config
                 .interfaces
                 .first()
-                .map_or(IpAddr::from([0; 4]), |it| it.media),
+                .map_or(IpAddr::from([0; 4]), |interface| interface.media),
             has_hook: config.has_hook,
             media_ports: config.media_ports.clone(),
             context: Mutex::new(Arc::new(context)),
             ports,
-            ears: Mutex::default(),
+            receivers: Mutex::default(),
             open_ends: AtomicUsize::new(0),
             is_left: AtomicBool::new(false),
             lingers: AtomicBool::new(false),
@@ -175,7 +175,7 @@ impl Home {
         self.context()
             .interfaces
             .iter()
-            .flat_map(|it| [it.bound, it.media])
+            .flat_map(|interface| [interface.bound, interface.media])
             .collect()
     }
 
@@ -195,24 +195,29 @@ impl Home {
     /// New resources, for calls that begin from now on.
     pub(crate) fn set_resources(&self, resources: Arc<Resources>) {
         let mut context = lock(&self.context);
-        let renewed = |it: &Context| Context {
+        let renewed = |context: &Context| Context {
             resources: resources.clone(),
-            ..it.clone()
+            ..context.clone()
         };
         *context = Arc::new(Context {
-            fallback: context.fallback.as_ref().map(|it| Arc::new(renewed(it))),
+            fallback: context
+                .fallback
+                .as_ref()
+                .map(|fallback| Arc::new(renewed(fallback))),
             ..renewed(&context)
         });
     }
 
     /// Registers a task that receives for this home.
-    pub(crate) fn listens(&self, task: Box<dyn Task>) {
-        lock(&self.ears).push(task);
+    pub(crate) fn add_receiver(&self, task: Box<dyn Task>) {
+        lock(&self.receivers).push(task);
     }
 
     /// Stops receiving.
     pub(crate) fn stop_receiving(&self) {
-        lock(&self.ears).drain(..).for_each(|task| task.abort());
+        for task in lock(&self.receivers).drain(..) {
+            task.abort();
+        }
     }
 }
 
@@ -283,7 +288,7 @@ impl Homes {
             home.context()
                 .interfaces
                 .first()
-                .and_then(|it| it.advertise.clone())
+                .and_then(|interface| interface.advertise.clone())
         };
         let others = || {
             self.all()
@@ -299,10 +304,9 @@ impl Homes {
 
     /// New resources, for calls that begin from now on.
     pub(crate) fn set_resources(&self, resources: &Arc<Resources>) {
-        lock(&self.0)
-            .by_id
-            .values()
-            .for_each(|home| home.set_resources(resources.clone()));
+        for home in lock(&self.0).by_id.values() {
+            home.set_resources(resources.clone());
+        }
     }
 
     /// The numbers of free and of all port pairs.

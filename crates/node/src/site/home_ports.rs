@@ -97,7 +97,8 @@ impl HomePorts {
 
     /// Whether there are pairs for `streams` more streams, but not within a tenant's share.
     pub(crate) fn exceeds_share(&self, tenant: &Name, streams: usize) -> bool {
-        let (wanted, free) = (2 * streams, lock(&self.pool).unreserved());
+        let wanted = 2 * streams;
+        let free = lock(&self.pool).unreserved();
         (1..=free).contains(&wanted) && !self.tenants.allows(tenant, wanted, free)
     }
 

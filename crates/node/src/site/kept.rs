@@ -78,7 +78,8 @@ mod tests {
     #[test]
     fn announcements_are_repeated_until_a_node_has_rejoined_or_for_the_limit_after_its_removal() {
         let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
-        let (own, mut kept) = ((NodeId(1), true), Kept::new(Duration::from_secs(60)));
+        let own = (NodeId(1), true);
+        let mut kept = Kept::new(Duration::from_secs(60));
         assert!(!kept.repeats(at(1), &[own, (NodeId(2), true)]));
         assert!(kept.repeats(at(2), &[own, (NodeId(2), false)]));
         assert!(kept.repeats(at(900), &[own, (NodeId(2), false)]));

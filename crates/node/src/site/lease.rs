@@ -42,12 +42,16 @@ impl Lease {
             .config
             .cluster
             .as_ref()
-            .and_then(|it| it.keeps_floating);
-        let home = site.config.own_home().ok().filter(|_| site.config.keeps());
+            .and_then(|cluster| cluster.keeps_floating);
+        let home = if site.config.keeps() {
+            site.config.own_home().ok()
+        } else {
+            None
+        };
         let own = home
             .iter()
             .flat_map(|home| &home.interfaces)
-            .map(|it| it.media)
+            .map(|interface| interface.media)
             .collect();
         Lease {
             site,
@@ -71,8 +75,10 @@ impl Lease {
 
     /// The number of addresses for which [`Lease::keeps`] holds.
     pub(crate) fn kept_count(&self) -> usize {
-        let kept = self.kept.as_ref().filter(|_| !self.site.cluster.may_send());
-        kept.map_or(0, |kept| lock(kept).addresses().len())
+        match &self.kept {
+            Some(kept) if !self.site.cluster.may_send() => lock(kept).addresses().len(),
+            _ => 0,
+        }
     }
 
     /// Whether responses that commit to nothing may be sent from this address without a lease.
@@ -83,11 +89,9 @@ impl Lease {
     /// Passes the lease's end to the relay, so that media stops then even if this process stalls, and resumes with the
     /// next lease. Returns whether a majority of a multi-node cluster is reachable.
     pub(crate) fn propagate(&self) -> bool {
-        let (site, now, until) = (
-            &self.site,
-            self.site.now(),
-            self.site.cluster.cluster().sends_until(),
-        );
+        let site = &self.site;
+        let now = self.site.now();
+        let until = self.site.cluster.cluster().sends_until();
         if let Some(addresses) = &site.world.addresses {
             addresses.renew(until);
         }
@@ -119,14 +123,13 @@ impl Lease {
         let members: Vec<_> = self
             .site
             .cluster
-            .read(|state| state.nodes().map(|(id, it)| (id, it.alive)).collect());
+            .read(|state| state.nodes().map(|(id, node)| (id, node.alive)).collect());
         let mut kept = lock(kept);
-        for address in kept
-            .update(self.site.now(), &members, &**guard)
-            .iter()
-            .filter(|_| !is_leased)
-        {
-            tracing::warn!(%address, "an address is given up: another machine has it, or keep_floating_for has passed");
+        let released = kept.update(self.site.now(), &members, &**guard);
+        if !is_leased {
+            for address in released {
+                tracing::warn!(%address, "an address is given up: another machine has it, or keep_floating_for has passed");
+            }
         }
         kept.addresses().clone()
     }
@@ -135,7 +138,9 @@ impl Lease {
     /// time.
     pub(crate) fn every(&self) -> Duration {
         let cluster = self.site.config.cluster.as_ref();
-        cluster.map_or(EVERY_MAX, |it| (it.detect / CHECKS).min(EVERY_MAX))
+        cluster.map_or(EVERY_MAX, |cluster| {
+            (cluster.detect / CHECKS).min(EVERY_MAX)
+        })
     }
 
     /// Whether there has been no majority for longer than an election takes.
@@ -144,7 +149,10 @@ impl Lease {
             return false;
         };
         // The lease may have been regained since the last check.
-        let since = lock(&self.lost).filter(|_| !self.site.cluster.may_send());
-        since.is_some_and(|since| self.site.now().since(since) > cluster.detect * CUT_OFF_FACTOR)
+        let Some(since) = *lock(&self.lost) else {
+            return false;
+        };
+        !self.site.cluster.may_send()
+            && self.site.now().since(since) > cluster.detect * CUT_OFF_FACTOR
     }
 }

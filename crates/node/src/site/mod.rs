@@ -1,7 +1,6 @@
 //! The foundation that all parts of a node share: I/O, configuration, the replicated state, metrics, randomness and
 //! readiness. It depends on none of those parts.
 
-pub(crate) mod chance;
 pub(crate) mod config;
 pub(crate) mod health;
 pub(crate) mod home;
@@ -11,6 +10,7 @@ pub(crate) mod lease;
 pub(crate) mod networks;
 pub(crate) mod overload_limits;
 pub(crate) mod passwords;
+pub(crate) mod random;
 pub(crate) mod readiness;
 pub(crate) mod replica;
 pub(crate) mod signing_key;
@@ -30,10 +30,10 @@ use crate::observe::call_watch::CallWatch;
 use crate::observe::ended_calls::EndedCalls;
 use crate::observe::metrics::Metrics;
 use crate::observe::refused_sources::RefusedSources;
-use crate::observe::supply::{Level, SystemResource};
+use crate::observe::system_resources::{Level, SystemResource};
 use crate::observe::trace_buffer::TraceBuffer;
-use crate::site::chance::Chance;
 use crate::site::health::{Aspect, Health, Problem, Severity};
+use crate::site::random::Random;
 use crate::site::readiness::Readiness;
 use crate::site::replica::Replica;
 use crate::site::time::{Readings, Survey, Timekeeper};
@@ -47,7 +47,7 @@ pub(crate) struct Site {
     pub(crate) secret: Secret,
     pub(crate) cluster: Replica,
     pub(crate) metrics: Metrics,
-    pub(crate) chance: Chance,
+    pub(crate) random: Random,
     pub(crate) readiness: Readiness,
     pub(crate) health: Arc<Health>,
     pub(crate) time: Mutex<Timekeeper>,
@@ -124,9 +124,12 @@ impl Site {
     }
 
     fn with_time<T>(&self, act: impl FnOnce(&mut Timekeeper, Readings<'_>) -> T) -> T {
-        let (now, own, elapsed) = (self.now(), self.world.clock.wall(), self.cluster.time());
+        let now = self.now();
+        let own = self.world.clock.wall();
+        let elapsed = self.cluster.time();
         self.cluster.read(|state| {
-            let (calendar, is_settled) = (state.calendar(), state.is_calendar_settled());
+            let calendar = state.calendar();
+            let is_settled = state.is_calendar_settled();
             act(
                 &mut lock(&self.time),
                 Readings {
@@ -148,7 +151,7 @@ impl Site {
     /// Whether one of its problems stops calls.
     pub(crate) fn is_impaired(&self) -> bool {
         self.health.is_disconnected()
-            || self.metrics.supplies.out().is_some()
+            || self.metrics.system.out().is_some()
             || !self.readiness.is_writable()
     }
 
@@ -179,7 +182,7 @@ impl Site {
                 "little memory is left: add some, or raise the limit",
             ),
         ] {
-            let level = self.metrics.supplies.level(resource);
+            let level = self.metrics.system.level(resource);
             if level != Level::Good {
                 problems.push(Problem {
                     aspect,

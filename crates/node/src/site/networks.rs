@@ -35,11 +35,11 @@ impl InterfaceConfig {
     /// One interface for each IP address of its sockets. An address applies only to sockets of its own family, except
     /// that a wildcard socket has no other for media.
     fn by_address(&self) -> impl Iterator<Item = Interface> {
-        let is_first = |(at, (_, it)): &(usize, &(Transport, SocketAddr))| {
+        let is_first = |(at, (_, socket)): &(usize, &(Transport, SocketAddr))| {
             self.listen
                 .iter()
                 .take(*at)
-                .all(|(_, before)| before.ip() != it.ip())
+                .all(|(_, before)| before.ip() != socket.ip())
         };
         self.listen
             .iter()
@@ -50,17 +50,18 @@ impl InterfaceConfig {
                 let fits = |other: &IpAddr| other.is_ipv4() == bound.is_ipv4();
                 let media = self
                     .media
-                    .filter(|it| fits(it) || bound.is_unspecified())
+                    .filter(|address| fits(address) || bound.is_unspecified())
                     .unwrap_or(bound);
                 let advertise = self.advertise.as_deref().filter(|host| {
                     host.trim_matches(['[', ']'])
                         .parse()
-                        .map_or(true, |it| fits(&it) || bound.is_unspecified())
+                        .map_or(true, |address| fits(&address) || bound.is_unspecified())
                 });
                 let media_advertise = self
                     .media_advertise
-                    .filter(|it| self.media == Some(media) || fits(it));
-                let (name, local_networks) = (self.name.clone(), self.local_networks.clone());
+                    .filter(|address| self.media == Some(media) || fits(address));
+                let name = self.name.clone();
+                let local_networks = self.local_networks.clone();
                 Interface {
                     name,
                     bound,
@@ -138,8 +139,8 @@ impl HomeConfig {
             }
             let media = std::iter::once(interface.public_media())
                 .chain(has_local.then_some(interface.media));
-            all.extend(media.map(|it| {
-                Published::Media(it, *self.media_ports.start(), *self.media_ports.end())
+            all.extend(media.map(|address| {
+                Published::Media(address, *self.media_ports.start(), *self.media_ports.end())
             }));
         }
         all
@@ -155,9 +156,15 @@ impl NodeConfig {
         has_hook: bool,
     ) -> HomeConfig {
         let all = || {
-            std::iter::once(first).chain(self.interfaces.iter().filter(|it| it.home == first.home))
+            std::iter::once(first).chain(
+                self.interfaces
+                    .iter()
+                    .filter(|interface| interface.home == first.home),
+            )
         };
-        let listen = all().flat_map(|it| it.listen.iter().copied()).collect();
+        let listen = all()
+            .flat_map(|interface| interface.listen.iter().copied())
+            .collect();
         HomeConfig {
             name,
             listen,
@@ -227,13 +234,13 @@ impl NodeConfig {
 
     /// The floating home that has a further interface with this address.
     pub(crate) fn home_with(&self, ip: IpAddr) -> Option<&Name> {
-        let has = |it: &&InterfaceConfig| {
-            it.media == Some(ip) || it.listen.iter().any(|(_, at)| at.ip() == ip)
+        let has = |interface: &&InterfaceConfig| {
+            interface.media == Some(ip) || interface.listen.iter().any(|(_, at)| at.ip() == ip)
         };
         self.interfaces
             .iter()
             .filter(has)
-            .find_map(|it| it.home.as_ref())
+            .find_map(|interface| interface.home.as_ref())
     }
 }
 
@@ -245,7 +252,7 @@ mod tests {
         let config = InterfaceConfig {
             listen: listen
                 .iter()
-                .map(|it| (Transport::Udp, it.parse().unwrap()))
+                .map(|address| (Transport::Udp, address.parse().unwrap()))
                 .collect(),
             advertise: Some(advertise.to_owned()),
             media: media.parse().ok(),
@@ -253,12 +260,12 @@ mod tests {
         };
         config
             .by_address()
-            .map(|it| {
+            .map(|interface| {
                 format!(
                     "{} {} {}",
-                    it.bound,
-                    it.advertise.as_deref().unwrap_or("-"),
-                    it.media
+                    interface.bound,
+                    interface.advertise.as_deref().unwrap_or("-"),
+                    interface.media
                 )
             })
             .collect()

@@ -110,8 +110,8 @@ impl Replica {
     }
 
     /// Reads the state as of the last applied batch.
-    pub(crate) fn read<T>(&self, look: impl FnOnce(&State) -> T) -> T {
-        self.cluster.read(look)
+    pub(crate) fn read<T>(&self, reader: impl FnOnce(&State) -> T) -> T {
+        self.cluster.read(reader)
     }
 
     /// Proposes a command and waits for its outcome. Nothing if this process was fenced off.
@@ -242,7 +242,7 @@ impl Replica {
         self.cluster.read(|state| {
             state
                 .summary(call)
-                .is_some_and(|it| !state.holds(self.node(), it.home, it.epoch))
+                .is_some_and(|summary| !state.holds(self.node(), summary.home, summary.epoch))
         })
     }
 
@@ -295,11 +295,16 @@ impl Replica {
 
     /// Which calls of a home another could adopt without loss.
     pub(crate) fn mobility(&self, home: HomeId) -> Adoptability {
-        let (resources, records) = (self.resources(), self.records(home));
-        let stays = |it: &&Arc<CallRecord>| {
-            matches!(it.phase, Phase::Ringing { .. }) || forbids_reinvite(it, &resources)
+        let resources = self.resources();
+        let records = self.records(home);
+        let stays = |record: &&Arc<CallRecord>| {
+            matches!(record.phase, Phase::Ringing { .. }) || forbids_reinvite(record, &resources)
         };
-        let staying: Vec<CallId> = records.iter().filter(stays).map(|it| it.id).collect();
+        let staying: Vec<CallId> = records
+            .iter()
+            .filter(stays)
+            .map(|record| record.id)
+            .collect();
         Adoptability {
             movable: records.len() - staying.len(),
             staying,
@@ -342,7 +347,7 @@ impl Replica {
     pub(crate) fn gives_up(&self) -> bool {
         let node = self.cluster.node();
         self.cluster.read(|state| {
-            state.nodes().len() <= 1 || state.node(node).is_some_and(|it| it.drained.is_some())
+            state.nodes().len() <= 1 || state.node(node).is_some_and(|node| node.drained.is_some())
         })
     }
 
@@ -368,7 +373,7 @@ impl Replica {
         self.cluster.read(|state| {
             let drained = state
                 .node(node)
-                .is_some_and(|it| it.drained == Some(DrainedUntil::Resume));
+                .is_some_and(|node| node.drained == Some(DrainedUntil::Resume));
             drained
                 && !state
                     .homes()

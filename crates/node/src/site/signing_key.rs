@@ -36,25 +36,28 @@ impl SigningKey {
     }
 
     /// Reads the file when `[stir]` has changed, and periodically.
-    pub(crate) fn tend(&self) {
+    pub(crate) fn refresh(&self) {
         let Some(documents) = &self.site.world.documents else {
             return;
         };
-        let (now, stir) = (self.site.now(), self.site.cluster.resources().stir.clone());
+        let now = self.site.now();
+        let stir = self.site.cluster.resources().stir.clone();
         let mut known = lock(&self.known);
         let is_new = known.by != stir;
         if !is_new && (stir.is_none() || now < known.due) {
             return;
         }
         let had_one = known.signer.is_some() && !is_new;
-        (known.by, known.due) = (stir.clone(), now + AGAIN);
+        known.by = stir.clone();
+        known.due = now + REFRESH_INTERVAL;
         let Some(stir) = stir else {
             known.signer = None;
             return;
         };
         let read = documents.read(&stir.key).map_err(|error| error.to_string());
-        let signer = read
-            .and_then(|pem| Signer::new(&pem, &stir.certificate_url).map_err(|it| it.to_string()));
+        let signer = read.and_then(|pem| {
+            Signer::new(&pem, &stir.certificate_url).map_err(|error| error.to_string())
+        });
         match signer {
             Ok(signer) => {
                 if !had_one {
@@ -83,7 +86,7 @@ impl Signing for SigningKey {
         let stir = self.site.cluster.resources().stir.clone();
         let is_outdated = lock(&self.known).by != stir;
         if is_outdated {
-            self.tend();
+            self.refresh();
         }
         lock(&self.known).signer.clone()
     }
@@ -96,4 +99,4 @@ impl fmt::Debug for SigningKey {
 }
 
 /// The interval at which the file is reread.
-const AGAIN: Duration = Duration::from_secs(60);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);

@@ -8,12 +8,16 @@ use crate::site::networks::Published;
 pub(crate) const ADDRESSES: u8 = 25;
 
 pub(crate) fn write(addresses: &[Published]) -> Vec<u8> {
-    let line = |it: &Published| match it {
+    let line = |address: &Published| match address {
         Published::Sip(transport, host, port) => format!("{transport} {host} {port}\n"),
         Published::Media(address, first, last) => format!("rtp {address} {first} {last}\n"),
     };
     std::iter::once(ADDRESSES)
-        .chain(addresses.iter().flat_map(|it| line(it).into_bytes()))
+        .chain(
+            addresses
+                .iter()
+                .flat_map(|address| line(address).into_bytes()),
+        )
         .collect()
 }
 
@@ -28,7 +32,7 @@ pub(crate) fn read(bytes: &[u8]) -> Vec<Published> {
         [word, host, port] => {
             let transport = [Transport::Udp, Transport::Tcp, Transport::Tls]
                 .into_iter()
-                .find(|it| it.to_string() == word)?;
+                .find(|transport| transport.to_string() == word)?;
             Some(Published::Sip(
                 transport,
                 host.to_owned(),

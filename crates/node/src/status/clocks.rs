@@ -82,7 +82,8 @@ impl Clocks {
         if self.members == 1 {
             return Majority::Alone;
         }
-        let (lower, upper) = (self.known[(count - 1) / 2].0, self.known[count / 2].0);
+        let lower = self.known[(count - 1) / 2].0;
+        let upper = self.known[count / 2].0;
         // A reading of a clock, so that the calendar follows the clocks and not itself.
         let is_upper_nearer =
             upper.0.abs_diff(self.committed.0) < lower.0.abs_diff(self.committed.0);
@@ -99,7 +100,8 @@ impl Clocks {
 
     /// The nodes with the earliest and the latest clock, and their difference in seconds, if that is more than a minute.
     pub fn disagreement(&self) -> Option<(NodeId, NodeId, u64)> {
-        let ((earliest, behind), (latest, ahead)) = (self.known.first()?, self.known.last()?);
+        let (earliest, behind) = self.known.first()?;
+        let (latest, ahead) = self.known.last()?;
         let difference_s = latest.0.abs_diff(earliest.0) / 1_000;
         (difference_s > 60).then_some((*behind, *ahead, difference_s))
     }

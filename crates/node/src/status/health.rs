@@ -94,7 +94,8 @@ impl HealthReports {
 
     /// Tells this node's health which faults of interfaces the other nodes have.
     pub(crate) fn compare_interfaces(&self) {
-        let (own, now) = (self.site.cluster.node(), self.site.cluster.time());
+        let own = self.site.cluster.node();
+        let now = self.site.cluster.time();
         let mut faults: BTreeMap<NodeId, BTreeSet<String>> = BTreeMap::new();
         self.site.cluster.read(|state| {
             // A node that has just started has not reported its faults yet, and one of release 0.4 never does.

@@ -70,7 +70,8 @@ impl Hooks {
 
     /// The reports of this node, and of each other node that has sent some recently.
     pub(crate) fn all(&self) -> BTreeMap<NodeId, Vec<HookReport>> {
-        let (own, now) = ((self.site.cluster.node(), self.own()), self.site.now());
+        let own = (self.site.cluster.node(), self.own());
+        let now = self.site.now();
         let mut received = lock(&self.received);
         received.retain(|_, (_, at)| now.since(*at) < FRESH);
         received
@@ -94,7 +95,8 @@ impl Hooks {
 
     /// Appends this node's metrics.
     pub(crate) fn write_metrics(&self, out: &mut String) {
-        let (states, now) = (self.states(), self.site.now());
+        let states = self.states();
+        let now = self.site.now();
         let mut metric = |name: &str, help: &str, kind: &str, value: &dyn Fn(&HookState) -> f64| {
             header(out, name, help, kind);
             for state in &states {
@@ -113,25 +115,30 @@ impl Hooks {
             "hook_running",
             "whether a home's hook runs",
             "gauge",
-            &|it| f64::from(it.phase == HookPhase::Running),
+            &|state| f64::from(state.phase == HookPhase::Running),
         );
         metric(
             "hook_seconds",
             "how long the last run of a home's hook took, or has taken so far",
             "gauge",
-            &|it| it.took.unwrap_or_else(|| now.since(it.began)).as_secs_f64(),
+            &|state| {
+                state
+                    .took
+                    .unwrap_or_else(|| now.since(state.began))
+                    .as_secs_f64()
+            },
         );
         metric(
             "hook_failing",
             "whether a home's hook has failed and no retry has succeeded",
             "gauge",
-            &|it| f64::from(it.error.is_some()),
+            &|state| f64::from(state.error.is_some()),
         );
         metric(
             "hook_failures_total",
             "runs of a home's hook that failed or took too long",
             "counter",
-            &|it| it.failures as f64,
+            &|state| state.failures as f64,
         );
     }
 
@@ -170,11 +177,11 @@ fn write(reports: &[HookReport]) -> Vec<u8> {
 
 fn read(bytes: &mut &[u8]) -> Option<HookReport> {
     let [action, phase] = take(bytes)?.map(usize::from);
-    let (began, elapsed) = (
-        i64::from_be_bytes(take(bytes)?),
-        u64::from_be_bytes(take(bytes)?),
-    );
-    let (home, address, error) = (text(bytes)?, text(bytes)?, text(bytes)?);
+    let began = i64::from_be_bytes(take(bytes)?);
+    let elapsed = u64::from_be_bytes(take(bytes)?);
+    let home = text(bytes)?;
+    let address = text(bytes)?;
+    let error = text(bytes)?;
     Some(HookReport {
         home,
         address: address.parse().ok()?,
@@ -188,7 +195,7 @@ fn read(bytes: &mut &[u8]) -> Option<HookReport> {
         .get(phase)?,
         began: WallTime(began),
         elapsed: Duration::from_millis(elapsed),
-        error: Some(error).filter(|it| !it.is_empty()),
+        error: Some(error).filter(|error| !error.is_empty()),
     })
 }
 
@@ -212,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_has_the_documented_bytes_and_a_torn_one_is_nothing() {
+    fn a_report_has_the_documented_bytes_and_a_truncated_one_is_rejected() {
         let report = HookReport {
             home: "h".to_owned(),
             address: IpAddr::from([0, 0, 0, 0, 0, 0, 0, 1_u16]),

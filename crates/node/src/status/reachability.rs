@@ -346,7 +346,8 @@ mod tests {
 
     #[test]
     fn a_link_is_dead_only_if_it_has_worked_and_another_still_does() {
-        let (working, failed) = (reported(2, true), reported(2, false));
+        let working = reported(2, true);
+        let failed = reported(2, false);
         let stale = (working.0, working.1.clone(), Duration::from_secs(2));
         let mut paths = Paths::default();
         assert!((0..20).all(|_| paths.next_round(&[&failed]) == Verdict::Good));

@@ -62,7 +62,7 @@ pub type Reports = BTreeMap<NodeId, (Report, Duration)>;
 /// The reports that a node has stored.
 #[derive(Default)]
 struct NodeReports {
-    heard: BTreeMap<NodeId, (Report, Instant)>,
+    received: BTreeMap<NodeId, (Report, Instant)>,
     /// The addresses of each node's own home. Those of a dead node stay.
     addresses: BTreeMap<NodeId, Vec<Published>>,
     compared: Compared,
@@ -122,7 +122,8 @@ impl Reporter {
 
     /// Sends the report periodically. Never returns.
     pub(crate) async fn report(self: Arc<Reporter>) {
-        let (began, mut informed) = (self.site.now(), BTreeMap::new());
+        let began = self.site.now();
+        let mut informed = BTreeMap::new();
         let published = self
             .site
             .config
@@ -143,7 +144,7 @@ impl Reporter {
                 self.keys.frame(),
             ];
             let own = self.site.cluster.node();
-            lock(&self.reports).heard.insert(own, (report, now));
+            lock(&self.reports).received.insert(own, (report, now));
             let others = self
                 .site
                 .cluster
@@ -154,9 +155,9 @@ impl Reporter {
                 }
                 // A node that has just started, or has missed the frame, gets it soon.
                 let is_new = lock(&self.reports)
-                    .heard
+                    .received
                     .get(&node)
-                    .is_some_and(|(it, _)| it.up_s < 3);
+                    .is_some_and(|(report, _)| report.up_s < 3);
                 let is_due = informed
                     .get(&node)
                     .is_none_or(|at| now.since(*at) >= ADDRESSES_EVERY);
@@ -206,7 +207,7 @@ impl Reporter {
             tracing::error!(agreed, "this node's state is not what the others have");
             let site = self.site.clone();
             let task = async move { site.cluster.cluster().condemn(agreed).await };
-            drop(self.site.spawn("condemn", task));
+            self.site.spawn("condemn", task);
         }
     }
 
@@ -236,7 +237,7 @@ impl Reporter {
         let now = self.site.now();
         let reports = lock(&self.reports);
         reports
-            .heard
+            .received
             .iter()
             .map(|(node, (report, at))| (*node, (report.clone(), now.since(*at))))
             .collect()
@@ -246,7 +247,7 @@ impl Reporter {
     pub(crate) fn clocks(&self) -> Clocks {
         let now = self.site.now();
         let mut reported = BTreeMap::new();
-        for (node, (report, at)) in &lock(&self.reports).heard {
+        for (node, (report, at)) in &lock(&self.reports).received {
             if let Some(wall) = report.wall {
                 reported.insert(
                     *node,
@@ -279,7 +280,7 @@ impl Reporter {
         if self.calls.has(call) {
             return self
                 .calls
-                .tell(call, Msg::input(Input::Control(Box::new(order.clone()))));
+                .send(call, Msg::input(Input::Control(Box::new(order.clone()))));
         }
         let frame = [
             &[CONTROL][..],
@@ -311,7 +312,7 @@ impl Reporter {
                     self.keeper.note_report(from);
                     self.compare(from, &report.marks);
                     lock(&self.reports)
-                        .heard
+                        .received
                         .insert(from, (report, self.site.now()));
                 }
             }
@@ -325,17 +326,17 @@ impl Reporter {
                     .split_first_chunk()
                     .map(|(id, order)| (id, serde_json::from_slice::<Control>(order).ok()))
                 {
-                    self.calls.tell(
+                    self.calls.send(
                         CallId(u64::from_be_bytes(*id)),
                         Msg::input(Input::Control(Box::new(order))),
                     );
                 }
             }
-            Some((&ADDRESSES, rest)) => drop(
+            Some((&ADDRESSES, rest)) => {
                 lock(&self.reports)
                     .addresses
-                    .insert(from, addresses::read(rest)),
-            ),
+                    .insert(from, addresses::read(rest));
+            }
             Some((&DEPART, _)) => self.keeper.depart(),
             Some((&HEALTH, rest)) => self.health.receive(from, rest),
             Some((&HOOKS, rest)) => self.hooks.receive(from, rest),
@@ -346,8 +347,10 @@ impl Reporter {
                 };
                 let site = self.site.clone();
                 // If the reply is lost, the requester lists this node as silent.
-                let task = async move { _ = site.cluster.ask(from, answer.await) };
-                drop(self.site.spawn("trace", task));
+                let task = async move {
+                    site.cluster.ask(from, answer.await);
+                };
+                self.site.spawn("trace", task);
             }
             Some((&TRACED, rest)) => self.traces.answer(from, rest),
             // An unknown query from a newer release.
@@ -358,7 +361,7 @@ impl Reporter {
 
 impl NodeReports {
     fn forget(&mut self, node: NodeId) {
-        self.heard.remove(&node);
+        self.received.remove(&node);
         self.addresses.remove(&node);
         self.compared.differing.remove(&node);
     }
@@ -452,9 +455,9 @@ fn write(report: &Report) -> Vec<u8> {
         .chain(counted)
         .collect();
     let mut out = vec![REPORT, numbers.len() as u8];
-    numbers
-        .iter()
-        .for_each(|number| out.extend(number.to_be_bytes()));
+    for number in &numbers {
+        out.extend(number.to_be_bytes());
+    }
     let lights = &report.lights[..report.lights.len().min(usize::from(u8::MAX))];
     out.push(lights.len() as u8);
     for (node, light) in lights {
@@ -470,12 +473,12 @@ fn read(bytes: &[u8]) -> Option<Report> {
     let (numbers, rest) = rest.split_at_checked(usize::from(*count) * 8)?;
     let mut numbers = numbers
         .chunks_exact(8)
-        .filter_map(|it| Some(u64::from_be_bytes(it.try_into().ok()?)));
+        .filter_map(|chunk| Some(u64::from_be_bytes(chunk.try_into().ok()?)));
     let mut number = || numbers.next().unwrap_or(0);
     let (count, rest) = rest.split_first()?;
     let (lights, version) = rest.split_at_checked(usize::from(*count) * 9)?;
-    let light = |it: &[u8]| {
-        let (node, light) = it.split_first_chunk::<8>()?;
+    let light = |chunk: &[u8]| {
+        let (node, light) = chunk.split_first_chunk::<8>()?;
         let light = match light {
             [0] => Liveness::Alive,
             [1] => Liveness::Suspect,
@@ -483,8 +486,13 @@ fn read(bytes: &[u8]) -> Option<Report> {
         };
         Some((NodeId(u64::from_be_bytes(*node)), light))
     };
-    let (up_s, ready, lease, applied) = (number(), number() != 0, number() != 0, number());
-    let (commit_p50_us, commit_p99_us, waiting) = (number(), number(), number());
+    let up_s = number();
+    let ready = number() != 0;
+    let lease = number() != 0;
+    let applied = number();
+    let commit_p50_us = number();
+    let commit_p99_us = number();
+    let waiting = number();
     // An index is never 0, so a shorter report from an older release yields no marks.
     let marks = std::iter::repeat_with(|| Mark {
         index: number(),
@@ -539,7 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_reads_back_and_a_torn_one_is_nothing() {
+    fn a_report_round_trips_and_a_truncated_one_is_rejected() {
         let bytes = write(&report());
         assert_eq!(bytes.first(), Some(&REPORT));
         assert_eq!(read(&bytes[1..]), Some(report()));
@@ -569,7 +577,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_release_may_say_more() {
+    fn extra_numbers_of_a_newer_release_are_ignored() {
         let mut bytes = write(&report());
         bytes[1] += 1;
         let after_numbers = 2 + 19 * 8;
@@ -579,7 +587,8 @@ mod tests {
 
     #[test]
     fn a_node_that_differs_from_most_others_is_the_one_that_is_wrong() {
-        let (two, three) = (NodeId(2), NodeId(3));
+        let two = NodeId(2);
+        let three = NodeId(3);
         let mut good = Compared::default();
         assert_eq!(good.note(two, &[(32, true), (48, true)], 3), None);
         assert_eq!(
@@ -600,7 +609,9 @@ mod tests {
         let mut sample = SyncSample::default();
         // 98 commits within 200 us, two within 8 ms: by hand, the 50th of 100 is in the fourth bucket, the 99th
         // in the eleventh.
-        (sample.buckets[3], sample.buckets[10], sample.count) = (98, 2, 100);
+        sample.buckets[3] = 98;
+        sample.buckets[10] = 2;
+        sample.count = 100;
         let mut reports = NodeReports::default();
         let recent = reports.recent(sample, at(1));
         assert_eq!((within(&recent, 500), within(&recent, 990)), (200, 8_000));

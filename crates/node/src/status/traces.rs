@@ -84,7 +84,7 @@ impl Traces {
             let sought = names.clone();
             let here = async {
                 if nodes.contains(&own) {
-                    Some(self.look(names.iter().cloned().collect()).await)
+                    Some(self.find_messages(names.iter().cloned().collect()).await)
                 } else {
                     None
                 }
@@ -92,8 +92,10 @@ impl Traces {
             let (found, mine) = futures::join!(self.ask(TRACE, others, &sought), here);
             all.extend(found);
             all.extend(mine.map(|mine| (own, mine)));
-            let known: BTreeMap<NodeId, BTreeSet<Vec<u8>>> =
-                all.iter().map(|(node, it)| (*node, known_by(it))).collect();
+            let known: BTreeMap<NodeId, BTreeSet<Vec<u8>>> = all
+                .iter()
+                .map(|(node, reply)| (*node, known_by(reply)))
+                .collect();
             names.extend(known.values().flatten().cloned());
             let live = self.site.cluster.read(State::live);
             let callers: Vec<Vec<u8>> = names
@@ -108,8 +110,8 @@ impl Traces {
                     Some(TraceReply::Silent | TraceReply::Off) | None
                 );
                 answers
-                    && names.iter().any(|it| {
-                        !sought.contains(it) && !knows.is_some_and(|knows| knows.contains(it))
+                    && names.iter().any(|name| {
+                        !sought.contains(name) && !knows.is_some_and(|knows| knows.contains(name))
                     })
             };
             nodes = known.keys().copied().filter(lacks).collect();
@@ -134,13 +136,13 @@ impl Traces {
             .collect();
         let (mut all, mine) = futures::join!(
             self.ask(SOUND, others, &names),
-            self.listen(names.iter().cloned().collect())
+            self.find_audio(names.iter().cloned().collect())
         );
         all.insert(own, mine);
         all
     }
 
-    async fn listen(&self, names: Vec<Vec<u8>>) -> TraceReply {
+    async fn find_audio(&self, names: Vec<Vec<u8>>) -> TraceReply {
         let Some(sound) = &self.site.config.sound else {
             return TraceReply::Off;
         };
@@ -151,7 +153,7 @@ impl Traces {
         )
     }
 
-    async fn look(&self, names: Vec<Vec<u8>>) -> TraceReply {
+    async fn find_messages(&self, names: Vec<Vec<u8>>) -> TraceReply {
         let Some(trace_buffer) = &self.site.trace_buffer else {
             return TraceReply::Off;
         };
@@ -225,9 +227,9 @@ impl Traces {
         let traces = self.clone();
         Some(async move {
             let found = if what == SOUND {
-                traces.listen(names).await
+                traces.find_audio(names).await
             } else {
-                traces.look(names).await
+                traces.find_messages(names).await
             };
             write_answer(number, &found)
         })

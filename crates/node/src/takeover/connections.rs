@@ -105,7 +105,8 @@ impl HomeConnections {
             {
                 continue;
             }
-            let (open, recorded) = (self.open(), self.recorded());
+            let open = self.open();
+            let recorded = self.recorded();
             let opened: Vec<_> = open
                 .difference(&recorded)
                 .take(UPDATE_MAX)

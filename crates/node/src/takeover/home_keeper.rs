@@ -21,7 +21,7 @@ use crate::admission::overload::Overload;
 use crate::calls::dispatcher::Dispatcher;
 use crate::calls::paid_calls;
 use crate::routing::switch::Switch;
-use crate::sip::bindings::{Death, ExpiringAddresses, Located};
+use crate::sip::bindings::{Death, ExpiringAddresses, HomeBindings};
 use crate::sip::source_names::SourceNames;
 use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
@@ -111,7 +111,7 @@ enum Release {
 
 impl HomeKeeper {
     /// Triggers a check of the assignment of homes.
-    pub(crate) fn look(&self) {
+    pub(crate) fn wake(&self) {
         self.moves.changed.notify_one();
     }
 
@@ -125,8 +125,9 @@ impl HomeKeeper {
                 changed.await;
             }
             self.take_adopted().await;
-            let (mut logged, began) = (None, self.site.now());
-            while let Err(error) = self.tend_homes(&own).await {
+            let mut logged = None;
+            let began = self.site.now();
+            while let Err(error) = self.reconcile_homes(&own).await {
                 // An address is not available yet: its previous holder's socket is still open, or adding it is slow.
                 let message = error.to_string();
                 if self.site.now().since(began) >= BIND_WARN_AFTER
@@ -138,7 +139,7 @@ impl HomeKeeper {
                 self.site.sleep(BIND_AGAIN).await;
                 self.take_adopted().await;
             }
-            self.trunks.tend();
+            self.trunks.reconcile();
         }
     }
 
@@ -171,20 +172,20 @@ impl HomeKeeper {
             *lock(&self.moves.yielding) = Some(id);
         }
         self.quiesce(id).await;
-        // Not sooner: `tend_homes` leaves such a home whenever any other moves.
+        // Not sooner: `reconcile_homes` leaves such a home whenever any other moves.
         *lock(&self.moves.yielding) = Some(id);
-        self.homes
-            .get(id)
-            .iter()
-            .filter(|home| home.has_hook)
-            .for_each(|home| home.linger());
+        if let Some(home) = self.homes.get(id)
+            && home.has_hook
+        {
+            home.linger();
+        }
         self.leave(id, Release::Planned).await;
         let moved = self.site.cluster.yield_home(id, epoch).await;
         *lock(&self.moves.yielding) = None;
         if !moved {
             tracing::info!("nobody takes the home; it stays");
         }
-        self.look();
+        self.wake();
         moved
     }
 
@@ -234,7 +235,8 @@ impl HomeKeeper {
     /// re-INVITE of an adopting node. Until then its calls are left to end by themselves, unless its link is dead.
     fn may_close(&self, home: HomeId) -> bool {
         let readiness = &self.site.readiness;
-        let (cluster, now) = (&self.site.cluster, self.site.now());
+        let cluster = &self.site.cluster;
+        let now = self.site.now();
         if self.site.health.is_disconnected() {
             return true;
         }
@@ -286,7 +288,7 @@ impl HomeKeeper {
     ///
     /// # Errors
     /// An address could not be acquired; the others were.
-    async fn tend_homes(self: &Arc<Self>, own: &HomeConfig) -> Result<(), StartError> {
+    async fn reconcile_homes(self: &Arc<Self>, own: &HomeConfig) -> Result<(), StartError> {
         let mut held = self.site.cluster.held();
         held.retain(|(held, _)| *lock(&self.moves.yielding) != Some(held.home));
         let mut lost = Vec::new();
@@ -319,7 +321,7 @@ impl HomeKeeper {
             }
             let config = floating
                 .as_ref()
-                .map_or_else(|| own.clone(), |it| self.site.config.floating_home(it));
+                .map_or_else(|| own.clone(), |home| self.site.config.floating_home(home));
             let entered =
                 match Sockets::bind(&self.site.world, &config, self.site.config.tls.is_some()) {
                     Ok(sockets) => self.enter(&config, held, sockets).await,
@@ -407,7 +409,7 @@ impl HomeKeeper {
             self.leave(home.id, Release::Lost).await;
         } else if config.has_hook {
             // Other homes don't wait for it. Releasing the home ends the task.
-            home.listens(self.site.spawn(
+            home.add_receiver(self.site.spawn(
                 "hook",
                 self.clone().run_hook(home.clone(), sockets, awaited),
             ));
@@ -439,7 +441,7 @@ impl HomeKeeper {
             epoch: held.epoch,
             resources: self.source_names.resources(),
             seal: self.seal.clone(),
-            bindings: Arc::new(Located {
+            bindings: Arc::new(HomeBindings {
                 cluster: self.site.cluster.cluster().clone(),
                 home: held.home,
                 streams: self.transport.streams.clone(),
@@ -462,13 +464,10 @@ impl HomeKeeper {
                     }),
                     FormerHolder::Alive | FormerHolder::Unknown => None,
                 },
-                kept_for: self
-                    .site
-                    .config
-                    .cluster
-                    .as_ref()
-                    .filter(|_| may_be_kept)
-                    .and_then(|it| it.keeps_floating),
+                kept_for: match &self.site.config.cluster {
+                    Some(cluster) if may_be_kept => cluster.keeps_floating,
+                    _ => None,
+                },
             }),
             signing: self.signing.clone(),
             secret: self.site.secret,
@@ -512,14 +511,12 @@ impl HomeKeeper {
 
     /// A home's port pool. New calls get no port that a call in a shard may hold.
     fn ports(&self, config: &HomeConfig, home: HomeId) -> Result<PortPool, StartError> {
-        let (shards, mut chance) = (
-            self.site.cluster.cluster().shards(),
-            self.site.chance.generator(),
-        );
+        let shards = self.site.cluster.cluster().shards();
+        let mut random = self.site.random.generator();
         let mut ports = PortPool::new(
             config.media_ports.clone(),
             self.site.config.media_rest,
-            &mut chance,
+            &mut random,
         )?;
         let awaited = shards.awaited_ports(home);
         let mut needs_spare = shards.is_used() || awaited.is_some();
@@ -572,7 +569,9 @@ impl HomeKeeper {
             let removed = join_all(home.ips().into_iter().map(|at| floating.remove(at)));
             if home.has_hook {
                 // The next holder's hook takes the address in any case.
-                self.site.spawn("hook", async move { drop(removed.await) });
+                self.site.spawn("hook", async move {
+                    removed.await;
+                });
             } else {
                 removed.await;
             }
@@ -583,7 +582,8 @@ impl HomeKeeper {
 
     /// Keeps a home's addresses until its relay streams are gone. This node can't take the home again before that.
     fn remove_addresses_later(&self, home: Arc<Home>) {
-        let (site, lingering) = (self.site.clone(), self.moves.lingering.clone());
+        let site = self.site.clone();
+        let lingering = self.moves.lingering.clone();
         lock(&lingering).insert(home.id);
         self.site.spawn("hook", async move {
             site.sleep(LINGER + LINGER / 8).await;
@@ -603,29 +603,27 @@ impl HomeKeeper {
     pub(crate) fn adopt(&self, record: &CallRecord) {
         if self.homes.get(record.home).is_some() {
             lock(&self.moves.adopted).push(record.id);
-            self.look();
+            self.wake();
         }
     }
 
     /// The same for all calls of this node's homes.
     pub(crate) fn adopt_all(&self) {
-        self.homes
-            .all()
-            .iter()
-            .for_each(|home| self.adopt_calls_of(home.id));
-        self.look();
+        for home in self.homes.all() {
+            self.adopt_calls_of(home.id);
+        }
+        self.wake();
     }
 
     /// The same for homes that were entered before their frozen calls were read.
     pub(crate) fn adopt_frozen(&self) {
         let shards = self.site.cluster.cluster().shards();
-        let late = self
-            .homes
-            .all()
-            .into_iter()
-            .filter(|home| shards.has_read_frozen_calls(home.id));
-        late.for_each(|home| self.adopt_calls_of(home.id));
-        self.look();
+        for home in self.homes.all() {
+            if shards.has_read_frozen_calls(home.id) {
+                self.adopt_calls_of(home.id);
+            }
+        }
+        self.wake();
     }
 
     fn adopt_calls_of(&self, home: HomeId) {
@@ -667,15 +665,16 @@ impl HomeKeeper {
     /// Rebuilds the calls that have no actor yet, in bursts. Returns their number.
     async fn rebuild_all(&self, mut records: Vec<Arc<CallRecord>>) -> usize {
         if planted("ringing-left-behind") {
-            records.retain(|it| matches!(it.phase, Phase::Answered { .. }));
+            records.retain(|record| matches!(record.phase, Phase::Answered { .. }));
         }
         let mut count = 0;
         for record in records {
-            let home = self
-                .homes
-                .get(record.home)
-                .filter(|_| !self.calls.has(record.id));
-            let Some(home) = home else { continue };
+            let Some(home) = self.homes.get(record.home) else {
+                continue;
+            };
+            if self.calls.has(record.id) {
+                continue;
+            }
             self.calls.rebuild(home, record);
             count += 1;
             if count % RESTORE_BURST == RESTORE_BURST - 1 {
@@ -688,12 +687,11 @@ impl HomeKeeper {
     /// Starts receiving at a home's addresses.
     fn listen(&self, home: &Arc<Home>, sockets: Sockets) {
         for socket in sockets.datagrams {
-            let (site, switch, overload) = (
-                self.site.clone(),
-                self.switch.clone(),
-                self.overload.clone(),
-            );
-            let (home_of, counters) = (home.clone(), self.transport.counters.clone());
+            let site = self.site.clone();
+            let switch = self.switch.clone();
+            let overload = self.overload.clone();
+            let home_of = home.clone();
+            let counters = self.transport.counters.clone();
             let task = async move {
                 let local = socket.local();
                 let take =
@@ -712,7 +710,7 @@ impl HomeKeeper {
                     site.readiness.stop();
                 }
             };
-            home.listens(self.site.spawn("udp", task));
+            home.add_receiver(self.site.spawn("udp", task));
         }
         if !sockets.listeners.is_empty() {
             let connections = HomeConnections::new(
@@ -720,10 +718,10 @@ impl HomeKeeper {
                 self.transport.streams.clone(),
                 home.clone(),
             );
-            home.listens(self.site.spawn("connections", connections.run()));
+            home.add_receiver(self.site.spawn("connections", connections.run()));
         }
         for (listener, secure) in sockets.listeners {
-            home.listens(self.transport.streams.serve(listener, secure));
+            home.add_receiver(self.transport.streams.serve(listener, secure));
         }
     }
 
@@ -735,7 +733,7 @@ impl HomeKeeper {
             tracing::info!(
                 "this node is being removed from the cluster: it takes no calls any more"
             );
-            keeper.farewell().await;
+            keeper.leave_cluster().await;
         };
         self.site.spawn("depart", task);
     }
@@ -746,7 +744,7 @@ impl HomeKeeper {
     }
 
     /// Releases all homes and announces that this node stops. Only the first call has an effect.
-    pub(crate) async fn farewell(&self) {
+    pub(crate) async fn leave_cluster(&self) {
         self.site.readiness.drain();
         if self.moves.departed.swap(true, Ordering::Relaxed) {
             return;
@@ -769,9 +767,10 @@ fn in_order_of_rebuilding(
     records: Vec<Arc<CallRecord>>,
 ) -> (Vec<Arc<CallRecord>>, Vec<Arc<CallRecord>>) {
     let is_answered = |record: &Arc<CallRecord>| matches!(record.phase, Phase::Answered { .. });
-    let (mut relayed, mut direct): (Vec<_>, Vec<_>) =
-        records.into_iter().partition(|it| it.admit.ports.is_some());
-    relayed.sort_by_key(|it| !is_answered(it));
+    let (mut relayed, mut direct): (Vec<_>, Vec<_>) = records
+        .into_iter()
+        .partition(|record| record.admit.ports.is_some());
+    relayed.sort_by_key(|record| !is_answered(record));
     direct.sort_by_key(is_answered);
     (relayed, direct)
 }

@@ -76,10 +76,8 @@ impl Bench {
         let node = Node::start(world, config)
             .await
             .expect("a node on free ports");
-        let (caller, callee) = (
-            Peer::bind(at([127, 0, 0, 2])).await,
-            Peer::bind(at([127, 0, 0, 3])).await,
-        );
+        let caller = Peer::bind(at([127, 0, 0, 2])).await;
+        let callee = Peer::bind(at([127, 0, 0, 3])).await;
         let addresses = node.addresses();
         let [(_, sip), _, (_, second)] = addresses[..] else {
             panic!("{addresses:?}")

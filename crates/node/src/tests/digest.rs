@@ -6,7 +6,7 @@ use auth::Offered;
 
 use super::bench::{header, request};
 use super::{Bench, Peer};
-use crate::observe::supply::{Headroom, SystemResource};
+use crate::observe::system_resources::{Headroom, SystemResource};
 
 /// Two trunks at 127.0.0.5: `shop` by digest, `bank` by digest from elsewhere alone; and `shop` again from anywhere.
 const ACCOUNTS: &str = "\n[[trunk]]\nname = \"shop\"\ntenant = \"house\"\ncaller_ids = [\"+31201234567\"]\n\
@@ -29,8 +29,9 @@ async fn bench() -> (Bench, Peer) {
 
 /// A field of a challenge, without quotes.
 pub(super) fn field<'a>(challenge: &'a str, name: &str) -> &'a str {
-    let found = challenge.split(", ").find_map(|it| {
-        it.trim_start_matches("Digest ")
+    let found = challenge.split(", ").find_map(|param| {
+        param
+            .trim_start_matches("Digest ")
             .strip_prefix(name)?
             .strip_prefix('=')
     });
@@ -69,9 +70,10 @@ impl User<'_> {
             stale: false,
         };
         let uri = "sip:+493012345678@127.0.0.1";
-        let (method, uri_bytes, uses) =
-            (method.as_bytes(), uri.as_bytes(), count.unwrap_or_default());
-        let said = auth::respond(
+        let method = method.as_bytes();
+        let uri_bytes = uri.as_bytes();
+        let uses = count.unwrap_or_default();
+        let digest = auth::respond(
             self.name,
             self.password,
             &offered,
@@ -94,7 +96,7 @@ impl User<'_> {
             self.name,
             field(challenge, "realm"),
             field(challenge, "nonce"),
-            String::from_utf8_lossy(&said.response),
+            String::from_utf8_lossy(&digest.response),
         )
     }
 }
@@ -110,7 +112,7 @@ fn invite(name: &str, cseq: u32, from: SocketAddr) -> String {
 
 /// FR4: no credentials, then the right ones.
 #[tokio::test]
-async fn fr4_an_invite_is_challenged_without_a_trace_and_let_in_with_the_right_digest() {
+async fn fr4_an_invite_is_challenged_statelessly_and_admitted_with_the_right_digest() {
     let (bench, shop) = bench().await;
     shop.send(bench.sip, &invite("first", 1, shop.at)).await;
     let answer = shop.expect("SIP/2.0 407").await;
@@ -197,7 +199,7 @@ async fn a_retransmitted_invite_with_credentials_is_not_challenged_by_a_node_tha
         .calls
         .of(call)
         .expect("live")
-        .on_its_thread(move |calls| calls.abandon(call));
+        .run_on_thread(move |calls| calls.abandon(call));
     bench
         .until("the node has only the record", || bench.node.calls() == 0)
         .await;
@@ -303,7 +305,7 @@ async fn both_algorithms_are_offered_in_order_and_taken() {
         assert_eq!(
             offers
                 .iter()
-                .map(|it| field(it, "algorithm"))
+                .map(|challenge| field(challenge, "algorithm"))
                 .collect::<Vec<_>>(),
             ["SHA-256", "MD5"]
         );
@@ -430,7 +432,7 @@ async fn bindings_last_as_long_as_the_trunk_lets_them() {
 
 /// RFC 3261 §10.3 step 6: `*` stands alone and ends everything. Step 4: nobody registers another's address.
 #[tokio::test]
-async fn what_makes_no_sense_or_is_another_s_is_refused() {
+async fn invalid_and_foreign_registrations_are_refused() {
     let (bench, shop) = bench().await;
     for (name, lines) in [
         ("star", "Contact: *\r\nExpires: 60\r\n"),
@@ -498,9 +500,9 @@ async fn i39_no_password_is_in_the_state_or_what_is_printed_of_it() {
     let resources = bench.node.cluster().read(|state| state.resources().clone());
     let mut bytes = Vec::new();
     let state = bench.node.cluster().read(Clone::clone);
-    state
-        .into_snapshot(Vec::new())
-        .for_each(|chunk| bytes.extend(chunk));
+    for chunk in state.into_snapshot(Vec::new()) {
+        bytes.extend(chunk);
+    }
     let has = |bytes: &[u8], word: &[u8]| bytes.windows(word.len()).any(|window| window == word);
     assert!(has(&bytes, b"shop-1"), "the snapshot holds the account");
     assert!(!has(&bytes, b"canary"), "and not its password");
@@ -541,12 +543,13 @@ async fn i39_no_password_is_in_the_state_or_what_is_printed_of_it() {
 /// A source that guesses is banned for a while, even with the right password. Other sources are not, nor is one that
 /// the trunk names.
 #[tokio::test]
-async fn who_guesses_is_banned_and_nobody_else() {
+async fn only_the_source_that_guesses_passwords_is_banned() {
     let open = ACCOUNTS.replace("networks = [\"127.0.0.5/32\"]\n", "");
     for (accounts, is_banned) in [(open.as_str(), true), (ACCOUNTS, false)] {
         let bench = Bench::with(accounts).await;
         let peer = async |at: &str| Peer::bind(at.parse().expect("literal")).await;
-        let (guesser, other) = (peer("127.0.0.5:0").await, peer("127.0.0.7:0").await);
+        let guesser = peer("127.0.0.5:0").await;
+        let other = peer("127.0.0.7:0").await;
         let wrong = User {
             password: "wrong",
             ..SHOP
@@ -569,7 +572,7 @@ async fn who_guesses_is_banned_and_nobody_else() {
             .await;
         if is_banned {
             bench
-                .until("it is not heard", || {
+                .until("it is banned", || {
                     counters.drops(crate::observe::metrics::Drop::Banned) == 1
                 })
                 .await;
@@ -635,7 +638,7 @@ async fn i27_neither_a_neighbours_ban_nor_a_shortage_refuses_an_emergency_call()
     call("neighbour", "+493014", SHOP).await;
     bench.callee.expect("INVITE sip:+493014@").await;
 
-    bench.node.counters().supplies.note(
+    bench.node.counters().system.note(
         SystemResource::Files,
         Headroom {
             free: 1,
@@ -704,10 +707,8 @@ async fn kw1_kw8_kw22_ex17_both_accounts_register_and_show_their_password_for_ea
             ("127.0.0.4:0", "shop-1", "canary-shop"),
             ("127.0.0.5:0", "shop-2", "two"),
         ] {
-            let (user, peer) = (
-                User { name, password },
-                Peer::bind(at.parse().expect("literal")).await,
-            );
+            let user = User { name, password };
+            let peer = Peer::bind(at.parse().expect("literal")).await;
             let contact = format!("Contact: <sip:desk@{}>;expires=600\r\n", peer.at);
             let ask = |cseq, lines: &str| {
                 registration(name, cseq, peer.at, lines)

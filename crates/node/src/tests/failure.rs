@@ -12,15 +12,13 @@ use crate::calls::actor::call::Msg;
 #[tokio::test]
 async fn a_call_whose_actor_panics_is_rebuilt_and_answers_a_bye() {
     let bench = Bench::start().await;
-    let (failing, other) = (
-        bench.answered("failing").await,
-        bench.answered("other").await,
-    );
+    let failing = bench.answered("failing").await;
+    let other = bench.answered("other").await;
     let calls = bench.node.parts.calls.clone();
     let before = bench.actor(failing.call).expect("live");
     let neighbour = bench.actor(other.call).expect("live");
 
-    assert!(calls.tell(failing.call, Msg::Panic));
+    assert!(calls.send(failing.call, Msg::Panic));
     bench
         .until("the call has another actor", || {
             bench
@@ -56,13 +54,13 @@ async fn a_call_whose_actor_panics_twice_is_released_with_a_record() {
     let dialog = bench.answered("failing").await;
     let calls = bench.node.parts.calls.clone();
     let first = bench.actor(dialog.call).expect("live");
-    assert!(calls.tell(dialog.call, Msg::Panic));
+    assert!(calls.send(dialog.call, Msg::Panic));
     bench
         .until("the call has another actor", || {
             bench.actor(dialog.call).is_some_and(|actor| actor != first)
         })
         .await;
-    assert!(calls.tell(dialog.call, Msg::Panic));
+    assert!(calls.send(dialog.call, Msg::Panic));
     bench
         .until("the call is released", || bench.node.calls() == 0)
         .await;
@@ -87,20 +85,19 @@ async fn a_call_whose_actor_panics_twice_is_released_with_a_record() {
 async fn a_call_that_is_given_up_before_its_actor_has_run_binds_no_ports() {
     let bench = Bench::beside(None).await;
     bench.apply_with_media("anchored", "").await;
-    let (call, parts) = (bench.answered("short-lived").await.call, &bench.node.parts);
-    let (thread, sessions) = (
-        parts.calls.of(call).expect("live"),
-        &parts.calls.common.sessions,
-    );
+    let call = bench.answered("short-lived").await.call;
+    let parts = &bench.node.parts;
+    let thread = parts.calls.of(call).expect("live");
+    let sessions = &parts.calls.common.sessions;
     let record = parts.site.cluster.record(call).expect("committed");
     let home = parts.homes.get(record.home).expect("held");
     assert_eq!(sessions.len(), 1);
-    thread.on_its_thread(move |calls| calls.abandon(call));
+    thread.run_on_thread(move |calls| calls.abandon(call));
     bench
         .until("its media is gone", || sessions.is_empty())
         .await;
 
-    thread.on_its_thread(move |calls| {
+    thread.run_on_thread(move |calls| {
         calls.begin(NewCall::recorded(home, record));
         calls.abandon(call);
     });
@@ -112,7 +109,8 @@ async fn a_call_that_is_given_up_before_its_actor_has_run_binds_no_ports() {
 #[tokio::test]
 async fn a_home_that_the_node_no_longer_holds_is_not_opened() {
     let bench = Bench::start().await;
-    let (parts, site) = (&bench.node.parts, &bench.node.parts.site);
+    let parts = &bench.node.parts;
+    let site = &bench.node.parts.site;
     let config = site.config.own_home().expect("a valid name");
     let lost = cluster::Held {
         home: HomeId(99),
@@ -141,7 +139,7 @@ async fn a_draining_node_takes_no_call_and_ends_those_that_stay() {
     };
     tokio::join!(drain, callee);
     assert!(!bench.node.is_ready());
-    assert!(bench.node.parts.overload.full().is_some());
+    assert!(bench.node.parts.overload.shed_reason().is_some());
     let _ = dialog;
 }
 
@@ -150,12 +148,11 @@ async fn a_draining_node_takes_no_call_and_ends_those_that_stay() {
 #[tokio::test]
 async fn a_call_whose_outcome_is_lost_goes_on_from_its_record() {
     let bench = Bench::start().await;
-    let (unsure, other) = (
-        bench.answered("unsure").await,
-        bench.answered("other").await,
-    );
+    let unsure = bench.answered("unsure").await;
+    let other = bench.answered("other").await;
     let actor = |call| bench.actor(call);
-    let (before, neighbour) = (actor(unsure.call), actor(other.call));
+    let before = actor(unsure.call);
+    let neighbour = actor(other.call);
     let mut listener = ApplyListener::default();
     listener.attach(&bench.node.parts);
 
@@ -188,7 +185,7 @@ async fn a_call_whose_outcome_is_lost_goes_on_from_its_record() {
     listener.unknown(&batch);
     bench
         .until("the call has another actor", || {
-            actor(unsure.call).is_some_and(|it| Some(it) != before)
+            actor(unsure.call).is_some_and(|id| Some(id) != before)
         })
         .await;
     assert_eq!((bench.node.calls(), actor(other.call)), (2, neighbour));

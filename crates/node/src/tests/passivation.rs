@@ -17,7 +17,9 @@ async fn passivated() -> (Bench, [Dialog; 2]) {
     ];
     bench
         .until("no call has an actor", || {
-            dialogs.iter().all(|it| bench.actor(it.call).is_none())
+            dialogs
+                .iter()
+                .all(|dialog| bench.actor(dialog.call).is_none())
         })
         .await;
     assert_eq!(bench.node.calls(), 2);
@@ -44,11 +46,11 @@ async fn a_passivated_call_keeps_its_deadline_until_it_is_abandoned() {
     let (bench, dialogs) = passivated().await;
     let calls = &bench.node.parts.calls;
     assert_eq!(calls.timers(), 2);
-    for call in dialogs.map(|it| it.call) {
+    for call in dialogs.map(|dialog| dialog.call) {
         calls
             .of(call)
             .expect("live")
-            .on_its_thread(move |calls| calls.abandon(call));
+            .run_on_thread(move |calls| calls.abandon(call));
     }
     bench
         .until("nothing is left", || {
@@ -68,9 +70,9 @@ async fn a_message_behind_the_decision_to_passivate_is_handled() {
         .calls
         .of(call)
         .expect("live")
-        .on_its_thread(move |calls| {
+        .run_on_thread(move |calls| {
             calls.prepare_passivation(call);
-            calls.tell(call, Msg::Panic);
+            calls.send(call, Msg::Panic);
         });
     bench
         .until("the actor has failed", || {

@@ -33,13 +33,14 @@ fn invite(name: &str, from: SocketAddr, lines: &str) -> String {
 /// EX13, KW19, FL13: what a PBX of each profile is offered by a caller with PCMA, PCMU and G.729.
 #[tokio::test]
 async fn fl13_ex13_kw19_the_profiles_prefer_their_own_codecs() {
-    for (profile, told) in [
+    for (profile, formats) in [
         ("exotel", "8 0 101"),
         ("kwebbl", "8 0 101"),
         ("flip", "0 8 18 101"),
         ("generic", "8 0 18 101"),
     ] {
-        let (bench, theirs) = (Bench::start().await, peer().await);
+        let bench = Bench::start().await;
+        let theirs = peer().await;
         let called = format!(
             "{}\n[trunk.delivery]\ntargets = [\"sip:{}\"]\n\n[[number]]\ne164 = \"+31207000001\"\n\
              trunk = \"theirs\"\n",
@@ -59,7 +60,7 @@ async fn fl13_ex13_kw19_the_profiles_prefer_their_own_codecs() {
         bench.caller.send(bench.sip, &call).await;
         let offered = theirs.expect("INVITE ").await;
         assert!(
-            offered.contains(&format!("RTP/AVP {told}\r\n")),
+            offered.contains(&format!("RTP/AVP {formats}\r\n")),
             "{profile}: {offered}"
         );
     }
@@ -149,7 +150,7 @@ async fn fr32_fr33_a_method_outside_the_profile_gets_405_with_the_list() {
 /// FR34: a required extension that is not supported is named in the response. KW18: an ignored method gets no response,
 /// but CANCEL is still served.
 #[tokio::test]
-async fn fr34_kw18_what_is_demanded_in_vain_is_named_and_what_is_ignored_hears_nothing() {
+async fn fr34_kw18_unsupported_requirements_are_named_and_ignored_methods_get_no_response() {
     let bench = Bench::with(&trunk("kwebbl", "")).await;
     let theirs = peer().await;
     theirs
@@ -211,7 +212,7 @@ async fn fr40_a_second_port_serves_as_the_first() {
 
 /// FR36: a host that sent Retry-After gets no calls during that time, as long as there is another.
 #[tokio::test]
-async fn fr36_a_host_that_said_retry_after_comes_last_until_then() {
+async fn fr36_a_host_that_sent_retry_after_is_tried_last_until_then() {
     for (lines, next) in [("Retry-After: 60\r\n", "other"), ("", "first")] {
         let bench = Bench::start().await;
         let first = Peer::bind("127.0.0.9:0".parse().expect("literal")).await;
@@ -254,12 +255,10 @@ async fn fr36_a_host_that_said_retry_after_comes_last_until_then() {
 
 /// EX8, PS10: a raised limit, and another list of trusted hosts, count from the next call on.
 #[tokio::test]
-async fn ex8_ps10_what_is_changed_counts_from_the_next_call_on() {
+async fn ex8_ps10_changes_apply_from_the_next_call() {
     let bench = Bench::start().await;
-    let (theirs, pbx) = (
-        peer().await,
-        Peer::bind("127.0.0.9:0".parse().expect("literal")).await,
-    );
+    let theirs = peer().await;
+    let pbx = Peer::bind("127.0.0.9:0".parse().expect("literal")).await;
     let set = |per_minute: u32, trusted: &str| {
         let limits = format!("[trunk.limits]\nper_minute = {per_minute}\n");
         let server = format!(

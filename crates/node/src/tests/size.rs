@@ -11,7 +11,7 @@ async fn a_confirmed_call_takes_at_most_two_kib_of_the_state() {
         state
             .clone()
             .into_snapshot(Vec::new())
-            .map(|it| it.len())
+            .map(|chunk| chunk.len())
             .sum()
     };
     let empty = bench.node.cluster().read(encoded);

@@ -58,7 +58,7 @@ async fn crash(bench: &Bench, party: &PartyId) {
     trunks.panic(party);
     bench
         .until("the party has a new actor", || {
-            trunks.actor(party).is_some_and(|it| it != before)
+            trunks.actor(party).is_some_and(|id| id != before)
         })
         .await;
 }
@@ -74,7 +74,8 @@ fn media(bench: &Bench, call: CallId) -> MediaHandle {
 
 #[tokio::test]
 async fn a_trunk_whose_actor_panics_is_probed_again() {
-    let (failing, other) = (peer(4).await, peer(5).await);
+    let failing = peer(4).await;
+    let other = peer(5).await;
     let bench = Bench::with(
         &(probed_trunk("failing", &failing, "1s") + &probed_trunk("other", &other, "1s")),
     )
@@ -101,7 +102,8 @@ async fn a_trunk_whose_actor_panics_is_probed_again() {
 
 #[tokio::test]
 async fn a_gateway_whose_actor_panics_registers_again() {
-    let (failing, other) = (peer(4).await, peer(5).await);
+    let failing = peer(4).await;
+    let other = peer(5).await;
     let gateways = registering_gateway("failing", &failing, true)
         + &registering_gateway("other", &other, true);
     let bench = Bench::with(&gateways).await;
@@ -139,7 +141,8 @@ async fn a_gateway_whose_actor_panics_registers_again() {
 
 #[tokio::test]
 async fn a_party_has_an_actor_only_while_it_has_work() {
-    let (pbx, registrar) = (peer(4).await, peer(5).await);
+    let pbx = peer(4).await;
+    let registrar = peer(5).await;
     let resources = |interval, registers| {
         probed_trunk("pbx", &pbx, interval)
             + &registering_gateway("registrar", &registrar, registers)
@@ -223,11 +226,10 @@ async fn a_shared_target_passes_to_the_next_party_that_probes_it() {
 async fn a_media_session_whose_actor_panics_keeps_its_streams_and_its_commands() {
     let bench = Bench::beside(None).await;
     bench.apply_with_media("anchored", "").await;
-    let (failing, other) = (
-        bench.answered("failing").await,
-        bench.answered("other").await,
-    );
-    let (session, parts) = (media(&bench, failing.call), &bench.node.parts);
+    let failing = bench.answered("failing").await;
+    let other = bench.answered("other").await;
+    let session = media(&bench, failing.call);
+    let parts = &bench.node.parts;
     let neighbours = || (bench.actor(failing.call), bench.actor(other.call));
     let before = neighbours();
     let is_relayed = || {
@@ -240,11 +242,12 @@ async fn a_media_session_whose_actor_panics_keeps_its_streams_and_its_commands()
     };
 
     // The second command waits behind the first when the actor dies, and the successor executes it.
-    let (thread, failing_session) = (parts.calls.of(failing.call).expect("live"), session.clone());
-    thread.on_its_thread(move |_| {
-        [Msg::Panic, Msg::Panic]
-            .into_iter()
-            .for_each(|msg| failing_session.send(msg))
+    let thread = parts.calls.of(failing.call).expect("live");
+    let failing_session = session.clone();
+    thread.run_on_thread(move |_| {
+        for msg in [Msg::Panic, Msg::Panic] {
+            failing_session.send(msg);
+        }
     });
     bench
         .until("two actors have failed", || {
@@ -272,18 +275,17 @@ async fn a_lost_supervisor_is_replaced_with_its_calls_and_media_sessions() {
     let bench = Bench::beside(None).await;
     bench.apply_with_media("anchored", "").await;
     // The bench gives them different threads.
-    let (failing, other) = (
-        bench.answered("failing").await,
-        bench.answered("other").await,
-    );
-    let (before, neighbour) = (bench.actor(failing.call), bench.actor(other.call));
+    let failing = bench.answered("failing").await;
+    let other = bench.answered("other").await;
+    let before = bench.actor(failing.call);
+    let neighbour = bench.actor(other.call);
 
     bench
         .node
         .parts
         .calls
         .of(failing.call)
-        .and_then(|it| it.supervisors.current())
+        .and_then(|calls| calls.supervisors.current())
         .expect("running")
         .kill();
     bench

@@ -16,7 +16,7 @@ async fn fl25_kw28_options_are_answered_with_what_the_node_can_do() {
 }
 
 #[tokio::test]
-async fn strangers_hear_nothing_and_leave_nothing() {
+async fn unknown_sources_get_no_response_and_leave_no_state() {
     let bench = Bench::start().await;
     let stranger = Peer::bind("127.0.0.4:0".parse().expect("literal")).await;
     for method in ["INVITE", "OPTIONS", "REGISTER"] {
@@ -36,7 +36,7 @@ async fn strangers_hear_nothing_and_leave_nothing() {
 }
 
 #[tokio::test]
-async fn malformed_requests_of_known_sources_hear_what_is_wrong() {
+async fn malformed_requests_of_known_sources_get_the_reason() {
     let bench = Bench::start().await;
     // RFC 3261 §8.1.1: no Call-ID.
     let broken = request(
@@ -130,7 +130,7 @@ async fn a_copy_of_an_answered_bye_gets_the_same_answer() {
 }
 
 #[tokio::test]
-async fn a_stranger_is_listed_with_what_it_wanted_and_what_to_do() {
+async fn an_unknown_source_is_listed_with_its_request_and_advice() {
     let bench = Bench::start().await;
     let stranger = Peer::bind("127.0.0.4:0".parse().expect("literal")).await;
     let invite = request("INVITE", "lost", 1, stranger.at, "<sip:127.0.0.1>", "");

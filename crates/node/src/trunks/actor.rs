@@ -60,8 +60,8 @@ pub(super) struct Assignment {
 impl Assignment {
     /// Whether the party needs an actor.
     pub(super) fn has_work(&self) -> bool {
-        let has_work = |it: &Placement| {
-            it.startable().is_some() || self.follows_failure && it.claimed().is_some()
+        let has_work = |placement: &Placement| {
+            placement.startable().is_some() || self.follows_failure && placement.claimed().is_some()
         };
         !self.targets.is_empty() || self.placements.iter().any(has_work)
     }
@@ -115,7 +115,9 @@ impl Actor for PartyActor {
         if state.registrations.is_empty()
             && (state.probes.is_empty() || self.is_transient && state.is_idle())
         {
-            state.probes.iter_mut().for_each(Probe::suspend);
+            for probe in &mut state.probes {
+                probe.suspend();
+            }
             me.stop(None);
         }
         Ok(())
@@ -126,11 +128,10 @@ impl State {
     /// The probes of an actor that has stopped, and the time at which the first is due. `None` if it has no probes, or if it
     /// stopped before it had handled all the `assignments` sent to it.
     pub(super) fn into_suspended(self, assignments: u64) -> Option<(Instant, Vec<Probe>)> {
-        Some((
-            self.idle_until()
-                .filter(|_| self.assignments == assignments)?,
-            self.probes,
-        ))
+        if self.assignments != assignments {
+            return None;
+        }
+        Some((self.idle_until()?, self.probes))
     }
 
     /// The time of the next OPTIONS, if all probes only wait for their timers.
@@ -163,9 +164,9 @@ impl State {
             }
         }
         self.placements = placements;
-        suspended
-            .iter_mut()
-            .for_each(|probe| probe.resume(&mut self.ops));
+        for probe in &mut suspended {
+            probe.resume(&mut self.ops);
+        }
         let running = std::mem::take(&mut self.probes)
             .into_iter()
             .chain(suspended);
@@ -203,7 +204,11 @@ impl State {
     /// Stops the registrations that are no longer this node's and starts the missing ones. A new registration waits until the
     /// previous one of its account is over, so that only one sends at a time.
     fn reconcile_registrations(&mut self) {
-        for registration in self.registrations.values_mut().filter(|it| !it.is_over()) {
+        for registration in self
+            .registrations
+            .values_mut()
+            .filter(|registration| !registration.is_over())
+        {
             if let Some(stop) = placement::stop_of(registration.account(), &self.placements) {
                 registration.stop(&mut self.ops, stop);
             }

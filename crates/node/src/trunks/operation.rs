@@ -64,7 +64,8 @@ impl Operations {
         work: impl Future<Output = Event> + Send + 'static,
     ) -> Operation {
         self.last_id += 1;
-        let (id, actor) = (self.last_id, self.actor.clone());
+        let id = self.last_id;
+        let actor = self.actor.clone();
         let task = AssertUnwindSafe(work).catch_unwind().map(move |result| {
             let msg = result.map_or(Msg::Panicked, |event| Msg::Completed(id, Box::new(event)));
             // An actor that has stopped needs no result.

@@ -28,14 +28,15 @@ impl Owners {
             resources.numbers.clone(),
         );
         let old = std::mem::replace(&mut self.indexed, current);
-        let changes = self.follow(&old.0, &resources.gateways, |_, gateway| {
+        let gateway_changes = self.follow(&old.0, &resources.gateways, |_, gateway| {
             let party = PartyId::Gateway(gateway.name.clone());
             gateway
                 .targets
                 .iter()
                 .map(|target| (target.peer(), party.clone(), None))
                 .collect()
-        }) + self.follow(&old.1, &resources.trunks, |_, trunk| {
+        });
+        let trunk_changes = self.follow(&old.1, &resources.trunks, |_, trunk| {
             references(
                 trunk
                     .delivery
@@ -45,14 +46,15 @@ impl Owners {
                 &trunk.name,
                 None,
             )
-        }) + self.follow(&old.2, &resources.numbers, |key, number| {
+        });
+        let number_changes = self.follow(&old.2, &resources.numbers, |key, number| {
             number
                 .trunk
                 .iter()
                 .flat_map(|trunk| references(number.delivery.iter(), trunk, Some(key)))
                 .collect()
         });
-        if changes > BULK {
+        if gateway_changes + trunk_changes + number_changes > BULK {
             spawn.aside(Box::new(move || drop(old)));
         }
     }
@@ -65,16 +67,16 @@ impl Owners {
         let references = self
             .references
             .range(first..)
-            .take_while(|(it, ..)| it == target);
+            .take_while(|(named, ..)| named == target);
         let probing = references
             .map(|(_, party, _)| party)
             .filter(|party| match party {
                 PartyId::Gateway(name) => gateways
                     .get(name)
-                    .is_some_and(|it| !it.probe.interval.is_zero()),
+                    .is_some_and(|gateway| !gateway.probe.interval.is_zero()),
                 PartyId::Trunk(name) => trunks
                     .get(name)
-                    .is_some_and(|it| !it.probe.interval.is_zero()),
+                    .is_some_and(|trunk| !trunk.probe.interval.is_zero()),
             });
         let mut restricted = None;
         for party in probing {

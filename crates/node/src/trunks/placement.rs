@@ -81,9 +81,9 @@ impl Placement {
 pub(super) fn stop_of(running: &AccountHome, placements: &[Placement]) -> Option<Stop> {
     match placements
         .iter()
-        .find(|it| it.wanted.account == running.account)
+        .find(|placement| placement.wanted.account == running.account)
     {
-        Some(it) if it.is_local && it.wanted == *running => None,
+        Some(placement) if placement.is_local && placement.wanted == *running => None,
         Some(_) => Some(Stop::Release),
         None => Some(Stop::Unregister),
     }
@@ -121,9 +121,11 @@ pub(super) fn all(
             };
             let claim = match state
                 .enrolment(&gateway.name, account)
-                .filter(|it| state.is_claimed(it))
+                .filter(|registration| state.is_claimed(registration))
             {
-                Some(it) if it.node == node => Claim::Local(it.home, it.epoch),
+                Some(registration) if registration.node == node => {
+                    Claim::Local(registration.home, registration.epoch)
+                }
                 Some(_) => Claim::Remote,
                 None => Claim::None,
             };

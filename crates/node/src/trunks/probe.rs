@@ -52,7 +52,7 @@ impl Probe {
             site.now(),
             watched.probe.clone(),
             is_down,
-            site.chance.generator(),
+            site.random.generator(),
         );
         if watched.returned_at.is_some() {
             prober.hurry(site.now());
@@ -116,7 +116,10 @@ impl Probe {
             Event::Due | Event::Overdue => self.prober.handle_timeout(site.now()),
             Event::Completed(input) => self.prober.handle(site.now(), input),
             Event::Committed => {}
-            Event::Rejected => return *self = Probe::start(ops, self.watched.clone()),
+            Event::Rejected => {
+                *self = Probe::start(ops, self.watched.clone());
+                return;
+            }
         }
         self.pump(ops);
     }
@@ -141,7 +144,8 @@ impl Probe {
                     .map(|()| Event::Due),
             );
         };
-        let (watched, timeouts) = (self.watched.clone(), self.timeouts);
+        let watched = self.watched.clone();
+        let timeouts = self.timeouts;
         let target = &watched.target;
         let turn = match output {
             Output::Ask => {

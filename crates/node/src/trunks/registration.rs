@@ -66,7 +66,8 @@ pub(super) enum Event {
 impl Registration {
     /// Claims the account, then registers it.
     pub(super) fn start(ops: &mut Operations, account: AccountHome) -> Registration {
-        let (services, claimed) = (ops.services().clone(), account.clone());
+        let services = ops.services().clone();
+        let claimed = account.clone();
         let start = services.next_start();
         let mut this = Registration::new(account);
         this.run(ops, Stage::Committing, async move {
@@ -162,11 +163,9 @@ impl Registration {
             }
             (Event::Claimed(contact, address), Some(session)) => session.claimed(contact, address),
             (Event::Resolved(flows), Some(session)) => {
-                let (id, flow, patience) = (
-                    services.site().chance.name(),
-                    session.choose(&flows),
-                    session.patience(),
-                );
+                let id = services.site().random.unique_id();
+                let flow = session.choose(&flows);
+                let timeout = session.timeout();
                 let request = flow.and_then(|flow| session.write(&services, id, flow));
                 return self.run(ops, Stage::Requesting, async move {
                     let Some((flow, request)) = flow.zip(request) else {
@@ -174,7 +173,7 @@ impl Registration {
                     };
                     Event::Responded(
                         services
-                            .register(id, flow, request, patience)
+                            .register(id, flow, request, timeout)
                             .await
                             .map(Box::new),
                     )
@@ -205,7 +204,8 @@ impl Registration {
         if self.stop == Some(Stop::Release) {
             return self.release(ops);
         }
-        let (services, account) = (ops.services().clone(), self.account.clone());
+        let services = ops.services().clone();
+        let account = self.account.clone();
         while let Some(session) = &mut self.session {
             match session.next_step() {
                 Step::Claim(address) => {
@@ -251,7 +251,8 @@ impl Registration {
 
     fn release(&mut self, ops: &mut Operations) {
         self.session = None;
-        let (services, account) = (ops.services().clone(), self.account.clone());
+        let services = ops.services().clone();
+        let account = self.account.clone();
         self.run(ops, Stage::Committing, async move {
             services.commit(&account, RegistrationStep::Release).await;
             Event::Unclaimed

@@ -122,11 +122,11 @@ impl Session {
             client: RegistrationClient::start(
                 site.now(),
                 account.gateway.access.expires_max,
-                site.chance.generator(),
+                site.random.generator(),
             ),
             origin: Origin::new(address, has_own && !was_accepted),
             contact,
-            series: site.chance.name(),
+            series: site.random.unique_id(),
             cseq: 0,
             request: None,
             target: target.unwrap_or(0),
@@ -148,7 +148,8 @@ impl Session {
 
     /// The claim of another Contact is committed.
     pub(super) fn claimed(&mut self, contact: String, address: Address) {
-        let (gateway, account) = (&self.account.gateway.name, self.account.account);
+        let gateway = &self.account.gateway.name;
+        let account = self.account.account;
         let former = self
             .site
             .cluster
@@ -286,8 +287,8 @@ impl Session {
     }
 
     /// How long the next REGISTER waits for its response, if not for the whole transaction.
-    pub(super) fn patience(&self) -> Option<Duration> {
-        (self.is_checking || self.may_fall_back()).then_some(PATIENCE)
+    pub(super) fn timeout(&self) -> Option<Duration> {
+        (self.is_checking || self.may_fall_back()).then_some(SHORT_TIMEOUT)
     }
 
     /// Whether the pending REGISTER is the first of an attempt that can be repeated from the node's own address.
@@ -350,8 +351,11 @@ impl Session {
         let context = services
             .home_of(&self.account, self.origin.source())?
             .context();
-        let (target, credentials) = (self.target()?, self.account.credentials()?);
-        let challenge = self.challenge.take().filter(|_| answers);
+        let target = self.target()?;
+        let credentials = self.account.credentials()?;
+        // A challenge is used once, also if this REGISTER does not answer it.
+        let challenge = self.challenge.take();
+        let challenge = if answers { challenge } else { None };
         let password = challenge.as_ref().and_then(|_| {
             credentials.password.open(
                 &self.account.gateway.name,
@@ -390,7 +394,7 @@ impl Session {
                 answers: challenge
                     .as_ref()
                     .zip(password.as_ref())
-                    .map(|(it, password)| (it, password.as_str())),
+                    .map(|(challenge, password)| (challenge, password.as_str())),
             }),
         )
     }
@@ -411,8 +415,8 @@ impl Session {
         if status == 423 {
             let least = response
                 .get(sip::Name::MinExpires)
-                .and_then(|it| std::str::from_utf8(it).ok());
-            if let Some(least) = least.and_then(|it| it.trim().parse().ok()) {
+                .and_then(|value| std::str::from_utf8(value).ok());
+            if let Some(least) = least.and_then(|value| value.trim().parse().ok()) {
                 return Input::TooBrief(least);
             }
         }
@@ -441,7 +445,8 @@ impl Session {
         if let Some(within) = self.origin.succeeded() {
             self.client.handle(now, Input::Refresh(within));
         }
-        let (gateway, account) = (&self.account.gateway.name, self.account.account);
+        let gateway = &self.account.gateway.name;
+        let account = self.account.account;
         if self.committed != Some(200) {
             tracing::info!(%gateway, account, contact = self.contact, expires_s, "registered with the carrier");
         }
@@ -492,7 +497,8 @@ impl Session {
         if self.committed.replace(status) == Some(status) {
             return None;
         }
-        let (gateway, account) = (&self.account.gateway.name, self.account.account);
+        let gateway = &self.account.gateway.name;
+        let account = self.account.account;
         tracing::warn!(%gateway, account, target, status, "the carrier does not register us");
         Some(RegistrationStep::Failed {
             target,
@@ -554,4 +560,4 @@ const SILENT_INTERVAL: Duration = Duration::from_secs(5);
 /// The same after a rejection, which may concern only that call.
 const REJECTED_INTERVAL: Duration = Duration::from_secs(30);
 /// Time for four transmissions over UDP (RFC 3261 §17.1.2.2).
-const PATIENCE: Duration = Duration::from_secs(4);
+const SHORT_TIMEOUT: Duration = Duration::from_secs(4);

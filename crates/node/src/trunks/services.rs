@@ -227,28 +227,26 @@ impl Services {
             .locator
             .flows_to(&home, account.gateway.outbound.proxy.as_ref().unwrap_or(to))
             .await;
-        let (context, gateway) = (
-            home.context(),
-            Party::Gateway {
-                name: account.gateway.name.clone(),
-            },
-        );
+        let context = home.context();
+        let gateway = Party::Gateway {
+            name: account.gateway.name.clone(),
+        };
         flows
             .into_iter()
             .map(|flow| towards(&context, &gateway, flow))
             .collect()
     }
 
-    /// Sends a REGISTER. Returns its final response, or `None` on a transport error, a timeout or after `patience`.
+    /// Sends a REGISTER. Returns its final response, or `None` on a transport error, a timeout or after `timeout`.
     pub(super) async fn register(
         &self,
         id: CallId,
         flow: Flow,
         request: Bytes,
-        patience: Option<Duration>,
+        timeout: Option<Duration>,
     ) -> Option<OwnedMessage> {
         let mut response = pin!(self.requests.ask(id, flow, request));
-        let Some(patience) = patience else {
+        let Some(timeout) = timeout else {
             return response.await;
         };
         let can_send = || {
@@ -260,7 +258,7 @@ impl Services {
         };
         loop {
             let could_send = can_send();
-            match select(response.as_mut(), self.site.sleep(patience)).await {
+            match select(response.as_mut(), self.site.sleep(timeout)).await {
                 Either::Left((response, _)) => return response,
                 Either::Right(_) if could_send && can_send() => return None,
                 // The request may not have left this node.
@@ -284,7 +282,9 @@ impl Services {
         let context = home.context();
         let next_hop = context.resources.proxy_to(target).unwrap_or(target);
         let mut flows = self.locator.flows_to(&home, next_hop).await;
-        if let Some(own) = own.as_ref().filter(|_| flows.is_empty()) {
+        if flows.is_empty()
+            && let Some(own) = &own
+        {
             flows = self.locator.flows_to(own, next_hop).await;
         }
         let from_own = own
@@ -338,7 +338,8 @@ impl Services {
         let Some(second) = second else {
             return first.await;
         };
-        let (mut first, second) = (pin!(first), pin!(second));
+        let mut first = pin!(first);
+        let second = pin!(second);
         match select(first.as_mut(), self.site.sleep(delay)).await {
             Either::Left((Ok(None), _)) => return second.await,
             Either::Left((result, _)) => return result,
@@ -384,7 +385,8 @@ impl Services {
             screen(&context, party, target, &mut flows)?;
         }
         let registered = self.site.cluster.read(|state| {
-            let (registration, way) = state.way_to(home.id, |it| it.peer() == *target)?;
+            let (registration, way) =
+                state.way_to(home.id, |registrar| registrar.peer() == *target)?;
             let hop = Hop {
                 transport: way.transport,
                 address: way.address,
@@ -409,7 +411,7 @@ impl Services {
             return Ok(None);
         };
         let flow = party.map_or(flow, |party| towards(&context, party, flow));
-        let id = self.site.chance.name();
+        let id = self.site.random.unique_id();
         // Each OPTIONS has its own Call-ID (RFC 3261 §11.1).
         let request = ClientRequest {
             context: &context,

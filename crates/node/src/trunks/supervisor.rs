@@ -90,7 +90,7 @@ impl Trunks {
 
     /// Sends a new assignment to each party whose work has changed, and replaces the actors that have ended. Called after homes
     /// have moved and periodically; the period limits how fast a failing actor restarts.
-    pub(crate) fn tend(&self) {
+    pub(crate) fn reconcile(&self) {
         let mut work = lock(&self.work);
         let mut changed = work.read_placements(&self.services);
         changed.extend(work.read_targets(&self.services));
@@ -121,7 +121,8 @@ impl Trunks {
     /// Sends the OPTIONS that are due to silent hosts behind redirect servers.
     pub(crate) fn probe_contacts(&self, contacts: &Arc<SilentContacts>) {
         for host in contacts.take_due() {
-            let (services, contacts) = (self.services.clone(), contacts.clone());
+            let services = self.services.clone();
+            let contacts = contacts.clone();
             let target = trunk::SipTarget::at(
                 trunk::Host::Ip(host.address.ip()),
                 Some(host.address.port()),
@@ -157,7 +158,8 @@ impl Work {
     /// Reads the placements of all accounts. Returns the gateways for which they have changed.
     fn read_placements(&mut self, services: &Services) -> BTreeSet<PartyId> {
         let site = services.site();
-        let (node, is_active) = (site.cluster.node(), site.readiness.is_active());
+        let node = site.cluster.node();
+        let is_active = site.readiness.is_active();
         let held: Vec<_> = services
             .homes()
             .all()
@@ -175,7 +177,9 @@ impl Work {
     /// Reads the targets that this node probes, if they may have changed. Returns the parties for which they have.
     fn read_targets(&mut self, services: &Services) -> BTreeSet<PartyId> {
         let site = services.site();
-        let (node, is_active, now) = (site.cluster.node(), site.readiness.is_active(), site.now());
+        let node = site.cluster.node();
+        let is_active = site.readiness.is_active();
+        let now = site.now();
         self.owners
             .update(&site.cluster.resources(), &*site.world.spawn);
         let (version, bindings) = site
@@ -203,7 +207,7 @@ impl Work {
             by_owner(
                 state,
                 &self.owners,
-                all.into_iter().filter(|it| it.node == node),
+                all.into_iter().filter(|watched| watched.node == node),
             )
         });
         replace(&mut self.targets, targets)
@@ -287,7 +291,7 @@ impl Actors {
         }
         if let Some((actor, sent)) = self.by_party.get_mut(&party) {
             *sent += 1;
-            // If the actor is just ending, its successor gets the assignment from the next `tend`.
+            // If the actor is just ending, its successor gets the assignment from the next `reconcile`.
             let _ = actor.send_message(Msg::Assign(Box::new(assignment)));
         }
     }
@@ -368,9 +372,9 @@ impl Actor for PartySupervisor {
 
 /// The number of actors that stay between their probes. Tests exceed it with a few trunks.
 const RESIDENT_MAX: usize = if cfg!(test) { 4 } else { 1_024 };
-/// The most pending parties that one `tend` assigns, so that a bulk change neither stalls calls nor starts all actors at once.
+/// The most pending parties that one `reconcile` assigns, so that a bulk change neither stalls calls nor starts all actors at once.
 const BURST: usize = 1_024;
-/// The time before its next OPTIONS at which a suspended probe is resumed: two periods of `tend`.
+/// The time before its next OPTIONS at which a suspended probe is resumed: two periods of `reconcile`.
 const WAKE_AHEAD: Duration = Duration::from_millis(500);
 /// The minimum interval between two reads that only new bindings cause. With many accounts, bindings change all the time.
 const BINDINGS_INTERVAL: Duration = Duration::from_secs(2);

@@ -152,10 +152,10 @@ impl Drop for Worker {
         if let Some(thread) = self
             .thread
             .take()
-            .filter(|it| it.thread().id() != thread::current().id())
+            .filter(|handle| handle.thread().id() != thread::current().id())
         {
             // A panic of the thread has already been reported.
-            drop(thread.join());
+            let _ = thread.join();
         }
     }
 }
@@ -188,7 +188,7 @@ impl OpenFile {
     /// Writes durably; whole blocks go past the page cache, by way of `aligned`.
     fn write(&mut self, at: u64, bytes: &[u8], aligned: &mut Vec<u8>) -> io::Result<()> {
         let in_blocks = at.is_multiple_of(BLOCK as u64) && bytes.len().is_multiple_of(BLOCK);
-        if let Some(direct) = self.direct.as_ref().filter(|_| in_blocks) {
+        if in_blocks && let Some(direct) = &self.direct {
             match write_durably(direct, align(aligned, bytes), at) {
                 // A file system may refuse at the first write rather than at opening.
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => self.direct = None,
@@ -265,17 +265,16 @@ impl DiskWorker {
         name: &str,
         chunks: impl Iterator<Item: AsRef<[u8]>>,
     ) -> io::Result<()> {
-        let (path, unfinished) = (
-            self.directory.join(name),
-            self.directory.join(format!("{name}.tmp")),
-        );
+        let path = self.directory.join(name);
+        let unfinished = self.directory.join(format!("{name}.tmp"));
         let written = (|| {
             let file = private()
                 .write(true)
                 .create(true)
                 .truncate(true)
                 .open(&unfinished)?;
-            let (mut open, mut at) = (OpenFile::new(file, &unfinished), 0);
+            let mut open = OpenFile::new(file, &unfinished);
+            let mut at = 0;
             for chunk in chunks {
                 // In small portions and with pauses: the log's writes share the device.
                 open.write(at, chunk.as_ref(), &mut self.aligned)?;
@@ -369,13 +368,13 @@ mod tests {
     use super::*;
 
     fn perform(disk: &FileDisk, op: DiskOp) -> io::Result<()> {
-        let (tell, told) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         disk.submit(
             Lane::Log,
             op,
-            Box::new(move |result, _| drop(tell.send(result))),
+            Box::new(move |result, _| drop(sender.send(result))),
         );
-        told.recv().expect("every operation is answered")
+        receiver.recv().expect("every operation is answered")
     }
 
     fn write(disk: &FileDisk, file: &str, at: u64, bytes: &[u8]) -> io::Result<()> {
@@ -471,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_submitted_is_finished_before_the_disk_is_gone() {
+    fn drop_waits_for_submitted_operations() {
         let directory = tempfile::tempdir().unwrap();
         let disk = FileDisk::open(directory.path()).unwrap();
         for n in 0..20 {

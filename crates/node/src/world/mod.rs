@@ -1,9 +1,9 @@
 //! The production world: the operating system behind the seams of `env`.
 
-mod behind;
 pub(crate) mod clock;
 pub mod disk;
 mod network;
+mod priority;
 mod resolve;
 mod resolver;
 mod runtime;
@@ -18,10 +18,10 @@ use env::{Addresses, Clock, Disk, Entropy, Frames, Network, Relay, Spawn};
 use crate::{Documents, SystemClock};
 
 pub use crate::background::{archive, collector, interfaces, machine, records};
-pub(crate) use behind::free_behind_calls;
-pub use behind::step_behind_calls;
 pub use network::SystemNetwork;
 pub(crate) use network::{bind_early, set_traffic_class};
+pub(crate) use priority::drop_in_background;
+pub use priority::step_behind_calls;
 pub use resolve::SystemResolve;
 pub use resolver::Resolver;
 pub use runtime::{CallThread, SystemEntropy, TokioSpawn};

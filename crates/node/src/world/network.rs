@@ -175,9 +175,9 @@ impl Udp {
     fn read(&self, batch: &mut RecvBatch, into: &mut Batch) -> io::Result<bool> {
         match syscall::recv_batch(self.socket.as_fd(), batch) {
             Ok(count) => {
-                batch
-                    .iter()
-                    .for_each(|(from, bytes)| into.push(from, bytes));
+                for (from, bytes) in batch.iter() {
+                    into.push(from, bytes);
+                }
                 Ok(count == BATCH)
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(false),
@@ -217,7 +217,8 @@ impl Datagrams for Udp {
     fn try_recv(&self, into: &mut Batch) -> io::Result<()> {
         let mut reader = lock(&self.reader);
         reader.registration = None;
-        self.read(&mut reader.batch, into).map(drop)
+        self.read(&mut reader.batch, into)?;
+        Ok(())
     }
 
     fn send(&self, datagrams: &[Outgoing]) -> usize {

@@ -201,10 +201,9 @@ async fn one(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
                 .min()
                 .unwrap_or(0);
             let mut records = Records::default();
-            found
-                .answers()
-                .iter()
-                .for_each(|record| take(&mut records, &record.data));
+            for record in found.answers() {
+                take(&mut records, &record.data);
+            }
             Answer::Said(records, Duration::from_secs(ttl.into()))
         }
         Err(NetError::Dns(DnsError::NoRecordsFound(none)))
@@ -213,10 +212,10 @@ async fn one(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
                 ResponseCode::NoError | ResponseCode::NXDomain
             ) =>
         {
-            let said = none.negative_ttl.map(|ttl| Duration::from_secs(ttl.into()));
+            let ttl_of_soa = none.negative_ttl.map(|ttl| Duration::from_secs(ttl.into()));
             Answer::Said(
                 Records::default(),
-                said.unwrap_or(NEGATIVE).min(NEGATIVE_MAX),
+                ttl_of_soa.unwrap_or(NEGATIVE).min(NEGATIVE_MAX),
             )
         }
         Err(error) => {
@@ -231,19 +230,19 @@ fn take(records: &mut Records, data: &RData) {
     match data {
         RData::A(ip) => records.addresses.push(IpAddr::V4(ip.0)),
         RData::AAAA(ip) => records.addresses.push(IpAddr::V6(ip.0)),
-        RData::SRV(it) => records.srv.push(Srv {
-            priority: it.priority,
-            weight: it.weight,
-            port: it.port,
-            host: plain(&it.target),
+        RData::SRV(srv) => records.srv.push(Srv {
+            priority: srv.priority,
+            weight: srv.weight,
+            port: srv.port,
+            host: plain(&srv.target),
         }),
-        RData::NAPTR(it) => records.naptr.push(Naptr {
-            order: it.order,
-            preference: it.preference,
-            flags: text(&it.flags),
-            service: text(&it.services),
-            regexp: text(&it.regexp),
-            replacement: plain(&it.replacement),
+        RData::NAPTR(naptr) => records.naptr.push(Naptr {
+            order: naptr.order,
+            preference: naptr.preference,
+            flags: text(&naptr.flags),
+            service: text(&naptr.services),
+            regexp: text(&naptr.regexp),
+            replacement: plain(&naptr.replacement),
         }),
         _ => {}
     }
@@ -280,7 +279,7 @@ fn both(v4: Answer, v6: Answer) -> Answer {
 mod tests {
     use super::*;
 
-    fn said(ip: Option<&str>, seconds: u64) -> Answer {
+    fn answer(ip: Option<&str>, seconds: u64) -> Answer {
         let addresses = ip
             .map(|ip| ip.parse().expect("an address"))
             .into_iter()
@@ -296,15 +295,16 @@ mod tests {
 
     #[test]
     fn both_families_make_one_answer() {
-        let (v4, v6) = (said(Some("192.0.2.1"), 60), said(Some("2001:db8::1"), 30));
+        let v4 = answer(Some("192.0.2.1"), 60);
+        let v6 = answer(Some("2001:db8::1"), 30);
         let Answer::Said(records, ttl) = both(v4.clone(), v6.clone()) else {
             panic!("both answered")
         };
         assert_eq!((records.addresses.len(), ttl), (2, Duration::from_secs(30)));
-        assert_eq!(both(v4.clone(), said(None, 5)), v4);
-        assert_eq!(both(said(None, 5), v6.clone()), v6);
+        assert_eq!(both(v4.clone(), answer(None, 5)), v4);
+        assert_eq!(both(answer(None, 5), v6.clone()), v6);
         assert_eq!(both(v4.clone(), Answer::Failed), v4);
-        assert_eq!(both(said(None, 5), Answer::Failed), Answer::Failed);
-        assert_eq!(both(said(None, 5), said(None, 7)), said(None, 5));
+        assert_eq!(both(answer(None, 5), Answer::Failed), Answer::Failed);
+        assert_eq!(both(answer(None, 5), answer(None, 7)), answer(None, 5));
     }
 }

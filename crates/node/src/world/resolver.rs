@@ -115,7 +115,8 @@ impl Resolver {
 
     /// Keeps another node's answer for the case that the servers fail, unless this node has a current one.
     pub(crate) fn keep_stale(&self, question: &Question, records: Records) {
-        let (now, mut state) = (self.clock.now(), lock(&self.state));
+        let now = self.clock.now();
+        let mut state = lock(&self.state);
         if !matches!(state.names.look(now, question), Cached::Usable(known) if known != Records::default())
         {
             state.names.insert_stale(now, question, records);

@@ -58,7 +58,9 @@ impl Spawn for TokioSpawn {
 
     fn busy(&self) -> Duration {
         // CPU time rather than time awake: if the thread waits for a core, another thread would not get one either.
-        self.work.and_then(|it| it.used().ok()).unwrap_or_default()
+        self.work
+            .and_then(|clock| clock.used().ok())
+            .unwrap_or_default()
     }
 }
 
@@ -76,15 +78,18 @@ impl CallThread {
     pub fn start(number: usize, clock: Arc<SystemClock>) -> io::Result<CallThread> {
         // It waits for no socket, and without epoll it takes no system call to wake one that is awake.
         let runtime = Builder::new_current_thread().enable_time().build()?;
-        let ((keep, ended), (tell, told)) = (oneshot::channel(), std::sync::mpsc::channel());
+        let (keep, ended) = oneshot::channel();
+        let (sender, receiver) = std::sync::mpsc::channel();
         let run = async move {
             // `start` waits for this.
-            let _ = tell.send(Arc::new(TokioSpawn::new(clock)));
+            let _ = sender.send(Arc::new(TokioSpawn::new(clock)));
             ended.await
         };
         let thread = std::thread::Builder::new().name(format!("banyan-calls-{number}"));
-        let thread = thread.spawn(move || drop(runtime.block_on(run)))?;
-        let spawn = told.recv().map_err(io::Error::other)?;
+        let thread = thread.spawn(move || {
+            let _ = runtime.block_on(run);
+        })?;
+        let spawn = receiver.recv().map_err(io::Error::other)?;
         Ok(CallThread {
             spawn,
             running: Some((keep, thread)),
@@ -102,7 +107,7 @@ impl Drop for CallThread {
         if let Some((keep, thread)) = self.running.take() {
             drop(keep);
             // A panic of the thread has already been reported.
-            drop(thread.join());
+            let _ = thread.join();
         }
     }
 }

@@ -83,7 +83,8 @@ impl Web {
 
 impl Documents for Web {
     fn fetch(&self, page: Page) -> BoxFuture<'static, Result<Option<Vec<u8>>, String>> {
-        let (agent, threads) = (self.agent(&page), self.threads.clone());
+        let agent = self.agent(&page);
+        let threads = self.threads.clone();
         Box::pin(async move {
             let _one = threads
                 .acquire_owned()
@@ -113,7 +114,11 @@ impl Documents for Web {
             .as_ref()
             .and_then(Uri::host)
             .map(|host| host.trim_matches(['[', ']']));
-        host.is_some_and(|host| self.hosts.iter().any(|it| it.eq_ignore_ascii_case(host)))
+        host.is_some_and(|host| {
+            self.hosts
+                .iter()
+                .any(|listed| listed.eq_ignore_ascii_case(host))
+        })
     }
 
     fn read(&self, path: &str) -> io::Result<Vec<u8>> {

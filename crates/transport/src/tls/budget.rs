@@ -43,7 +43,8 @@ mod tests {
 
     #[test]
     fn a_seconds_worth_is_granted_at_once_and_the_rest_over_time() {
-        let (mut budget, start) = (Budget::default(), Instant::ZERO);
+        let mut budget = Budget::default();
+        let start = Instant::ZERO;
         assert_eq!(granted(&mut budget, start, Standing::Known), 10);
         assert_eq!(granted(&mut budget, start + SECOND / 2, Standing::Known), 5);
         assert_eq!(
@@ -54,8 +55,9 @@ mod tests {
     }
 
     #[test]
-    fn strangers_leave_half_of_it() {
-        let (mut budget, start) = (Budget::default(), Instant::ZERO);
+    fn unknown_sources_get_half_of_the_budget() {
+        let mut budget = Budget::default();
+        let start = Instant::ZERO;
         assert_eq!(granted(&mut budget, start, Standing::Stranger), 5);
         assert_eq!(granted(&mut budget, start, Standing::Known), 5);
     }

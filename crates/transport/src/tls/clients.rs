@@ -57,10 +57,8 @@ impl ClientRoots {
         if self.pinned.excuses(certificate, &error) {
             return Ok(());
         }
-        let (parsed, algorithms) = (
-            ParsedCertificate::try_from(certificate)?,
-            self.provider.signature_verification_algorithms.all,
-        );
+        let parsed = ParsedCertificate::try_from(certificate)?;
+        let algorithms = self.provider.signature_verification_algorithms.all;
         verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, chain, now, algorithms)
             .map_err(|_| error)
     }

@@ -102,7 +102,7 @@ pub enum TlsError {
     /// No key.
     #[error("sip.tls.key holds no private key in PEM form (an encrypted one can't be used)")]
     Key,
-    /// Two halves of different things.
+    /// The key does not belong to the certificate.
     #[error("sip.tls.key is not the key of sip.tls.certificate")]
     Mismatch,
     /// No authority.
@@ -119,7 +119,7 @@ pub enum TlsError {
     /// A trunk or gateway names a client certificate that this node lacks.
     #[error("this node has no client certificate {0}")]
     NoClient(String),
-    /// TLS takes none of it.
+    /// rustls rejects the configuration.
     #[error("sip.tls: {0}")]
     Tls(#[from] rustls::Error),
 }
@@ -140,7 +140,7 @@ impl TlsError {
 /// The TLS configurations for new connections.
 pub(super) struct Credentials {
     provider: Arc<CryptoProvider>,
-    civil: Arc<dyn TimeProvider>,
+    wall_clock: Arc<dyn TimeProvider>,
     own: Own,
     clients: BTreeMap<String, Own>,
     client_roots: Option<Arc<ClientRoots>>,
@@ -216,7 +216,7 @@ impl Credentials {
             Ok((name.clone(), own))
         });
         Ok(Credentials {
-            civil: Arc::new(Civil(clock.clone())),
+            wall_clock: Arc::new(WallClock(clock.clone())),
             own,
             clients: clients.collect::<Result<_, TlsError>>()?,
             client_roots: client_roots.map(Arc::new),
@@ -228,7 +228,7 @@ impl Credentials {
             pinned,
             is_interim: files.is_interim,
             lacks_client_auth: CertificateDer::from_pem_slice(&files.certificate)
-                .is_ok_and(|it| lacks_client_auth(&it)),
+                .is_ok_and(|leaf| lacks_client_auth(&leaf)),
             provider,
         })
     }
@@ -241,7 +241,7 @@ impl Credentials {
         self.own
             .leaf
             .as_ref()
-            .is_some_and(|leaf| Names::host(host).are_proved_by(leaf))
+            .is_some_and(|leaf| Names::host(host).match_certificate(leaf))
     }
 
     pub(super) fn client_validities(&self) -> Vec<(String, Validity)> {
@@ -258,7 +258,12 @@ impl Credentials {
         verified: Verified,
     ) -> Result<Arc<ServerConfig>, rustls::Error> {
         let is_required = self.requires_client_certificate;
-        let verifier = match self.client_roots.clone().filter(|_| asks || is_required) {
+        let roots = if asks || is_required {
+            self.client_roots.clone()
+        } else {
+            None
+        };
+        let verifier = match roots {
             Some(roots) => Arc::new(Client {
                 roots,
                 is_required,
@@ -267,7 +272,7 @@ impl Credentials {
             None => WebPkiClientVerifier::no_client_auth(),
         };
         let mut config =
-            ServerConfig::builder_with_details(self.provider.clone(), self.civil.clone())
+            ServerConfig::builder_with_details(self.provider.clone(), self.wall_clock.clone())
                 .with_safe_default_protocol_versions()?
                 .with_client_cert_verifier(verifier)
                 .with_cert_resolver(self.own.pair.clone());
@@ -291,8 +296,8 @@ impl Credentials {
             .first()
             .ok_or_else(|| io::Error::other("nothing says by which name to verify it"))?;
         let own = match ours {
-            ClientCertificate::Auto => Some(&self.own).filter(|_| !self.lacks_client_auth),
-            ClientCertificate::Node => Some(&self.own),
+            ClientCertificate::Auto if self.lacks_client_auth => None,
+            ClientCertificate::Auto | ClientCertificate::Node => Some(&self.own),
             ClientCertificate::None => None,
             ClientCertificate::Named(name) => Some(
                 self.clients
@@ -305,11 +310,12 @@ impl Credentials {
             verifier,
             pinned: self.pinned.clone(),
         };
-        let builder = ClientConfig::builder_with_details(self.provider.clone(), self.civil.clone())
-            .with_safe_default_protocol_versions()
-            .map_err(io::Error::other)?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier));
+        let builder =
+            ClientConfig::builder_with_details(self.provider.clone(), self.wall_clock.clone())
+                .with_safe_default_protocol_versions()
+                .map_err(io::Error::other)?
+                .dangerous()
+                .with_custom_certificate_verifier(Arc::new(verifier));
         let mut config = match own {
             Some(own) => builder.with_client_cert_resolver(own.pair.clone()),
             None => builder.with_no_client_auth(),
@@ -342,15 +348,15 @@ fn authorities(pem: &[u8], key: &'static str) -> Result<RootCertStore, TlsError>
 }
 
 /// The node's wall clock, for rustls.
-struct Civil(Arc<dyn Clock>);
+struct WallClock(Arc<dyn Clock>);
 
-impl fmt::Debug for Civil {
+impl fmt::Debug for WallClock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Civil")
+        f.write_str("WallClock")
     }
 }
 
-impl TimeProvider for Civil {
+impl TimeProvider for WallClock {
     fn current_time(&self) -> Option<UnixTime> {
         let ms = u64::try_from(self.0.wall().0).ok()?;
         Some(UnixTime::since_unix_epoch(Duration::from_millis(ms)))
@@ -387,9 +393,10 @@ impl ServerCertVerifier for OneOf {
         }
         match result {
             Err(error) if self.pinned.excuses(certificate, &error) => {
-                match self.names.are_proved_by(certificate) {
-                    true => Ok(ServerCertVerified::assertion()),
-                    false => Err(CertificateError::NotValidForName.into()),
+                if self.names.match_certificate(certificate) {
+                    Ok(ServerCertVerified::assertion())
+                } else {
+                    Err(CertificateError::NotValidForName.into())
                 }
             }
             result => result,

@@ -93,12 +93,14 @@ impl Tls {
 
     /// The expiry time of our certificate, if it can be parsed.
     pub fn expires(&self) -> Option<WallTime> {
-        self.validity().map(|it| it.ends)
+        self.validity().map(|validity| validity.ends)
     }
 
     /// The validity period of our certificate; `None` for an interim one.
     pub fn validity(&self) -> Option<Validity> {
-        Some(self.current()).filter(|it| !it.is_interim)?.validity()
+        Some(self.current())
+            .filter(|credentials| !credentials.is_interim)?
+            .validity()
     }
 
     /// Whether our certificate is valid for a host name or an address.
@@ -209,7 +211,7 @@ pub(crate) fn advice(error: &io::Error) -> Option<&'static str> {
 /// Whether the peer has ended a connection with an alert.
 pub(crate) fn is_alert(error: &io::Error) -> bool {
     matches!(
-        error.get_ref().and_then(|it| it.downcast_ref()),
+        error.get_ref().and_then(|inner| inner.downcast_ref()),
         Some(rustls::Error::AlertReceived(_))
     )
 }

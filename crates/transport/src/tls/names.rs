@@ -1,4 +1,4 @@
-//! By which names a message calls its next hop: one of them its certificate must have.
+//! The names of a message's next hop. Its certificate must have one of them.
 
 use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -21,10 +21,9 @@ impl Names {
         };
         let mut names = Names::default();
         if !message.is_request() {
-            message
-                .top_via()
-                .into_iter()
-                .for_each(|via| names.push(via.host));
+            if let Ok(via) = message.top_via() {
+                names.push(via.host);
+            }
             return names;
         }
         let route = message.routes().next().and_then(Result::ok);
@@ -32,9 +31,12 @@ impl Names {
             Some(route) => route.parse_uri(),
             None => message.request_uri(),
         };
-        next.into_iter().for_each(|uri| names.push(uri.host));
-        let to = message.to().and_then(|to| to.parse_uri());
-        to.into_iter().for_each(|uri| names.push(uri.host));
+        if let Ok(uri) = next {
+            names.push(uri.host);
+        }
+        if let Ok(uri) = message.to().and_then(|to| to.parse_uri()) {
+            names.push(uri.host);
+        }
         names
     }
 
@@ -92,7 +94,7 @@ impl Names {
     }
 
     /// Whether a verified certificate has one of these names.
-    pub(crate) fn are_proved_by(&self, certificate: &CertificateDer<'_>) -> bool {
+    pub(crate) fn match_certificate(&self, certificate: &CertificateDer<'_>) -> bool {
         let Ok(parsed) = ParsedCertificate::try_from(certificate) else {
             return false;
         };
@@ -100,7 +102,7 @@ impl Names {
             .any(|name| verify_server_name(&parsed, &name).is_ok())
     }
 
-    /// For people.
+    /// The names for a log line.
     pub(crate) fn words(&self) -> String {
         self.0.join(" or ")
     }
@@ -116,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_names_its_route_else_its_uri_and_whom_it_was_for() {
+    fn a_request_yields_its_route_or_uri_and_its_to_host() {
         // RFC 3261 §8.1.2; the Contact of a carrier is most often an address.
         let head = "BYE sip:7@192.0.2.9:5061;transport=tls SIP/2.0\r\nVia: SIP/2.0/TLS 192.0.2.1;branch=z9hG4bK1\r\n\
             To: <sip:7@Carrier.Example>;tag=2\r\n";
@@ -126,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn one_name_is_said_once_and_nonsense_is_none() {
+    fn duplicate_and_invalid_names_are_skipped() {
         let head = "OPTIONS sip:carrier.example SIP/2.0\r\nVia: SIP/2.0/TLS 192.0.2.1;branch=z9hG4bK1\r\n\
             To: <sip:carrier.example>\r\n";
         assert_eq!(names(head), ["carrier.example"]);
@@ -150,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_names_who_sent_the_request() {
+    fn a_response_yields_its_via_host() {
         // RFC 3261 §18.2.2: where the connection is gone, one is opened to the Via's sent-by.
         let head = "SIP/2.0 200 OK\r\nVia: SIP/2.0/TLS edge.example:5061;branch=z9hG4bK1;received=192.0.2.9\r\n\
             To: <sip:a@b.example>;tag=2\r\n";

@@ -34,7 +34,8 @@ impl Network for TlsNetwork {
     }
 
     fn listen(&self, at: SocketAddr) -> io::Result<Box<dyn Listener>> {
-        let (listener, tls) = (self.network.listen(at)?, self.tls.clone());
+        let listener = self.network.listen(at)?;
+        let tls = self.tls.clone();
         Ok(Box::new(TlsListener { listener, tls }))
     }
 
@@ -43,11 +44,9 @@ impl Network for TlsNetwork {
         from: SocketAddr,
         to: SocketAddr,
     ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
-        let (dialled, tls, names) = (
-            self.network.dial(from, to),
-            self.tls.clone(),
-            self.names.clone(),
-        );
+        let dialled = self.network.dial(from, to);
+        let tls = self.tls.clone();
+        let names = self.names.clone();
         Box::pin(async move {
             let (stream, _) = tls
                 .connect(dialled.await?, &names, &ClientCertificate::Node)

@@ -30,7 +30,8 @@ const CHUNK: usize = 16 << 10;
 
 impl TlsStream {
     pub(super) fn new(stream: Box<dyn Stream>, tls: Connection) -> TlsStream {
-        let (incoming, outgoing) = (Vec::new(), Vec::new());
+        let incoming = Vec::new();
+        let outgoing = Vec::new();
         TlsStream {
             stream,
             tls,
@@ -82,7 +83,8 @@ impl TlsStream {
     /// Reads from the network and feeds TLS. All decrypted data must have been consumed before.
     fn poll_fetch(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.taken >= self.incoming.len() {
-            (self.incoming, self.taken) = (Vec::new(), 0);
+            self.incoming = Vec::new();
+            self.taken = 0;
             if ready!(self.stream.poll_read(cx, &mut self.incoming, CHUNK))? == 0 {
                 self.ended = true;
                 let cut = self.tls.is_handshaking();
@@ -156,7 +158,8 @@ impl Stream for TlsStream {
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             if self.sent >= self.outgoing.len() {
-                (self.outgoing, self.sent) = (Vec::new(), 0);
+                self.outgoing = Vec::new();
+                self.sent = 0;
                 if !self.tls.wants_write() {
                     return Poll::Ready(Ok(()));
                 }

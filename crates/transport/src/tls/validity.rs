@@ -29,8 +29,8 @@ impl Validity {
         let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
         let (_, certificate) = parser.parse(certificate).ok()?;
         let validity = certificate.validity();
-        let [starts, ends] =
-            [validity.not_before, validity.not_after].map(|it| it.timestamp().checked_mul(1_000));
+        let [starts, ends] = [validity.not_before, validity.not_after]
+            .map(|time| time.timestamp().checked_mul(1_000));
         Some(Validity {
             starts: WallTime(starts?),
             ends: WallTime(ends?),
@@ -40,7 +40,7 @@ impl Validity {
 
 /// The `notAfter` time of a DER certificate; `None` if the certificate cannot be parsed.
 pub fn expires(certificate: &[u8]) -> Option<WallTime> {
-    Validity::of(certificate).map(|it| it.ends)
+    Validity::of(certificate).map(|validity| validity.ends)
 }
 
 /// Whether a DER certificate lists its usages, and `clientAuth` is not among them.
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_short_says_nothing() {
+    fn a_truncated_certificate_has_no_validity() {
         let whole = made(2027, 3, 1);
         assert!((0..whole.len()).all(|length| expires(&whole[..length]).is_none()));
         assert_eq!(expires(b"\x30\x84\xff\xff\xff\xff"), None);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::{Heard, World, at, message};
+use crate::support::{SinkEvent, World, at, message};
 use bytes::Bytes;
 use transport::{ClosedBy, Peer, StreamLimits};
 
@@ -10,18 +10,19 @@ use transport::{ClosedBy, Peer, StreamLimits};
 async fn messages_arrive_whole_in_order_and_are_answered_on_their_connection() {
     let mut world = World::start(StreamLimits::default());
     let mut peer = world.connect(at("192.0.2.1:40000")).await;
-    let (first, second) = (message("first"), message("second"));
+    let first = message("first");
+    let second = message("second");
     let both = [first.as_slice(), second.as_slice()].concat();
     // RFC 3261 §18.3: chunk boundaries are independent of message boundaries.
     for piece in both.chunks(7) {
         peer.write(piece).await;
     }
-    let Heard::Message(from, got) = world.heard().await else {
+    let SinkEvent::Message(from, got) = world.next_event().await else {
         panic!("a message")
     };
     assert_eq!(got, first);
     assert_eq!(from.remote, at("192.0.2.1:40000"));
-    assert_eq!(world.heard().await, Heard::Message(from, second));
+    assert_eq!(world.next_event().await, SinkEvent::Message(from, second));
     world.streams.send(from, Bytes::from_static(b"answer"));
     assert_eq!(peer.read().await, b"answer");
     assert_eq!(world.dialled(), 0);
@@ -44,7 +45,7 @@ async fn half_a_message_holds_a_connection_no_longer_than_its_time() {
     let mut slow = world.connect(at("192.0.2.1:2")).await;
     let mut good = world.connect(at("192.0.2.1:3")).await;
     good.write(&message("good")).await;
-    assert!(matches!(world.heard().await, Heard::Message(..)));
+    assert!(matches!(world.next_event().await, SinkEvent::Message(..)));
     // One byte a second: never a whole message.
     let half = message("half");
     for byte in half.iter().take(limits.message.as_secs() as usize + 2) {
@@ -54,7 +55,7 @@ async fn half_a_message_holds_a_connection_no_longer_than_its_time() {
     assert_eq!(silent.read().await, b"", "no first byte came");
     assert_eq!(slow.read().await, b"", "the message took too long");
     good.write(&message("again")).await;
-    assert!(matches!(world.heard().await, Heard::Message(..)));
+    assert!(matches!(world.next_event().await, SinkEvent::Message(..)));
     assert_eq!(world.streams.open(), (1, 0));
 }
 
@@ -68,7 +69,7 @@ async fn the_oldest_stranger_makes_room_and_known_peers_stay() {
     let mut world = World::start(limits);
     let mut known = world.connect(at("192.0.2.1:1")).await;
     known.write(&message("hello")).await;
-    assert!(matches!(world.heard().await, Heard::Message(..)));
+    assert!(matches!(world.next_event().await, SinkEvent::Message(..)));
     let mut strangers = Vec::new();
     for port in 0..10_000 {
         let mut stranger = world
@@ -83,7 +84,7 @@ async fn the_oldest_stranger_makes_room_and_known_peers_stay() {
     }
     assert_eq!(strangers[0].read().await, b"", "the oldest is closed");
     known.write(&message("again")).await;
-    assert!(matches!(world.heard().await, Heard::Message(..)));
+    assert!(matches!(world.next_event().await, SinkEvent::Message(..)));
     // Other addresses get in all the same, up to the total.
     for host in 0..20 {
         strangers.push(world.connect(at(&format!("203.0.113.{host}:1"))).await);
@@ -110,12 +111,12 @@ async fn a_connection_is_dialled_once_and_used_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_has_ended_hears_answers_and_no_more_requests() {
+async fn a_half_closed_connection_carries_responses_but_no_requests() {
     // A telephone that started anew lost the calls of its first two seconds: they went to the former one.
     let mut world = World::start(StreamLimits::default());
     let mut former = world.connect(at("192.0.2.9:5060")).await;
     former.write(&message("asks")).await;
-    let Heard::Message(from, _) = world.heard().await else {
+    let SinkEvent::Message(from, _) = world.next_event().await else {
         panic!("a message")
     };
     former.end().await;
@@ -129,7 +130,7 @@ async fn a_peer_that_has_ended_hears_answers_and_no_more_requests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_sent_comes_back() {
+async fn unsent_messages_are_reported_as_unreachable() {
     let mut world = World::start(StreamLimits::default());
     let peer = Peer {
         local: world.local(),
@@ -142,8 +143,8 @@ async fn what_cannot_be_sent_comes_back() {
     assert!(world.accept_dial(false).await.is_none());
     for expected in [b"one", b"two"] {
         assert_eq!(
-            world.heard().await,
-            Heard::Unreachable(peer, expected.to_vec())
+            world.next_event().await,
+            SinkEvent::Unreachable(peer, expected.to_vec())
         );
     }
 }
@@ -154,7 +155,7 @@ async fn a_connections_number_leads_to_its_own_peer_alone() {
     let mut world = World::start(StreamLimits::default());
     let mut stranger = world.connect(at("192.0.2.1:40000")).await;
     stranger.write(&message("hello")).await;
-    let Heard::Message(from, _) = world.heard().await else {
+    let SinkEvent::Message(from, _) = world.next_event().await else {
         panic!("a message")
     };
     let peer = Peer {
@@ -170,7 +171,7 @@ async fn a_connections_number_leads_to_its_own_peer_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_dialled_as_its_address_is_left_carries_nothing() {
+async fn a_dial_is_aborted_when_its_address_is_released() {
     // Found by banyan-sim, seed 79: a home had moved by the time that the connection stood.
     let mut world = World::start(StreamLimits::default());
     let peer = Peer {
@@ -199,7 +200,7 @@ async fn a_peer_that_does_not_read_loses_its_connection_and_nothing_else() {
     let mut world = World::start(limits);
     let mut deaf = world.connect(at("192.0.2.1:1")).await;
     deaf.write(&message("hello")).await;
-    let Heard::Message(from, _) = world.heard().await else {
+    let SinkEvent::Message(from, _) = world.next_event().await else {
         panic!("a message")
     };
     // The network's buffer is bounded too; this is far more than it and the queue hold.
@@ -207,7 +208,7 @@ async fn a_peer_that_does_not_read_loses_its_connection_and_nothing_else() {
     for _ in 0..300 {
         world.streams.send(from, Bytes::from(vec![b'x'; 400]));
         tokio::task::yield_now().await;
-        while let Some(Heard::Unreachable(..)) = world.heard_already() {
+        while let Some(SinkEvent::Unreachable(..)) = world.try_next_event() {
             back += 1;
         }
         if back > 0 {
@@ -219,13 +220,13 @@ async fn a_peer_that_does_not_read_loses_its_connection_and_nothing_else() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nonsense_closes_its_stream_after_what_was_said_of_it() {
+async fn a_framing_error_closes_the_stream_after_its_response() {
     let mut world = World::start(StreamLimits::default());
     let mut peer = world.connect(at("192.0.2.1:1")).await;
     // RFC 3261 §20.14: a stream without Content-Length can't be framed.
     peer.write(b"INVITE sip:x SIP/2.0\r\nVia: SIP/2.0/TCP 192.0.2.1\r\nContent-Length: -1\r\n\r\n")
         .await;
-    let Heard::Unframeable(_) = world.heard().await else {
+    let SinkEvent::Unframeable(_) = world.next_event().await else {
         panic!("unframeable")
     };
     assert_eq!(peer.read().await, b"400", "the sink's answer leaves first");
@@ -243,7 +244,7 @@ async fn a_new_connection_is_served_when_known_peers_hold_all_others() {
     for port in 1..=200 {
         let mut peer = world.connect(at(&format!("192.0.2.1:{port}"))).await;
         peer.write(&message("hello")).await;
-        while !matches!(world.heard().await, Heard::Message(..)) {}
+        while !matches!(world.next_event().await, SinkEvent::Message(..)) {}
         peers.push(peer);
     }
     assert_eq!(
@@ -271,7 +272,7 @@ async fn new_connections_beyond_the_limit_close_those_of_their_own_address() {
         let host = if port == 5 { 2 } else { 1 };
         let mut peer = world.connect(at(&format!("192.0.2.{host}:{port}"))).await;
         peer.write(&message("hello")).await;
-        while !matches!(world.heard().await, Heard::Message(..)) {}
+        while !matches!(world.next_event().await, SinkEvent::Message(..)) {}
         peers.push(peer);
     }
     assert_eq!(peers[5].read().await, b"");
@@ -296,7 +297,7 @@ async fn an_address_that_has_filled_the_table_yields_places_but_not_that_of_an_e
         let mut peer = world.connect(at(&format!("192.0.2.{host}:{port}"))).await;
         peer.write(&message("hello")).await;
         let from = loop {
-            if let Heard::Message(from, _) = world.heard().await {
+            if let SinkEvent::Message(from, _) = world.next_event().await {
                 break from;
             }
         };
@@ -321,7 +322,7 @@ async fn protected_connections_are_closed_last_and_do_not_enlarge_the_reserve() 
         for host in 1..=200 {
             let mut peer = world.connect(at(&format!("192.0.2.{host}:1"))).await;
             peer.write(&message("hello")).await;
-            let Heard::Message(from, _) = world.heard().await else {
+            let SinkEvent::Message(from, _) = world.next_event().await else {
                 panic!("a message")
             };
             if protected.contains(&host) {
@@ -341,11 +342,11 @@ async fn the_sink_learns_which_end_has_closed_a_connection() {
     let mut first = world.connect(at("192.0.2.1:1")).await;
     let mut second = world.connect(at("192.0.2.1:2")).await;
     first.write(&message("first")).await;
-    let Heard::Message(from_first, _) = world.heard().await else {
+    let SinkEvent::Message(from_first, _) = world.next_event().await else {
         panic!("a message")
     };
     second.write(&message("second")).await;
-    let Heard::Message(from_second, _) = world.heard().await else {
+    let SinkEvent::Message(from_second, _) = world.next_event().await else {
         panic!("a message")
     };
 

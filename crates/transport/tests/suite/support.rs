@@ -31,7 +31,7 @@ pub fn message(call_id: &str) -> Vec<u8> {
 
 /// An event that the sink received.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum SinkEvent {
     Message(Peer, Vec<u8>),
     Unframeable(Peer),
     Unreachable(Peer, Vec<u8>),
@@ -44,7 +44,7 @@ pub struct World {
     counters: Arc<Counters>,
     incoming: mpsc::UnboundedSender<Pipe>,
     dials: mpsc::UnboundedReceiver<Dial>,
-    heard: mpsc::UnboundedReceiver<Heard>,
+    next_event: mpsc::UnboundedReceiver<SinkEvent>,
 }
 
 type Dial = (SocketAddr, oneshot::Sender<io::Result<Box<dyn Stream>>>);
@@ -58,10 +58,10 @@ impl World {
     pub fn start_under(limits: StreamLimits, tls: Option<Tls>) -> World {
         let (incoming, accepted) = mpsc::unbounded_channel();
         let (dialled, dials) = mpsc::unbounded_channel();
-        let (tell, heard) = mpsc::unbounded_channel();
+        let (sender, next_event) = mpsc::unbounded_channel();
         let counters = Arc::new(Counters::default());
         let sink = Arc::new(Notes {
-            tell,
+            sender,
             answer: Mutex::default(),
             closed: Mutex::default(),
         });
@@ -85,7 +85,7 @@ impl World {
             counters,
             incoming,
             dials,
-            heard,
+            next_event,
         }
     }
 
@@ -108,7 +108,7 @@ impl World {
 
     /// Takes what the node dials, or refuses it.
     pub async fn accept_dial(&mut self, accept: bool) -> Option<Far> {
-        let (remote, tell) = self.dials.recv().await.expect("the node dials");
+        let (remote, sender) = self.dials.recv().await.expect("the node dials");
         let (near, far) = tokio::io::duplex(4_096);
         let near: Box<dyn Stream> = Box::new(Pipe {
             local: at("192.0.2.100:40000"),
@@ -120,7 +120,7 @@ impl World {
         } else {
             Err(io::ErrorKind::ConnectionRefused.into())
         };
-        assert!(tell.send(result).is_ok());
+        assert!(sender.send(result).is_ok());
         accept.then_some(Far(far))
     }
 
@@ -132,16 +132,16 @@ impl World {
         self.counters.dialled.load(Ordering::Relaxed)
     }
 
-    pub async fn heard(&mut self) -> Heard {
-        self.heard.recv().await.expect("the sink lives")
+    pub async fn next_event(&mut self) -> SinkEvent {
+        self.next_event.recv().await.expect("the sink lives")
     }
 
     pub fn take_closed(&self) -> Vec<(Peer, ClosedBy)> {
         std::mem::take(&mut self.sink.closed.lock().expect("whole"))
     }
 
-    pub fn heard_already(&mut self) -> Option<Heard> {
-        self.heard.try_recv().ok()
+    pub fn try_next_event(&mut self) -> Option<SinkEvent> {
+        self.next_event.try_recv().ok()
     }
 }
 
@@ -178,7 +178,7 @@ impl Far {
 }
 
 struct Notes {
-    tell: mpsc::UnboundedSender<Heard>,
+    sender: mpsc::UnboundedSender<SinkEvent>,
     answer: Mutex<Option<Streams>>,
     closed: Mutex<Vec<(Peer, ClosedBy)>>,
 }
@@ -192,8 +192,8 @@ impl Sink for Notes {
     }
 
     fn message(&self, peer: Peer, message: Bytes) -> Standing {
-        self.tell
-            .send(Heard::Message(peer, message.to_vec()))
+        self.sender
+            .send(SinkEvent::Message(peer, message.to_vec()))
             .expect("the test listens");
         Standing::Known
     }
@@ -206,14 +206,16 @@ impl Sink for Notes {
             .clone()
             .expect("set at the start");
         streams.send(peer, Bytes::from_static(b"400"));
-        self.tell
-            .send(Heard::Unframeable(peer))
+        self.sender
+            .send(SinkEvent::Unframeable(peer))
             .expect("the test listens");
     }
 
     fn unreachable(&self, peer: Peer, message: Bytes) {
         // A test that has seen enough no longer listens.
-        let _ = self.tell.send(Heard::Unreachable(peer, message.to_vec()));
+        let _ = self
+            .sender
+            .send(SinkEvent::Unreachable(peer, message.to_vec()));
     }
 
     fn closed(&self, peer: Peer, by: ClosedBy) {
@@ -274,10 +276,11 @@ impl Network for Pipes {
         _: SocketAddr,
         to: SocketAddr,
     ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
-        let (tell, told) = oneshot::channel();
-        self.0.send((to, tell)).expect("the test takes dials");
+        let (sender, receiver) = oneshot::channel();
+        self.0.send((to, sender)).expect("the test takes dials");
         Box::pin(async move {
-            told.await
+            receiver
+                .await
                 .unwrap_or_else(|_| Err(io::ErrorKind::ConnectionReset.into()))
         })
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::{ASKED, Far, Heard, World, at, message};
+use crate::support::{ASKED, Far, SinkEvent, World, at, message};
 use bytes::Bytes;
 use rcgen::{
     BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose as Usage, IsCa, Issuer, KeyPair,
@@ -272,7 +272,7 @@ async fn messages_arrive_whole_under_tls_and_are_answered_on_their_connection() 
         &format!("Content-Length: 30004\r\n\r\n{long}"),
     );
     peer.write(whole.as_bytes()).await;
-    let Heard::Message(from, got) = world.heard().await else {
+    let SinkEvent::Message(from, got) = world.next_event().await else {
         panic!("a message")
     };
     assert_eq!((got.as_slice(), from.secure), (whole.as_bytes(), true));
@@ -312,8 +312,9 @@ async fn a_peer_that_proves_its_name_is_reached_and_reached_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_cannot_be_verified_hears_nothing_and_counts_as_unreachable() {
-    let (authority, stranger) = (Authority::new(), Authority::new());
+async fn an_unverified_peer_is_sent_nothing_and_is_unreachable() {
+    let authority = Authority::new();
+    let stranger = Authority::new();
     let mut world = World::start_under(StreamLimits::default(), Some(node(&authority, None)));
     let peer = carrier(&world);
     for own in [stranger.issue(CARRIER), authority.issue("other.example")] {
@@ -323,8 +324,8 @@ async fn a_peer_that_cannot_be_verified_hears_nothing_and_counts_as_unreachable(
         far.handshake().await;
         assert!(far.read().await.is_empty(), "not a byte of it");
         assert_eq!(
-            world.heard().await,
-            Heard::Unreachable(peer, request(CARRIER, "secret").to_vec())
+            world.next_event().await,
+            SinkEvent::Unreachable(peer, request(CARRIER, "secret").to_vec())
         );
     }
     assert_eq!((world.handshakes_failed(), world.dialled()), (2, 0));
@@ -332,7 +333,8 @@ async fn a_peer_that_cannot_be_verified_hears_nothing_and_counts_as_unreachable(
 
 #[tokio::test(start_paused = true)]
 async fn a_peer_without_a_certificate_is_refused_where_one_is_demanded() {
-    let (authority, clients) = (Authority::new(), Authority::new());
+    let authority = Authority::new();
+    let clients = Authority::new();
     let mut world = World::start_under(
         StreamLimits::default(),
         Some(node(&authority, Some(&clients))),
@@ -349,7 +351,7 @@ async fn a_peer_without_a_certificate_is_refused_where_one_is_demanded() {
     let mut peer = Secured::client(far, &authority, Some(&clients.issue("phone.example")));
     assert!(peer.handshake().await);
     peer.write(&message("let in")).await;
-    let Heard::Message(_, got) = world.heard().await else {
+    let SinkEvent::Message(_, got) = world.next_event().await else {
         panic!("a message")
     };
     assert_eq!(got, message("let in"));
@@ -357,7 +359,7 @@ async fn a_peer_without_a_certificate_is_refused_where_one_is_demanded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_no_tls_is_closed_at_once() {
+async fn a_connection_without_tls_is_closed_at_once() {
     let authority = Authority::new();
     let mut world = World::start_under(StreamLimits::default(), Some(node(&authority, None)));
     let mut plain = world.connect(at("192.0.2.1:1")).await;
@@ -366,7 +368,7 @@ async fn what_is_no_tls_is_closed_at_once() {
     assert_eq!(plain.read().await.first(), Some(&21));
     assert!(plain.read().await.is_empty());
     assert_eq!(
-        (world.heard_already(), world.streams.open()),
+        (world.try_next_event(), world.streams.open()),
         (None, (0, 0))
     );
 }
@@ -394,13 +396,13 @@ async fn half_a_handshake_is_bounded_in_time_and_number() {
     world.streams.send(peer, request(CARRIER, "one"));
     let _silent = world.accept_dial(true).await.expect("dialled");
     assert_eq!(
-        world.heard().await,
-        Heard::Unreachable(peer, request(CARRIER, "one").to_vec())
+        world.next_event().await,
+        SinkEvent::Unreachable(peer, request(CARRIER, "one").to_vec())
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn handshakes_of_strangers_are_so_many_a_second() {
+async fn handshakes_of_unknown_sources_are_rate_limited() {
     let authority = Authority::new();
     let limits = StreamLimits {
         handshakes_per_second: 8,
@@ -423,7 +425,8 @@ async fn handshakes_of_strangers_are_so_many_a_second() {
 
 #[tokio::test(start_paused = true)]
 async fn new_files_count_for_new_connections_and_old_ones_go_on() {
-    let (authority, next) = (Authority::new(), Authority::new());
+    let authority = Authority::new();
+    let next = Authority::new();
     let tls = node(&authority, None);
     let mut world = World::start_under(StreamLimits::default(), Some(tls.clone()));
     let mut old = Secured::client(world.connect(at("192.0.2.1:1")).await, &authority, None);
@@ -435,7 +438,8 @@ async fn new_files_count_for_new_connections_and_old_ones_go_on() {
     assert!(new.handshake().await);
     assert_eq!(new.certificate(), chain(&own).first());
     // Unusable files change nothing.
-    let (other, bad) = (next.issue("node.example"), b"no PEM".to_vec());
+    let other = next.issue("node.example");
+    let bad = b"no PEM".to_vec();
     let mixed = Own(other.0.clone(), own.1.clone());
     assert!(matches!(
         tls.replace(&files(&mixed, &authority, None)),
@@ -468,19 +472,19 @@ async fn new_files_count_for_new_connections_and_old_ones_go_on() {
     assert_eq!(newest.certificate(), chain(&own).first());
     for peer in [&mut old, &mut new, &mut newest] {
         peer.write(&message("still here")).await;
-        assert!(matches!(world.heard().await, Heard::Message(..)));
+        assert!(matches!(world.next_event().await, SinkEvent::Message(..)));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_came_is_called_over_its_own_connection_and_is_taken_for_nobody_else() {
+async fn an_inbound_connection_is_reused_only_for_its_own_peer() {
     let authority = Authority::new();
     let mut world = World::start_under(StreamLimits::default(), Some(node(&authority, None)));
     let peer = carrier(&world);
     let mut came = Secured::client(world.connect(peer.remote).await, &authority, None);
     assert!(came.handshake().await);
     came.write(&message("here I am")).await;
-    assert!(matches!(world.heard().await, Heard::Message(..)));
+    assert!(matches!(world.next_event().await, SinkEvent::Message(..)));
     let phone = Peer {
         connection: Peer::CAME,
         ..peer
@@ -491,8 +495,8 @@ async fn who_came_is_called_over_its_own_connection_and_is_taken_for_nobody_else
     world.streams.send(peer, request(CARRIER, "secret"));
     assert!(world.accept_dial(false).await.is_none());
     assert_eq!(
-        world.heard().await,
-        Heard::Unreachable(peer, request(CARRIER, "secret").to_vec())
+        world.next_event().await,
+        SinkEvent::Unreachable(peer, request(CARRIER, "secret").to_vec())
     );
     // Plain messages are not sent over TLS connections, nor secure ones over plain connections.
     let plain = Peer {
@@ -505,8 +509,8 @@ async fn who_came_is_called_over_its_own_connection_and_is_taken_for_nobody_else
     tokio::time::sleep(Duration::from_secs(5)).await;
     world.streams.send(phone, request("phone.invalid", "again"));
     assert_eq!(
-        world.heard().await,
-        Heard::Unreachable(phone, request("phone.invalid", "again").to_vec())
+        world.next_event().await,
+        SinkEvent::Unreachable(phone, request("phone.invalid", "again").to_vec())
     );
 }
 
@@ -555,11 +559,11 @@ async fn a_certificate_without_client_auth_is_presented_only_to_a_peer_that_insi
             while !far.far.read().await.is_empty() {}
         }
         assert_eq!(
-            world.heard().await,
-            Heard::Unreachable(carrier(&world), request(CARRIER, "one").to_vec())
+            world.next_event().await,
+            SinkEvent::Unreachable(carrier(&world), request(CARRIER, "one").to_vec())
         );
         assert_eq!(
-            (world.heard_already(), world.handshakes_failed()),
+            (world.try_next_event(), world.handshakes_failed()),
             (None, 1)
         );
     }
@@ -582,8 +586,8 @@ async fn a_client_is_certified_by_a_certificate_for_servers_but_not_by_one_for_m
         peer.handshake().await;
         peer.write(&message("one")).await;
         tokio::time::sleep(Duration::from_millis(10)).await;
-        let certified = world.heard_already().map(|heard| {
-            let Heard::Message(from, _) = heard else {
+        let certified = world.try_next_event().map(|next_event| {
+            let SinkEvent::Message(from, _) = next_event else {
                 panic!("a message")
             };
             [CARRIER, "other.example"]
@@ -595,7 +599,8 @@ async fn a_client_is_certified_by_a_certificate_for_servers_but_not_by_one_for_m
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_is_only_asked_connects_without_a_valid_certificate_and_is_not_certified() {
-    let (authority, stranger) = (Authority::new(), Authority::new());
+    let authority = Authority::new();
+    let stranger = Authority::new();
     let mut world = World::start_under(StreamLimits::default(), Some(node(&authority, None)));
     for (own, is_certified) in [
         (None, false),
@@ -605,7 +610,7 @@ async fn a_client_that_is_only_asked_connects_without_a_valid_certificate_and_is
         let mut peer = Secured::client(world.connect(at(ASKED)).await, &authority, own.as_ref());
         assert!(peer.handshake().await);
         peer.write(&message("one")).await;
-        let Heard::Message(from, _) = world.heard().await else {
+        let SinkEvent::Message(from, _) = world.next_event().await else {
             panic!("a message")
         };
         assert_eq!(

@@ -89,7 +89,7 @@ pub(crate) struct State {
     call: Option<Box<Call>>,
     deadline: Option<Instant>,
     /// Whether a deadline passed while this node had no lease.
-    unheard: bool,
+    has_missed_deadline: bool,
     open_end: Option<OpenEnd>,
     waiting: Option<Box<WaitingCaller>>,
     kept: AtKept,
@@ -133,7 +133,7 @@ impl State {
             early: Vec::new(),
             call: None,
             deadline: None,
-            unheard: false,
+            has_missed_deadline: false,
             open_end: None,
             waiting: None,
             kept: AtKept::default(),
@@ -165,7 +165,7 @@ impl State {
         self.deadline
     }
 
-    /// Whether every further message comes through [`Calls::tell`], and none is expected soon.
+    /// Whether every further message comes through [`Calls::send`], and none is expected soon.
     fn may_passivate(&self) -> bool {
         self.call.as_ref().is_some_and(|call| call.is_settled())
             && Arc::strong_count(&self.tasks) == 1
@@ -250,14 +250,17 @@ async fn look_up(
     mut findings: BoxFuture<'static, Findings>,
     slow: Option<impl Future<Output = ()> + Unpin>,
 ) {
+    // A send fails only if the call has ended.
     if let Some(slow) = slow {
-        let msg = match select(&mut findings, slow).await {
+        match select(&mut findings, slow).await {
             Either::Left((found, _)) => {
-                return drop(call.send_message(Msg::Found(Box::new(found))));
+                let _ = call.send_message(Msg::Found(Box::new(found)));
+                return;
             }
-            Either::Right(_) => Msg::Slow,
-        };
-        let _ = call.send_message(msg);
+            Either::Right(_) => {
+                let _ = call.send_message(Msg::Slow);
+            }
+        }
     }
     let _ = call.send_message(Msg::Found(Box::new(findings.await)));
 }
@@ -268,7 +271,7 @@ const SLOW: Duration = Duration::from_millis(50);
 /// The maximum number of inputs that are buffered during the look-ups.
 const EARLY_MAX: usize = 16;
 /// The interval at which an expired deadline is retried without a lease.
-const MUTE: Duration = Duration::from_millis(50);
+const LEASE_RETRY: Duration = Duration::from_millis(50);
 
 impl CallActor {
     /// Hands a message to the state machine.
@@ -282,19 +285,20 @@ impl CallActor {
             }
             // Another may have been set since this one passed.
             self.calls.wheel.set(state.id, state.deadline.take(), None);
-            if self.is_mute(state) {
+            if self.lacks_lease(state) {
                 // Audio goes on at a kept address, so the limit on its duration must too.
                 if self.is_kept(state)
                     && state
                         .call
                         .as_mut()
-                        .is_some_and(|it| it.end_if_too_long(now, wall))
+                        .is_some_and(|call| call.end_if_too_long(now, wall))
                 {
                     self.pump(me, state);
                 }
-                let again = now + MUTE;
+                let again = now + LEASE_RETRY;
                 self.calls.wheel.set(state.id, state.deadline, Some(again));
-                (state.deadline, state.unheard) = (Some(again), true);
+                state.deadline = Some(again);
+                state.has_missed_deadline = true;
                 return;
             }
         }
@@ -324,7 +328,7 @@ impl CallActor {
                     }
                 }
                 Msg::Due => {
-                    if std::mem::take(&mut state.unheard) {
+                    if std::mem::take(&mut state.has_missed_deadline) {
                         call.heard_again(now);
                     }
                     call.handle_timeout(now, wall);
@@ -349,7 +353,8 @@ impl CallActor {
         );
         let next = state.call.as_ref().and_then(|call| call.poll_timeout());
         self.calls.wheel.set(state.id, state.deadline, next);
-        (state.deadline, state.is_idling) = (next, false);
+        state.deadline = next;
+        state.is_idling = false;
         self.calls.prepare_passivation(state.id);
     }
 
@@ -438,7 +443,7 @@ impl CallActor {
 
     /// Whether the call's home may neither send nor receive, for lack of a lease. Deadlines are postponed meanwhile, or
     /// they would time out peers whose messages could not be received.
-    fn is_mute(&self, state: &State) -> bool {
+    fn lacks_lease(&self, state: &State) -> bool {
         if planted("deadlines-while-mute") {
             return false;
         }
@@ -448,7 +453,7 @@ impl CallActor {
                 && state
                     .call
                     .as_ref()
-                    .is_some_and(|it| state.kept.is_hanging_up(it))
+                    .is_some_and(|call| state.kept.is_hanging_up(call))
         };
         !self.calls.common.lease.may_send_from(local) && !state.committer.is_node() && !hangs_up()
     }
@@ -544,7 +549,10 @@ impl CallActor {
         let mut next = call.poll_timeout();
         if is_kept && state.kept.is_hanging_up(call) && !self.calls.common.lease.is_cut_off() {
             // The BYE is answered once the node is cut off, and over a stream no retransmission prompts that.
-            next = next.into_iter().chain([self.calls.site.now() + MUTE]).min();
+            next = next
+                .into_iter()
+                .chain([self.calls.site.now() + LEASE_RETRY])
+                .min();
         }
         self.arm(me, state, next, ended);
     }
@@ -569,11 +577,9 @@ impl CallActor {
         by: &Committer,
         withheld: &mut Option<Vec<CallCommand>>,
     ) {
-        withheld
-            .take()
-            .into_iter()
-            .flatten()
-            .for_each(|command| self.calls.propose(by, id, home, command));
+        for command in withheld.take().into_iter().flatten() {
+            self.calls.propose(by, id, home, command);
+        }
     }
 
     /// Sets the call's next deadline, or stops the actor if the call has ended.
@@ -588,7 +594,13 @@ impl CallActor {
         let idle = self.calls.site.config.passivate_after;
         let idle_at = self.calls.site.now().next_tick(idle) + idle;
         state.is_idling = state.may_passivate() && next.is_none_or(|next| next > idle_at + idle);
-        let next = if state.is_idling { Some(idle_at) } else { next }.filter(|_| ended.is_none());
+        let next = if ended.is_some() {
+            None
+        } else if state.is_idling {
+            Some(idle_at)
+        } else {
+            next
+        };
         if next != state.deadline {
             self.calls.wheel.set(state.id, state.deadline, next);
             state.deadline = next;
@@ -625,8 +637,10 @@ impl CallActor {
     }
 
     fn ask(&self, me: &ActorRef<Msg>, tasks: &Arc<()>, question: call::Question) {
-        let (me, attempt) = (me.clone(), question.attempt);
-        let (site, url) = (&self.calls.site, question.url.shown());
+        let me = me.clone();
+        let attempt = question.attempt;
+        let site = &self.calls.site;
+        let url = question.url.shown();
         let place = self
             .calls
             .common
@@ -643,10 +657,13 @@ impl CallActor {
                 Some(Err(why)) => Err(why),
                 None => Ok(None),
             };
-            let body = answer
-                .inspect_err(|why| tracing::warn!(url, why, "a look-up has failed"))
-                .ok()
-                .flatten();
+            let body = match answer {
+                Ok(body) => body,
+                Err(why) => {
+                    tracing::warn!(url, why, "a look-up has failed");
+                    None
+                }
+            };
             let _ = me.send_message(Msg::input(Input::Routed(attempt, body)));
         });
     }
@@ -692,11 +709,13 @@ impl CallActor {
                 }
             }
             RelayChange::SendDigit(index, to, digit, ms) => {
-                self.on_stream(id, index, |it, id| it.send_digit(id, to.into(), digit, ms))
+                self.on_stream(id, index, |relay, id| {
+                    relay.send_digit(id, to.into(), digit, ms)
+                })
             }
-            RelayChange::Attach(index, number, what) => {
-                self.on_stream(id, index, |it, id| it.attach(id, number, what.as_deref()))
-            }
+            RelayChange::Attach(index, number, what) => self.on_stream(id, index, |relay, id| {
+                relay.attach(id, number, what.as_deref())
+            }),
             RelayChange::Pause(index, is_paused, except) => {
                 self.on_stream(id, index, |relay, id| {
                     relay.set_paused(id, is_paused, &except)

@@ -62,6 +62,6 @@ impl AtKept {
     /// Ends the handling of an input. Returns the end of the call, once, if its BYE came to the kept address.
     pub(super) fn finish(&mut self) -> Option<(Side, WallTime)> {
         self.is_reacting = false;
-        self.end.take_if(|_| self.has_bye)
+        if self.has_bye { self.end.take() } else { None }
     }
 }

@@ -95,7 +95,8 @@ impl MediaHandle {
     fn next_command(&self) -> Option<(Session, Msg)> {
         let mut inbox = lock(&self.0);
         let Some(command) = inbox.commands.pop_front() else {
-            (inbox.actor, inbox.commands) = (None, VecDeque::new());
+            inbox.actor = None;
+            inbox.commands = VecDeque::new();
             return None;
         };
         Some((inbox.session, command))
@@ -164,8 +165,9 @@ impl MediaSessions {
 
     /// The sessions that have this actor, or this supervisor. A linear search, used only after a failure.
     pub(crate) fn under(&self, id: ActorId) -> Vec<MediaHandle> {
-        let is_under = |it: &&MediaHandle| {
-            it.actor()
+        let is_under = |handle: &&MediaHandle| {
+            handle
+                .actor()
                 .is_some_and(|(actor, parent)| actor == id || parent == id)
         };
         lock(&self.handles)
@@ -194,7 +196,7 @@ impl MediaSessions {
         if let Some(handle) = handle
             && let Some(calls) = { lock(&handle.0).calls.upgrade() }
         {
-            calls.on_its_thread(move |_| handle.send(Msg::Noticed(event)));
+            calls.run_on_thread(move |_| handle.send(Msg::Noticed(event)));
         }
     }
 
@@ -275,7 +277,8 @@ pub(crate) fn set(site: &Site, session: Session, index: u8, entry: RelayEntry) {
 
 /// When each peer of a session has last sent a packet, RTCP included.
 pub(crate) fn counted(site: &Site, session: Option<Session>) -> Input {
-    let (mut ingress, mut egress) = (None, None);
+    let mut ingress = None;
+    let mut egress = None;
     for figures in (0..16u8).map_while(|index| site.world.relay.figures(session?.stream(index))) {
         ingress = ingress.max(figures.ingress.last_at);
         egress = egress.max(figures.egress.last_at);
@@ -288,7 +291,7 @@ pub(crate) fn last_packet(site: &Site, session: Option<Session>) -> Input {
     let streams = (0..16u8).filter_map(|index| site.world.relay.figures(session?.stream(index)));
     Input::LastPacket(
         streams
-            .filter_map(|it| it.ingress.last_at.max(it.egress.last_at))
+            .filter_map(|figures| figures.ingress.last_at.max(figures.egress.last_at))
             .max(),
     )
 }
@@ -296,13 +299,13 @@ pub(crate) fn last_packet(site: &Site, session: Option<Session>) -> Input {
 impl MediaActor {
     fn play(&self, stream: RelayId, speech: Option<Speech>) {
         let site = &self.calls.site;
-        let uploaded = match speech.as_ref().map(|it| &it.sound) {
+        let uploaded = match speech.as_ref().map(|speech| &speech.sound) {
             Some(Sound::Prompt { name, tenant, .. } | Sound::Music { name, tenant, .. }) => {
                 site.cluster.read(|state| {
                     state
                         .prompts()
                         .played(tenant.as_deref(), name)
-                        .map(|it| it.audio().clone())
+                        .map(|prompt| prompt.audio().clone())
                 })
             }
             _ => None,
@@ -336,14 +339,15 @@ impl MediaActor {
             RelayEvent::Heard { .. } => return,
         };
         // The call may have ended already.
-        self.calls.tell(session.call, call::Msg::input(input));
+        self.calls.send(session.call, call::Msg::input(input));
     }
 
     fn remove(&self, session: Session, call: Option<ActorRef<call::Msg>>) {
         if self.calls.common.sessions.remove(session) {
             sub(&self.calls.site.metrics.media);
         }
-        let (mut ingress, mut egress) = (None, None);
+        let mut ingress = None;
+        let mut egress = None;
         // Streams are numbered without a gap.
         let removed =
             (0..16u8).map_while(|index| self.calls.site.world.relay.remove(session.stream(index)));

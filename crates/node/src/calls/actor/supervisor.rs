@@ -37,7 +37,9 @@ impl Supervisors {
     /// Stops all actors of the thread.
     pub(crate) fn stop(&self) {
         lock(&self.current).take();
-        self.root.get().into_iter().for_each(|root| root.stop(None));
+        if let Some(root) = self.root.get() {
+            root.stop(None);
+        }
     }
 
     /// The supervisor for a new call or media session. `None` once the node stops.

@@ -15,7 +15,8 @@ pub(super) fn tables() -> Vec<Table> {
         account(),
         sources(),
         access(),
-        demands(),
+        authentication(),
+        methods(),
         registration(),
     ]
 }
@@ -23,6 +24,9 @@ pub(super) fn tables() -> Vec<Table> {
 /// Lines of a trunk's own table by which its address is known.
 const KNOWN: &str = "access.networks = ['192.0.2.0/24']\naccess.auth = ['address']\n";
 /// A trunk that may authenticate in any way.
+const AT: &str = "[[trunk]]\nname = 'it'\nmedia.mode = 'direct'\ncaller_ids = ['+31201234567']\n\
+    account = [{ username = 'it', password = 'secret' }]\n";
+const BY_ADDRESS: &str = "networks = ['127.0.0.8/32']\nauth = ['address']\n";
 const OPEN: &str = "[[tenant]]\nname = 'acme'\naccount_sid = 'sid-1'\n\
     [[trunk]]\nname = 'it'\ntenant = 'acme'\naccount = [{ username = 'it', password = 'secret' }]\n";
 const NETWORK: &str = "networks = ['192.0.2.0/24']\n";
@@ -235,13 +239,9 @@ fn access() -> Table {
         )
 }
 
-/// The rest of the table: the methods and extensions that a trunk may use.
-#[expect(clippy::too_many_lines)]
-fn demands() -> Table {
-    const AT: &str = "[[trunk]]\nname = 'it'\nmedia.mode = 'direct'\ncaller_ids = ['+31201234567']\n\
-        account = [{ username = 'it', password = 'secret' }]\n";
+/// Digest authentication, the interface and registrations.
+fn authentication() -> Table {
     const BY_DIGEST: &str = "networks = ['127.0.0.8/32']\nauth = ['digest']\n";
-    const BY_ADDRESS: &str = "networks = ['127.0.0.8/32']\nauth = ['address']\n";
     let signs_in =
         |how| move |setting: &str| at_node::signs_in(&format!("{AT}{setting}{BY_DIGEST}"), how);
     let registers = |seconds| {
@@ -300,6 +300,11 @@ fn demands() -> Table {
             [("3600", "200 for 900 s"), ("600", "200 for 600 s")],
             registers(900),
         )
+}
+
+/// The methods and extensions that a trunk may use.
+fn methods() -> Table {
+    Table::new("[trunk.access]")
         .shared(
             "methods",
             [

@@ -17,10 +17,17 @@ use super::subject::Subject;
 use super::tls::over_tls;
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![audio(), ways(), timers(), waits(), probe(), transfer()]
+    vec![
+        audio(),
+        srtp_and_fax(),
+        ways(),
+        timers(),
+        waits(),
+        probe(),
+        transfer(),
+    ]
 }
 
-#[expect(clippy::too_many_lines)]
 fn audio() -> Table {
     let offered = |subject: &Subject| formats(&asked(&mut subject.is_called("")).body());
     Table::new("[trunk.media]")
@@ -71,6 +78,10 @@ fn audio() -> Table {
                     .to_owned()
             },
         )
+}
+
+fn srtp_and_fax() -> Table {
+    Table::new("[trunk.media]")
         .shared(
             "srtp",
             [

@@ -98,7 +98,8 @@ impl Table {
                     name,
                 },
             );
-            let (varied, situation) = (key.clone(), situation.clone());
+            let varied = key.clone();
+            let situation = situation.clone();
             let situation =
                 Box::new(move |value: &str| situation(&Subject::new(kind, line(&varied, value))));
             self.effects.push(Effect {

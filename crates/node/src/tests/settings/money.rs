@@ -5,7 +5,15 @@ use super::at_node;
 use super::pure::{ASKED, CARRIERS, IT, apply, from_it, last, record, who};
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![region(), tenant(), trunk(), tariff(), rates(), deck_rates()]
+    vec![
+        region(),
+        tenant(),
+        trunk(),
+        tariff(),
+        rates(),
+        deck_rates(),
+        jurisdiction_rates(),
+    ]
 }
 
 const HERE: &str = "203.0.113.1";
@@ -22,7 +30,7 @@ fn region() -> Table {
             "",
         ))
     };
-    let hears = calls.clone();
+    let calls_by_signalling = calls.clone();
     Table::new("[[region]]")
         .key(
             "name",
@@ -46,7 +54,7 @@ fn region() -> Table {
                 ("['203.0.113.1']", "INVITE to 198.51.100.1"),
                 ("['203.0.113.2']", "503 to 192.0.2.1"),
             ],
-            move |setting| hears(&format!("{setting}signalling = ['{HERE}']\n")),
+            move |setting| calls_by_signalling(&format!("{setting}signalling = ['{HERE}']\n")),
         )
 }
 
@@ -213,33 +221,16 @@ fn trunk() -> Table {
         )
 }
 
-#[expect(clippy::too_many_lines)]
+const TARIFF_NL: &str = "[[tariff]]\nname = 'nl'\ncurrency = 'EUR'\n";
+
 fn deck_rates() -> Table {
-    const HEAD: &str = "[[tariff]]\nname = 'nl'\ncurrency = 'EUR'\n";
     const RATE: &str = "prefix = '+31'\nper_minute = '0.60'\n";
-    let costs = |setting: &str| price(&format!("{HEAD}{setting}{RATE}"));
+    let costs = |setting: &str| price(&format!("{TARIFF_NL}{setting}{RATE}"));
     let calls = |setting: &str| {
         from_it(
-            &format!("{IT}tariff = 'nl'\n{HEAD}{setting}{RATE}{CARRIERS}"),
+            &format!("{IT}tariff = 'nl'\n{TARIFF_NL}{setting}{RATE}{CARRIERS}"),
             "",
         )
-    };
-    let to_new_york = |setting: &str, caller: &str| {
-        let resources = apply(&format!(
-            "{HEAD}{setting}prefix = '+1'\nper_minute = '0.60'\n"
-        ))
-        .expect("it is valid");
-        let call = trunk::Rated::outgoing("+12125550100", caller, machine::WallTime(0));
-        let price = resources.tariffs.get("nl").and_then(|tariff| {
-            tariff.price(trunk::Rated {
-                lasted_ms: Some(1),
-                ..call
-            })
-        });
-        price
-            .and_then(|price| price.amount)
-            .unwrap_or_default()
-            .to_string()
     };
     Table::new("[[tariff.rates]]")
         .key(
@@ -281,8 +272,8 @@ fn deck_rates() -> Table {
             "imported",
             [("false", "1 withheld"), ("true", "0 withheld")],
             |setting| {
-                let resources =
-                    apply(&format!("{HEAD}{setting}{RATE}blocked = true\n")).expect("it is valid");
+                let resources = apply(&format!("{TARIFF_NL}{setting}{RATE}blocked = true\n"))
+                    .expect("it is valid");
                 let options = import::RateOptions {
                     tariff: "nl".to_owned(),
                     ..Default::default()
@@ -307,6 +298,27 @@ fn deck_rates() -> Table {
                 format!("{} withheld", merged.unwrap().1.withheld)
             },
         )
+}
+
+fn jurisdiction_rates() -> Table {
+    let to_new_york = |setting: &str, caller: &str| {
+        let resources = apply(&format!(
+            "{TARIFF_NL}{setting}prefix = '+1'\nper_minute = '0.60'\n"
+        ))
+        .expect("it is valid");
+        let call = trunk::Rated::outgoing("+12125550100", caller, machine::WallTime(0));
+        let price = resources.tariffs.get("nl").and_then(|tariff| {
+            tariff.price(trunk::Rated {
+                lasted_ms: Some(1),
+                ..call
+            })
+        });
+        price
+            .and_then(|price| price.amount)
+            .unwrap_or_default()
+            .to_string()
+    };
+    Table::new("[[tariff.rates]]")
         .key(
             "intrastate",
             [("'0.6'", "0.01"), ("'1.2'", "0.02")],

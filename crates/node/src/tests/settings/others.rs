@@ -142,10 +142,8 @@ fn vouched(account: &str) -> (String, bool) {
         opaque: None,
         stale: false,
     };
-    let (uri, cnonce) = (
-        field(&line, "uri").as_bytes(),
-        field(&line, "cnonce").as_bytes(),
-    );
+    let uri = field(&line, "uri").as_bytes();
+    let cnonce = field(&line, "cnonce").as_bytes();
     let expected = auth::respond(name, "secret", &offered, b"INVITE", uri, 1, cnonce)
         .expect("a known challenge");
     (

@@ -439,7 +439,8 @@ fn a_trunk_sets_routing_parameters_only_if_it_lists_them() {
             resources(&format!("{IT}{own}{CARRIER}{LISTED}")),
         ))
     };
-    let (plain, listed) = (sent(""), sent(LISTED));
+    let plain = sent("");
+    let listed = sent(LISTED);
     assert!(
         !plain.text.contains("rn=") && !plain.text.contains("cpc="),
         "{}",
@@ -463,14 +464,17 @@ fn a_trunk_sets_routing_parameters_only_if_it_lists_them() {
 #[test]
 fn the_caller_learns_who_has_answered_unless_that_is_withheld() {
     const DESK: &str = "P-Asserted-Identity: \"Desk\" <sip:+31301111112@10.0.0.1>\r\n";
-    let told = |lines: &str| {
+    let identity_sent = |lines: &str| {
         let ok = answer(&mut from_it(&format!("{IT}{CARRIER}"), ""), lines).1;
         [ok.get("P-Asserted-Identity"), ok.get("Privacy")]
     };
-    assert_eq!(told(DESK), ["\"Desk\" <sip:+31301111112@sbc.example>", ""]);
-    assert_eq!(told(&format!("{DESK}Privacy: id\r\n")), ["", "id"]);
     assert_eq!(
-        told("Remote-Party-ID: <sip:+31301111112@10.0.0.1>;party=called;privacy=full\r\n"),
+        identity_sent(DESK),
+        ["\"Desk\" <sip:+31301111112@sbc.example>", ""]
+    );
+    assert_eq!(identity_sent(&format!("{DESK}Privacy: id\r\n")), ["", "id"]);
+    assert_eq!(
+        identity_sent("Remote-Party-ID: <sip:+31301111112@10.0.0.1>;party=called;privacy=full\r\n"),
         ["", "id"]
     );
     // Another customer may assert only its own number.
@@ -495,7 +499,7 @@ fn a_refresh_is_passed_on_only_with_a_new_identity() {
     );
     let (invite, _) = answer(&mut w, "");
     let mut cseq = 0;
-    let mut told = |number: &str| {
+    let mut identity_sent = |number: &str| {
         cseq += 1;
         w.sent.clear();
         let line = format!("P-Asserted-Identity: <sip:{number}@10.0.0.1>\r\n");
@@ -510,10 +514,10 @@ fn a_refresh_is_passed_on_only_with_a_new_identity() {
         w.commit_all();
         Some(update.get("P-Asserted-Identity"))
     };
-    assert_eq!(told("+31301111111"), None);
+    assert_eq!(identity_sent("+31301111111"), None);
     assert_eq!(
-        told("+31302222222").as_deref(),
+        identity_sent("+31302222222").as_deref(),
         Some("<sip:+31302222222@sbc.example>")
     );
-    assert_eq!(told("+31302222222"), None);
+    assert_eq!(identity_sent("+31302222222"), None);
 }

@@ -125,21 +125,21 @@ pub(super) fn call(lines: &str) -> String {
 /// The last message sent other than an ACK, and its destination.
 pub(super) fn last(w: &mut World) -> String {
     w.commit_all();
-    let said = w
+    let sent = w
         .sent
         .drain(..)
         .rfind(|sent| !sent.start().starts_with("ACK"));
-    let Some(said) = said else {
+    let Some(sent) = sent else {
         return "nothing".to_owned();
     };
-    let start = said
+    let start = sent
         .start()
         .strip_prefix("SIP/2.0 ")
-        .unwrap_or(said.start());
+        .unwrap_or(sent.start());
     format!(
         "{} to {}",
         start.split(' ').next().unwrap_or_default(),
-        said.to.ip()
+        sent.to.ip()
     )
 }
 

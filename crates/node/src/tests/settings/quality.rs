@@ -16,7 +16,8 @@ fn demotion(lines: &str, evidence: Evidence) -> String {
     let resources = resources(&format!(
         "[[gateway]]\nname = 'g'\ntargets = ['sip:198.51.100.1']\n{lines}"
     ));
-    let (limits, mut samples) = (&resources.gateways["g"].quality, Samples::default());
+    let limits = &resources.gateways["g"].quality;
+    let mut samples = Samples::default();
     let shortfall = (0..5).find_map(|_| samples.add(limits, &Name::least(), evidence));
     shortfall.map_or("none".to_owned(), |_| {
         trunk::span::print(limits.retry_after)

@@ -10,16 +10,16 @@ use machine::museum::planted;
 use crate::lock;
 
 /// A node's random numbers and unique ids.
-pub(crate) struct Chance {
+pub(crate) struct Random {
     rng: Mutex<Rng>,
     incarnation: Incarnation,
     named: AtomicU64,
 }
 
-impl Chance {
+impl Random {
     /// Creates it for a process that has booted as this incarnation.
-    pub(crate) fn new(rng: Rng, incarnation: Incarnation, first_id: u64) -> Chance {
-        Chance {
+    pub(crate) fn new(rng: Rng, incarnation: Incarnation, first_id: u64) -> Random {
+        Random {
             rng: Mutex::new(rng),
             incarnation,
             named: AtomicU64::new(first_id % FIRST_ID_END),
@@ -48,7 +48,7 @@ impl Chance {
     }
 
     /// A cluster-wide unique id for an out-of-dialog request, or for a series of them.
-    pub(crate) fn name(&self) -> CallId {
+    pub(crate) fn unique_id(&self) -> CallId {
         self.call().0
     }
 
@@ -67,7 +67,8 @@ mod tests {
 
     #[test]
     fn ids_follow_the_first_and_stay_below_those_of_forwarded_legs() {
-        let first = |first_id| Chance::new(Rng::seeded([0; 32]), Incarnation(1), first_id).name();
+        let first =
+            |first_id| Random::new(Rng::seeded([0; 32]), Incarnation(1), first_id).unique_id();
         assert_eq!(first(0).to_string(), "0000010000000001");
         assert_eq!(first(0x1a3_185c_5000).to_string(), "00000123185c5001");
         assert_eq!(first(u64::MAX), first(u64::MAX).original());

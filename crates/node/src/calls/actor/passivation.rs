@@ -11,8 +11,8 @@ use crate::calls::actor::call::{CallActor, Msg, State};
 use crate::lock;
 
 /// What has the state of a call.
-pub(crate) enum Carrier {
-    /// An actor, and the number of messages that [`Calls::tell`] has sent to it.
+pub(crate) enum Runner {
+    /// An actor, and the number of messages that [`Calls::send`] has sent to it.
     Actor(ActorRef<Msg>, u32),
     /// No actor.
     Passivated(Box<State>),
@@ -20,10 +20,10 @@ pub(crate) enum Carrier {
     Stopped,
 }
 
-impl Carrier {
+impl Runner {
     /// The actor, if there is one.
     pub(crate) const fn actor(&self) -> Option<&ActorRef<Msg>> {
-        if let Carrier::Actor(actor, _) = self {
+        if let Runner::Actor(actor, _) = self {
             Some(actor)
         } else {
             None
@@ -33,7 +33,7 @@ impl Carrier {
 
 impl Calls {
     /// Starts an actor under the thread's supervisor. While the node stops there is none.
-    pub(crate) fn spawn_actor(self: &Arc<Calls>, state: Box<State>) -> Carrier {
+    pub(crate) fn spawn_actor(self: &Arc<Calls>, state: Box<State>) -> Runner {
         let spawned = self.supervisors.current().and_then(|supervisor| {
             ActorRuntime::spawn_linked_instant(
                 None,
@@ -43,20 +43,20 @@ impl Calls {
             )
             .ok()
         });
-        spawned.map_or(Carrier::Stopped, |(actor, _)| Carrier::Actor(actor, 0))
+        spawned.map_or(Runner::Stopped, |(actor, _)| Runner::Actor(actor, 0))
     }
 
     /// Sends a message to a call of this thread, and starts its actor if it is passivated. False if there is no such call.
-    pub(crate) fn tell(self: &Arc<Calls>, id: CallId, msg: Msg) -> bool {
+    pub(crate) fn send(self: &Arc<Calls>, id: CallId, msg: Msg) -> bool {
         let mut table = lock(&self.table);
         let Some(live) = table.get_mut(id) else {
             return false;
         };
-        live.carrier = match std::mem::replace(&mut live.carrier, Carrier::Stopped) {
-            Carrier::Passivated(state) => self.spawn_actor(state),
+        live.runner = match std::mem::replace(&mut live.runner, Runner::Stopped) {
+            Runner::Passivated(state) => self.spawn_actor(state),
             other => other,
         };
-        let Carrier::Actor(actor, sent) = &mut live.carrier else {
+        let Runner::Actor(actor, sent) = &mut live.runner else {
             return false;
         };
         *sent = sent.wrapping_add(1);
@@ -65,8 +65,7 @@ impl Calls {
 
     /// Sends `Msg::Passivate` to the actor of a call, behind all messages so far.
     pub(crate) fn prepare_passivation(&self, id: CallId) {
-        if let Some(Carrier::Actor(actor, sent)) =
-            lock(&self.table).get(id).map(|live| &live.carrier)
+        if let Some(Runner::Actor(actor, sent)) = lock(&self.table).get(id).map(|live| &live.runner)
         {
             let _ = actor.send_message(Msg::Passivate(*sent));
         }
@@ -82,10 +81,10 @@ impl Calls {
     ) {
         let mut table = lock(&self.table);
         if let Some(live) = table.get_mut(id)
-            && matches!(&live.carrier, Carrier::Actor(actor, sent) if actor.get_id() == me.get_id() && *sent == handled)
+            && matches!(&live.runner, Runner::Actor(actor, sent) if actor.get_id() == me.get_id() && *sent == handled)
             && let Some(state) = state.take()
         {
-            live.carrier = Carrier::Passivated(state);
+            live.runner = Runner::Passivated(state);
             me.stop(None);
         }
     }

@@ -2,7 +2,7 @@
 
 /// Why a new call is shed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Full {
+pub(crate) enum ShedReason {
     /// The receive queue has been non-empty for too long.
     Busy,
     /// The scheduling delay is too long.
@@ -25,32 +25,34 @@ pub(crate) enum Full {
     Memory,
 }
 
-impl Full {
+impl ShedReason {
     /// Every reason, with its label in the metrics.
-    pub(crate) const ALL: [(Full, &'static str); 10] = [
-        (Full::Busy, "busy"),
-        (Full::Late, "late"),
-        (Full::Backlog, "backlog"),
-        (Full::Calls, "calls"),
-        (Full::Setup, "setup"),
-        (Full::Stopping, "stopping"),
-        (Full::NoQuorum, "no_quorum"),
-        (Full::Disk, "disk"),
-        (Full::Files, "files"),
-        (Full::Memory, "memory"),
+    pub(crate) const ALL: [(ShedReason, &'static str); 10] = [
+        (ShedReason::Busy, "busy"),
+        (ShedReason::Late, "late"),
+        (ShedReason::Backlog, "backlog"),
+        (ShedReason::Calls, "calls"),
+        (ShedReason::Setup, "setup"),
+        (ShedReason::Stopping, "stopping"),
+        (ShedReason::NoQuorum, "no_quorum"),
+        (ShedReason::Disk, "disk"),
+        (ShedReason::Files, "files"),
+        (ShedReason::Memory, "memory"),
     ];
 
     /// Its label in the metrics.
     pub(crate) fn label(self) -> &'static str {
-        Full::ALL.get(self as usize).map_or("", |(_, label)| *label)
+        ShedReason::ALL
+            .get(self as usize)
+            .map_or("", |(_, label)| *label)
     }
 
     /// A description of the exhausted system resource; `None` if the cause is only load.
     pub(crate) const fn lacks(self) -> Option<&'static str> {
         match self {
-            Full::Disk => Some("the disk takes no more"),
-            Full::Files => Some("nearly all files are open that may be"),
-            Full::Memory => Some("memory is nearly gone"),
+            ShedReason::Disk => Some("the disk takes no more"),
+            ShedReason::Files => Some("nearly all files are open that may be"),
+            ShedReason::Memory => Some("memory is nearly gone"),
             _ => None,
         }
     }

@@ -16,48 +16,48 @@ use crate::{Page, lock};
 pub(crate) type Answer<T> = Result<T, Arc<str>>;
 
 /// Cached results by key.
-pub(crate) struct Answers<T> {
-    good_for: Duration,
-    kept: Mutex<BTreeMap<String, Kept<T>>>,
+pub(crate) struct LookupCache<T> {
+    ttl: Duration,
+    entries: Mutex<BTreeMap<String, Entry<T>>>,
 }
 
-struct Kept<T> {
-    asked: Instant,
+struct Entry<T> {
+    started_at: Instant,
     answer: Shared<BoxFuture<'static, Answer<T>>>,
 }
 
-impl<T: Clone + Send + Sync + 'static> Answers<T> {
-    /// An empty cache whose entries live for `good_for`.
-    pub(crate) fn good_for(good_for: Duration) -> Answers<T> {
-        Answers {
-            good_for,
-            kept: Mutex::default(),
+impl<T: Clone + Send + Sync + 'static> LookupCache<T> {
+    /// An empty cache whose entries live for `ttl`.
+    pub(crate) fn ttl(ttl: Duration) -> LookupCache<T> {
+        LookupCache {
+            ttl,
+            entries: Mutex::default(),
         }
     }
 
-    /// The result for a key. Calls `ask` unless a result is cached or pending.
+    /// The result for a key. Calls `look_up` unless a result is cached or pending.
     pub(crate) fn of(
         &self,
         site: &Site,
-        question: &str,
-        ask: impl FnOnce() -> BoxFuture<'static, Answer<T>>,
+        key: &str,
+        look_up: impl FnOnce() -> BoxFuture<'static, Answer<T>>,
     ) -> Shared<BoxFuture<'static, Answer<T>>> {
         let now = site.now();
-        let mut kept = lock(&self.kept);
-        if let Some(known) = kept.get(question).filter(|it| self.is_good(it, now)) {
+        let mut entries = lock(&self.entries);
+        if let Some(known) = entries.get(key).filter(|entry| self.is_fresh(entry, now)) {
             return known.answer.clone();
         }
-        if kept.len() >= KEPT_MAX {
-            kept.retain(|_, it| self.is_good(it, now));
+        if entries.len() >= ENTRIES_MAX {
+            entries.retain(|_, entry| self.is_fresh(entry, now));
         }
-        if kept.len() >= KEPT_MAX {
-            kept.pop_first();
+        if entries.len() >= ENTRIES_MAX {
+            entries.pop_first();
         }
-        let answer = ask().shared();
-        kept.insert(
-            question.to_owned(),
-            Kept {
-                asked: now,
+        let answer = look_up().shared();
+        entries.insert(
+            key.to_owned(),
+            Entry {
+                started_at: now,
                 answer: answer.clone(),
             },
         );
@@ -67,20 +67,21 @@ impl<T: Clone + Send + Sync + 'static> Answers<T> {
     }
 
     /// Drops a result that has turned out wrong, unless it is as new as a cached failure. Returns whether it did.
-    pub(crate) fn forget(&self, site: &Site, question: &str) -> bool {
-        let mut kept = lock(&self.kept);
-        kept.get(question)
-            .is_some_and(|it| site.now() >= it.asked + AGAIN)
-            && kept.remove(question).is_some()
+    pub(crate) fn forget(&self, site: &Site, key: &str) -> bool {
+        let mut entries = lock(&self.entries);
+        entries
+            .get(key)
+            .is_some_and(|entry| site.now() >= entry.started_at + FAILURE_TTL)
+            && entries.remove(key).is_some()
     }
 
-    fn is_good(&self, it: &Kept<T>, now: Instant) -> bool {
-        let good_for = if matches!(it.answer.peek(), Some(Err(_))) {
-            AGAIN
+    fn is_fresh(&self, entry: &Entry<T>, now: Instant) -> bool {
+        let ttl = if matches!(entry.answer.peek(), Some(Err(_))) {
+            FAILURE_TTL
         } else {
-            self.good_for
+            self.ttl
         };
-        now < it.asked + good_for
+        now < entry.started_at + ttl
     }
 }
 
@@ -126,6 +127,6 @@ pub(crate) async fn until<T>(
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time for which a failed look-up is cached.
-const AGAIN: Duration = Duration::from_secs(10);
+const FAILURE_TTL: Duration = Duration::from_secs(10);
 /// The maximum number of entries.
-const KEPT_MAX: usize = 10_000;
+const ENTRIES_MAX: usize = 10_000;

@@ -10,7 +10,7 @@ pub fn step_behind_calls() {
 }
 
 /// Frees a large value on a thread of its own, once the threads that carry calls have dropped their copies.
-pub(crate) fn free_behind_calls<T: Send + 'static>(value: T) {
+pub(crate) fn drop_in_background<T: Send + 'static>(value: T) {
     let free = move || {
         step_behind_calls();
         std::thread::sleep(std::time::Duration::from_secs(1));
@@ -34,7 +34,7 @@ mod tests {
     use rustix::process::getpriority_process;
 
     #[test]
-    fn a_thread_steps_behind_with_those_that_it_starts_and_no_other() {
+    fn lowered_priority_is_inherited_only_by_child_threads() {
         let own = || getpriority_process(None).unwrap();
         let before = own();
         let (there, below) = std::thread::spawn(move || {

@@ -4,8 +4,8 @@
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
-use crate::observe::full::Full;
 use crate::observe::metrics::{counter, header};
+use crate::observe::shed_reason::ShedReason;
 
 /// A system resource that can run out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +59,8 @@ impl SystemResource {
     /// The thresholds for `Low` and `Out`. A large disk or memory need not be a tenth empty, and status queries to a
     /// node that is short of descriptors need a few themselves.
     fn bounds(self, size: u64) -> (u64, u64) {
-        let (tenth, part) = (size / 10, size / 32);
+        let tenth = size / 10;
+        let part = size / 32;
         match self {
             SystemResource::Disk => (tenth.min(10 * GIB), part.min(GIB / 4)),
             SystemResource::Files => (tenth.max(96), part.clamp(32, 256)),
@@ -106,34 +107,34 @@ struct Row {
 
 impl SystemResources {
     /// Stores a measurement. Returns the previous and the new level.
-    pub(crate) fn note(&self, supply: SystemResource, left: Headroom) -> (Level, Level) {
-        let Some(row) = self.rows.get(supply as usize) else {
+    pub(crate) fn note(&self, resource: SystemResource, left: Headroom) -> (Level, Level) {
+        let Some(row) = self.rows.get(resource as usize) else {
             return Default::default();
         };
         row.free.store(left.free, Ordering::Relaxed);
         row.size.store(left.size, Ordering::Relaxed);
         let before = row.level();
-        let now = supply.level(left, before);
+        let now = resource.level(left, before);
         row.level.store(now as u8, Ordering::Relaxed);
         (before, now)
     }
 
     /// The level of a resource at the last check.
-    pub(crate) fn level(&self, supply: SystemResource) -> Level {
+    pub(crate) fn level(&self, resource: SystemResource) -> Level {
         self.rows
-            .get(supply as usize)
+            .get(resource as usize)
             .map(Row::level)
             .unwrap_or_default()
     }
 
     /// The reason to shed new calls, if a resource is nearly exhausted.
-    pub(crate) fn out(&self) -> Option<Full> {
+    pub(crate) fn out(&self) -> Option<ShedReason> {
         let mut rows = SystemResource::ALL.into_iter().zip(&self.rows);
-        let (supply, _) = rows.find(|(_, row)| row.level() == Level::Out)?;
-        Some(match supply {
-            SystemResource::Disk => Full::Disk,
-            SystemResource::Files => Full::Files,
-            SystemResource::Memory => Full::Memory,
+        let (resource, _) = rows.find(|(_, row)| row.level() == Level::Out)?;
+        Some(match resource {
+            SystemResource::Disk => ShedReason::Disk,
+            SystemResource::Files => ShedReason::Files,
+            SystemResource::Memory => ShedReason::Memory,
         })
     }
 
@@ -141,11 +142,11 @@ impl SystemResources {
     pub(crate) fn write(&self, out: &mut String) {
         let mut each = |name: &str, help: &str, value: fn(&Row) -> u64| {
             header(out, name, help, "gauge");
-            for (supply, row) in SystemResource::ALL.into_iter().zip(&self.rows) {
+            for (resource, row) in SystemResource::ALL.into_iter().zip(&self.rows) {
                 let _ = writeln!(
                     out,
                     "banyan_{name}{{of=\"{}\"}} {}",
-                    supply.name(),
+                    resource.name(),
                     value(row)
                 );
             }
@@ -157,10 +158,8 @@ impl SystemResources {
         });
         let level = "0: enough is left; 1: little is left; 2: no new calls are taken";
         each("supply_level", level, |row| row.level() as u64);
-        let (still, jumps) = (
-            self.stood_still.load(Ordering::Relaxed),
-            self.clock_jumps.load(Ordering::Relaxed),
-        );
+        let still = self.stood_still.load(Ordering::Relaxed);
+        let jumps = self.clock_jumps.load(Ordering::Relaxed);
         counter(
             out,
             "stood_still_total",
@@ -193,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_supply_is_low_long_before_it_is_out_and_better_only_with_a_margin() {
+    fn resource_levels_have_hysteresis() {
         let level =
             |free, before| SystemResource::Files.level(Headroom { free, size: 3_200 }, before);
         // By hand: low below a tenth, 320, and out below a 32nd, 100.
@@ -237,23 +236,23 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_knows_is_never_out() {
-        let supplies = SystemResources::default();
+    fn an_unknown_size_is_never_exhausted() {
+        let system = SystemResources::default();
         assert_eq!(
-            supplies.note(SystemResource::Memory, Headroom::default()),
+            system.note(SystemResource::Memory, Headroom::default()),
             (Level::Good, Level::Good)
         );
-        assert_eq!(supplies.out(), None);
-        supplies.note(
+        assert_eq!(system.out(), None);
+        system.note(
             SystemResource::Files,
             Headroom {
                 free: 1,
                 size: 1_000,
             },
         );
-        assert_eq!(supplies.out(), Some(Full::Files));
+        assert_eq!(system.out(), Some(ShedReason::Files));
         let mut text = String::new();
-        supplies.write(&mut text);
+        system.write(&mut text);
         assert!(
             text.contains("banyan_supply_level{of=\"files\"} 2\n"),
             "{text}"
