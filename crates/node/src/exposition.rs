@@ -208,17 +208,17 @@ impl Parts {
             ),
             (
                 "connections_timed_out_total",
-                "connections closed for slowness",
+                "connections closed after a timeout",
                 &counters.timed_out,
             ),
             (
                 "connections_unframeable_total",
-                "connections closed for nonsense",
+                "connections closed after a framing error",
                 &counters.unframeable,
             ),
             (
                 "tls_handshakes_failed_total",
-                "handshakes of TLS that failed",
+                "failed TLS handshakes",
                 &counters.handshakes_failed,
             ),
             (
@@ -246,7 +246,7 @@ impl Parts {
         gauge(
             out,
             "connections_of_strangers",
-            "open connections of sources not known",
+            "open connections from unknown sources",
             strangers as u64,
         );
     }
@@ -259,12 +259,7 @@ impl Parts {
             "whether this node leads",
             u64::from(status.leads),
         );
-        gauge(
-            out,
-            "raft_term",
-            "in which term the leader leads",
-            status.term,
-        );
+        gauge(out, "raft_term", "the current Raft term", status.term);
         gauge(
             out,
             "homes",
@@ -320,7 +315,7 @@ impl Parts {
         gauge(
             out,
             "cdr_files_bytes",
-            "what call detail records take of the disk, with their indexes",
+            "disk space used by CDR files and their indexes",
             bytes,
         );
         let syncs = status.syncs;
@@ -358,7 +353,7 @@ impl Parts {
         histogram(
             out,
             "commit_seconds",
-            "from a batch's sending until it was applied here",
+            "time from proposing a batch until it is applied on this node",
             &commits,
         );
     }
@@ -401,7 +396,7 @@ impl Parts {
         gauge(
             out,
             "certificate_orders_failing",
-            "orders of a certificate since the last that brought one",
+            "ACME orders since the last successful one",
             u64::from(certificate.tries),
         );
         for write in [
@@ -423,7 +418,7 @@ impl Parts {
         gauge(
             out,
             "lease",
-            "whether this node may speak for its homes",
+            "whether this node has the lease to send from its homes",
             u64::from(may_send),
         );
         gauge(
@@ -435,7 +430,7 @@ impl Parts {
         counter(
             out,
             "lease_stalls_total",
-            "times this node stood still and fell silent",
+            "times this node stalled and lost its lease",
             stalls,
         );
     }
@@ -447,7 +442,7 @@ fn write_nodes(state: &State, out: &mut String) {
     gauge(
         out,
         "nodes_down",
-        "nodes that the cluster holds dead, and that are not removed",
+        "nodes that are down and have not been removed",
         down as u64,
     );
 }
@@ -465,7 +460,7 @@ fn write_shards(state: &State, out: &mut String) {
     gauge(
         out,
         "shards_without_majority",
-        "those of them of which too few nodes are alive",
+        "shards that have lost their majority",
         stuck as u64,
     );
     gauge(

@@ -27,12 +27,12 @@ pub enum MemberError {
     Unknown(NodeId),
     /// The command could not be committed.
     #[error(
-        "no majority of the voters can be reached, so nothing is decided; the order stands and counts if one \
+        "no majority of the voters can be reached, so the command is not committed; it still takes effect if a majority \
          comes back"
     )]
     NoQuorum,
     /// This node has been fenced off.
-    #[error("this node is no part of the cluster any more; ask another")]
+    #[error("this node is no longer a cluster member; send the command to another node")]
     Fenced,
     /// The joining node does not respond.
     #[error(
@@ -47,7 +47,7 @@ pub enum MemberError {
     },
     /// The node is still catching up with the log.
     #[error(
-        "node {0} is a member and still learns the log; `banyan node status` shows how far it is"
+        "node {0} has joined and is still catching up with the log; `banyan node status` shows its progress"
     )]
     Learning(NodeId),
     /// Another process has that id.
@@ -75,7 +75,7 @@ pub enum MemberError {
     },
     /// The node still stores a shard with calls of other nodes.
     #[error(
-        "node {node} still keeps shard {shard} with {calls} call(s); wait until `banyan node status` shows that shard no more"
+        "node {node} still keeps shard {shard} with {calls} call(s); wait until `banyan node status` no longer lists that shard"
     )]
     Keeps {
         /// Which node.
@@ -89,7 +89,7 @@ pub enum MemberError {
     #[error("node {0} is down; if it never comes back, --force removes it")]
     Down(NodeId),
     /// The node is alive, although the operator declared it dead.
-    #[error("node {0} lives: drain it instead; --force is for nodes that are dead")]
+    #[error("node {0} is running: drain it instead; --force is only for dead nodes")]
     Lives(NodeId),
     /// Without this node the others would have no quorum.
     #[error(

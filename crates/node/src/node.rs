@@ -744,7 +744,7 @@ async fn housekeeping(parts: Arc<Parts>) {
         }
         let writable = parts.site.cluster.is_writable();
         if parts.site.readiness.set_writable(writable) {
-            tracing::warn!(writable, health = ?parts.site.cluster.cluster().health(), "readiness changes");
+            tracing::warn!(writable, health = ?parts.site.cluster.cluster().health(), "the log's writability changed; new calls are accepted only while it is writable");
         }
     }
 }

@@ -457,7 +457,7 @@ impl Shared {
         {
             Ok(accepted) => Some(accepted),
             Err(error) => {
-                tracing::warn!(%error, "cannot begin a handshake");
+                tracing::warn!(%error, "cannot start a TLS handshake");
                 refused()
             }
         }

@@ -36,7 +36,7 @@ fn t30_fl26_a_number_that_nobody_has_gets_its_answer_and_a_line_in_the_log() {
     let line = || {
         node.log()
             .lines()
-            .any(|it| it.contains("number that nobody has") && it.contains(FAR_NUMBER))
+            .any(|it| it.contains("unassigned number") && it.contains(FAR_NUMBER))
     };
     wait::until("the log names the number", line);
 

@@ -379,7 +379,7 @@ fn t30_a_disk_that_fills_up_loses_traces_and_no_call() {
     assert!(node.settle(1)[0].answered());
     wait::until("the log says so", || {
         node.log()
-            .contains("SIP messages of chosen trunks are lost")
+            .contains("trace files can't be written")
     });
     assert!(node.metric("banyan_trace_messages_lost_total") > Some(0.0));
     small_disk::empty(&node);
@@ -388,11 +388,11 @@ fn t30_a_disk_that_fills_up_loses_traces_and_no_call() {
     let records = node.settle(2);
     assert!(records.iter().all(Record::answered));
     wait::until("they are written again", || {
-        node.log().contains("written to the disk again")
+        node.log().contains("trace files are written again")
     });
     assert_eq!(
         node.log()
-            .matches("SIP messages of chosen trunks are lost")
+            .matches("trace files can't be written")
             .count(),
         1
     );

@@ -61,7 +61,7 @@ fn t50_a_machine_that_lacks_something_refuses_new_calls_and_keeps_those_that_are
     small_disk::fill_but(&node, DISK / 16);
     wait::until("the disk is low", || level(&node, "disk") == 1.0);
     assert!(
-        node.ready() && node.log().contains("little is left"),
+        node.ready() && node.log().contains("resource is low"),
         "{}",
         node.log_tail()
     );

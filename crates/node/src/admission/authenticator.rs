@@ -362,7 +362,7 @@ impl Authenticator {
         if lock(&self.bans).wrong_for(self.site.now(), source, origin.username) {
             add(&self.site.metrics.bans);
             let seconds = BAN.as_secs();
-            tracing::warn!(%source, seconds, "too many wrong passwords: the source is not heard for a while");
+            tracing::warn!(%source, seconds, "too many wrong passwords: the source is banned for 5 minutes");
         }
     }
 

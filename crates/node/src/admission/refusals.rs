@@ -70,12 +70,12 @@ impl Refusals {
         } in lines
         {
             // Strings are logged in quotes, so that text from a peer can't imitate a log field.
-            tracing::info!(%source, rule, count, method, number, from, "not let in: {advice}");
+            tracing::info!(%source, rule, count, method, number, from, "request rejected: {advice}");
         }
         if more > 0 {
             tracing::info!(
                 more,
-                "further sources are not let in; `banyan get refused` lists them"
+                "more sources were rejected; `banyan get refused` lists them"
             );
         }
     }

@@ -143,7 +143,7 @@ impl TraceFiles {
         match self.write(records) {
             Ok(()) => {
                 if std::mem::take(&mut self.is_failing) {
-                    tracing::info!("SIP messages of chosen trunks are written to the disk again");
+                    tracing::info!("trace files are written again");
                 }
             }
             Err(why) => {
@@ -153,7 +153,7 @@ impl TraceFiles {
                 if !std::mem::replace(&mut self.is_failing, true) {
                     let directory = self.directory.display();
                     tracing::warn!(
-                        "{directory}: {why}; SIP messages of chosen trunks are lost, calls go on"
+                        "{directory}: {why}; trace files can't be written until this is fixed; calls are not affected"
                     );
                 }
             }
@@ -163,7 +163,7 @@ impl TraceFiles {
     fn write(&mut self, records: &[u8]) -> io::Result<()> {
         // Calls need the remaining space: without it, new calls are rejected.
         if self.system.level(SystemResource::Disk) != Level::Good {
-            return Err(io::Error::other("little is left of the disk"));
+            return Err(io::Error::other("low on disk space"));
         }
         let now_us = self.clock.wall_us();
         let size_max = (self.limits.bytes / FILES_MIN).clamp(1, FILE_MAX);

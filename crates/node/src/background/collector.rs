@@ -74,7 +74,7 @@ impl Target {
             self.resolved_at_us = Some(now_us);
             // After a failed look-up the last address stays in use.
             if let Err(error) = self.resolve() {
-                tracing::warn!(%error, "trace.hep {}: no address to send to was found", self.name);
+                tracing::warn!(%error, "trace.hep {}: cannot resolve the collector; check its name and DNS", self.name);
             }
         }
         if let Some((socket, to)) = &self.socket {

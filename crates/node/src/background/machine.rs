@@ -59,27 +59,27 @@ fn check(system: &SystemResources, directory: &Path) {
         let Headroom { free, size } = left;
         match now {
             _ if now == before => {}
-            Level::Good => tracing::info!(what, free, size, "there is enough again"),
+            Level::Good => tracing::info!(what, free, size, "system resource is sufficient again"),
             Level::Low => {
                 tracing::warn!(
                     what,
                     free,
                     size,
-                    "little is left; when it is gone, no new calls are taken"
+                    "system resource is low: free some or raise its limit, or new calls will be rejected"
                 )
             }
             Level::Out => tracing::error!(
                 what,
                 free,
                 size,
-                "nearly nothing is left: no new calls are taken"
+                "system resource is nearly exhausted: new calls are rejected until some is freed"
             ),
         }
         if resource == SystemResource::Disk && now > before {
             let bytes = system.records.load(Ordering::Relaxed);
             tracing::warn!(
                 bytes,
-                "what call detail records take of the disk; [records] removes old ones"
+                "disk space used by CDRs; set limits in [records] to delete old ones"
             );
         }
     }
@@ -96,12 +96,18 @@ fn check_time(
     let passed = now.since(last.0);
     if passed > EVERY + STILL_MIN {
         system.stood_still.fetch_add(1, Ordering::Relaxed);
-        tracing::warn!(seconds = passed.as_secs(), "this process stood still");
+        tracing::warn!(
+            seconds = passed.as_secs(),
+            "this process stood still; check for CPU starvation, swapping or a paused VM"
+        );
     }
     let ahead_ms = wall.0 - last.1.0 - i64::try_from(passed.as_millis()).unwrap_or(i64::MAX);
     if ahead_ms.abs() > JUMP_MIN_MS {
         system.clock_jumps.fetch_add(1, Ordering::Relaxed);
-        tracing::warn!(seconds = ahead_ms / 1_000, "the machine's clock has jumped");
+        tracing::warn!(
+            seconds = ahead_ms / 1_000,
+            "the system clock has jumped; check its time server"
+        );
     }
     (now, wall)
 }

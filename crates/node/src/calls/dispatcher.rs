@@ -193,7 +193,7 @@ impl Dispatcher {
                 self.send(id, Msg::input(Input::Applied(outcome)));
             }
             Settled::Recorded => {
-                tracing::info!(call = %id, "a majority has recorded what the call did alone");
+                tracing::info!(call = %id, "the emergency call that began without a majority is now replicated");
                 self.recall(id);
             }
             Settled::Lost => self.main.abandon(id),
@@ -221,7 +221,7 @@ impl Dispatcher {
         });
         async move {
             let calls: usize = left.await.into_iter().sum();
-            tracing::info!(home = %home.name, calls, "the home is this node's no more");
+            tracing::info!(home = %home.name, calls, "home released");
             self.settle().await;
         }
     }

@@ -408,7 +408,7 @@ impl Calls {
         let call = lock(&self.table).by_actor(actor);
         let affected = call.or_else(|| self.restart_media(actor));
         let party = affected.and_then(|id| Some(lock(&self.table).get(id)?.party.clone()));
-        tracing::error!(party = party.as_ref().map(tracing::field::display), %error, "an actor failed");
+        tracing::error!(party = party.as_ref().map(tracing::field::display), %error, "a call or media actor failed and is restarted; please report this bug");
         if let Some(call) = call {
             self.restore(call);
         }
@@ -497,7 +497,7 @@ impl Calls {
 
     /// Ends a call that can't be restored, which frees its slots and writes its CDR.
     fn release(self: &Arc<Calls>, id: CallId) {
-        tracing::error!(call = %id, "call released");
+        tracing::error!(call = %id, "call ended because it could not be restored after its actor failed");
         if let Some(record) = self.site.cluster.record(id)
             && let Some(home) = self.common.homes.get(record.home)
         {
@@ -560,14 +560,14 @@ fn log_event(metrics: &Metrics, id: CallId, event: Event) {
         }
         Event::Rehomed => {
             add(&metrics.rehomed);
-            tracing::info!(call = %id, "its peers know its new home");
+            tracing::info!(call = %id, "both peers accepted the call's new address");
         }
         Event::NotRehomed(side) => {
             add(&metrics.not_rehomed);
-            tracing::warn!(call = %id, ?side, "a peer can't be told of the call's new home");
+            tracing::warn!(call = %id, ?side, "a peer did not accept the call's new address; check that it allows re-INVITEs");
         }
         Event::Rests(host, seconds) => {
-            tracing::info!(call = %id, %host, seconds, "the host wants no calls for now: others come first");
+            tracing::info!(call = %id, %host, seconds, "the host sent Retry-After; other hosts are tried first");
         }
         Event::RecorderFailed(why) => {
             lock(&metrics.services).recorders.add(why);
@@ -577,11 +577,11 @@ fn log_event(metrics: &Metrics, id: CallId, event: Event) {
         Event::ListenerFailed(why) => lock(&metrics.services).listeners.add(why),
         Event::ListenerStalled => {
             lock(&metrics.services).listener_stalls += 1;
-            tracing::warn!(call = %id, "a listen-only stream does not take its audio");
+            tracing::warn!(call = %id, "a listen-only stream is stalled; check its receiver");
         }
         Event::OneWayAudio(side) => {
             add(&metrics.one_way_audio);
-            tracing::warn!(call = %id, ?side, "one side is silent");
+            tracing::warn!(call = %id, ?side, "one-way audio: no RTP from one side; check its NAT and firewall");
         }
     }
 }

@@ -118,7 +118,7 @@ impl Archive {
         gauge(
             out,
             "trace_files_bytes",
-            "what SIP messages of chosen trunks take of the disk",
+            "disk space used by trace files",
             get(bytes),
         );
         let help = "SIP messages of chosen trunks that could not be written to the disk";

@@ -202,7 +202,7 @@ impl Metrics {
                 &self.responses_in,
             ),
             ("invites_total", "INVITEs that began a call", &self.invites),
-            ("calls_admitted_total", "calls let in", &self.admitted),
+            ("calls_admitted_total", "calls admitted", &self.admitted),
             ("calls_answered_total", "calls answered", &self.answered),
             ("calls_ended_total", "calls ended", &self.ended),
             (
@@ -222,7 +222,7 @@ impl Metrics {
             ),
             (
                 "rehome_failures_total",
-                "peers that can't be told of a new home",
+                "peers that did not accept a call's new address",
                 &self.not_rehomed,
             ),
             (
@@ -232,7 +232,7 @@ impl Metrics {
             ),
             (
                 "evictions_total",
-                "nodes that were held dead or left, as this node saw",
+                "nodes that were evicted or left, as seen by this node",
                 &self.evictions,
             ),
             (
@@ -335,7 +335,7 @@ impl Metrics {
         header(
             out,
             "drops_total",
-            "messages thrown away without an answer",
+            "messages dropped without a response",
             "counter",
         );
         for (why, label) in Drop::ALL {

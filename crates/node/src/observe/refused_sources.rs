@@ -53,14 +53,14 @@ impl Rule {
                 "no trunk admits {source}; add it to `access.networks` of its trunk, or to `networks` of its gateway"
             ),
             Rule::NoCredentials => format!(
-                "it does not answer the demand for name and password; set them there, or add {source} to \
+                "it does not answer the digest challenge; set its username and password, or add {source} to \
                  `access.networks` of its trunk"
             ),
             Rule::WrongCredentials => {
                 "its name or password is wrong; compare both with `account` of its trunk".to_owned()
             }
             Rule::Banned => {
-                "too many wrong passwords: it is not heard for five minutes; correct the password there"
+                "too many wrong passwords: it is banned for five minutes; correct the password on that device"
                     .to_owned()
             }
             Rule::Policy => format!("{why}; `banyan describe trunk` shows the setting"),

@@ -153,9 +153,11 @@ impl SystemResources {
         };
         let free = "bytes of disk and memory, and open files, that this node can still take";
         each("supply_free", free, |row| row.free.load(Ordering::Relaxed));
-        each("supply_size", "the same in all", |row| {
-            row.size.load(Ordering::Relaxed)
-        });
+        each(
+            "supply_size",
+            "total bytes of disk and memory, and the open file limit",
+            |row| row.size.load(Ordering::Relaxed),
+        );
         let level = "0: enough is left; 1: little is left; 2: no new calls are taken";
         each("supply_level", level, |row| row.level() as u64);
         let still = self.stood_still.load(Ordering::Relaxed);

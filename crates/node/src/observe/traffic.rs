@@ -232,7 +232,12 @@ impl Traffic {
             calls.delay.write(out, name, label, &DELAYS_MS);
         }
         let name = "gateway_post_dial_delay_seconds";
-        header(out, name, "the same by gateway", "histogram");
+        header(
+            out,
+            name,
+            "post-dial delay of each gateway's calls",
+            "histogram",
+        );
         for (label, calls) in &gateways {
             calls.delay.write(out, name, label, &DELAYS_MS);
         }

@@ -24,13 +24,7 @@ impl Unmatched {
         let caller = caller.map(ToString::to_string).unwrap_or_default();
         let status = cdr.sip_status;
         // Strings are logged in quotes, so that text from a caller can't imitate a log field.
-        tracing::info!(
-            caller,
-            number,
-            from,
-            status,
-            "a call for a number that nobody has"
-        );
+        tracing::info!(caller, number, from, status, "call to an unassigned number");
     }
 
     fn has_line(&self, now: Instant) -> bool {

@@ -128,7 +128,7 @@ impl Lease {
         let released = kept.update(self.site.now(), &members, &**guard);
         if !is_leased {
             for address in released {
-                tracing::warn!(%address, "an address is given up: another machine has it, or keep_floating_for has passed");
+                tracing::warn!(%address, "floating address released: another machine has it, or keep_floating_for has passed");
             }
         }
         kept.addresses().clone()

@@ -218,9 +218,11 @@ impl Site {
     /// Stops accepting calls, because another process runs as this node or the node has been removed.
     pub(crate) fn fence(&self) {
         if self.cluster.is_known() {
-            tracing::error!("another process runs as this node; this one falls silent");
+            tracing::error!(
+                "another process runs with this node's id, so this one stops serving; stop one of them"
+            );
         } else {
-            tracing::info!("this node is no part of the cluster any more");
+            tracing::info!("this node is no longer a cluster member");
         }
         self.readiness.stop();
     }

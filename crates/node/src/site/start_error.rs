@@ -33,7 +33,7 @@ pub enum StartError {
         at: SocketAddr,
     },
     /// A floating address can't be added to this machine.
-    #[error("the floating address {at} can't be brought here: {error}")]
+    #[error("cannot add the floating address {at} to this machine: {error}")]
     Address {
         /// The address.
         at: IpAddr,

@@ -204,7 +204,10 @@ impl Reporter {
         let same: Vec<(u64, bool)> = same.collect();
         let condemned = lock(&self.reports).compared.note(with, &same, nodes);
         if let Some(agreed) = condemned {
-            tracing::error!(agreed, "this node's state is not what the others have");
+            tracing::error!(
+                agreed,
+                "this node's state differs from the majority's, so it exits; its files are kept"
+            );
             let site = self.site.clone();
             let task = async move { site.cluster.cluster().condemn(agreed).await };
             self.site.spawn("condemn", task);

@@ -133,7 +133,7 @@ impl HomeKeeper {
                 if self.site.now().since(began) >= BIND_WARN_AFTER
                     && logged.as_ref() != Some(&message)
                 {
-                    tracing::warn!(error = message, "a home can't be taken yet");
+                    tracing::warn!(error = message, "cannot acquire a home yet; retrying");
                     logged = Some(message);
                 }
                 self.site.sleep(BIND_AGAIN).await;
@@ -183,7 +183,7 @@ impl HomeKeeper {
         let moved = self.site.cluster.yield_home(id, epoch).await;
         *lock(&self.moves.yielding) = None;
         if !moved {
-            tracing::info!("nobody takes the home; it stays");
+            tracing::info!("no other node can take the home, so it stays here");
         }
         self.wake();
         moved
@@ -488,7 +488,7 @@ impl HomeKeeper {
         awaited: Arc<Mutex<Option<Duration>>>,
     ) {
         while let Err(error) = self.add_addresses(&home).await {
-            tracing::warn!(home = %home.name, %error, "the hook is run again");
+            tracing::warn!(home = %home.name, %error, "the home's hook failed; retrying");
             self.site.sleep(HOOK_AGAIN).await;
         }
         *lock(&awaited) = None;
@@ -757,7 +757,9 @@ impl HomeKeeper {
             self.leave(home.id, Release::Planned).await;
         }
         if !self.site.cluster.cluster().leave().await {
-            tracing::info!("nobody heard that this node stops; the others find out by its silence");
+            tracing::info!(
+                "could not announce the shutdown; the other nodes will detect it by timeout"
+            );
         }
     }
 }

@@ -499,7 +499,7 @@ impl Session {
         }
         let gateway = &self.account.gateway.name;
         let account = self.account.account;
-        tracing::warn!(%gateway, account, target, status, "the carrier does not register us");
+        tracing::warn!(%gateway, account, target, status, "registration with the carrier failed; check the gateway's account and targets");
         Some(RegistrationStep::Failed {
             target,
             status,

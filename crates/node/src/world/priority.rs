@@ -5,7 +5,7 @@ pub fn step_behind_calls() {
     // Elsewhere the priority is the whole process's.
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::nice(STEPS) {
-        tracing::debug!(%error, "a thread can't step behind calls");
+        tracing::debug!(%error, "cannot lower the priority of a background thread");
     }
 }
 

@@ -219,7 +219,7 @@ async fn one(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
             )
         }
         Err(error) => {
-            tracing::debug!(%error, "a question to DNS failed");
+            tracing::debug!(%error, "DNS query failed");
             Answer::Failed
         }
     }

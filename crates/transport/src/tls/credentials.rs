@@ -106,10 +106,10 @@ pub enum TlsError {
     #[error("sip.tls.key is not the key of sip.tls.certificate")]
     Mismatch,
     /// No authority.
-    #[error("sip.tls.{0} holds no authority's certificate in PEM form")]
+    #[error("sip.tls.{0} holds no CA certificate in PEM form")]
     Authority(&'static str),
     /// Neither a file nor the system names one.
-    #[error("no authority is known that could vouch for anybody")]
+    #[error("no trusted CA is available")]
     NoAuthority,
     /// A further client certificate can't be used.
     #[error(
@@ -292,9 +292,9 @@ impl Credentials {
             .verifier
             .clone()
             .ok_or_else(|| io::Error::other(TlsError::NoAuthority))?;
-        let name = names
-            .first()
-            .ok_or_else(|| io::Error::other("nothing says by which name to verify it"))?;
+        let name = names.first().ok_or_else(|| {
+            io::Error::other("there is no host name to verify its certificate against")
+        })?;
         let own = match ours {
             ClientCertificate::Auto if self.lacks_client_auth => None,
             ClientCertificate::Auto | ClientCertificate::Node => Some(&self.own),

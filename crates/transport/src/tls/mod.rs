@@ -173,9 +173,7 @@ pub(crate) fn advice(error: &io::Error) -> Option<&'static str> {
     let inner = error.get_ref()?;
     match inner.downcast_ref::<TlsError>() {
         Some(TlsError::NoAuthority) => {
-            return Some(
-                "install Debian's ca-certificates, or name a file of authorities in sip.tls.ca",
-            );
+            return Some("install Debian's ca-certificates, or name a CA file in sip.tls.ca");
         }
         Some(TlsError::NoClient(_)) => {
             return Some("add it as [[sip.tls.client]] to the file of every node");
@@ -184,10 +182,10 @@ pub(crate) fn advice(error: &io::Error) -> Option<&'static str> {
     }
     Some(match inner.downcast_ref::<Error>()? {
         Error::InvalidCertificate(Bad::UnknownIssuer | Bad::BadSignature) => {
-            "its authority is unknown here: name the authority's file in sip.tls.ca"
+            "its certificate is from an unknown CA: add that CA to the file of sip.tls.ca"
         }
         Error::InvalidCertificate(Bad::NotValidForName | Bad::NotValidForNameContext { .. }) => {
-            "its certificate is somebody else's: call it by a name that stands in its certificate"
+            "its certificate does not match the name: use a host name that the certificate lists"
         }
         Error::InvalidCertificate(
             Bad::Expired
@@ -201,9 +199,9 @@ pub(crate) fn advice(error: &io::Error) -> Option<&'static str> {
             "its certificate is self-signed: add that certificate to the file of sip.tls.ca"
         }
         Error::AlertReceived(_) => {
-            "it refuses us: if it demands a client certificate with clientAuth or of its own CA, set tls.client_certificate"
+            "it rejected the handshake: if it demands a client certificate with clientAuth or of its own CA, set tls.client_certificate"
         }
-        Error::InvalidMessage(_) => "it does not speak TLS there: is the port right?",
+        Error::InvalidMessage(_) => "it does not use TLS on this port: check the port",
         _ => "try `openssl s_client -connect` from here",
     })
 }

@@ -660,7 +660,11 @@ impl CallActor {
             let body = match answer {
                 Ok(body) => body,
                 Err(why) => {
-                    tracing::warn!(url, why, "a look-up has failed");
+                    tracing::warn!(
+                        url,
+                        why,
+                        "a routing look-up failed; check the service at this URL"
+                    );
                     None
                 }
             };
