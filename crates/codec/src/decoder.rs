@@ -8,7 +8,7 @@ use opus_rs::OpusDecoder;
 
 use crate::conceal::Concealer;
 use crate::decimator::Decimator;
-use crate::g711::decode;
+use crate::g711::decode_all;
 use crate::rate::Rate;
 
 /// Decodes one stream to mono samples.
@@ -60,7 +60,7 @@ impl Decoder {
             }
             _ if payload.len() > PACKET_MS_MAX * 8 => return false,
             State::G711(law, concealer) => {
-                out.extend(payload.iter().map(|octet| decode(*law, *octet)));
+                decode_all(*law, payload, out);
                 concealer
             }
             State::G722(decoder, concealer) => {

@@ -16,11 +16,28 @@ pub fn encode(law: Law, sample: i16) -> u8 {
 /// Decodes an octet to a linear sample.
 #[inline]
 pub fn decode(law: Law, octet: u8) -> i16 {
-    let samples = match law {
+    sample_table(law)[usize::from(octet)]
+}
+
+/// Appends the octets of these samples.
+pub fn encode_all(law: Law, samples: &[i16], out: &mut Vec<u8>) {
+    match law {
+        Law::A => out.extend(samples.iter().map(|sample| to_a_law(*sample))),
+        Law::Mu => out.extend(samples.iter().map(|sample| to_mu_law(*sample))),
+    }
+}
+
+/// Appends the samples of these octets.
+pub(crate) fn decode_all(law: Law, octets: &[u8], out: &mut Vec<i16>) {
+    let samples = sample_table(law);
+    out.extend(octets.iter().map(|octet| samples[usize::from(*octet)]));
+}
+
+const fn sample_table(law: Law) -> &'static [i16; 256] {
+    match law {
         Law::A => &A_LAW_SAMPLES,
         Law::Mu => &MU_LAW_SAMPLES,
-    };
-    samples.get(usize::from(octet)).copied().unwrap_or_default()
+    }
 }
 
 static A_LAW_SAMPLES: [i16; 256] = samples(Law::A);
@@ -45,7 +62,7 @@ const fn samples(law: Law) -> [i16; 256] {
 pub fn translation(from: Law) -> &'static [u8; 256] {
     static TABLES: LazyLock<[[u8; 256]; 2]> = LazyLock::new(|| {
         [(Law::A, Law::Mu), (Law::Mu, Law::A)]
-            .map(|(from, to)| std::array::from_fn(|it| encode(to, decode(from, it as u8))))
+            .map(|(from, to)| std::array::from_fn(|octet| encode(to, decode(from, octet as u8))))
     });
     let [from_a, from_mu] = &*TABLES;
     if from == Law::A { from_a } else { from_mu }
@@ -138,11 +155,11 @@ mod tests {
     #[test]
     fn the_loudest_samples_are_clipped_and_nothing_more() {
         assert_eq!(
-            [i16::MIN, i16::MAX].map(|it| decode(Law::Mu, encode(Law::Mu, it))),
+            [i16::MIN, i16::MAX].map(|sample| decode(Law::Mu, encode(Law::Mu, sample))),
             [-32_124, 32_124]
         );
         assert_eq!(
-            [i16::MIN, i16::MAX].map(|it| decode(Law::A, encode(Law::A, it))),
+            [i16::MIN, i16::MAX].map(|sample| decode(Law::A, encode(Law::A, sample))),
             [-32_256, 32_256]
         );
     }

@@ -13,5 +13,5 @@ mod tests;
 
 pub use decoder::Decoder;
 pub use encoder::{Encoder, StereoOpus};
-pub use g711::{decode, encode, translation};
+pub use g711::{decode, encode, encode_all, translation};
 pub use rate::{Rate, Resampler};

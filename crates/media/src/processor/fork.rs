@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
-use codec::encode;
+use codec::encode_all;
 use env::{ForkTrack, SrtpKey};
 use machine::Instant;
 
@@ -48,7 +48,8 @@ impl Fork {
     }
 
     pub const fn interrupt(&mut self) {
-        (self.is_interrupted, self.passed) = (true, None);
+        self.is_interrupted = true;
+        self.passed = None;
     }
 
     /// Whether this is an address of the recorder.
@@ -58,14 +59,16 @@ impl Fork {
 
     pub fn write(&mut self, now: Instant, chunk: Chunk<'_>, out: &mut VecDeque<Generated>) {
         let Some(law) = self.track.law else { return };
-        let pause = chunk
-            .pause
-            .filter(|_| !std::mem::take(&mut self.is_interrupted));
+        let mut pause = chunk.pause;
+        if pause.is_some() && self.is_interrupted {
+            self.is_interrupted = false;
+            pause = None;
+        }
         self.source
             .skip(self.source.pause_before(now, Chunk { pause, ..chunk }));
         for samples in chunk.samples.chunks(PACKET_MAX) {
-            let bytes = self.source.packet(law.payload(), None, |it| {
-                it.extend(samples.iter().map(|it| encode(law, *it)))
+            let bytes = self.source.packet(law.payload(), None, |packet| {
+                encode_all(law, samples, packet);
             });
             self.source.advance(samples.len() as u32);
             self.send(Component::Rtp, bytes, out);
@@ -107,9 +110,9 @@ impl Fork {
                 header.timestamp.wrapping_sub(timestamp)
             }));
         self.source.touch(now);
-        let bytes = self
-            .source
-            .packet(header.payload, None, |it| it.extend_from_slice(payload));
+        let bytes = self.source.packet(header.payload, None, |packet| {
+            packet.extend_from_slice(payload)
+        });
         self.send(Component::Rtp, bytes, out);
     }
 
@@ -121,20 +124,20 @@ impl Fork {
 
     fn send(&mut self, component: Component, mut bytes: Vec<u8>, out: &mut VecDeque<Generated>) {
         if let Some(sender) = &mut self.sender {
-            let (length, header) = (
-                bytes.len(),
-                read_rtp(&bytes).filter(|_| component == Component::Rtp),
-            );
+            let length = bytes.len();
+            let header = match component {
+                Component::Rtp => read_rtp(&bytes),
+                Component::Rtcp => None,
+            };
             bytes.resize(length + GROWTH_MAX, 0);
             let sealed = match header {
                 Some(header) => sender.seal_rtp(&mut bytes, length, &header),
                 None => sender.seal_rtcp(&mut bytes, length),
             };
             // No other owner of the call has this SSRC, so a checkpoint needs no commit.
-            sender
-                .poll_wanted()
-                .into_iter()
-                .for_each(|mark| sender.recorded(mark));
+            if let Some(mark) = sender.poll_wanted() {
+                sender.recorded(mark);
+            }
             let Ok(length) = sealed else { return };
             bytes.truncate(length);
         }

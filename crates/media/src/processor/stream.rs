@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use codec::{decode, encode};
+use codec::{decode, encode_all};
 use env::{AttachmentOutput, BotCommand, Law, MediaStream, RelaySide};
 use machine::Instant;
 
@@ -64,13 +64,11 @@ impl Stream {
         let elapsed = samples_in(now.since(self.began));
         let Some(track) = of(&mut self.tracks, from)
             .as_mut()
-            .filter(|it| it.sent < elapsed + AHEAD_MAX)
+            .filter(|track| track.sent < elapsed + AHEAD_MAX)
         else {
             return;
         };
-        track
-            .pending
-            .extend(chunk.samples.iter().map(|sample| encode(Law::Mu, *sample)));
+        encode_all(Law::Mu, chunk.samples, &mut track.pending);
         while track.pending.len() >= FRAME {
             let audio = track.pending.drain(..FRAME).collect();
             self.outputs.push_back(AttachmentOutput::Frame {
@@ -94,7 +92,7 @@ impl Stream {
         for side in SIDES {
             let Some(track) = of(&mut self.tracks, side)
                 .as_mut()
-                .filter(|it| it.sent + BEHIND_MAX < elapsed)
+                .filter(|track| track.sent + BEHIND_MAX < elapsed)
             else {
                 continue;
             };
@@ -168,9 +166,9 @@ impl Stream {
 
     /// Whether the bot has closed, and its last audio has just been played.
     pub fn poll_finished(&mut self) -> bool {
-        self.playout
-            .as_mut()
-            .is_some_and(|it| it.queue.is_empty() && std::mem::take(&mut it.is_finishing))
+        self.playout.as_mut().is_some_and(|playout| {
+            playout.queue.is_empty() && std::mem::take(&mut playout.is_finishing)
+        })
     }
 
     pub fn poll_output(&mut self) -> Option<AttachmentOutput> {

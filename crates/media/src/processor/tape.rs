@@ -36,7 +36,8 @@ impl Tape {
 
     /// A chunk follows the one before it, unless its source's clock has drifted too far from ours.
     pub fn write(&mut self, now: Instant, side: RelaySide, chunk: Chunk<'_>) {
-        let (position, length) = (self.position(now), chunk.samples.len() as u64);
+        let position = self.position(now);
+        let length = chunk.samples.len() as u64;
         let end = of(&mut self.ends, side);
         let follows = *end + u64::from(chunk.pause.unwrap_or(0));
         let at = if (position.saturating_sub(BEHIND_MAX)..position + AHEAD_MAX).contains(&follows)
@@ -52,14 +53,11 @@ impl Tape {
         let first = (at - self.start) as usize * 2;
         self.samples
             .resize(self.samples.len().max(first + chunk.samples.len() * 2), 0);
-        let places = self
-            .samples
-            .iter_mut()
-            .skip(first + usize::from(side == RelaySide::Egress))
-            .step_by(2);
-        places
-            .zip(chunk.samples)
-            .for_each(|(place, sample)| *place = *sample);
+        let (frames, _) = self.samples[first..].as_chunks_mut::<2>();
+        let track = usize::from(side == RelaySide::Egress);
+        for (frame, sample) in frames.iter_mut().zip(chunk.samples) {
+            frame[track] = *sample;
+        }
     }
 
     /// The next part, if one is due. It ends where no more audio can arrive.
