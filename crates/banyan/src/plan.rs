@@ -97,7 +97,7 @@ impl Plan {
     /// Adds the work of the calls that the process must see. They are taken to be different calls, as far as there are enough.
     fn with(self, args: &PlanArgs) -> Self {
         let [transcoded, recorded, srtp] = [args.transcoded, args.recorded, args.srtp]
-            .map(|it| (self.channels * it).div_ceil(100));
+            .map(|percent| (self.channels * percent).div_ceil(100));
         let waiting = args.expected.seats.map_or(0, |seats| self.channels - seats);
         let relayed = (recorded + srtp + waiting).min(self.channels - transcoded);
         let more = |calls: u64, per_core: u64| calls * (CALLS_PER_CORE / per_core - 1);

@@ -180,7 +180,8 @@ impl PortPool {
                 .queue
                 .iter()
                 .partition(|index| self.pair(**index).is_spare());
-            (self.spare, self.queue) = (Some(spare), queue);
+            self.spare = Some(spare);
+            self.queue = queue;
         }
     }
 
@@ -261,7 +262,9 @@ impl PortPool {
     pub fn await_calls(&mut self, known: impl IntoIterator<Item = PortPair>) {
         self.awaits_calls = true;
         for pair in known {
-            if let Some(index) = self.index(pair).filter(|_| self.claim(pair)) {
+            if let Some(index) = self.index(pair)
+                && self.claim(pair)
+            {
                 self.set(index, Use::Reserved);
                 self.reserved.push(pair);
             }
@@ -325,11 +328,10 @@ impl PortPool {
             if self.queued.get(usize::from(index)) == Some(&false) {
                 self.set_queued(index, true);
                 let is_spare = self.pair(index).is_spare();
-                self.spare
-                    .as_mut()
-                    .filter(|_| is_spare)
-                    .unwrap_or(&mut self.queue)
-                    .push_back(index);
+                match &mut self.spare {
+                    Some(spare) if is_spare => spare.push_back(index),
+                    _ => self.queue.push_back(index),
+                }
             }
         }
     }
@@ -403,10 +405,9 @@ mod tests {
         pool.set_spare_aside();
         let others = draw(&mut pool, 0, 14);
         assert_eq!(draw(&mut pool, 0, 3), [174, 190].into());
-        [174, 190]
-            .into_iter()
-            .chain(others)
-            .for_each(|port| pool.release(at(0), PortPair(port)));
+        for port in [174, 190].into_iter().chain(others) {
+            pool.release(at(0), PortPair(port));
+        }
 
         pool.await_calls([PortPair(160)]);
         assert_eq!(draw(&mut pool, 2, 2), [174, 190].into());

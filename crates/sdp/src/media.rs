@@ -205,7 +205,7 @@ impl<'a> Media<'a> {
 
     /// Adds the codec of the section's next `a=rtpmap` line.
     pub(crate) fn add_rtpmap(&mut self, codec: Option<Codec<'a>>) {
-        if let Some(free) = self.rtpmaps.iter_mut().find(|it| it.is_none()) {
+        if let Some(free) = self.rtpmaps.iter_mut().find(|codec| codec.is_none()) {
             *free = codec;
         }
     }
@@ -219,7 +219,7 @@ impl<'a> Media<'a> {
         };
         self.rtpmaps
             .iter()
-            .map_while(|it| *it)
+            .map_while(|codec| *codec)
             .chain(rtpmaps(section).skip(RTPMAPS_KEPT))
     }
 

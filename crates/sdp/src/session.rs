@@ -156,9 +156,11 @@ impl<'a> Session<'a> {
     /// The streams that exist and that no relay can carry.
     pub fn unrelayable(&self) -> Streams {
         let mut streams = Streams::default();
-        let all = self.media.iter().enumerate();
-        all.filter(|(_, media)| media.check_relayable().is_err())
-            .for_each(|(index, _)| streams.insert(index));
+        for (index, media) in self.media.iter().enumerate() {
+            if media.check_relayable().is_err() {
+                streams.insert(index);
+            }
+        }
         streams
     }
 
@@ -210,8 +212,9 @@ pub fn first_codec(body: &[u8]) -> Option<String> {
     let mut lines = Lines::of(body)
         .map_while(Result::ok)
         .filter(|line| line.kind == b'm');
-    let (line, media) = lines
-        .find_map(|line| Some((line, Media::read(line.value)?)).filter(|it| it.1.is_active()))?;
+    let (line, media) = lines.find_map(|line| {
+        Some((line, Media::read(line.value)?)).filter(|(_, media)| media.is_active())
+    })?;
     let start = offset(body, line.raw)? + line.raw.len();
     let end = lines
         .next()
@@ -222,8 +225,8 @@ pub fn first_codec(body: &[u8]) -> Option<String> {
         MediaKind::Image => Some("T38".to_owned()),
         _ => {
             // Most often the first line has it.
-            let codec =
-                media.first_primary(|payload| rtpmaps(section).find(|it| it.payload == payload))?;
+            let codec = media
+                .first_primary(|payload| rtpmaps(section).find(|codec| codec.payload == payload))?;
             Some(codec.name.to_owned()).filter(|name| !name.is_empty())
         }
     }

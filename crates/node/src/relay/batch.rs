@@ -95,10 +95,9 @@ impl Batch {
                 (socket, peer, buffer.split_at_mut(PACKET_MAX).0)
             });
         let mut received = [None; BATCH_MAX];
-        received
-            .iter_mut()
-            .zip(ring.receive(requests))
-            .for_each(|(place, it)| *place = it);
+        for (place, packet) in received.iter_mut().zip(ring.receive(requests)) {
+            *place = packet;
+        }
 
         let mut pending = Pending::new(now, shared, sockets.len());
         for (((stream, which), buffer), received) in sockets.iter().zip(buffers).zip(received) {
@@ -145,7 +144,7 @@ impl<'a> Pending<'a> {
         stream
             .session()
             .try_lock()
-            .map(|it| self.sessions.push((stream, it)))
+            .map(|guard| self.sessions.push((stream, guard)))
             .is_ok()
     }
 

@@ -153,7 +153,7 @@ impl Relayed {
             let Some(rule) = rule else { continue };
             let counters = lock(&kernel.forwarder).read(rule.offload.receiver);
             if let Some((counters, forwarded)) =
-                counters.and_then(|it| Some((it, it.since(&rule.counters)?)))
+                counters.and_then(|counters| Some((counters, counters.since(&rule.counters)?)))
             {
                 self.session.forwarded(side, &forwarded);
                 rule.counters = counters;
@@ -168,7 +168,7 @@ impl Relayed {
         };
         kernel.rules.fetch_sub(1, Ordering::Relaxed);
         let counters = lock(&kernel.forwarder).remove(rule.offload.receiver);
-        if let Some(forwarded) = counters.and_then(|it| it.since(&rule.counters)) {
+        if let Some(forwarded) = counters.and_then(|counters| counters.since(&rule.counters)) {
             self.session.forwarded(side, &forwarded);
         }
     }
@@ -192,9 +192,9 @@ impl Relayed {
 
     /// Removes both rules.
     pub(super) fn withdraw_all(&mut self, shared: &Shared) {
-        SIDES
-            .into_iter()
-            .for_each(|side| self.withdraw(shared, side));
+        for side in SIDES {
+            self.withdraw(shared, side);
+        }
     }
 
     /// Removes the rules that the session would not give any more, as after a peer has moved.
@@ -203,8 +203,8 @@ impl Relayed {
             if self
                 .rule(side)
                 .as_ref()
-                .map(|it| it.offload)
-                .is_some_and(|it| self.session.offload(side) != Some(it))
+                .map(|rule| rule.offload)
+                .is_some_and(|offload| self.session.offload(side) != Some(offload))
             {
                 self.withdraw(shared, side);
             }
@@ -242,13 +242,12 @@ impl Relayed {
             .rules
             .iter()
             .flatten()
-            .any(|it| now.since(it.read_at) >= READ_EVERY);
+            .any(|rule| now.since(rule.read_at) >= READ_EVERY);
         if is_due || self.session.poll_timeout().is_some_and(|at| at <= now) {
             self.read(shared);
-            self.rules
-                .iter_mut()
-                .flatten()
-                .for_each(|it| it.read_at = now);
+            for rule in self.rules.iter_mut().flatten() {
+                rule.read_at = now;
+            }
         }
         self.session.handle_timeout(now);
         let until = self.paid_until(kernel);
@@ -274,9 +273,9 @@ impl Relayed {
 
     /// Gives both sides a rule before any packet has come: an earlier process may still be forwarding them.
     pub(super) fn adopt(&mut self, shared: &Shared, now: Instant) {
-        SIDES
-            .into_iter()
-            .for_each(|side| self.insert(shared, now, side));
+        for side in SIDES {
+            self.insert(shared, now, side);
+        }
     }
 
     fn paid_until(&self, kernel: &Kernel) -> Option<Instant> {
@@ -289,10 +288,10 @@ impl Relayed {
         };
         let until = self
             .paid_until(kernel)
-            .map(|it| Instant::ZERO + it.since(Instant::ZERO + PAID_MARGIN));
+            .map(|end| Instant::ZERO + end.since(Instant::ZERO + PAID_MARGIN));
         if self.has_rule(side)
             || shared.is_mute(now, offload.sender.ip())
-            || until.is_some_and(|it| it <= now)
+            || until.is_some_and(|end| end <= now)
         {
             return;
         }
@@ -365,7 +364,7 @@ mod tests {
     fn a_rule_lasts_a_minute_at_an_own_address_and_as_long_as_the_lease_at_a_floating_one() {
         let (at, [own, floating, kept]) = (
             |ms| Instant::ZERO + Duration::from_millis(ms),
-            [1, 2, 3].map(|it| IpAddr::from([192, 0, 2, it])),
+            [1, 2, 3].map(|host| IpAddr::from([192, 0, 2, host])),
         );
         let except = Exempt {
             kept: [kept].into(),
@@ -377,7 +376,7 @@ mod tests {
             except,
             ..Shared::default()
         };
-        let ends = |ms| [own, floating, kept].map(|it| lease(&shared, at(ms), it, it == own).until);
+        let ends = |ms| [own, floating, kept].map(|ip| lease(&shared, at(ms), ip, ip == own).until);
         assert_eq!(ends(1_000), [at(61_000), at(1_500), at(1_500)]);
         assert_eq!(ends(1_500), [at(0), at(0), at(1_650)]);
     }

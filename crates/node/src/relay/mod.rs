@@ -199,7 +199,7 @@ impl SocketRelay {
         };
         let (now, is_costly) = (
             self.clock.now(),
-            entry.audio.as_ref().is_some_and(|it| it.is_costly()),
+            entry.audio.as_ref().is_some_and(|audio| audio.is_costly()),
         );
         let step = sockets.step(now, &self.shared, id);
         let session = match old {
@@ -210,13 +210,15 @@ impl SocketRelay {
                 Arc::clone(&old.session)
             }
             old => {
-                old.into_iter().for_each(|old| drop(self.end(id, old)));
+                if let Some(old) = old {
+                    self.end(id, old);
+                }
                 step.begin(entry)
             }
         };
         let state = lock(&session)
             .as_mut()
-            .map(|it| (it.is_processed(), it.take_connected()));
+            .map(|session| (session.is_processed(), session.take_connected()));
         let (is_processed, is_connected) = state.unwrap_or_default();
         match old.filter(|old| keep_session && Arc::ptr_eq(&old.sockets, &sockets)) {
             Some(old) if (old.is_processed, old.is_costly) == (is_processed, is_costly) => {
@@ -237,10 +239,12 @@ impl SocketRelay {
         (session, sockets): (SharedSession, Arc<Sockets>),
         is_costly: bool,
     ) -> Installed {
-        old.into_iter().for_each(|old| self.withdraw(id, old, true));
+        if let Some(old) = old {
+            self.withdraw(id, old, true);
+        }
         let state = lock(&session)
             .as_ref()
-            .map(|it| (it.is_processed(), it.playback_side().is_some()));
+            .map(|session| (session.is_processed(), session.playback_side().is_some()));
         let (is_processed, is_playing) = state.unwrap_or_default();
         let shard = self.shard(id, is_processed);
         let installed = Installed {
@@ -405,7 +409,7 @@ impl Relay for SocketRelay {
     fn adopt_rules(&self) {
         let sessions: Vec<_> = lock(&self.entries)
             .values()
-            .map(|it| Arc::clone(&it.session))
+            .map(|installed| Arc::clone(&installed.session))
             .collect();
         self.shared.adopt_rules(self.clock.now(), &sessions);
     }

@@ -228,15 +228,15 @@ impl Worker {
             let now = clock.now();
             is_busy = !events.is_empty() && now.since(began) < PAUSE / 4;
             // The sockets of one stream become neighbours, and the mailbox comes last.
-            events.sort_unstable_by_key(|it| it.data.u64());
-            if events.pop_if(|it| it.data.u64() == MAILBOX).is_some() {
+            events.sort_unstable_by_key(|event| event.data.u64());
+            if events.pop_if(|event| event.data.u64() == MAILBOX).is_some() {
                 let _ = rustix::io::read(&self.mailbox.wake, &mut [0; 8]);
             }
             if !self.apply_changes() {
                 return;
             }
             for events in events.chunks(BATCH_MAX) {
-                self.serve(now, events.iter().map(|it| it.data.u64()), &mut batch);
+                self.serve(now, events.iter().map(|event| event.data.u64()), &mut batch);
             }
             if !self.playing.is_empty() && (now >= play_at || play_at > now + PLAYBACK_INTERVAL) {
                 self.play(now, &mut batch);
@@ -276,25 +276,21 @@ impl Worker {
                 Change::Add(Slot(index), stream) => {
                     self.streams
                         .resize_with(self.streams.len().max(index + 1), || None);
-                    self.streams
-                        .get_mut(index)
-                        .into_iter()
-                        .zip([stream])
-                        .for_each(|(it, new)| *it = Some(new));
+                    self.streams[index] = Some(stream);
                 }
-                Change::Disconnect(Slot(index)) => self
-                    .streams
-                    .get_mut(index)
-                    .into_iter()
-                    .flatten()
-                    .for_each(Stream::disconnect),
-                Change::Play(Slot(index)) => _ = self.playing.insert(index),
-                Change::Remove(Slot(index), _kept) => self
-                    .streams
-                    .get_mut(index)
-                    .and_then(Option::take)
-                    .iter_mut()
-                    .for_each(Stream::disconnect),
+                Change::Disconnect(Slot(index)) => {
+                    if let Some(Some(stream)) = self.streams.get_mut(index) {
+                        stream.disconnect();
+                    }
+                }
+                Change::Play(Slot(index)) => {
+                    self.playing.insert(index);
+                }
+                Change::Remove(Slot(index), _kept) => {
+                    if let Some(mut stream) = self.streams.get_mut(index).and_then(Option::take) {
+                        stream.disconnect();
+                    }
+                }
                 Change::Stop => return false,
             }
         }

@@ -123,7 +123,7 @@ mod tests {
             packets,
             (81..100)
                 .step_by(2)
-                .map(|it| (ends, it))
+                .map(|packet| (ends, packet))
                 .collect::<Vec<_>>()
         );
         assert_eq!(sound.find(&BTreeSet::new()).await, Found::default());

@@ -604,7 +604,7 @@ fn ringback_reaches_either_side_from_its_own_port_and_relaying_resumes() {
         while world
             .relay
             .figures(ID)
-            .is_some_and(|it| it.ingress.packets + it.egress.packets == 0)
+            .is_some_and(|figures| figures.ingress.packets + figures.egress.packets == 0)
         {
             std::thread::yield_now();
         }
