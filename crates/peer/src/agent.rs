@@ -102,7 +102,7 @@ impl Agent {
             machine: Box::new(caller),
             armed: None,
         }));
-        self.give(now, call, Input::Start);
+        self.feed(now, call, Input::Start);
         call
     }
 
@@ -139,7 +139,7 @@ impl Agent {
             },
         };
         if self.is_alive(call) {
-            self.give(now, call, Input::Received { message, flow });
+            self.feed(now, call, Input::Received { message, flow });
         } else if message.status().is_none() && message.cseq.1 != Method::Ack {
             // The call is over and forgotten (RFC 3261 §12.2.2).
             self.outputs.push_back(Output::Send {
@@ -168,27 +168,27 @@ impl Agent {
 
     /// Repeats the offer of an established call in a re-INVITE, to check that the far side still has the dialog.
     pub fn probe(&mut self, now: Instant, call: CallRef) {
-        self.give(now, call, Input::Probe);
+        self.feed(now, call, Input::Probe);
     }
 
     /// Ends every call gracefully: by BYE if answered, by CANCEL if it is an outgoing call that still rings.
     pub fn hang_up(&mut self, now: Instant) {
-        self.give_all(now, || Input::HangUp);
+        self.feed_all(now, || Input::HangUp);
     }
 
     /// Makes one caller hang up or cancel now. Its callee waits for the BYE or CANCEL.
     pub(crate) fn hang_up_caller(&mut self, now: Instant, number: u32) {
-        self.give(now, CallRef::caller(number), Input::HangUp);
+        self.feed(now, CallRef::caller(number), Input::HangUp);
     }
 
     /// Makes every ringing callee send its planned final response now.
     pub(crate) fn finish_ringing(&mut self, now: Instant) {
-        self.give_all(now, || Input::FinishRinging);
+        self.feed_all(now, || Input::FinishRinging);
     }
 
     /// Ends every call at once, as timed out.
     pub fn abandon(&mut self, now: Instant) {
-        self.give_all(now, || Input::Abandon);
+        self.feed_all(now, || Input::Abandon);
     }
 
     /// The calls that are answered and not about to end, as this end sees it.
@@ -211,19 +211,19 @@ impl Agent {
 
     /// The number or user name that this callee was called at, while the callee is retained.
     pub fn called(&self, callee: CallRef) -> Option<&str> {
-        let slot = self
-            .callees
-            .get(callee.number as usize)
-            .filter(|_| callee.side == Side::Callee)?;
+        if callee.side != Side::Callee {
+            return None;
+        }
+        let slot = self.callees.get(callee.number as usize)?;
         Some(slot.as_ref()?.machine.called())
     }
 
     /// The To header of this callee's INVITE, while it is retained. Has the number when the Request-URI is a Contact.
     pub fn to(&self, callee: CallRef) -> Option<&str> {
-        let slot = self
-            .callees
-            .get(callee.number as usize)
-            .filter(|_| callee.side == Side::Callee)?;
+        if callee.side != Side::Callee {
+            return None;
+        }
+        let slot = self.callees.get(callee.number as usize)?;
         Some(slot.as_ref()?.machine.to())
     }
 
@@ -267,7 +267,7 @@ impl Agent {
                     armed: None,
                 }));
                 self.invites.insert(key, number);
-                self.give(now, call, Input::Start);
+                self.feed(now, call, Input::Start);
             }
             Method::Options => {
                 let contact = self.local.contact("peer");
@@ -302,15 +302,15 @@ impl Agent {
         }
     }
 
-    fn give_all(&mut self, now: Instant, input: impl Fn() -> Input) {
+    fn feed_all(&mut self, now: Instant, input: impl Fn() -> Input) {
         let calls = |count: usize| 0..u32::try_from(count).unwrap_or(u32::MAX);
         let callers = calls(self.callers.len()).map(CallRef::caller);
         for call in callers.chain(calls(self.callees.len()).map(CallRef::callee)) {
-            self.give(now, call, input());
+            self.feed(now, call, input());
         }
     }
 
-    fn give(&mut self, now: Instant, call: CallRef, input: Input) {
+    fn feed(&mut self, now: Instant, call: CallRef, input: Input) {
         let number = call.number as usize;
         match call.side {
             Side::Caller => {
@@ -334,9 +334,11 @@ impl Agent {
                 if let Some(Some(slot)) = self.callers.get_mut(number) {
                     slot.machine.handle_timeout(now);
                 }
-                if let Some(entry) = self.callers.get_mut(number) {
-                    // Safe to drop: its outputs were drained when its outcome was reported.
-                    drop(entry.take_if(|slot| slot.machine.is_gone()));
+                // Safe to drop: its outputs were drained when its outcome was reported.
+                if let Some(entry) = self.callers.get_mut(number)
+                    && entry.as_ref().is_some_and(|slot| slot.machine.is_gone())
+                {
+                    *entry = None;
                 }
             }
             Side::Callee => {

@@ -25,7 +25,8 @@ pub(crate) struct Beside {
 impl Beside {
     /// Creates a fork beside the callee with this tag.
     pub(crate) fn new(tag: &str, contact: &str) -> Beside {
-        let (tag, contact) = (format!("{tag}.2"), contact.to_owned());
+        let tag = format!("{tag}.2");
+        let contact = contact.to_owned();
         Beside {
             tag,
             contact,
@@ -76,19 +77,22 @@ impl Beside {
         );
         let pending = pending(bytes);
         let output = pending.send();
-        (self.answer, self.answered) = (Some(pending), true);
+        self.answer = Some(pending);
+        self.answered = true;
         output
     }
 
     /// Handles a request addressed to this fork.
-    pub(crate) fn hear(&mut self, request: &Message, flow: Flow) -> Option<Output> {
+    pub(crate) fn on_request(&mut self, request: &Message, flow: Flow) -> Option<Output> {
         let status = match request.cseq.1 {
             Method::Ack => {
-                (self.answer, self.acknowledged) = (None, true);
+                self.answer = None;
+                self.acknowledged = true;
                 return None;
             }
             Method::Bye => {
-                (self.answer, self.left) = (None, true);
+                self.answer = None;
+                self.left = true;
                 200
             }
             _ => 481,
@@ -123,17 +127,20 @@ mod tests {
     }
 
     #[test]
-    fn a_second_answer_is_owed_an_ack_and_a_bye_in_whichever_order() {
+    fn a_second_answer_needs_an_ack_and_a_bye_in_any_order() {
         let at = "192.0.2.1:5060".parse().expect("literal");
-        let (local, flow) = (Local::new(Transport::Udp, at, 1, true), Flow::Datagram(at));
+        let local = Local::new(Transport::Udp, at, 1, true);
+        let flow = Flow::Datagram(at);
         let mut beside = Beside::new("s", "sip:a@192.0.2.2");
         assert_eq!(beside.check(), Ok(()), "it only rings");
         let pending = |bytes| Pending::response(Instant::ZERO, &local, 200, 1, bytes, flow);
         beside.answer(&request("INVITE"), (b"", ""), pending);
         assert_eq!(beside.check(), Err(Violation::ForkLeft));
-        assert!(beside.is_asked(&request("BYE")) && beside.hear(&request("BYE"), flow).is_some());
+        assert!(
+            beside.is_asked(&request("BYE")) && beside.on_request(&request("BYE"), flow).is_some()
+        );
         assert!(matches!(beside.check(), Err(Violation::Missing { .. })));
-        assert!(beside.hear(&request("ACK"), flow).is_none());
+        assert!(beside.on_request(&request("ACK"), flow).is_none());
         assert_eq!(beside.check(), Ok(()));
     }
 }

@@ -29,7 +29,7 @@ pub struct Callee {
     invite: Box<Message>,
     invite_flow: Flow,
     /// The last response to the INVITE, for its retransmissions.
-    said: Option<bytes::Bytes>,
+    last_response: Option<bytes::Bytes>,
     cancelled: bool,
     /// The caller's SDP offer; media starts with the ACK.
     offer: Option<Audio>,
@@ -114,8 +114,8 @@ impl Callee {
             flow,
         };
         let mut session = Session::new(local, call, dialog, audio, manners);
-        (session.challenges_bye, session.challenges_reinvite) =
-            (plan.challenges_bye, plan.challenges_reinvite);
+        session.challenges_bye = plan.challenges_bye;
+        session.challenges_reinvite = plan.challenges_reinvite;
         Callee {
             session,
             plan,
@@ -123,7 +123,7 @@ impl Callee {
             timers: Timers::default(),
             invite,
             invite_flow: flow,
-            said: None,
+            last_response: None,
             cancelled: false,
             offer: None,
             lines,
@@ -163,12 +163,13 @@ impl Callee {
     }
 
     fn start(&mut self, now: Instant) {
-        self.session.tell(Event::Offered);
+        self.session.emit(Event::Offered);
         if let Err(violation) = self.invite.check(self.session.local.transport.is_stream()) {
-            self.session.broke(violation);
+            self.session.note_violation(violation);
         }
         if self.invite.contact.is_none() {
-            self.session.broke(Violation::Missing { header: "Contact" });
+            self.session
+                .note_violation(Violation::Missing { header: "Contact" });
         }
         if let Some(lines) = self.session.challenge(&self.invite) {
             self.challenged = true;
@@ -176,12 +177,12 @@ impl Callee {
             return self.refuse(now, 401);
         }
         self.offer = self.session.read_offer(&self.invite);
-        self.session.theirs = self.offer.clone();
+        self.session.remote_audio = self.offer.clone();
         self.invite.body = Vec::new();
         let is_slow = self.plan.manners.has(Manner::Slow);
         if self.plan.ring_after >= QUICK && !is_slow {
             // RFC 3261 §8.2.6.1: a 100 where the answer takes longer than 200 ms.
-            self.say(100, None);
+            self.respond_to_invite(100, None);
         }
         self.timers.set(
             Timer::Ring,
@@ -191,8 +192,8 @@ impl Callee {
     }
 
     /// Sends a response to the INVITE.
-    fn say(&mut self, status: u16, sdp: Option<&[u8]>) -> bytes::Bytes {
-        let moved = self.moved().filter(|_| status == MOVED);
+    fn respond_to_invite(&mut self, status: u16, sdp: Option<&[u8]>) -> bytes::Bytes {
+        let moved = if status == MOVED { self.moved() } else { None };
         let ours = (101..300)
             .contains(&status)
             .then_some(self.session.dialog.contact.as_str());
@@ -210,7 +211,7 @@ impl Callee {
             sdp,
             lines,
         );
-        self.said = Some(bytes.clone());
+        self.last_response = Some(bytes.clone());
         self.session.outputs.push_back(Output::Send {
             flow: self.invite_flow,
             bytes: bytes.clone(),
@@ -234,7 +235,7 @@ impl Callee {
         // RFC 3261 §13.2.1: an offer may not stand in a response that can be lost.
         let plain = manners.has(Manner::PlainAnswer) && self.offer.is_some();
         if !reliable && !plain {
-            self.say(180, None);
+            self.respond_to_invite(180, None);
             return;
         }
         if reliable && self.is_updating() {
@@ -249,15 +250,16 @@ impl Callee {
         };
         self.described = true;
         if !reliable {
-            self.say(183, Some(&sdp));
+            self.respond_to_invite(183, Some(&sdp));
             return;
         }
         let rseq = 1 + self.session.call.number;
         let recorded = self.lines.clone();
         self.lines = format!("{recorded}Require: 100rel\r\nRSeq: {rseq}\r\n");
-        let bytes = self.say(183, Some(&sdp));
+        let bytes = self.respond_to_invite(183, Some(&sdp));
         self.lines = recorded;
-        let (numbers, sent) = ((rseq, self.invite.cseq.0), (bytes, self.invite_flow));
+        let numbers = (rseq, self.invite.cseq.0);
+        let sent = (bytes, self.invite_flow);
         self.session.early = Some(Reliable::sent(
             now,
             &self.session,
@@ -292,7 +294,7 @@ impl Callee {
             return Some(self.session.description());
         };
         let Some(answer) = offer.answer(self.session.audio.address) else {
-            self.session.broke(Violation::NoCodec);
+            self.session.note_violation(Violation::NoCodec);
             self.refuse(now, 488);
             return None;
         };
@@ -318,17 +320,17 @@ impl Callee {
             Some(sdp)
         };
         if self.plan.manners.has(Manner::Contact) {
-            self.session.move_on();
+            self.session.change_contact();
         }
-        self.say(200, sdp.as_deref());
+        self.respond_to_invite(200, sdp.as_deref());
         self.state = State::Answered;
         self.await_ack(now, 200);
     }
 
     fn refuse(&mut self, now: Instant, status: u16) {
         self.timers.clear_all();
-        self.say(status, None);
-        self.session.tell(Event::Refused);
+        self.respond_to_invite(status, None);
+        self.session.emit(Event::Refused);
         self.state = State::Refused;
         self.await_ack(now, status);
     }
@@ -341,7 +343,10 @@ impl Callee {
         let turn = uri
             .split_once(";turn=")
             .map_or(0, |(_, turn)| turn.parse().unwrap_or(0));
-        let moved = self.plan.redirect.as_ref().filter(|_| turn < TURNS_MAX)?;
+        if turn >= TURNS_MAX {
+            return None;
+        }
+        let moved = self.plan.redirect.as_ref()?;
         let turn = (turn + 1).to_string();
         Some(
             moved
@@ -352,10 +357,12 @@ impl Callee {
     }
 
     fn await_ack(&mut self, now: Instant, status: u16) {
-        let Some(bytes) = self.said.clone() else {
+        let Some(bytes) = self.last_response.clone() else {
             return;
         };
-        let (local, cseq, flow) = (&self.session.local, self.invite.cseq.0, self.invite_flow);
+        let local = &self.session.local;
+        let cseq = self.invite.cseq.0;
+        let flow = self.invite_flow;
         self.session.answer = Some(Pending::response(now, local, status, cseq, bytes, flow));
     }
 
@@ -372,13 +379,14 @@ impl Callee {
             .as_mut()
             .filter(|beside| beside.is_asked(message))
         {
-            let said = beside.hear(message, flow);
-            return self.session.outputs.extend(said);
+            let output = beside.on_request(message, flow);
+            return self.session.outputs.extend(output);
         }
         if *method == Method::Invite && message.branch == self.invite.branch {
             // A retransmission over another connection means that the first one is lost.
-            (self.invite_flow, self.session.dialog.flow) = (flow, flow);
-            if let Some(bytes) = self.said.clone() {
+            self.invite_flow = flow;
+            self.session.dialog.flow = flow;
+            if let Some(bytes) = self.last_response.clone() {
                 self.session.outputs.push_back(Output::Send { flow, bytes });
             }
             return;
@@ -395,7 +403,7 @@ impl Callee {
             return;
         }
         if message.cseq.0 != self.invite.cseq.0 {
-            self.session.broke(Violation::CSeqMismatch);
+            self.session.note_violation(Violation::CSeqMismatch);
         }
         self.session.respond(message, flow, 200, None);
         // RFC 3261 §9.2: no effect once a final response is sent.
@@ -414,10 +422,10 @@ impl Callee {
     /// The ACK of a refusal is part of the INVITE's transaction (§17.2.1): same branch.
     fn on_refusal_ack(&mut self, now: Instant, message: &Message) {
         if message.branch != self.invite.branch {
-            self.session.broke(Violation::Branch);
+            self.session.note_violation(Violation::Branch);
         }
         if message.cseq.0 != self.invite.cseq.0 {
-            self.session.broke(Violation::CSeqMismatch);
+            self.session.note_violation(Violation::CSeqMismatch);
         }
         let outcome = match (self.cancelled, self.challenged) {
             (true, _) => Outcome::Cancelled,
@@ -432,7 +440,7 @@ impl Callee {
             (State::Ended, _) | (_, Happened::Nothing) => {}
             (State::Answered, Happened::Acknowledged) => {
                 self.state = State::Up;
-                self.session.tell(Event::Answered);
+                self.session.emit(Event::Answered);
                 self.session.begin_media();
                 if self.beside.is_some() {
                     self.timers.set(Timer::Beside, now + BESIDE_AFTER);
@@ -448,7 +456,7 @@ impl Callee {
                 self.timers.set(Timer::Update, now + UPDATE_AGAIN)
             }
             (State::Ringing, Happened::Updated(status @ 300..)) => {
-                self.session.broke(Violation::UnexpectedResponse {
+                self.session.note_violation(Violation::UnexpectedResponse {
                     status,
                     method: "UPDATE",
                 });
@@ -476,12 +484,12 @@ impl Callee {
             (State::Ending, Happened::ByeReceived) => {}
             (State::Ringing | State::Refused, Happened::ByeReceived) => {
                 self.session
-                    .broke(Violation::UnexpectedRequest { method: "BYE" });
+                    .note_violation(Violation::UnexpectedRequest { method: "BYE" });
             }
             (_, Happened::ByeAnswered(status)) => {
                 // 481: the far side's BYE crossed ours and ended the dialog first.
                 if !(200..300).contains(&status) && status != 481 {
-                    self.session.broke(Violation::UnexpectedResponse {
+                    self.session.note_violation(Violation::UnexpectedResponse {
                         status,
                         method: "BYE",
                     });
@@ -489,7 +497,8 @@ impl Callee {
                 self.end(now, Outcome::Completed);
             }
             (State::Ringing, Happened::Unanswered(Method::Prack)) => {
-                self.session.broke(Violation::Missing { header: "PRACK" });
+                self.session
+                    .note_violation(Violation::Missing { header: "PRACK" });
                 self.refuse(now, 504);
             }
             (_, Happened::Unanswered(Method::Prack)) => {}
@@ -557,7 +566,9 @@ impl Callee {
             u64::from(self.session.call.number) + 1,
             self.session.sdp_version + 1,
         );
-        let (local, cseq, flow) = (&self.session.local, self.invite.cseq.0, self.invite_flow);
+        let local = &self.session.local;
+        let cseq = self.invite.cseq.0;
+        let flow = self.invite_flow;
         let pending = |bytes| Pending::response(now, local, 200, cseq, bytes, flow);
         let output = beside.answer(&self.invite, (&sdp, &self.lines), pending);
         self.session.outputs.push_back(output);
@@ -572,14 +583,14 @@ impl Callee {
         self.timers.set(Timer::Linger, now + LINGER);
         self.session.close();
         if let Some(Err(violation)) = self.beside.as_ref().map(Beside::check) {
-            self.session.broke(violation);
+            self.session.note_violation(violation);
         }
         let outcome = self
             .session
             .violation
             .take()
             .map_or(outcome, Outcome::Broken);
-        self.session.tell(Event::Ended(outcome));
+        self.session.emit(Event::Ended(outcome));
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use machine::{Instant, Machine, Timers};
 
 use crate::digest::is_stale;
-use crate::early::Heard;
+use crate::early::EarlyDialogs;
 use crate::local::{CallRef, Event, Flow, Local, Output};
 use crate::manners::Manner;
 use crate::message::{Message, Method};
@@ -73,7 +73,7 @@ pub struct Caller {
     invite_branch: String,
     invite_cseq: u32,
     /// The early dialogs of the INVITE.
-    heard: Heard,
+    early_dialogs: EarlyDialogs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,7 +139,7 @@ impl Caller {
             progressed: false,
             invite_branch: String::new(),
             invite_cseq: 1,
-            heard: Heard::default(),
+            early_dialogs: EarlyDialogs::default(),
         }
     }
 
@@ -170,7 +170,8 @@ impl Caller {
 
     /// Sends the INVITE, perhaps with credentials.
     fn invite(&mut self, now: Instant, credentials: Option<&str>) {
-        let (branch, cseq) = (self.session.next_branch(), self.session.dialog.cseq);
+        let branch = self.session.next_branch();
+        let cseq = self.session.dialog.cseq;
         let manners = self.plan.manners;
         let sdp = (!manners.has(Manner::LateOffer)).then(|| self.session.description());
         let mut lines = self.session.local.lines.to_vec();
@@ -211,13 +212,14 @@ impl Caller {
 
     /// Resends the INVITE with credentials if the first one was challenged (RFC 3261 §22.2), or a later one only had a
     /// stale nonce (RFC 7616 §3.3).
-    fn proves(&mut self, now: Instant, refusal: &Message) -> bool {
+    fn retry_with_credentials(&mut self, now: Instant, refusal: &Message) -> bool {
         let invites_max = if is_stale(refusal) { INVITES_MAX } else { 2 };
         if self.state != State::Calling || self.invite_cseq >= invites_max {
             return false;
         }
         let account = self.session.local.account.as_ref();
-        let line = account.and_then(|it| it.answer(refusal, Method::Invite, &self.destination.uri));
+        let line = account
+            .and_then(|account| account.answer(refusal, Method::Invite, &self.destination.uri));
         let Some(line) = line else { return false };
         self.session.dialog.cseq += 1;
         self.invite(now, Some(&line));
@@ -235,7 +237,7 @@ impl Caller {
                 _ => self.on_invite_response(now, message, status, flow),
             },
             Some(status) => {
-                if let Some(prack) = self.heard.answered(message) {
+                if let Some(prack) = self.early_dialogs.answered(message) {
                     return self.on_prack_response(message, &prack, status);
                 }
                 let happened = self.session.on_response(message);
@@ -254,7 +256,7 @@ impl Caller {
         if let Some(invite) = &self.invite
             && let Err(violation) = self.session.check_response(message, invite)
         {
-            self.session.broke(violation);
+            self.session.note_violation(violation);
         }
         match status {
             0..=199 => self.on_provisional(now, message, status),
@@ -265,7 +267,7 @@ impl Caller {
             _ => {
                 self.invite = None;
                 self.refused(message);
-                if self.proves(now, message) {
+                if self.retry_with_credentials(now, message) {
                     return;
                 }
                 match self.state {
@@ -284,7 +286,8 @@ impl Caller {
         if status > 100 {
             // RFC 3261 §12.1.1: a provisional response that makes a dialog carries Contact.
             if message.contact.is_none() {
-                self.session.broke(Violation::Missing { header: "Contact" });
+                self.session
+                    .note_violation(Violation::Missing { header: "Contact" });
             }
             if !self.session.tags.contains(&message.to_tag) {
                 self.session.tags.push(message.to_tag.clone());
@@ -307,9 +310,9 @@ impl Caller {
     /// A reliable provisional response is acknowledged, with our answer where it has the offer (RFC 3262 §4, §5).
     fn acknowledge_early(&mut self, now: Instant, message: &Message, rseq: u32) {
         if !self.plan.manners.has(Manner::Reliable) {
-            return self.session.broke(Violation::Require);
+            return self.session.note_violation(Violation::Require);
         }
-        if !self.heard.is_next(message, rseq) {
+        if !self.early_dialogs.is_next(message, rseq) {
             return;
         }
         self.session.join(message);
@@ -323,7 +326,8 @@ impl Caller {
         };
         let session = &mut self.session;
         session.dialog.cseq += 1;
-        let (branch, cseq) = (session.next_branch(), session.dialog.cseq);
+        let branch = session.next_branch();
+        let cseq = session.dialog.cseq;
         let rack = format!("RAck: {rseq} {} INVITE", self.invite_cseq);
         let bytes = session.write(Method::Prack, &branch, cseq, answer.as_deref(), &rack);
         let flow = session.next_hop();
@@ -337,16 +341,16 @@ impl Caller {
             flow,
         );
         session.outputs.push_back(prack.send());
-        self.heard.asks(prack);
+        self.early_dialogs.asks(prack);
     }
 
     fn on_prack_response(&mut self, message: &Message, prack: &Pending, status: u16) {
         if let Err(violation) = self.session.check_response(message, prack) {
-            self.session.broke(violation);
+            self.session.note_violation(violation);
         }
         // 481 is valid if the final response was already sent and the PRACK is no longer awaited.
         if status >= 300 && status != 481 {
-            self.session.broke(Violation::UnexpectedResponse {
+            self.session.note_violation(Violation::UnexpectedResponse {
                 status,
                 method: "PRACK",
             });
@@ -355,7 +359,7 @@ impl Caller {
 
     /// Processes the SDP of the 2xx. Returns our answer if the 2xx carries the offer.
     fn agree(&mut self, message: &Message) -> Option<Vec<u8>> {
-        let described = self.heard.is_described(&message.to_tag);
+        let described = self.early_dialogs.is_described(&message.to_tag);
         match (
             self.plan.manners.has(Manner::LateOffer) && !described,
             message.body.is_empty(),
@@ -363,7 +367,7 @@ impl Caller {
             (true, _) => {
                 let answer = self.session.answer_to(message);
                 if answer.is_none() {
-                    self.session.broke(Violation::NoSdp);
+                    self.session.note_violation(Violation::NoSdp);
                 }
                 return answer;
             }
@@ -379,7 +383,8 @@ impl Caller {
         self.session.join(message);
         self.session.dialog.flow = flow;
         if message.contact.is_none() {
-            self.session.broke(Violation::Missing { header: "Contact" });
+            self.session
+                .note_violation(Violation::Missing { header: "Contact" });
         }
         // A cancelled call needs no session, but an offer must still be answered (§13.2.2.4).
         let agrees = self.state != State::Cancelling || self.plan.manners.has(Manner::LateOffer);
@@ -394,7 +399,7 @@ impl Caller {
         }
         self.session.begin_media();
         self.state = State::Up;
-        self.session.tell(Event::Answered);
+        self.session.emit(Event::Answered);
         let grace = if self.plan.waits_for_bye {
             BYE_GRACE
         } else {
@@ -412,7 +417,7 @@ impl Caller {
             self.refused(message);
         } else if status >= 200 {
             if message.to_tag != self.session.dialog.remote_tag {
-                self.session.broke(Violation::SecondAnswer);
+                self.session.note_violation(Violation::SecondAnswer);
             }
             self.send_ack(None);
         }
@@ -425,7 +430,9 @@ impl Caller {
     }
 
     fn refused(&mut self, message: &Message) {
-        let (uri, branch, cseq) = (&self.destination.uri, &self.invite_branch, self.invite_cseq);
+        let uri = &self.destination.uri;
+        let branch = &self.invite_branch;
+        let cseq = self.invite_cseq;
         self.session.acknowledge_refusal(
             uri,
             &message.to,
@@ -474,11 +481,11 @@ impl Caller {
             return;
         };
         if let Err(violation) = self.session.check_response(message, &cancel) {
-            self.session.broke(violation);
+            self.session.note_violation(violation);
         }
         // 481 where the final answer was already on its way (§9.2).
         if status != 200 && status != 481 {
-            self.session.broke(Violation::UnexpectedResponse {
+            self.session.note_violation(Violation::UnexpectedResponse {
                 status,
                 method: "CANCEL",
             });
@@ -530,14 +537,14 @@ impl Caller {
             (State::Ending | State::Cancelling, Happened::ByeReceived) => {}
             (State::Calling, Happened::ByeReceived) => {
                 self.session
-                    .broke(Violation::UnexpectedRequest { method: "BYE" });
+                    .note_violation(Violation::UnexpectedRequest { method: "BYE" });
             }
             (state, Happened::ByeAnswered(status)) => {
                 // 481 is right if the dialog ended first, by the far side's BYE or by our own 481.
                 let may_have_ended = self.plan.allows_bye || self.session.denied_dialog;
                 let expected = (200..300).contains(&status) || (status == 481 && may_have_ended);
                 if !expected {
-                    self.session.broke(Violation::UnexpectedResponse {
+                    self.session.note_violation(Violation::UnexpectedResponse {
                         status,
                         method: "BYE",
                     });
@@ -608,7 +615,7 @@ impl Caller {
     fn change(&mut self, now: Instant) {
         let manners = self.plan.manners;
         if manners.has(Manner::Contact) {
-            self.session.move_on();
+            self.session.change_contact();
         }
         if manners.has(Manner::Streams) {
             self.session.add_stream();
@@ -627,7 +634,7 @@ impl Caller {
     fn progress(&mut self, now: Instant) {
         if !std::mem::replace(&mut self.progressed, true) {
             self.session
-                .tell(Event::Progress(now.since(self.scheduled)));
+                .emit(Event::Progress(now.since(self.scheduled)));
         }
     }
 
@@ -646,7 +653,7 @@ impl Caller {
             .violation
             .take()
             .map_or(outcome, Outcome::Broken);
-        self.session.tell(Event::Ended(outcome));
+        self.session.emit(Event::Ended(outcome));
     }
 }
 
@@ -673,7 +680,10 @@ impl Machine for Caller {
         if tick(&mut self.cancel, now, call, &mut self.session.outputs) {
             self.end(now, Outcome::TimedOut("answer to CANCEL"));
         }
-        if self.heard.tick(now, call, &mut self.session.outputs) {
+        if self
+            .early_dialogs
+            .tick(now, call, &mut self.session.outputs)
+        {
             self.end(now, Outcome::TimedOut("answer to PRACK"));
         }
         let happened = self.session.tick(now);
@@ -689,7 +699,11 @@ impl Machine for Caller {
 
     fn poll_timeout(&self) -> Option<Instant> {
         let next = |pending: &Option<Pending>| pending.as_ref().and_then(Pending::next);
-        let ours = [next(&self.invite), next(&self.cancel), self.heard.next()];
+        let ours = [
+            next(&self.invite),
+            next(&self.cancel),
+            self.early_dialogs.next(),
+        ];
         earliest([earliest(ours), self.session.next(), self.timers.next()])
     }
 }

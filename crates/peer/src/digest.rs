@@ -164,8 +164,8 @@ fn field<'a>(claim: &'a str, name: &str) -> Option<&'a str> {
         character == ',' && !is_quoted
     });
     let found = fields
-        .filter_map(|it| it.trim().split_once('='))
-        .find(|(it, _)| it.eq_ignore_ascii_case(name));
+        .filter_map(|field| field.trim().split_once('='))
+        .find(|(key, _)| key.eq_ignore_ascii_case(name));
     found.map(|(_, value)| value.trim_matches('"'))
 }
 
@@ -174,8 +174,8 @@ pub(crate) fn is_stale(refusal: &Message) -> bool {
     refusal
         .challenges
         .iter()
-        .filter_map(|it| field(it, "stale"))
-        .any(|it| it.eq_ignore_ascii_case("true"))
+        .filter_map(|challenge| field(challenge, "stale"))
+        .any(|stale| stale.eq_ignore_ascii_case("true"))
 }
 
 #[cfg(test)]
@@ -192,7 +192,7 @@ mod tests {
 
     /// The hashes follow RFC 2617 §3.2.2 and were computed with md5sum.
     #[test]
-    fn the_right_proof_is_taken_and_another_realm_is_none() {
+    fn valid_credentials_are_accepted_and_another_realm_counts_as_none() {
         let guard = Guard {
             realm: "r".into(),
             username: "u".into(),
@@ -219,7 +219,7 @@ mod tests {
 
     /// The expected response follows RFC 2617 §3.2.2 and was computed with md5sum.
     #[test]
-    fn a_challenge_is_answered_as_its_guard_wants_it() {
+    fn the_response_to_a_challenge_passes_its_check() {
         let refusal = |status: &str, challenge: &str| {
             let text = format!(
                 "SIP/2.0 {status}\r\nVia: SIP/2.0/UDP 192.0.2.9;branch=z9hG4bKx\r\nFrom: <sip:b@x>;tag=c\r\n\

@@ -76,7 +76,7 @@ impl Session {
             .as_ref()
             .filter(|early| request.rack == Some((early.rseq, early.cseq)));
         let Some(offers) = named.map(|early| early.offers) else {
-            self.broke(Violation::UnexpectedRequest { method: "PRACK" });
+            self.note_violation(Violation::UnexpectedRequest { method: "PRACK" });
             self.respond(request, flow, 481, None);
             return Happened::Nothing;
         };
@@ -102,7 +102,7 @@ impl Session {
 
 /// The early dialogs of a caller's INVITE, by To tag.
 #[derive(Debug, Default)]
-pub(crate) struct Heard {
+pub(crate) struct EarlyDialogs {
     dialogs: BTreeMap<String, Early>,
     /// Our PRACKs that await a response.
     pracks: Vec<Pending>,
@@ -115,7 +115,7 @@ struct Early {
     described: bool,
 }
 
-impl Heard {
+impl EarlyDialogs {
     /// Whether a reliable response is the next one of its dialog (RFC 3262 §4).
     pub(crate) fn is_next(&mut self, response: &Message, rseq: u32) -> bool {
         let early = self.dialogs.entry(response.to_tag.clone()).or_default();

@@ -32,7 +32,7 @@ pub struct Endpoint {
     network: Arc<dyn Network>,
     datagrams: Option<Arc<dyn Datagrams>>,
     /// Additional listening sockets.
-    doors: Vec<Arc<dyn Datagrams>>,
+    extra_listeners: Vec<Arc<dyn Datagrams>>,
     /// The sending socket, if it differs from the listening one.
     source: Option<Arc<dyn Datagrams>>,
     batch: Batch,
@@ -67,8 +67,10 @@ impl Endpoint {
         address: SocketAddr,
         agent: Agent,
     ) -> io::Result<Endpoint> {
-        let (mut datagrams, mut listener) = (None, None);
-        let (mut doors, mut source) = (Vec::new(), None);
+        let mut datagrams = None;
+        let mut listener = None;
+        let mut extra_listeners = Vec::new();
+        let mut source = None;
         match transport {
             Transport::Udp => {
                 let local = agent.local();
@@ -77,8 +79,8 @@ impl Endpoint {
                     .source
                     .map(|source| world.network.bind(source))
                     .transpose()?;
-                for door in &local.doors {
-                    doors.push(world.network.bind(*door)?);
+                for extra in &local.extra_listeners {
+                    extra_listeners.push(world.network.bind(*extra)?);
                 }
             }
             Transport::Tcp | Transport::Tls => listener = Some(world.network.listen(address)?),
@@ -88,7 +90,7 @@ impl Endpoint {
             address,
             network: world.network.clone(),
             datagrams,
-            doors,
+            extra_listeners,
             source,
             batch: Batch::default(),
             outgoing: Vec::new(),
@@ -179,7 +181,7 @@ impl Endpoint {
         if let Some(source) = &self.source {
             while source.poll_recv(cx, &mut self.batch).is_ready() {}
         }
-        for datagrams in self.datagrams.iter().chain(&self.doors) {
+        for datagrams in self.datagrams.iter().chain(&self.extra_listeners) {
             self.batch.clear();
             if let Poll::Ready(result) = datagrams.poll_recv(cx, &mut self.batch) {
                 result?;
@@ -341,7 +343,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_whose_stream_is_gone_finds_its_way() {
+    fn a_message_is_delivered_after_its_stream_has_closed() {
         let bye = b"BYE sip:192.0.2.7:5070;transport=tcp SIP/2.0\r\nVia: SIP/2.0/TCP 192.0.2.1:5060\r\n\r\n";
         assert_eq!(next_hop(bye), "192.0.2.7:5070".parse().ok());
         let ok = b"SIP/2.0 200 OK\r\nVia: SIP/2.0/TCP 192.0.2.1:5060;branch=z9hG4bKa\r\n\r\n";

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_ends_where_content_length_says() {
+    fn content_length_delimits_a_message() {
         let message = b"\r\n\r\nSIP/2.0 200 OK\r\nContent-Length: 3\r\n\r\nabcNEXT";
         assert_eq!(first_message(message), Some(message.len() - 4));
         assert_eq!(first_message(&message[..message.len() - 5]), None);

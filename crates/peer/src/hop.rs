@@ -130,8 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_goes_to_the_port_of_its_via_unless_the_sender_asks_for_the_one_that_it_came_from()
-    {
+    fn a_response_goes_to_the_via_port_unless_rport_is_requested() {
         let source = "192.0.2.7:40000".parse().expect("literal");
         let check =
             |via: &str, expected: &str| assert_eq!(of_response(via, source), at(expected), "{via}");

@@ -148,7 +148,7 @@ pub struct Local {
     /// side's route set. The proxies share our address.
     pub record_routes: Vec<String>,
     /// Additional listening addresses: those of the simulated proxies and of our second Contact.
-    pub doors: Vec<SocketAddr>,
+    pub extra_listeners: Vec<SocketAddr>,
     /// Whether empty lines go before our messages.
     pub pings: bool,
     /// The account that we accept, if we challenge requests.
@@ -177,7 +177,7 @@ impl Local {
             run,
             retransmit,
             record_routes: Vec::new(),
-            doors: Vec::new(),
+            extra_listeners: Vec::new(),
             pings: false,
             guard: None,
             account: None,
@@ -243,7 +243,10 @@ impl Local {
 
     /// The Contact URI of this user at our last additional address, if there is one.
     pub(crate) fn second_contact(&self, user: &str) -> String {
-        self.contact_at(user, self.doors.last().copied().unwrap_or(self.address))
+        self.contact_at(
+            user,
+            self.extra_listeners.last().copied().unwrap_or(self.address),
+        )
     }
 
     fn contact_at(&self, user: &str, address: SocketAddr) -> String {
@@ -270,7 +273,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn our_names_lead_back_to_the_call_and_foreign_ones_do_not() {
+    fn only_our_tags_and_branches_identify_a_call() {
         let local = Local::new(
             Transport::Udp,
             "127.0.0.1:5070".parse().expect("literal"),
@@ -288,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_come_out_of_uris() {
+    fn addresses_are_parsed_from_uris() {
         let check = |uri: &str, expected: Option<&str>| {
             assert_eq!(
                 address_of(uri),

@@ -188,8 +188,9 @@ mod tests {
     }
 
     #[test]
-    fn calls_draw_of_the_manners_of_their_peer_and_the_polite_draw_nothing() {
-        let (mut rng, mut other) = (Rng::from_u64(7), Rng::from_u64(7));
+    fn calls_draw_from_their_peers_manners_and_an_empty_set_draws_nothing() {
+        let mut rng = Rng::from_u64(7);
+        let mut other = Rng::from_u64(7);
         assert_eq!(Manners::default().draw(&mut rng), Manners::default());
         assert_eq!(rng.next_u64(), other.next_u64());
         let all = Manners::of([Fork, Route]);

@@ -364,7 +364,8 @@ fn lists_reliable(list: &str) -> bool {
 /// `RSeq CSeq INVITE`.
 fn read_rack(value: &str) -> Option<(u32, u32)> {
     let mut words = value.split_whitespace();
-    let (rseq, cseq) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+    let rseq = words.next()?.parse().ok()?;
+    let cseq = words.next()?.parse().ok()?;
     (words.next() == Some("INVITE")).then_some((rseq, cseq))
 }
 
@@ -384,7 +385,9 @@ pub fn uri_of(value: &str) -> &str {
 
 /// Splits a comma list; commas inside quotes or angle brackets do not count.
 fn split_commas(value: &str) -> impl Iterator<Item = &str> {
-    let (mut quoted, mut angled, mut escaped) = (false, false, false);
+    let mut quoted = false;
+    let mut angled = false;
+    let mut escaped = false;
     value
         .split(move |c: char| {
             let split = c == ',' && !quoted && !angled;
@@ -473,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn uris_and_lists_come_apart_at_the_right_places() {
+    fn uris_and_lists_are_split_at_the_right_places() {
         assert_eq!(uri_of("\"A\" <sip:a@b;lr>;expires=3"), "sip:a@b;lr");
         assert_eq!(uri_of("sip:a@b;expires=3"), "sip:a@b");
         let parts: Vec<&str> = split_commas("<sip:a,b@c;lr>, \"x, \\\" y\" <sip:d>").collect();

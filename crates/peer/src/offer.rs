@@ -18,7 +18,8 @@ impl Session {
         if self.sdp_version == 0 || !(self.up && self.manners.has(Manner::SameVersion)) {
             self.sdp_version += 1;
         }
-        let (session, version) = (u64::from(self.call.number) + 1, self.sdp_version);
+        let session = u64::from(self.call.number) + 1;
+        let version = self.sdp_version;
         if self.manners.has(Manner::Lines) {
             self.audio.write_disorderly(session, version)
         } else {
@@ -27,34 +28,37 @@ impl Session {
     }
 
     /// Stores the far side's SDP; our media follows it once the call is answered.
-    pub(crate) fn learn(&mut self, theirs: Audio) {
+    pub(crate) fn learn(&mut self, remote_audio: Audio) {
         if self.up {
-            self.follow_media(&theirs);
+            self.follow_media(&remote_audio);
         }
-        self.theirs = Some(theirs);
+        self.remote_audio = Some(remote_audio);
     }
 
     /// The call is answered: media begins.
     pub(crate) fn begin_media(&mut self) {
         self.up = true;
-        if let Some(theirs) = self.theirs.clone() {
-            self.follow_media(&theirs);
+        if let Some(remote_audio) = self.remote_audio.clone() {
+            self.follow_media(&remote_audio);
         }
     }
 
     /// Starts, redirects or pauses our media according to the far side's SDP.
-    fn follow_media(&mut self, theirs: &Audio) {
+    fn follow_media(&mut self, remote_audio: &Audio) {
         let call = self.call;
-        let payload = theirs
+        let payload = remote_audio
             .payloads
             .iter()
             .copied()
-            .find(|payload| Some(*payload) != theirs.events);
-        let both_ways = theirs.direction.is_both_ways() && self.audio.direction.is_both_ways();
+            .find(|payload| Some(*payload) != remote_audio.events);
+        let both_ways =
+            remote_audio.direction.is_both_ways() && self.audio.direction.is_both_ways();
         let both_ways = both_ways && self.audio.is_reachable();
-        match (theirs.direction, payload) {
-            (Direction::SendRecv | Direction::RecvOnly, Some(payload)) if theirs.is_reachable() => {
-                let remote = theirs.address;
+        match (remote_audio.direction, payload) {
+            (Direction::SendRecv | Direction::RecvOnly, Some(payload))
+                if remote_audio.is_reachable() =>
+            {
+                let remote = remote_audio.address;
                 self.outputs.push_back(Output::StartMedia {
                     call,
                     remote,
@@ -93,17 +97,17 @@ impl Session {
             .get(..15)
             .is_some_and(|kind| kind.eq_ignore_ascii_case("application/sdp"))
         {
-            self.broke(Violation::ContentType);
+            self.note_violation(Violation::ContentType);
             return None;
         }
         // A peer that writes SDP lines out of order also accepts them out of order.
         if !self.manners.has(Manner::Lines) && !is_orderly(&message.body) {
-            self.broke(Violation::Lines);
+            self.note_violation(Violation::Lines);
         }
         let audio = Audio::read(&message.body);
         match &audio {
-            None => self.broke(Violation::NoAudio),
-            Some(audio) if audio.others.len() < others => self.broke(Violation::Streams),
+            None => self.note_violation(Violation::NoAudio),
+            Some(audio) if audio.others.len() < others => self.note_violation(Violation::Streams),
             Some(_) => {}
         }
         audio
@@ -116,28 +120,28 @@ impl Session {
             return;
         }
         match self.read_answer(message) {
-            Some(theirs) if theirs.has_codec() => {
+            Some(remote_audio) if remote_audio.has_codec() => {
                 self.settle();
-                self.learn(theirs);
+                self.learn(remote_audio);
             }
-            Some(_) => self.broke(Violation::NoCodec),
-            None => self.broke(Violation::NoSdp),
+            Some(_) => self.note_violation(Violation::NoCodec),
+            None => self.note_violation(Violation::NoSdp),
         }
     }
 
     /// Our answer to the offer in a request, if there is one.
     pub(crate) fn answer_to(&mut self, request: &Message) -> Option<Vec<u8>> {
-        let theirs = self.read_offer(request)?;
-        match theirs.answer(self.audio.address) {
+        let remote_audio = self.read_offer(request)?;
+        match remote_audio.answer(self.audio.address) {
             Some(mut answer) => {
                 if self.held && answer.direction.is_both_ways() {
                     answer.direction = Direction::SendOnly;
                 }
                 self.audio = answer;
             }
-            None => self.broke(Violation::NoCodec),
+            None => self.note_violation(Violation::NoCodec),
         }
-        self.learn(theirs);
+        self.learn(remote_audio);
         Some(self.description())
     }
 

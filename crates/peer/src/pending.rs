@@ -93,7 +93,8 @@ impl Pending {
     /// request slows down to T2.
     pub(crate) fn provisional(&mut self) {
         if self.method == Method::Invite {
-            (self.resend_at, self.expires_at) = (None, None);
+            self.resend_at = None;
+            self.expires_at = None;
         } else {
             self.interval = T2;
         }
@@ -102,7 +103,8 @@ impl Pending {
     /// Returns the action due at `now`. On `Resend` the next retransmission is already scheduled.
     pub(crate) fn due(&mut self, now: Instant) -> Due {
         if self.expires_at.is_some_and(|at| at <= now) {
-            (self.resend_at, self.expires_at) = (None, None);
+            self.resend_at = None;
+            self.expires_at = None;
             return Due::Expired;
         }
         match self.resend_at {

@@ -253,7 +253,8 @@ mod tests {
             contacts: vec!["<sip:{user}@192.0.2.9>".into()],
             ..Mix::default()
         };
-        let (mut rng, mut other) = (Rng::from_u64(7), Rng::from_u64(7));
+        let mut rng = Rng::from_u64(7);
+        let mut other = Rng::from_u64(7);
         assert_eq!(never.callee(&mut rng), Mix::default().callee(&mut other));
         assert_eq!(rng.next_u64(), other.next_u64());
         let lists = ["<sip:a@192.0.2.1>", "<sip:b@192.0.2.2>"].map(String::from);
@@ -285,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn who_challenges_does_so_once_and_nothing_is_drawn_where_nobody_does() {
+    fn a_peer_challenges_once_and_no_challenges_need_no_draw() {
         let mix = Mix {
             challenges: 1.0,
             challenges_reinvite: 1.0,
@@ -305,7 +306,8 @@ mod tests {
         );
         assert!(plans.iter().all(|plan| plan.challenges_reinvite));
         // A callee without challenges draws three fractions: refusals, glare, late answers.
-        let (mut rng, mut other) = (Rng::from_u64(7), Rng::from_u64(7));
+        let mut rng = Rng::from_u64(7);
+        let mut other = Rng::from_u64(7);
         assert_eq!(Mix::default().callee(&mut rng), CalleePlan::default());
         for _ in 0..3 {
             chance(&mut other, 0.0);

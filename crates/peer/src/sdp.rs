@@ -76,7 +76,8 @@ impl Audio {
     /// Reads the audio line of a session description; `None` where there is none.
     pub fn read(body: &[u8]) -> Option<Audio> {
         let text = std::str::from_utf8(body).ok()?;
-        let (mut session, mut media) = (None, None);
+        let mut session = None;
+        let mut media = None;
         let mut audio: Option<Audio> = None;
         let mut direction = Direction::SendRecv;
         let mut other = false;
@@ -87,12 +88,15 @@ impl Audio {
             match kind {
                 "m" if audio.is_some() => {
                     other = true;
-                    audio
-                        .iter_mut()
-                        .for_each(|audio| audio.others.push(value.to_owned()));
+                    if let Some(audio) = &mut audio {
+                        audio.others.push(value.to_owned());
+                    }
                 }
                 "m" => match read_media(value, direction) {
-                    Some(read) => (audio, other) = (Some(read), false),
+                    Some(read) => {
+                        audio = Some(read);
+                        other = false;
+                    }
                     None => other = true,
                 },
                 _ if other => {}
@@ -218,22 +222,22 @@ impl Audio {
 /// The media line that rejects this one: the same with port 0 (RFC 3264 §6).
 fn refused(line: &str) -> String {
     let mut words = line.splitn(3, ' ');
-    let (kind, rest) = (
-        words.next().unwrap_or_default(),
-        words.nth(1).unwrap_or_default(),
-    );
+    let kind = words.next().unwrap_or_default();
+    let rest = words.nth(1).unwrap_or_default();
     format!("{kind} 0 {rest}")
 }
 
 /// Whether the lines of a description stand in the order of RFC 8866 §5, within the session's and within each stream's.
 pub(crate) fn is_orderly(body: &[u8]) -> bool {
     let text = std::str::from_utf8(body).unwrap_or_default();
-    let (mut order, mut last) = ("vosiuepcbtrzka", 0);
+    let mut order = "vosiuepcbtrzka";
+    let mut last = 0;
     text.lines()
         .filter_map(|line| line.chars().next())
         .all(|kind| {
             if kind == 'm' {
-                (order, last) = ("micbka", 0);
+                order = "micbka";
+                last = 0;
             }
             let place = order.find(kind);
             // Repeat times follow each time, and other times may follow those.

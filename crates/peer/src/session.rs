@@ -98,7 +98,7 @@ pub(crate) struct Session {
     /// Our real RTP address, which may differ from the one in our SDP.
     pub(crate) receive_address: SocketAddr,
     /// The audio line of the far side's last SDP.
-    pub(crate) theirs: Option<Audio>,
+    pub(crate) remote_audio: Option<Audio>,
     /// The number of negotiated streams besides the audio.
     pub(crate) streams: usize,
     /// Whether media flows.
@@ -149,7 +149,7 @@ impl Session {
             over: false,
             denied_dialog: false,
             manners,
-            theirs: None,
+            remote_audio: None,
             streams: 0,
             up: false,
             held: false,
@@ -164,12 +164,12 @@ impl Session {
     }
 
     /// Notes the first rule that the far side broke; the call goes on, so that it ends in order.
-    pub(crate) fn broke(&mut self, violation: Violation) {
+    pub(crate) fn note_violation(&mut self, violation: Violation) {
         self.violation.get_or_insert(violation);
     }
 
     /// Queues an event.
-    pub(crate) fn tell(&mut self, event: Event) {
+    pub(crate) fn emit(&mut self, event: Event) {
         self.outputs.push_back(Output::Event {
             call: self.call,
             event,
@@ -185,7 +185,8 @@ impl Session {
     /// Sends a request inside the dialog.
     pub(crate) fn send_request(&mut self, now: Instant, method: Method) {
         self.dialog.cseq += 1;
-        let (branch, cseq) = (self.next_branch(), self.dialog.cseq);
+        let branch = self.next_branch();
+        let cseq = self.dialog.cseq;
         let offers = matches!(method, Method::Invite | Method::Update);
         let sdp = offers.then(|| self.description());
         self.agreed &= !offers;
@@ -223,7 +224,7 @@ impl Session {
     }
 
     /// Changes our Contact (§12.2).
-    pub(crate) fn move_on(&mut self) {
+    pub(crate) fn change_contact(&mut self) {
         let user = self
             .dialog
             .contact
@@ -375,13 +376,13 @@ impl Session {
             .cseq_remote
             .is_some_and(|last| request.cseq.0 <= last)
         {
-            self.broke(Violation::CSeqOrder);
+            self.note_violation(Violation::CSeqOrder);
             self.respond(request, flow, 500, None);
             return Happened::Nothing;
         }
         self.dialog.cseq_remote = Some(request.cseq.0);
         self.dialog.flow = flow;
-        if !self.is_proved(now, request, flow) {
+        if !self.check_credentials(now, request, flow) {
             return Happened::Nothing;
         }
         match method {
@@ -403,7 +404,7 @@ impl Session {
             Method::Prack if self.early.is_some() => return self.on_prack(request, flow),
             // Never offered, or not in Allow.
             Method::Prack | Method::Cancel | Method::Ack | Method::Register | Method::Other => {
-                self.broke(Violation::UnexpectedRequest {
+                self.note_violation(Violation::UnexpectedRequest {
                     method: method.as_str(),
                 });
                 self.respond(request, flow, 481, None);
@@ -435,10 +436,10 @@ impl Session {
             return Happened::Nothing;
         };
         if let Err(violation) = self.check_response(response, &pending) {
-            self.broke(violation);
+            self.note_violation(violation);
         }
         if response.to_tag != self.dialog.remote_tag {
-            self.broke(Violation::TagChanged { header: "To" });
+            self.note_violation(Violation::TagChanged { header: "To" });
         }
         match pending.method {
             Method::Invite => {}
@@ -455,18 +456,19 @@ impl Session {
             self.acknowledge(cseq, false, None);
             self.agreed = true;
             match self.read_answer(response) {
-                Some(theirs) => {
+                Some(remote_audio) => {
                     self.settle();
-                    self.learn(theirs);
+                    self.learn(remote_audio);
                 }
-                None => self.broke(Violation::NoSdp),
+                None => self.note_violation(Violation::NoSdp),
             }
         } else {
-            let (uri, to) = (self.dialog.target.clone(), response.to.clone());
+            let uri = self.dialog.target.clone();
+            let to = response.to.clone();
             self.acknowledge_refusal(&uri, &to, &pending.branch, cseq, pending.flow, true);
             // RFC 3261 §14.1: 491 is glare; anything else refuses a refresh that changes nothing.
             if status != 491 {
-                self.broke(Violation::UnexpectedResponse {
+                self.note_violation(Violation::UnexpectedResponse {
                     status,
                     method: "INVITE",
                 });
@@ -536,7 +538,7 @@ impl Session {
         self.check_request(request);
         // RFC 3261 §22.1: an ACK has the credentials of its INVITE.
         if self.proved == Some(request.cseq.0) && request.credentials.is_none() {
-            self.broke(Violation::Credentials("the ACK has none"));
+            self.note_violation(Violation::Credentials("the ACK has none"));
         }
         if std::mem::take(&mut self.offered_late) {
             self.take_answer(request);
@@ -545,7 +547,7 @@ impl Session {
     }
 
     /// Whether a request has the required credentials, if any. Otherwise responds with 401.
-    fn is_proved(&mut self, now: Instant, request: &Message, flow: Flow) -> bool {
+    fn check_credentials(&mut self, now: Instant, request: &Message, flow: Flow) -> bool {
         let Some(lines) = self.challenge(request) else {
             return true;
         };
@@ -565,11 +567,10 @@ impl Session {
 
     /// The challenge for a request that lacks valid credentials, if one is needed (RFC 3261 §22.2).
     pub(crate) fn challenge(&mut self, request: &Message) -> Option<String> {
-        let guard = self
-            .local
-            .guard
-            .as_ref()
-            .filter(|_| self.manners.has(Manner::Challenge))?;
+        if !self.manners.has(Manner::Challenge) {
+            return None;
+        }
+        let guard = self.local.guard.as_ref()?;
         let proof = guard.check(request);
         if let Ok(Some(proof)) = &proof {
             let before = self
@@ -582,14 +583,14 @@ impl Session {
                 .or(self.proved);
             self.proof = Some(proof.clone());
             if again {
-                self.broke(Violation::Credentials("their count comes again"));
+                self.note_violation(Violation::Credentials("their count comes again"));
             }
             return None;
         }
         self.challenges += 1;
         let lines = guard.challenge(&format!("{}.{}", self.dialog.local_tag, self.challenges));
         if let Err(violation) = proof {
-            self.broke(violation);
+            self.note_violation(violation);
         }
         Some(lines)
     }
@@ -620,7 +621,7 @@ impl Session {
         }
         match &request.contact {
             Some(target) => self.dialog.target.clone_from(target),
-            None => self.broke(Violation::Missing { header: "Contact" }),
+            None => self.note_violation(Violation::Missing { header: "Contact" }),
         }
         let sdp = match self.answer_to(request) {
             Some(sdp) => sdp,
@@ -656,19 +657,19 @@ impl Session {
             hop.routes
                 .iter()
                 .map(|route| uri_of(route))
-                .eq(request.routes.iter().map(|it| uri_of(it)))
+                .eq(request.routes.iter().map(|route| uri_of(route)))
         };
         let is_early = !self.up && self.tags.contains(&request.from_tag);
         if let Err(violation) = request.check(over_stream) {
-            self.broke(violation);
+            self.note_violation(violation);
         } else if request.from_tag != self.dialog.remote_tag && !is_early {
-            self.broke(Violation::TagChanged { header: "From" });
+            self.note_violation(Violation::TagChanged { header: "From" });
         } else if request.call_id != self.dialog.call_id {
-            self.broke(Violation::CallIdChanged);
+            self.note_violation(Violation::CallIdChanged);
         } else if hops.is_empty() {
-            self.broke(Violation::RequestUri);
+            self.note_violation(Violation::RequestUri);
         } else if !hops.iter().any(by) {
-            self.broke(Violation::Route);
+            self.note_violation(Violation::Route);
         }
     }
 

@@ -151,7 +151,8 @@ pub fn run_over(
     let mut report = runtime.block_on(async {
         let mut world = world(clock.clone())?;
         world.network = under(world.network);
-        let (mut listens, mut media) = (vec![args.listen], Vec::new());
+        let mut listens = vec![args.listen];
+        let mut media = Vec::new();
         listens.extend(args.callee_listen.filter(|address| *address != args.listen));
         let mut endpoints = Vec::new();
         for (seed, address) in listens.into_iter().enumerate() {

@@ -154,13 +154,13 @@ fn rtp(ends: &BTreeMap<CallRef, StreamReport>) -> RtpReport {
         sum.foreign += end.foreign;
         longest_gap = longest_gap.max(end.longest_gap);
         // Both ends must name each other; counted at the caller.
-        let far = end
-            .far
-            .filter(|_| call.side == Side::Caller)
-            .map(CallRef::callee);
+        let far = match call.side {
+            Side::Caller => end.far.map(CallRef::callee),
+            Side::Callee => None,
+        };
         let far = far.and_then(|far| ends.get(&far));
         sum.both_ways +=
-            u64::from(far.is_some_and(|far| far.far == Some(call.number) && end.heard));
+            u64::from(far.is_some_and(|far| far.far == Some(call.number) && end.is_confirmed));
     }
     sum.longest_gap_ms = longest_gap.as_secs_f64() * 1000.0;
     sum.longest_gap_ms = (sum.longest_gap_ms * 10.0).round() / 10.0;

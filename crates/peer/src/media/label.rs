@@ -11,7 +11,7 @@ pub struct Label {
     /// The sender's end of the call.
     pub call: CallRef,
     /// The number of the end from which the sender receives RTP, once known.
-    pub heard: Option<u32>,
+    pub receives_from: Option<u32>,
     /// Counts the sender's packets from 0.
     pub sequence: u64,
 }
@@ -43,7 +43,7 @@ impl Label {
         put(&self.run.to_be_bytes());
         put(&[side]);
         put(&self.call.number.to_be_bytes());
-        put(&self.heard.unwrap_or(u32::MAX).to_be_bytes());
+        put(&self.receives_from.unwrap_or(u32::MAX).to_be_bytes());
         put(&sequence);
         packet
     }
@@ -64,17 +64,17 @@ impl Label {
             _ => return None,
         };
         let number = u32::from_be_bytes(take(&mut rest)?);
-        let heard = u32::from_be_bytes(take(&mut rest)?);
+        let receives_from = u32::from_be_bytes(take(&mut rest)?);
         let sequence = u64::from_be_bytes(take(&mut rest)?);
         // A relay must not rewrite the sequence number: the header's must match the payload's.
         if packet.get(2..4)? != &sequence.to_be_bytes()[6..] {
             return None;
         }
-        let heard = (heard != u32::MAX).then_some(heard);
+        let receives_from = (receives_from != u32::MAX).then_some(receives_from);
         Some(Label {
             run,
             call: CallRef { side, number },
-            heard,
+            receives_from,
             sequence,
         })
     }
@@ -99,21 +99,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_survive_the_packet_and_damage_does_not_pass() {
+    fn labels_round_trip_and_damage_is_rejected() {
         let label = Label {
             run: 7,
             call: CallRef::callee(9),
-            heard: Some(3),
+            receives_from: Some(3),
             sequence: 70_000,
         };
         let packet = label.write(8);
         assert_eq!(Label::read(&packet), Some(label));
         assert_eq!(packet[..4], [0x80, 8, 0x11, 0x70]); // 70,000 mod 65,536 = 0x1170
-        let unheard = Label {
-            heard: None,
+        let unconfirmed = Label {
+            receives_from: None,
             ..label
         };
-        assert_eq!(Label::read(&unheard.write(0)), Some(unheard));
+        assert_eq!(Label::read(&unconfirmed.write(0)), Some(unconfirmed));
         for (at, value) in [(0, 0), (3, 0), (12, 0), (20, 2)] {
             let mut damaged = packet;
             damaged[at] = value;

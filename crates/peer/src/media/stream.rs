@@ -42,7 +42,7 @@ pub struct StreamReport {
     /// The number of the far end whose packets are received.
     pub far: Option<u32>,
     /// Whether the far end's packets confirm that it receives ours.
-    pub heard: bool,
+    pub is_confirmed: bool,
 }
 
 impl Stream {
@@ -90,11 +90,14 @@ impl Stream {
 
     /// The next packet, if it is due by `now`.
     pub fn poll_send(&mut self, now: Instant) -> Option<(SocketAddr, [u8; PACKET_BYTES])> {
-        let (remote, payload) = self.remote.filter(|_| self.next_at <= now)?;
+        if self.next_at > now {
+            return None;
+        }
+        let (remote, payload) = self.remote?;
         let label = Label {
             run: self.run,
             call: self.call,
-            heard: self.report.far,
+            receives_from: self.report.far,
             sequence: self.report.sent,
         };
         self.report.sent += 1;
@@ -108,14 +111,16 @@ impl Stream {
             label.run == self.run
                 && label.call.side != self.call.side
                 && self.report.far.is_none_or(|far| far == label.call.number)
-                && label.heard.is_none_or(|heard| heard == self.call.number)
+                && label
+                    .receives_from
+                    .is_none_or(|sender| sender == self.call.number)
         });
         let Some(label) = label else {
             self.report.foreign += 1;
             return;
         };
         self.report.far = Some(label.call.number);
-        self.report.heard |= label.heard.is_some();
+        self.report.is_confirmed |= label.receives_from.is_some();
         if let Some(since) = &mut self.silent_since {
             self.report.longest_gap = self.report.longest_gap.max(now.since(*since));
             *since = now;
@@ -191,12 +196,12 @@ mod tests {
             (caller.report().far, callee.report().far),
             (Some(9), Some(5))
         );
-        assert!(caller.report().heard && callee.report().heard);
+        assert!(caller.report().is_confirmed && callee.report().is_confirmed);
         let expected = StreamReport {
             sent: 3,
             received: 3,
             far: Some(9),
-            heard: true,
+            is_confirmed: true,
             longest_gap: Duration::from_millis(20),
             ..StreamReport::default()
         };
@@ -204,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_duplicates_and_late_packets_are_told_apart() {
+    fn loss_duplicates_and_late_packets_are_distinguished() {
         let (mut caller, mut callee) = pair();
         let packets: Vec<_> = (0..6)
             .filter_map(|i| caller.poll_send(at(i * 20)))

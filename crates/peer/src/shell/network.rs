@@ -125,7 +125,8 @@ struct Tcp {
 impl Tcp {
     fn new(stream: TcpStream) -> io::Result<Tcp> {
         stream.set_nodelay(true)?;
-        let (local, remote) = (stream.local_addr()?, stream.peer_addr()?);
+        let local = stream.local_addr()?;
+        let remote = stream.peer_addr()?;
         Ok(Tcp {
             local,
             remote,

@@ -76,7 +76,9 @@ impl<'a> Registration<'a> {
         credentials: Option<&str>,
     ) -> Result<Message, LoadError> {
         self.cseq += 1;
-        let (run, user, listen) = (self.run, &self.account.username, self.listen);
+        let run = self.run;
+        let user = &self.account.username;
+        let listen = self.listen;
         let who = format!("<sip:{user}@{}>", self.target);
         let expires = format!("Expires: {expires}");
         let bytes = Request {
@@ -101,7 +103,7 @@ impl<'a> Registration<'a> {
             socket.send(&bytes)?;
             socket.set_read_timeout(Some(pause))?;
             pause = (pause * 2).min(T2);
-            while let Some(length) = heard(socket.recv(&mut buffer))? {
+            while let Some(length) = received_length(socket.recv(&mut buffer))? {
                 let answer = Message::read(buffer.get(..length).unwrap_or_default());
                 let Ok(answer) = answer else { continue };
                 if answer.cseq == (self.cseq, Method::Register) && answer.status() >= Some(200) {
@@ -114,7 +116,7 @@ impl<'a> Registration<'a> {
 }
 
 /// The length received, or `None` on a timeout or a closed port, which may still open.
-fn heard(received: io::Result<usize>) -> io::Result<Option<usize>> {
+fn received_length(received: io::Result<usize>) -> io::Result<Option<usize>> {
     use io::ErrorKind::{ConnectionRefused, TimedOut, WouldBlock};
     match received {
         Ok(length) => Ok(Some(length)),

@@ -52,7 +52,7 @@ impl Rtp {
     ) -> io::Result<(Rtp, RtpHandle)> {
         let (commands, inbox) = channel();
         let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        let carrier = Carrier {
+        let carrier = RtpThread {
             run,
             clock,
             poll,
@@ -128,7 +128,7 @@ impl RtpHandle {
 }
 
 /// The state of the media thread.
-struct Carrier {
+struct RtpThread {
     run: u32,
     clock: Arc<SystemClock>,
     poll: OwnedFd,
@@ -144,7 +144,7 @@ struct End {
     close_at: Option<Instant>,
 }
 
-impl Carrier {
+impl RtpThread {
     fn run(mut self) -> BTreeMap<CallRef, StreamReport> {
         let mut events = Vec::with_capacity(256);
         while self.take_commands() {

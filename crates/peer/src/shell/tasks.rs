@@ -47,7 +47,8 @@ impl Spawn for Tasks {
     }
 
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()> {
-        let (timer, clock) = (self.timer.clone(), self.clock.clone());
+        let timer = self.timer.clone();
+        let clock = self.clock.clone();
         Box::pin(async move {
             loop {
                 let left = at.since(clock.now());

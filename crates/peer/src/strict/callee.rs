@@ -89,7 +89,8 @@ pub(super) fn accept(outbox: &mut Outbox, from: SocketAddr, request: &[u8]) {
 /// The first line, and the lines that a response copies (RFC 3261 §8.2.6.2); with a To tag where none is.
 fn copy(out: &mut Vec<u8>, first: &[u8], message: &[u8], tagged: bool) {
     out.extend_from_slice(first);
-    let (mut to, mut tag) = (&[][..], 0xcbf2_9ce4_8422_2325_u64);
+    let mut to = &[][..];
+    let mut tag = 0xcbf2_9ce4_8422_2325_u64;
     for line in lines(message) {
         match line.name {
             Name::To if tagged => to = line.value,

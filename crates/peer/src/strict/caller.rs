@@ -60,7 +60,9 @@ enum State {
 
 impl Caller {
     pub(super) fn new(args: &StrictArgs, run: u32) -> Caller {
-        let (mut phases, mut planned, mut start) = (Vec::new(), 0, 0.0);
+        let mut phases = Vec::new();
+        let mut planned = 0;
+        let mut start = 0.0;
         for phase in &args.phases {
             phases.push((planned, start, 1e9 / phase.rate));
             planned += whole(phase.rate * phase.seconds);
@@ -124,7 +126,8 @@ impl Caller {
             self.template.invite(self.outbox.bytes(), self.placed);
             self.outbox.finish(self.target);
             if let Some(call) = self.calls.get_mut(self.placed) {
-                (call.state, call.due_ns) = (State::Invited, due);
+                call.state = State::Invited;
+                call.due_ns = due;
             }
             self.placed += 1;
         }
@@ -141,7 +144,8 @@ impl Caller {
                 .get_mut(index)
                 .filter(|call| call.state == State::Up)
             {
-                (call.state, call.bye_ns) = (State::Ending, now);
+                call.state = State::Ending;
+                call.bye_ns = now;
                 self.outbox.bytes().extend_from_slice(&call.goodbye);
                 self.outbox.finish(self.target);
                 call.goodbye = Box::default();
@@ -163,7 +167,8 @@ impl Caller {
             self.report.unexpected += u64::from(!message.is_empty());
             return;
         };
-        let (mut index, mut invite) = (None, false);
+        let mut index = None;
+        let mut invite = false;
         for line in lines(message) {
             match line.name {
                 Name::CallId => index = self.template.index(line.value),
@@ -322,7 +327,8 @@ struct Template {
 
 impl Template {
     fn new(args: &StrictArgs, run: u32) -> Template {
-        let (caller, target) = (args.caller, args.target);
+        let caller = args.caller;
+        let target = args.target;
         let stem = format!("st{run:08x}-");
         let uri = format!("sip:{}@{target}", args.to);
         let via = format!("SIP/2.0/UDP {caller};rport;branch=z9hG4bK{stem}");
@@ -373,7 +379,8 @@ impl Template {
 
     /// An ACK or BYE inside the dialog that the 200 in `answer` made.
     fn inside(&self, out: &mut Vec<u8>, index: usize, method: &str, cseq: u64, answer: &[u8]) {
-        let (mut to, mut target) = (&[][..], self.uri.as_bytes());
+        let mut to = &[][..];
+        let mut target = self.uri.as_bytes();
         let mut routes = Vec::new();
         for line in lines(answer) {
             match line.name {
@@ -411,7 +418,11 @@ impl Template {
         routes: &[&[u8]],
     ) {
         let number = digits(index);
-        let mut push = |parts: &[&[u8]]| parts.iter().for_each(|part| out.extend_from_slice(part));
+        let mut push = |parts: &[&[u8]]| {
+            for part in parts {
+                out.extend_from_slice(part);
+            }
+        };
         push(&[
             method.as_bytes(),
             b" ",
@@ -443,7 +454,8 @@ impl Template {
 
 /// Eight decimal digits.
 fn digits(index: usize) -> [u8; 8] {
-    let (mut digits, mut rest) = (*b"00000000", index);
+    let mut digits = *b"00000000";
+    let mut rest = index;
     for digit in digits.iter_mut().rev() {
         *digit = b'0' + u8::try_from(rest % 10).unwrap_or(0);
         rest /= 10;

@@ -106,7 +106,8 @@ pub fn run(args: &StrictArgs) -> io::Result<StrictReport> {
     let mut callee = Callee::new(args.callee);
     let mut batch = RecvBatch::new(BATCH, DATAGRAM_MAX);
     let now = || clock.now().as_nanos();
-    let (mut end, mut last) = (None, 0);
+    let mut end = None;
+    let mut last = 0;
     loop {
         let busy = caller.place(now()) | caller.hang_up(now());
         caller.outbox.flush(&caller_socket);
@@ -162,7 +163,9 @@ fn drain(
         match recv_batch(socket.as_fd(), batch) {
             Ok(count) => {
                 any = true;
-                batch.iter().for_each(|(from, bytes)| take(from, bytes));
+                for (from, bytes) in batch.iter() {
+                    take(from, bytes);
+                }
                 if count < BATCH {
                     break;
                 }
@@ -181,11 +184,13 @@ fn drain_timed(
     now: &impl Fn() -> u64,
     mut take: impl FnMut(u64, &[u8]),
 ) -> bool {
-    let (mut at, mut left) = (0, 0_usize);
+    let mut at = 0;
+    let mut left = 0_usize;
     drain(socket, batch, |_, bytes| {
         // Asking the clock once for a handful is as exact as the batch is short.
         if left == 0 {
-            (at, left) = (now(), 8);
+            at = now();
+            left = 8;
         }
         left -= 1;
         take(at, bytes);
@@ -221,7 +226,7 @@ mod tests {
     use crate::shell::unused_address;
 
     #[test]
-    fn calls_back_to_back_are_all_good_and_nobody_there_is_all_lost() {
+    fn calls_succeed_back_to_back_and_are_lost_without_a_callee() {
         let callee = unused_address();
         let phases = vec![
             Phase {

@@ -116,7 +116,7 @@ fn races_end_in_order() {
 }
 
 #[test]
-fn a_lost_ack_is_healed_by_the_answers_retransmission() {
+fn a_lost_ack_is_recovered_by_retransmitting_the_answer() {
     let mut args = pair(
         20,
         Mix {
@@ -146,7 +146,7 @@ fn refusals_are_failures_by_their_status() {
 }
 
 #[test]
-fn without_retransmission_nobody_there_is_a_failure_at_once_when_patience_ends() {
+fn without_retransmission_an_unanswered_call_fails_at_its_timeout() {
     let args = pair(3, Mix::default());
     let nobody = unused_address();
     let args = LoadArgs {

@@ -119,7 +119,10 @@ fn response(request: &str, first: &str, extra: &str, sdp: &str) -> String {
     } else {
         format!("{to};tag=node")
     };
-    let (via, from, id, cseq) = (copy("Via"), copy("From"), copy("Call-ID"), copy("CSeq"));
+    let via = copy("Via");
+    let from = copy("From");
+    let id = copy("Call-ID");
+    let cseq = copy("CSeq");
     format!(
         "SIP/2.0 {first}\r\nVia: {via};received=192.0.2.7\r\nFrom: {from}\r\nTo: {to}\r\nCall-ID: {id}\r\nCSeq: {cseq}\r\n\
          {extra}Content-Length: {}\r\n\r\n{sdp}",
@@ -178,7 +181,7 @@ fn a_call_from_invite_to_bye() {
 }
 
 #[test]
-fn an_invite_is_sent_again_until_somebody_answers() {
+fn an_invite_is_retransmitted_until_a_response() {
     let (mut alice, invite) = Ladder::calling(mix());
     alice.wait(499);
     assert_eq!(alice.next(), None);
@@ -192,7 +195,7 @@ fn an_invite_is_sent_again_until_somebody_answers() {
 }
 
 #[test]
-fn nobody_answers_for_64_t1() {
+fn an_invite_without_a_response_times_out_after_64_t1() {
     let (mut alice, _) = Ladder::calling(mix());
     for _ in 0..31 {
         alice.wait(1000);
@@ -253,7 +256,7 @@ fn an_answer_that_crosses_cancel_is_acknowledged_and_hung_up() {
 }
 
 #[test]
-fn a_refusal_is_acknowledged_and_told() {
+fn a_refusal_is_acknowledged_and_reported() {
     let (mut alice, invite) = Ladder::calling(mix());
     alice.receive(&response(&invite, "486 Busy Here", "", ""));
     alice.expect("ACK");
@@ -275,7 +278,7 @@ fn a_lost_ack_is_sent_when_the_answer_comes_again() {
 }
 
 #[test]
-fn what_the_node_does_wrong_in_an_answer_is_the_reason_of_a_failed_call() {
+fn a_violation_in_an_answer_fails_the_call() {
     let check = |change: &dyn Fn(&str) -> String, expected: Violation| {
         let (mut alice, invite) = Ladder::calling(mix());
         alice.receive(&change(&response(&invite, "200 OK", ANSWER, SDP)));
@@ -333,9 +336,10 @@ fn what_the_node_does_wrong_in_an_answer_is_the_reason_of_a_failed_call() {
 }
 
 #[test]
-fn a_bye_before_its_time_is_a_failed_call() {
+fn a_premature_bye_fails_the_call() {
     let bye = |invite: &str| {
-        let (from, to) = (header(invite, "To"), header(invite, "From"));
+        let from = header(invite, "To");
+        let to = header(invite, "From");
         let id = header(invite, "Call-ID");
         format!(
             "BYE sip:alice@192.0.2.7:5070 SIP/2.0\r\nVia: SIP/2.0/UDP {NODE};branch=z9hG4bKbye\r\nMax-Forwards: 70\r\n\
@@ -375,7 +379,8 @@ fn invite() -> String {
 
 /// A request of the node's inside the dialog that `answer` made.
 fn inside(answer: &str, method: &str, branch: &str, cseq: u32) -> String {
-    let (from, to) = (header(answer, "From"), header(answer, "To"));
+    let from = header(answer, "From");
+    let to = header(answer, "To");
     format!(
         "{method} sip:bob@192.0.2.7:5070 SIP/2.0\r\nVia: SIP/2.0/UDP {NODE};branch=z9hG4bK{branch}\r\nMax-Forwards: 69\r\n\
          From: {from}\r\nTo: {to}\r\nCall-ID: 7@node\r\nCSeq: {cseq} {method}\r\nContent-Length: 0\r\n\r\n"
@@ -474,7 +479,7 @@ fn a_late_answer_to_cancel_needs_ack_and_bye() {
 }
 
 #[test]
-fn what_the_node_does_wrong_in_a_dialog_is_the_reason_of_a_failed_call() {
+fn a_violation_in_a_dialog_fails_the_call() {
     let check = |old: &str, new: &str, expected: Violation| {
         let (mut bob, answer) = answered(mix());
         bob.receive(&inside(&answer, "ACK", "a", 10));
@@ -566,7 +571,7 @@ fn a_reinvite_is_answered_and_hold_pauses_our_media() {
 }
 
 #[test]
-fn options_are_answered_and_unknown_dialogs_are_not_there() {
+fn options_are_answered_and_unknown_dialogs_are_refused() {
     let mut bob = Ladder::new(mix());
     let options = inside(&invite(), "OPTIONS", "o", 1);
     bob.receive(&options);

@@ -37,16 +37,16 @@ struct End {
 fn end(at: &str, manners: Manners) -> End {
     let at: SocketAddr = at.parse().expect("literal");
     let mut local = Local::new(Transport::Udp, at, 1, true);
-    let door = |port| SocketAddr::new(at.ip(), port);
+    let at_port = |port| SocketAddr::new(at.ip(), port);
     let lr = if manners.has(Manner::StrictRoute) {
         ""
     } else {
         ";lr"
     };
     local.record_routes = [5063, 5062]
-        .map(|port| format!("<sip:{}{lr}>", door(port)))
+        .map(|port| format!("<sip:{}{lr}>", at_port(port)))
         .into();
-    local.doors = vec![door(5062), door(5063), door(5066)];
+    local.extra_listeners = vec![at_port(5062), at_port(5063), at_port(5066)];
     let mix = Mix {
         hold: Duration::from_secs(2),
         answer: Duration::from_millis(300),
@@ -99,9 +99,11 @@ impl End {
 fn run(manners: &[Manner]) -> [End; 2] {
     let manners = Manners::of(manners.iter().copied());
     let mut ends = [end(CALLER, manners), end(CALLEE, manners)];
-    let (mut now, callee) = (Instant::ZERO, ends[1].at);
+    let mut now = Instant::ZERO;
+    let callee = ends[1].at;
     for _ in 0..CALLS {
-        let (uri, flow) = (format!("sip:+31201234567@{callee}"), Flow::Datagram(callee));
+        let uri = format!("sip:+31201234567@{callee}");
+        let flow = Flow::Datagram(callee);
         ends[0].agent.place(
             now,
             now,
@@ -114,7 +116,8 @@ fn run(manners: &[Manner]) -> [End; 2] {
     }
     for _ in 0..12_000 {
         for from in [0, 1] {
-            let (source, sent) = (ends[from].at, ends[from].turn(now));
+            let source = ends[from].at;
+            let sent = ends[from].turn(now);
             for (to, bytes) in sent {
                 assert_eq!(
                     to.ip(),
@@ -140,7 +143,7 @@ fn tame() -> impl Iterator<Item = Manner> {
 }
 
 #[test]
-fn two_ends_with_any_manner_complete_their_calls_and_hear_each_other() {
+fn two_ends_with_any_manner_complete_their_calls_with_two_way_media() {
     for manner in tame() {
         let with = [manner, Manner::Reliable];
         for end in run(&with) {
@@ -170,17 +173,13 @@ fn two_ends_with_any_manner_complete_their_calls_and_hear_each_other() {
 }
 
 #[test]
-fn a_slow_callee_says_nothing_for_a_second() {
-    let (mut caller, mut callee) = (
-        end(CALLER, Manners::default()),
-        end(CALLEE, Manners::of([Manner::Slow])),
-    );
+fn a_slow_callee_sends_nothing_for_a_second() {
+    let mut caller = end(CALLER, Manners::default());
+    let mut callee = end(CALLEE, Manners::of([Manner::Slow]));
     let at = |ms| Instant::ZERO + Duration::from_millis(ms);
     for _ in 0..CALLS {
-        let (uri, flow) = (
-            format!("sip:+31201234567@{CALLEE}"),
-            Flow::Datagram(callee.at),
-        );
+        let uri = format!("sip:+31201234567@{CALLEE}");
+        let flow = Flow::Datagram(callee.at);
         caller.agent.place(
             at(0),
             at(0),
@@ -224,7 +223,7 @@ fn all_manners_at_once_agree_as_well() {
 }
 
 #[test]
-fn who_has_no_credentials_hears_a_challenge() {
+fn a_caller_without_credentials_is_challenged() {
     let at: SocketAddr = CALLEE.parse().expect("literal");
     let mut local = Local::new(Transport::Udp, at, 1, true);
     local.guard = Some(Guard {
