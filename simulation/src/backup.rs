@@ -290,7 +290,7 @@ fn difference(original: &State, copy: &State) -> Option<String> {
         .map(|(part, _)| format!("other {part}"))
 }
 
-/// What a restored state has of the first cluster's calls.
+/// The remains of the first cluster's calls in a restored state.
 fn leftover(state: &State) -> Option<String> {
     let balances = state
         .resources()

@@ -70,7 +70,7 @@ impl Branches {
         let verdict = self.state.apply(stamped, &mut deltas);
         for delta in deltas {
             match delta {
-                Delta::Summary(it) if it.answered_at.is_none() => {
+                Delta::Summary(summary) if summary.answered_at.is_none() => {
                     self.take("shard-call=admitted".to_owned())
                 }
                 Delta::Decided(_) => self.take("shard-call=decided".to_owned()),
@@ -101,7 +101,9 @@ impl Branches {
 
     /// Each batch of a life counts once, however often it was sent. A boot begins a life and has no number.
     fn applied_once(&mut self, batch: &Batch) {
-        let (node, life, number) = (batch.node.0, batch.incarnation.0, batch.seq);
+        let node = batch.node.0;
+        let life = batch.incarnation.0;
+        let number = batch.seq;
         if life != 0 && !self.applied.insert((node, life.into(), number)) {
             let found =
                 || format!("batch {number} of node {node} in its life {life} is applied twice");
@@ -112,15 +114,17 @@ impl Branches {
     /// The state is as it was when a call was refused.
     fn refused_late(&mut self, limited: &Limited) {
         let scope = Scope::Trunk(limited.scope.clone());
-        let (used, recall) = (
-            self.state.usage(&scope).concurrent,
-            Order::Recall(scope.clone()),
-        );
+        let used = self.state.usage(&scope).concurrent;
+        let recall = Order::Recall(scope.clone());
         let is_unasked =
             |shard: &Shard| shard.lent(&scope) > 0 && !shard.orders(0).messages.contains(&recall);
         if limited.kind == LimitedBy::Concurrent
             && used < limited.limit
-            && self.state.shards().iter().any(|(_, it)| is_unasked(it))
+            && self
+                .state
+                .shards()
+                .iter()
+                .any(|(_, shard)| is_unasked(shard))
         {
             self.refused_early.get_or_insert_with(|| {
                 format!("{} is full with {used} of {}", limited.scope, limited.limit)
@@ -138,7 +142,7 @@ fn phases(state: &State, batch: &Batch) -> Vec<&'static str> {
     let mut seen = BTreeSet::new();
     let phase = |command: &Command| match command {
         Command::Call { call, .. } if seen.insert(*call) => {
-            state.call(*call).map_or("gone", |it| phase(it))
+            state.call(*call).map_or("gone", |live| phase(live))
         }
         _ => "then",
     };

@@ -203,8 +203,12 @@ impl MemDisk {
     pub fn set_file(&self, name: &str, bytes: Option<Vec<u8>>) {
         let mut shared = self.lock();
         match bytes {
-            Some(bytes) => drop(shared.files.insert(name.to_owned(), bytes)),
-            None => drop(shared.files.remove(name)),
+            Some(bytes) => {
+                shared.files.insert(name.to_owned(), bytes);
+            }
+            None => {
+                shared.files.remove(name);
+            }
         }
     }
 
@@ -326,14 +330,14 @@ impl Shared {
                 )
             }
             DiskOp::Rename { from, to } => {
-                let moved = self
-                    .files
-                    .remove(&*from)
-                    .map(|bytes| drop(self.files.insert(to.to_string(), bytes)));
-                (
-                    moved.ok_or_else(|| io::ErrorKind::NotFound.into()),
-                    Vec::new(),
-                )
+                let result = match self.files.remove(&*from) {
+                    Some(bytes) => {
+                        self.files.insert(to.to_string(), bytes);
+                        Ok(())
+                    }
+                    None => Err(io::ErrorKind::NotFound.into()),
+                };
+                (result, Vec::new())
             }
             DiskOp::Remove { file } => {
                 self.files.remove(&*file);
@@ -363,7 +367,7 @@ impl Shared {
         let DiskOp::Write { file, at, bytes } = op else {
             if rng.below(2) == 0 {
                 // The process is dead, so the result is discarded.
-                drop(self.perform(op));
+                let _ = self.perform(op);
             }
             return;
         };
@@ -421,10 +425,11 @@ mod tests {
     type Answer = Arc<Mutex<Option<(bool, Vec<u8>)>>>;
 
     fn write(disk: &MemDisk, bytes: &[u8]) -> Answer {
-        let heard = Arc::new(Mutex::new(None));
-        let (told, file) = (heard.clone(), Arc::from("f"));
+        let outcome = Arc::new(Mutex::new(None));
+        let reported = outcome.clone();
+        let file = Arc::from("f");
         let done: DiskDone = Box::new(move |result, bytes| {
-            *told.lock().expect("nobody panics") = Some((result.is_ok(), bytes))
+            *reported.lock().expect("nobody panics") = Some((result.is_ok(), bytes))
         });
         disk.submit(
             Lane::Log,
@@ -436,16 +441,16 @@ mod tests {
             done,
         );
         disk.settle();
-        heard
+        outcome
     }
 
     #[test]
-    fn a_write_that_the_device_fails_at_is_told_and_the_next_is_whole() {
+    fn a_failed_write_is_reported_and_the_next_is_complete() {
         let disk = MemDisk::default();
         disk.fail_next(Lane::Log, Some(Rng::from_u64(1)));
-        let heard = write(&disk, b"abc");
+        let outcome = write(&disk, b"abc");
         assert_eq!(
-            *heard.lock().expect("nobody panics"),
+            *outcome.lock().expect("nobody panics"),
             Some((false, b"abc".to_vec())),
             "its bytes come back"
         );
@@ -457,9 +462,9 @@ mod tests {
             ),
             (1, 0, 0)
         );
-        let heard = write(&disk, b"abc");
+        let outcome = write(&disk, b"abc");
         assert_eq!(
-            heard
+            outcome
                 .lock()
                 .expect("nobody panics")
                 .as_ref()
@@ -470,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_an_error_and_counted() {
+    fn a_failed_read_is_an_error_and_is_counted() {
         let disk = MemDisk::default();
         write(&disk, b"abc");
         disk.set_unreadable(true);

@@ -51,7 +51,7 @@ impl Eavesdropper {
         // An emergency call is admitted regardless of its credentials (I-27).
         let number = message
             .number
-            .filter(|it| !self.variety.is_emergency(*it) && message.cseq.1 == "INVITE")?;
+            .filter(|number| !self.variety.is_emergency(*number) && message.cseq.1 == "INVITE")?;
         match message.start {
             Start::Response(..300) if way.to == address() => {
                 return Some(format!("node {sender} lets in a copy of call #{number}"));
@@ -61,10 +61,11 @@ impl Eavesdropper {
                 let other = (sender + u64::from(number) % self.nodes.saturating_sub(1).max(1))
                     % self.nodes
                     + 1;
-                let (wire, door) = (self.wire.clone(), plan::sip_of(plan::node(other)));
+                let wire = self.wire.clone();
+                let server = plan::sip_of(plan::node(other));
                 self.wire.schedule(
                     at,
-                    Box::new(move || wire.send(&Life::of_peers(), address(), door, copy)),
+                    Box::new(move || wire.send(&Life::of_peers(), address(), server, copy)),
                 );
             }
             Start::Request(_) if plan::is_caller(way.from.ip()) && way.from != address() => {
@@ -80,11 +81,9 @@ impl Eavesdropper {
 
 /// Another call with the same Request-URI and credentials.
 fn copy_of(number: u32, invite: &[u8]) -> Option<Bytes> {
-    let (proof, to, from) = (
-        header(invite, "Proxy-Authorization")?,
-        header(invite, "To")?,
-        address(),
-    );
+    let proof = header(invite, "Proxy-Authorization")?;
+    let to = header(invite, "To")?;
+    let from = address();
     let request = std::str::from_utf8(invite).ok()?.lines().next()?;
     let copy = format!(
         "{request}\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKcopy{number}\r\nMax-Forwards: 70\r\n\

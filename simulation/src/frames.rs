@@ -177,14 +177,13 @@ impl State {
                 max: min + Duration::from_micros(spread_us),
             };
             let sides = [Side::default(); 2];
-            let (connection, confirmed) = (0, Instant::ZERO);
             Pair {
                 latency,
                 sides,
                 attempt: 0,
                 rest: REST_MIN,
-                connection,
-                confirmed,
+                connection: 0,
+                confirmed: Instant::ZERO,
                 lanes: BTreeMap::new(),
             }
         })
@@ -226,9 +225,9 @@ impl State {
 
     /// Whether a node is alive, in this incarnation if one is given.
     fn is_alive(&self, node: u64, incarnation: Option<u64>) -> bool {
-        self.nodes
-            .get(&node)
-            .is_some_and(|it| it.alive && incarnation.is_none_or(|given| given == it.incarnation))
+        self.nodes.get(&node).is_some_and(|entry| {
+            entry.alive && incarnation.is_none_or(|given| given == entry.incarnation)
+        })
     }
 
     /// Whether each counts the other among its peers, at the right address.
@@ -236,10 +235,8 @@ impl State {
         let (Some(low), Some(high)) = (self.nodes.get(&lower), self.nodes.get(&higher)) else {
             return false;
         };
-        let (there, back) = (
-            low.peers.get(&higher) == Some(&high.at),
-            high.peers.get(&lower) == Some(&low.at),
-        );
+        let there = low.peers.get(&higher) == Some(&high.at);
+        let back = high.peers.get(&lower) == Some(&low.at);
         there && (high.peers.contains_key(&lower) || high.takes_guests())
             || back && low.takes_guests()
     }
@@ -249,12 +246,12 @@ impl State {
         let waits = self
             .nodes
             .get(&node)
-            .is_some_and(|it| it.alive && it.takes_guests());
+            .is_some_and(|entry| entry.alive && entry.takes_guests());
         waits
             && self
                 .nodes
                 .get(&of)
-                .is_some_and(|it| it.peers.contains_key(&node))
+                .is_some_and(|entry| entry.peers.contains_key(&node))
     }
 
     fn neighbours(&self, node: u64) -> Vec<u64> {
@@ -310,15 +307,14 @@ impl Links {
             .nodes
             .get(&node.node)
             .map_or(1, |before| before.incarnation + 1);
-        let (peers, inbox) = (BTreeMap::new(), VecDeque::new());
         let new = Node {
             at: node.at,
             incarnation,
             alive: true,
-            peers,
+            peers: BTreeMap::new(),
             waits: false,
             open: false,
-            inbox,
+            inbox: VecDeque::new(),
             waker: None,
         };
         state.nodes.insert(node.node, new);
@@ -335,8 +331,8 @@ impl Links {
     /// Marks a newly opened node as waiting for admission: it has no peers, and accepts any node that lists it.
     pub fn wait(self: &Arc<Links>, node: u64) {
         let mut state = self.lock();
-        if let Some(it) = state.nodes.get_mut(&node) {
-            it.waits = true;
+        if let Some(entry) = state.nodes.get_mut(&node) {
+            entry.waits = true;
         }
         self.invite(&mut state, node);
     }
@@ -344,12 +340,12 @@ impl Links {
     /// Kills a node without notifying its peers.
     pub fn kill(self: &Arc<Links>, node: u64) {
         let mut state = self.lock();
-        let Some(it) = state.nodes.get_mut(&node) else {
+        let Some(entry) = state.nodes.get_mut(&node) else {
             return;
         };
-        it.alive = false;
-        it.inbox.clear();
-        it.waker = None;
+        entry.alive = false;
+        entry.inbox.clear();
+        entry.waker = None;
         for peer in state.neighbours(node) {
             state.pair(key(node, peer)).sides[side(node, peer)] = Side::default();
             self.listen(&mut state, key(node, peer));
@@ -376,7 +372,7 @@ impl Links {
             .nodes
             .keys()
             .copied()
-            .filter(|it| !nodes.contains(it))
+            .filter(|other| !nodes.contains(other))
             .collect();
         for (node, other) in nodes
             .iter()
@@ -421,8 +417,11 @@ impl Links {
             .iter()
             .map(|(way, reasons)| (*way, *reasons))
             .collect();
-        cuts.into_iter()
-            .for_each(|((from, to), reasons)| (0..reasons).for_each(|_| self.heal(from, to)));
+        for ((from, to), reasons) in cuts {
+            for _ in 0..reasons {
+                self.heal(from, to);
+            }
+        }
     }
 
     /// The number of frames delayed by cuts so far.
@@ -524,9 +523,12 @@ impl Links {
 
     /// Nodes with higher ids link with one that does not know of them yet.
     fn invite(self: &Arc<Links>, state: &mut State, guest: u64) {
-        let higher = state.neighbours(guest).into_iter().filter(|it| guest < *it);
+        let higher = state
+            .neighbours(guest)
+            .into_iter()
+            .filter(|host| guest < *host);
         for host in higher
-            .filter(|it| state.is_guest(guest, *it))
+            .filter(|host| state.is_guest(guest, *host))
             .collect::<Vec<_>>()
         {
             state.pair((guest, host)).rest = REST_MIN;
@@ -536,10 +538,10 @@ impl Links {
 
     fn dial_later(self: &Arc<Links>, state: &mut State, pair: Key) {
         let attempt = state.draw();
-        let it = state.pair(pair);
-        it.attempt = attempt;
-        let half = it.rest / 2;
-        it.rest = (it.rest * 2).min(REST_MAX);
+        let link = state.pair(pair);
+        link.attempt = attempt;
+        let half = link.rest / 2;
+        link.rest = (link.rest * 2).min(REST_MAX);
         let after = half + Duration::from_nanos(state.rng.below(half.as_nanos() as u64 + 1));
         self.later(after, Turn::Dial { pair, attempt });
     }
@@ -551,7 +553,7 @@ impl Links {
         let wanted = state
             .nodes
             .get(&lower)
-            .is_some_and(|it| it.alive && it.peers.contains_key(&higher));
+            .is_some_and(|entry| entry.alive && entry.peers.contains_key(&higher));
         counts && (wanted || state.is_guest(lower, higher))
     }
 
@@ -560,7 +562,7 @@ impl Links {
             return;
         }
         let (lower, higher) = pair;
-        let incarnation = |node| state.nodes.get(&node).map_or(0, |it| it.incarnation);
+        let incarnation = |node| state.nodes.get(&node).map_or(0, |entry| entry.incarnation);
         let ends = [incarnation(lower), incarnation(higher)];
         if self.passes(state, pair, ends) {
             // The handshake takes three one-way trips (RFC 9001 §4.1.2).
@@ -596,15 +598,15 @@ impl Links {
         let (lower, higher) = pair;
         self.down(state, higher, lower);
         let confirmed = self.clock.now() + state.delay(pair);
-        let it = state.pair(pair);
-        it.connection = attempt;
-        it.confirmed = confirmed;
-        it.lanes.clear();
-        it.sides[1] = Side {
+        let link = state.pair(pair);
+        link.connection = attempt;
+        link.confirmed = confirmed;
+        link.lanes.clear();
+        link.sides[1] = Side {
             up: Some(attempt),
             silence: None,
         };
-        self.tell(state, higher, LinkEvent::Up(lower), attempt);
+        self.queue_event(state, higher, LinkEvent::Up(lower), attempt);
         self.at(
             confirmed,
             Turn::Confirm {
@@ -624,25 +626,26 @@ impl Links {
         if !self.passes(state, pair, ends) || state.up(higher, lower) != Some(attempt) {
             return self.dial_later(state, pair);
         }
-        let it = state.pair(pair);
-        it.rest = REST_MIN;
-        it.sides[0] = Side {
+        let link = state.pair(pair);
+        link.rest = REST_MIN;
+        link.sides[0] = Side {
             up: Some(attempt),
             silence: None,
         };
-        self.tell(state, lower, LinkEvent::Up(higher), attempt);
+        self.queue_event(state, lower, LinkEvent::Up(higher), attempt);
         self.listen(state, pair);
     }
 
     /// Starts or stops each side's idle timer, depending on whether it can receive from the other.
     fn listen(self: &Arc<Links>, state: &mut State, pair: Key) {
         for (node, peer) in [pair, (pair.1, pair.0)] {
-            let hears = state.up(node, peer) == state.up(peer, node) && state.is_open(peer, node);
+            let receives =
+                state.up(node, peer) == state.up(peer, node) && state.is_open(peer, node);
             let silence = state.draw();
-            let it = &mut state.pair(pair).sides[side(node, peer)];
-            match (it.up, hears, it.silence) {
+            let end = &mut state.pair(pair).sides[side(node, peer)];
+            match (end.up, receives, end.silence) {
                 (Some(_), false, None) => {
-                    it.silence = Some(silence);
+                    end.silence = Some(silence);
                     self.later(
                         self.idle,
                         Turn::Expire {
@@ -652,7 +655,7 @@ impl Links {
                         },
                     );
                 }
-                (_, true, Some(_)) => it.silence = None,
+                (_, true, Some(_)) => end.silence = None,
                 (None, ..) | (Some(_), true, None) | (Some(_), false, Some(_)) => {}
             }
         }
@@ -665,7 +668,7 @@ impl Links {
             return;
         };
         state.pair(pair).sides[side(node, peer)] = Side::default();
-        self.tell(state, node, LinkEvent::Down(peer), connection);
+        self.queue_event(state, node, LinkEvent::Down(peer), connection);
         self.listen(state, pair);
         if node < peer {
             self.dial_later(state, pair);
@@ -756,7 +759,7 @@ impl Links {
         };
         // Frames behind a delayed frame wait too: a stream keeps its order.
         if is_open && lane.held.is_empty() {
-            self.tell(
+            self.queue_event(
                 state,
                 to,
                 LinkEvent::Frame {
@@ -782,7 +785,7 @@ impl Links {
                 return;
             };
             for bytes in std::mem::take(&mut lane.held) {
-                self.tell(
+                self.queue_event(
                     state,
                     to,
                     LinkEvent::Frame {
@@ -796,7 +799,7 @@ impl Links {
         }
     }
 
-    fn tell(&self, state: &mut State, node: u64, event: LinkEvent, connection: u64) {
+    fn queue_event(&self, state: &mut State, node: u64, event: LinkEvent, connection: u64) {
         let (peer, what, bytes) = match &event {
             LinkEvent::Up(peer) => (peer, "up", &[][..]),
             LinkEvent::Down(peer) => (peer, "down", &[][..]),
@@ -806,16 +809,16 @@ impl Links {
                 bytes,
             } => (from, word(*purpose), &bytes[..]),
         };
-        let Some(from) = state.nodes.get(peer).map(|it| it.at) else {
+        let Some(from) = state.nodes.get(peer).map(|entry| entry.at) else {
             return;
         };
-        let Some(it) = state.nodes.get_mut(&node).filter(|it| it.alive) else {
+        let Some(entry) = state.nodes.get_mut(&node).filter(|entry| entry.alive) else {
             return;
         };
         self.trace
-            .message(self.clock.now(), what, from, it.at, bytes);
-        it.inbox.push_back((event, connection));
-        if let Some(waker) = it.waker.take() {
+            .message(self.clock.now(), what, from, entry.at, bytes);
+        entry.inbox.push_back((event, connection));
+        if let Some(waker) = entry.waker.take() {
             waker.wake();
         }
     }
@@ -830,8 +833,10 @@ impl Frames for MemoryFrames {
 
     fn poll_events(&self, cx: &mut Context<'_>, events: &mut Vec<LinkEvent>) -> Poll<()> {
         let state = &mut *self.links.lock();
-        let alive = state.is_alive(self.node, Some(self.incarnation));
-        let Some(node) = state.nodes.get_mut(&self.node).filter(|_| alive) else {
+        if !state.is_alive(self.node, Some(self.incarnation)) {
+            return Poll::Pending;
+        }
+        let Some(node) = state.nodes.get_mut(&self.node) else {
             return Poll::Pending;
         };
         if node.inbox.is_empty() {
@@ -855,8 +860,10 @@ impl Frames for MemoryFrames {
 
     fn set_open(&self, open: bool) {
         let state = &mut *self.links.lock();
-        let alive = state.is_alive(self.node, Some(self.incarnation));
-        let Some(node) = state.nodes.get_mut(&self.node).filter(|_| alive) else {
+        if !state.is_alive(self.node, Some(self.incarnation)) {
+            return;
+        }
+        let Some(node) = state.nodes.get_mut(&self.node) else {
             return;
         };
         node.open = open;
@@ -867,20 +874,22 @@ impl Frames for MemoryFrames {
 
     fn set_peers(&self, peers: &[Peer]) {
         let state = &mut *self.links.lock();
-        let alive = state.is_alive(self.node, Some(self.incarnation));
-        let Some(node) = state.nodes.get_mut(&self.node).filter(|_| alive) else {
+        if !state.is_alive(self.node, Some(self.incarnation)) {
+            return;
+        }
+        let Some(node) = state.nodes.get_mut(&self.node) else {
             return;
         };
         let new: BTreeMap<u64, SocketAddr> = peers
             .iter()
-            .filter(|it| it.node != self.node)
-            .map(|it| (it.node, it.at))
+            .filter(|peer| peer.node != self.node)
+            .map(|peer| (peer.node, peer.at))
             .collect();
         node.waits &= new.is_empty();
         let guests = node.takes_guests();
         let old: BTreeMap<u64, SocketAddr> = std::mem::replace(&mut node.peers, new);
         let new = node.peers.clone();
-        let at = |state: &State, peer: &u64| state.nodes.get(peer).map(|it| it.at);
+        let at = |state: &State, peer: &u64| state.nodes.get(peer).map(|entry| entry.at);
         for peer in state.neighbours(self.node) {
             let is_peer = new
                 .get(&peer)

@@ -39,7 +39,7 @@ struct State {
     unguarded: BTreeMap<u64, Instant>,
     /// Two machines that had one address under a lease at a time, in words.
     doubles: Vec<String>,
-    /// How long an address takes to arrive at a machine.
+    /// The time that an address takes to arrive at a machine.
     delay: Duration,
     links: Weak<Links>,
 }
@@ -53,7 +53,7 @@ struct Guard {
     put: BTreeMap<IpAddr, Observed>,
 }
 
-/// What was observed of an address that a guard has on its interface.
+/// The observations of an address that a guard has on its interface.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Observed {
     /// When this guard last announced it.
@@ -134,7 +134,9 @@ impl State {
                     "{address} is on node {node} and comes to node {from}"
                 ));
             } else if guard.life.is_halted()
-                || links.as_ref().is_none_or(|it| it.are_joined(from, *node))
+                || links
+                    .as_ref()
+                    .is_none_or(|links| links.are_joined(from, *node))
             {
                 // A pause closes the server's links, and not its guard's socket.
                 observed.is_claimed = true;
@@ -259,7 +261,8 @@ impl Guards {
 
     /// Gives a server's order to its guard. Returns the addresses that stay without a lease.
     fn hold(&self, life: &Arc<Life>, order: &Order) -> BTreeSet<IpAddr> {
-        let ((now, mut state), node) = (self.current(), life.node());
+        let (now, mut state) = self.current();
+        let node = life.node();
         // Without a guard nothing is put and nothing is taken.
         if life.is_over() || state.unguarded.get(&node).is_some_and(|until| *until > now) {
             return BTreeSet::new();
@@ -275,10 +278,12 @@ impl Guards {
         });
         if now < order.until {
             guard.until = order.until;
-            guard.put.values_mut().for_each(|it| it.is_claimed = false);
+            for put in guard.put.values_mut() {
+                put.is_claimed = false;
+            }
         } else if now < guard.until {
             guard.until = now;
-            // What was announced earlier in this instant was still under the lease.
+            // An announcement earlier in this instant was still under the lease.
             for observed in guard.put.values_mut() {
                 observed.announced = observed.announced.min(now - Duration::from_nanos(1));
             }
@@ -296,16 +301,14 @@ impl Guards {
 
     /// The time, and the state at that time.
     fn current(&self) -> (Instant, MutexGuard<'_, State>) {
-        let (now, mut state) = (
-            self.clock.now(),
-            self.state.lock().expect("no holder of this lock panics"),
-        );
+        let now = self.clock.now();
+        let mut state = self.state.lock().expect("no holder of this lock panics");
         state.advance(now);
         (now, state)
     }
 }
 
-/// What a server wants of its guard.
+/// A server's order to its guard.
 #[derive(Default)]
 pub(crate) struct Order {
     addresses: BTreeSet<IpAddr>,
@@ -333,9 +336,10 @@ impl MemoryAddresses {
 
 impl Addresses for MemoryAddresses {
     fn add(&self, address: IpAddr) -> BoxFuture<'static, io::Result<()>> {
-        let (this, delay) = (self.clone(), self.guards.current().1.delay);
+        let this = self.clone();
+        let delay = self.guards.current().1.delay;
         let put = move || {
-            drop(this.order(|order| order.addresses.extend(this.guards.floats.get(&address))))
+            let _ = this.order(|order| order.addresses.extend(this.guards.floats.get(&address)));
         };
         if delay.is_zero() {
             put();
@@ -349,7 +353,7 @@ impl Addresses for MemoryAddresses {
     }
 
     fn remove(&self, address: IpAddr) -> BoxFuture<'static, ()> {
-        self.order(|order| order.addresses.retain(|it| *it != address));
+        self.order(|order| order.addresses.retain(|other| *other != address));
         Box::pin(async {})
     }
 
@@ -392,10 +396,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_address_stands_for_the_lease_and_no_longer() {
+    async fn an_address_expires_with_its_lease() {
         let guards = Arc::new(Guards::new(Arc::new(VirtualClock::start()), [HOME]));
-        let (life, other) = (Life::new(1, 1), Life::new(2, 1));
-        let (one, two) = (server(&guards, &life), server(&guards, &other));
+        let life = Life::new(1, 1);
+        let other = Life::new(2, 1);
+        let one = server(&guards, &life);
+        let two = server(&guards, &other);
         one.renew(at(250));
         one.add(HOME).await.expect("it comes");
         assert_eq!(

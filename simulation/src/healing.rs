@@ -19,7 +19,7 @@ impl Progress {
         let foremost = nodes
             .iter()
             .map(NodeHandle::cluster)
-            .max_by_key(|it| it.applied())?;
+            .max_by_key(|cluster| cluster.applied())?;
         Some(Progress {
             applied: foremost.applied(),
             cdrs: foremost.read(State::cdrs_made),
@@ -38,7 +38,7 @@ impl Progress {
 /// Describes an unmet liveness condition; `None` if all hold. A refused call whose final response is unacknowledged has
 /// an actor but no record for 64·T1: `lingering` allows that. With `before`, replicas need only have reached that
 /// progress.
-pub fn ails(
+pub fn find_problem(
     nodes: &[NodeHandle],
     members: &[u64],
     lingering: bool,
@@ -90,13 +90,13 @@ fn crowded_votes(nodes: &[NodeHandle]) -> Option<String> {
     let votes = |node: &&NodeHandle| {
         members
             .iter()
-            .any(|it| it.node == node.config().id && it.is_voter)
+            .any(|member| member.node == node.config().id && member.is_voter)
     };
     let in_zone = |of: &NodeHandle| {
         nodes
             .iter()
             .filter(votes)
-            .filter(|it| it.config().seat.zone == of.config().seat.zone)
+            .filter(|other| other.config().seat.zone == of.config().seat.zone)
             .count()
     };
     let most = nodes.iter().map(in_zone).max()?;
@@ -117,7 +117,7 @@ fn unfit_shards(state: &State, nodes: &[NodeHandle]) -> Option<String> {
             .collect::<BTreeSet<_>>()
             .len()
     };
-    let has_zones = zones(&mut nodes.iter().map(|it| it.config().id)) >= 3;
+    let has_zones = zones(&mut nodes.iter().map(|handle| handle.config().id)) >= 3;
     for (id, shard) in state.shards().iter() {
         if shard.is_closing
             || shard.alive(state) != size
@@ -131,7 +131,7 @@ fn unfit_shards(state: &State, nodes: &[NodeHandle]) -> Option<String> {
     }
     let without = nodes
         .iter()
-        .find(|it| state.shards().used_by(it.config().id).is_none())?;
+        .find(|handle| state.shards().used_by(handle.config().id).is_none())?;
     (size > 0 && nodes.len() >= size * 2 && state.version().knows_shards())
         .then(|| format!("node {} has no shard", without.config().id))
 }

@@ -51,11 +51,10 @@ impl Life {
     /// Ends it: its tasks are aborted, its handles do nothing any more.
     pub fn end(&self) {
         self.dead.store(true, Ordering::Relaxed);
-        self.tasks
-            .lock()
-            .expect("no holder of this lock panics")
-            .drain(..)
-            .for_each(|task| task.abort());
+        let mut tasks = self.tasks.lock().expect("no holder of this lock panics");
+        for task in tasks.drain(..) {
+            task.abort();
+        }
     }
 
     /// Stops it, as SIGSTOP stops a process: its tasks do nothing until it goes on.
@@ -63,13 +62,15 @@ impl Life {
         self.halted.store(true, Ordering::Relaxed);
     }
 
-    /// Lets it go on where it stood; gives how many tasks had something to do meanwhile.
+    /// Resumes it, and returns the number of tasks that were woken meanwhile.
     pub fn go_on(&self) -> usize {
         self.halted.store(false, Ordering::Relaxed);
         let waiting =
             std::mem::take(&mut *self.waiting.lock().expect("no holder of this lock panics"));
         let tasks = waiting.len();
-        waiting.into_iter().for_each(Waker::wake);
+        for waker in waiting {
+            waker.wake();
+        }
         tasks
     }
 

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_world_of_four_is_rude_and_every_manner_is_drawn() {
+    fn one_world_in_four_has_manners_and_every_manner_is_drawn() {
         let drawn: Vec<Manners> = (0..2_000)
             .map(of)
             .filter(|manners| !manners.is_empty())

@@ -191,7 +191,7 @@ impl Members {
         let others: Vec<NodeHandle> = self
             .alive()
             .into_iter()
-            .filter(|it| it.cluster().node().0 != node)
+            .filter(|handle| handle.cluster().node().0 != node)
             .collect();
         let Some(seat) = self
             .seats
@@ -200,8 +200,10 @@ impl Members {
         else {
             return false;
         };
-        if let Some(handle) = seat.handle.as_ref().filter(|_| world.guards.guards(node)) {
-            world.tell_of(
+        if let Some(handle) = &seat.handle
+            && world.guards.guards(node)
+        {
+            world.send_death_notice(
                 handle.cluster().node(),
                 handle.cluster().booted().incarnation,
                 others,

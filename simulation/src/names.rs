@@ -25,7 +25,7 @@ pub struct Names {
 struct State {
     rng: Rng,
     /// The active DNS faults, each with the callee whose name it affects.
-    moods: BTreeMap<usize, (Kind, usize)>,
+    faults: BTreeMap<usize, (Kind, usize)>,
     asked: usize,
 }
 
@@ -48,7 +48,7 @@ impl Names {
         Names {
             state: Mutex::new(State {
                 rng,
-                moods: BTreeMap::new(),
+                faults: BTreeMap::new(),
                 asked: 0,
             }),
             effects,
@@ -56,11 +56,15 @@ impl Names {
     }
 
     /// Starts a fault on a callee's name, or with `None` ends it.
-    pub fn set(&self, id: usize, mood: Option<(Kind, usize)>) {
-        let moods = &mut self.lock().moods;
-        match mood {
-            Some(mood) => drop(moods.insert(id, mood)),
-            None => drop(moods.remove(&id)),
+    pub fn set(&self, id: usize, fault: Option<(Kind, usize)>) {
+        let faults = &mut self.lock().faults;
+        match fault {
+            Some(fault) => {
+                faults.insert(id, fault);
+            }
+            None => {
+                faults.remove(&id);
+            }
         }
     }
 
@@ -84,8 +88,8 @@ impl Names {
             Duration::from_micros(300 + state.rng.below(8_000)),
             vec![callee(place).ip()],
         );
-        let moods: Vec<(Kind, usize)> = state.moods.values().copied().collect();
-        for (kind, whose) in moods {
+        let faults: Vec<(Kind, usize)> = state.faults.values().copied().collect();
+        for (kind, whose) in faults {
             match kind {
                 Kind::DnsEmpty if whose == place => answer.1.clear(),
                 // A domain that is gone is found out by asking several servers.
@@ -168,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn each_trouble_meets_its_name_and_is_counted() {
+    fn each_dns_fault_affects_its_name_and_is_counted() {
         for (kind, met) in [
             (Kind::DnsEmpty, 0),
             (Kind::DnsNxdomain, 0),

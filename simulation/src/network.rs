@@ -43,7 +43,7 @@ pub struct Wire {
     trace: Arc<Trace>,
     latency: Latency,
     tap: Mutex<Option<Tap>>,
-    weather: Mutex<PacketFaults>,
+    packet_faults: Mutex<PacketFaults>,
     /// The outside port of each socket whose NAT has rebound.
     nat: Mutex<std::collections::BTreeMap<SocketAddr, u16>>,
     pub(crate) dead_links: Mutex<DeadLinks>,
@@ -113,7 +113,7 @@ struct Place<T> {
 }
 
 /// The machine and the receiver that get an address's traffic.
-fn heard<T: Clone>(places: &Places<T>, at: SocketAddr, guards: &Guards) -> Option<(u64, T)> {
+fn receiver_at<T: Clone>(places: &Places<T>, at: SocketAddr, guards: &Guards) -> Option<(u64, T)> {
     let mut there = places
         .get(&at)?
         .iter()
@@ -140,12 +140,12 @@ fn take<T>(places: &mut Places<T>, at: SocketAddr, place: Place<T>) -> io::Resul
     Ok(())
 }
 
-/// Lets go of an address.
-fn let_go<T>(places: &mut Places<T>, at: SocketAddr, is_it: impl Fn(&Place<T>) -> bool) {
+/// Releases an address.
+fn unbind<T>(places: &mut Places<T>, at: SocketAddr, is_owner: impl Fn(&Place<T>) -> bool) {
     let Some(there) = places.get_mut(&at) else {
         return;
     };
-    there.retain(|place| !is_it(place));
+    there.retain(|place| !is_owner(place));
     if there.is_empty() {
         places.remove(&at);
     }
@@ -231,27 +231,26 @@ impl Wire {
         (latency, effects, guards): (Latency, Arc<Effects>, Arc<Guards>),
         mut rng: Rng,
     ) -> Arc<Wire> {
-        let weather = Mutex::new(PacketFaults::new(rng.fork()));
+        let packet_faults = Mutex::new(PacketFaults::new(rng.fork()));
         let state = State {
             rng: Some(rng),
             ports: 50_000,
             ..State::default()
         };
-        let (changed, tap, lines) = (Notify::new(), Mutex::new(None), Mutex::default());
         let state = Mutex::new(state);
         Arc::new(Wire {
             state,
-            changed,
+            changed: Notify::new(),
             clock,
             trace,
             latency,
-            tap,
-            weather,
+            tap: Mutex::new(None),
+            packet_faults,
             nat: Mutex::default(),
             dead_links: Mutex::default(),
             deployment: OnceLock::new(),
             effects,
-            lines,
+            lines: Mutex::default(),
             guards,
         })
     }
@@ -311,14 +310,14 @@ impl Wire {
             };
             match flight.cargo {
                 InTransit::Datagram { from, to, bytes } => {
-                    let receiver = heard(&state.sockets, to, &self.guards);
+                    let receiver = receiver_at(&state.sockets, to, &self.guards);
                     drop(state);
                     // No listener: a real host would send an ICMP error.
-                    let heard = receiver
+                    let what = receiver
                         .as_ref()
                         .map_or(("void", 0), |(node, _)| ("got", *node));
                     if !node::is_probe(&bytes) {
-                        self.trace.datagram(now, heard, from, to, &bytes);
+                        self.trace.datagram(now, what, from, to, &bytes);
                     }
                     match receiver {
                         Some((_, Receiver::Queue(inbox))) => {
@@ -448,16 +447,16 @@ impl Wire {
             self.effects.transmitted(now, to, &bytes, None);
             return self.effects.harm(crate::fault::Kind::DeadLink, &bytes);
         }
-        let mut weather = lock(&self.weather);
-        if weather.is_fair() {
-            drop(weather);
+        let mut packet_faults = lock(&self.packet_faults);
+        if packet_faults.is_clear() {
+            drop(packet_faults);
             self.effects
                 .transmitted(now, to, &bytes, Some(Duration::ZERO));
             self.launch_datagram(from, to, bytes);
             return;
         }
-        let copies = weather.meet(from.ip(), to.ip(), &bytes, &self.effects);
-        drop(weather);
+        let copies = packet_faults.meet(from.ip(), to.ip(), &bytes, &self.effects);
+        drop(packet_faults);
         self.effects
             .transmitted(now, to, &bytes, copies.iter().map(|(late, _)| *late).min());
         if copies.is_empty() {
@@ -481,7 +480,7 @@ impl Wire {
         if !self.has_any_dead_link() {
             return false;
         }
-        let receiver = heard(&lock(&self.state).sockets, to, &self.guards);
+        let receiver = receiver_at(&lock(&self.state).sockets, to, &self.guards);
         self.has_dead_link(life.node())
             || receiver.is_some_and(|(node, _)| self.has_dead_link(node))
     }
@@ -494,18 +493,18 @@ impl Wire {
     /// The socket that a datagram to this address reaches; none at a port that its NAT has left.
     fn through_nat(&self, to: SocketAddr) -> Option<SocketAddr> {
         let nat = lock(&self.nat);
-        let is_its = |(inside, outside): &(&SocketAddr, &u16)| {
+        let is_mapping = |(inside, outside): &(&SocketAddr, &u16)| {
             inside.ip() == to.ip() && (inside.port()..=**outside).contains(&to.port())
         };
         nat.iter()
-            .find(is_its)
+            .find(is_mapping)
             .map_or(Some(to), |(inside, outside)| {
                 (*outside == to.port()).then_some(*inside)
             })
     }
 
     /// A message leaves on a stream.
-    pub(crate) fn says(&self, life: &Life, way: Hop, bytes: &[u8]) {
+    pub(crate) fn note_stream_message(&self, life: &Life, way: Hop, bytes: &[u8]) {
         let now = self.clock.now();
         self.trace
             .datagram(now, ("put", life.node()), way.from, way.to, bytes);
@@ -522,7 +521,7 @@ impl Wire {
 
     /// The node that listens at an address, 0 for a peer, and its backlog.
     pub(crate) fn listener(&self, at: SocketAddr) -> Option<(u64, Arc<Mutex<Backlog>>)> {
-        heard(&lock(&self.state).listeners, at, &self.guards)
+        receiver_at(&lock(&self.state).listeners, at, &self.guards)
     }
 
     /// Whether a life's own machine has an address, judging by the listener there: a node that replaces another has its
@@ -534,20 +533,20 @@ impl Wire {
             SocketAddr::new(ip, deployment::TLS_PORT),
         ]
         .into_iter()
-        .filter_map(|at| heard(&state.listeners, at, &self.guards))
+        .filter_map(|at| receiver_at(&state.listeners, at, &self.guards))
         .any(|(node, _)| node == life.node())
     }
 
     /// Removes the listener with this number from an address.
     pub(crate) fn unlisten(&self, at: SocketAddr, number: u64) {
-        let_go(&mut lock(&self.state).listeners, at, |place| {
+        unbind(&mut lock(&self.state).listeners, at, |place| {
             place.number == number
         });
     }
 
     /// Starts a packet fault under this id, or with `None` ends it.
-    pub fn set_weather(&self, id: usize, front: Option<PacketFault>) {
-        lock(&self.weather).set(id, front);
+    pub fn set_weather(&self, id: usize, fault: Option<PacketFault>) {
+        lock(&self.packet_faults).set(id, fault);
     }
 
     /// Shows each datagram to `tap` as it leaves.
@@ -566,7 +565,7 @@ impl Wire {
 
     /// This life does not listen at this address any more.
     pub fn detach(&self, life: &Arc<Life>, at: SocketAddr) {
-        let_go(&mut lock(&self.state).sockets, at, |place| {
+        unbind(&mut lock(&self.state).sockets, at, |place| {
             Arc::ptr_eq(&place.life, life)
         });
     }
@@ -616,7 +615,8 @@ impl Network for MemoryNetwork {
         let number = self
             .wire
             .take_socket(&self.life, at, Receiver::Queue(inbox.clone()))?;
-        let (wire, life) = (self.wire.clone(), self.life.clone());
+        let wire = self.wire.clone();
+        let life = self.life.clone();
         Ok(Arc::new(MemorySocket {
             at,
             number,
@@ -638,7 +638,8 @@ impl Network for MemoryNetwork {
             receiver: backlog.clone(),
         };
         take(&mut state.listeners, at, place)?;
-        let (wire, life) = (self.wire.clone(), self.life.clone());
+        let wire = self.wire.clone();
+        let life = self.life.clone();
         Ok(Box::new(MemoryListener {
             at,
             number,
@@ -681,7 +682,7 @@ struct MemorySocket {
 
 impl Drop for MemorySocket {
     fn drop(&mut self) {
-        let_go(&mut lock(&self.wire.state).sockets, self.at, |place| {
+        unbind(&mut lock(&self.wire.state).sockets, self.at, |place| {
             place.number == self.number
         });
     }

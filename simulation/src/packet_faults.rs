@@ -25,7 +25,7 @@ pub enum PacketFault {
 /// All that may happen to datagrams now.
 #[derive(Debug)]
 pub(crate) struct PacketFaults {
-    fronts: BTreeMap<usize, PacketFault>,
+    faults: BTreeMap<usize, PacketFault>,
     rng: Rng,
 }
 
@@ -35,21 +35,25 @@ pub(crate) type Copy = (Duration, Bytes);
 impl PacketFaults {
     pub(crate) fn new(rng: Rng) -> PacketFaults {
         PacketFaults {
-            fronts: BTreeMap::new(),
+            faults: BTreeMap::new(),
             rng,
         }
     }
 
     /// Starts a fault, or with `None` ends it.
-    pub(crate) fn set(&mut self, id: usize, front: Option<PacketFault>) {
-        match front {
-            Some(front) => drop(self.fronts.insert(id, front)),
-            None => drop(self.fronts.remove(&id)),
+    pub(crate) fn set(&mut self, id: usize, fault: Option<PacketFault>) {
+        match fault {
+            Some(fault) => {
+                self.faults.insert(id, fault);
+            }
+            None => {
+                self.faults.remove(&id);
+            }
         }
     }
 
-    pub(crate) fn is_fair(&self) -> bool {
-        self.fronts.is_empty()
+    pub(crate) fn is_clear(&self) -> bool {
+        self.faults.is_empty()
     }
 
     /// Applies the active faults to a datagram, and returns the copies that arrive.
@@ -61,9 +65,9 @@ impl PacketFaults {
         effects: &Effects,
     ) -> Vec<Copy> {
         let mut copies = vec![(Duration::ZERO, bytes.clone())];
-        let PacketFaults { fronts, rng } = self;
-        for front in fronts.values() {
-            match *front {
+        let PacketFaults { faults, rng } = self;
+        for fault in faults.values() {
+            match *fault {
                 PacketFault::Chance(kind, ppm) => {
                     if rng.below(1_000_000) < ppm {
                         effects.harm(kind, bytes);
@@ -73,7 +77,9 @@ impl PacketFaults {
                 PacketFault::Late(up_to) => {
                     effects.harm(Kind::Delay, bytes);
                     let late = Duration::from_nanos(rng.below(up_to.as_nanos() as u64 + 1));
-                    copies.iter_mut().for_each(|copy| copy.0 += late);
+                    for copy in copies.iter_mut() {
+                        copy.0 += late;
+                    }
                 }
                 PacketFault::Mtu(length) if bytes.len() > length => {
                     effects.harm(Kind::Mtu, bytes);
@@ -105,13 +111,17 @@ fn strike(kind: Kind, copies: &mut Vec<Copy>, rng: &mut Rng) {
                 .collect();
             copies.extend(again);
         }
-        Kind::Corruption => copies
-            .iter_mut()
-            .for_each(|(_, bytes)| *bytes = corrupt(bytes, rng)),
+        Kind::Corruption => {
+            for (_, bytes) in copies.iter_mut() {
+                *bytes = corrupt(bytes, rng);
+            }
+        }
         // The only other kind that strikes datagrams one by one is to be overtaken.
-        _ => copies
-            .iter_mut()
-            .for_each(|(late, _)| *late += Duration::from_micros(rng.below(OVERTAKEN_US))),
+        _ => {
+            for (late, _) in copies.iter_mut() {
+                *late += Duration::from_micros(rng.below(OVERTAKEN_US));
+            }
+        }
     }
 }
 
@@ -134,11 +144,12 @@ const OVERTAKEN_US: u64 = 200_000;
 mod tests {
     use super::*;
 
-    fn meet(front: PacketFault, bytes: &'static [u8]) -> (Vec<Copy>, BTreeMap<Kind, u64>) {
-        let (mut weather, effects) = (PacketFaults::new(Rng::from_u64(1)), Effects::default());
-        weather.set(0, Some(front));
+    fn meet(fault: PacketFault, bytes: &'static [u8]) -> (Vec<Copy>, BTreeMap<Kind, u64>) {
+        let mut packet_faults = PacketFaults::new(Rng::from_u64(1));
+        let effects = Effects::default();
+        packet_faults.set(0, Some(fault));
         let (from, to): (IpAddr, IpAddr) = ([10, 0, 1, 1].into(), [10, 0, 9, 1].into());
-        let copies = weather.meet(from, to, &Bytes::from_static(bytes), &effects);
+        let copies = packet_faults.meet(from, to, &Bytes::from_static(bytes), &effects);
         (copies, effects.counts())
     }
 
@@ -147,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn each_front_does_what_it_says_and_is_counted() {
+    fn each_packet_fault_has_its_effect_and_is_counted() {
         const ALL: u64 = 1_000_000;
         let (copies, counts) = meet(PacketFault::Chance(Kind::Loss, ALL), b"x");
         assert_eq!((copies.len(), counts), (0, counted(Kind::Loss)));
@@ -169,17 +180,17 @@ mod tests {
     }
 
     #[test]
-    fn what_a_front_does_not_meet_passes_as_it_was() {
-        for front in [
+    fn an_unaffected_packet_passes_unchanged() {
+        for fault in [
             PacketFault::Chance(Kind::Loss, 0),
             PacketFault::Mtu(4),
             PacketFault::Cut([10, 0, 1, 2].into()),
         ] {
-            let (copies, counts) = meet(front, b"four");
+            let (copies, counts) = meet(fault, b"four");
             assert_eq!(
                 copies,
                 [(Duration::ZERO, Bytes::from_static(b"four"))],
-                "{front:?}"
+                "{fault:?}"
             );
             assert!(counts.is_empty());
         }

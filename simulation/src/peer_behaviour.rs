@@ -20,11 +20,10 @@ pub(crate) struct PeerBehaviour {
 
 impl PeerBehaviour {
     pub(crate) fn new(effects: Arc<Effects>) -> PeerBehaviour {
-        let (cancelled, unacknowledged) = (BTreeSet::new(), BTreeMap::new());
         PeerBehaviour {
             effects,
-            cancelled,
-            unacknowledged,
+            cancelled: BTreeSet::new(),
+            unacknowledged: BTreeMap::new(),
             hung_up: BTreeMap::new(),
         }
     }
@@ -89,12 +88,10 @@ mod tests {
     }
 
     #[test]
-    fn ways_are_told_by_what_came_before() {
+    fn behaviours_are_recognised_by_earlier_messages() {
         let mut ways = PeerBehaviour::new(Arc::default());
-        let (answer, ack) = (
-            message(Start::Response(200), "INVITE", "a"),
-            message(Start::Request("ACK"), "ACK", "a"),
-        );
+        let answer = message(Start::Response(200), "INVITE", "a");
+        let ack = message(Start::Request("ACK"), "ACK", "a");
         assert_eq!(
             (ways.way(&answer, false), ways.way(&ack, true)),
             (None, None)

@@ -13,7 +13,7 @@ use peer::{
 
 use crate::plan::{Placed, sip_of};
 use crate::sip_text::{PREFIX, number_in};
-use crate::talk::{Air, RtpSenders};
+use crate::talk::{RtpNetwork, RtpSenders};
 
 /// One end of a call.
 #[derive(Clone, Debug)]
@@ -33,7 +33,7 @@ pub struct End {
 
 /// A call, by the account of its ends.
 #[derive(Clone, Debug, Default)]
-pub struct Story {
+pub struct CallHistory {
     /// The caller's end.
     pub caller: Option<End>,
     /// The callees' ends: one per attempt.
@@ -59,7 +59,7 @@ impl End {
     }
 }
 
-impl Story {
+impl CallHistory {
     /// All its ends.
     pub fn ends(&self) -> impl Iterator<Item = &End> {
         self.caller.iter().chain(&self.callees)
@@ -73,9 +73,9 @@ impl Story {
 
 /// All calls, by their numbers.
 #[derive(Debug, Default)]
-pub struct Stories {
+pub struct CallHistories {
     /// The calls.
-    pub calls: BTreeMap<u32, Story>,
+    pub calls: BTreeMap<u32, CallHistory>,
     /// Messages to peers that belong to no call, in words.
     pub strays: Vec<String>,
     /// Ends that began with a number that no caller dialled.
@@ -84,10 +84,10 @@ pub struct Stories {
     emergency_gateways: BTreeSet<SocketAddr>,
 }
 
-impl Stories {
+impl CallHistories {
     /// Whether every end of every call is over.
     pub fn are_over(&self) -> bool {
-        self.calls.values().all(Story::is_over)
+        self.calls.values().all(CallHistory::is_over)
     }
 
     fn note(
@@ -98,14 +98,14 @@ impl Stories {
         call: CallRef,
         event: Event,
     ) {
-        let Some(story) = number.and_then(|number| self.calls.get_mut(&number)) else {
+        let Some(history) = number.and_then(|number| self.calls.get_mut(&number)) else {
             // A neighbour's call goes to a carrier while the called number is deleted.
             let is_dialled = number == Some(crate::conversations::NEIGHBOURS_CALL);
             self.unknown += usize::from(event == Event::Offered && !is_dialled);
             return;
         };
         if event == Event::Offered {
-            story.callees.push(End {
+            history.callees.push(End {
                 peer,
                 call,
                 began: at,
@@ -115,8 +115,8 @@ impl Stories {
             });
         }
         let end = match call.side {
-            Side::Caller => story.caller.as_mut(),
-            Side::Callee => story
+            Side::Caller => history.caller.as_mut(),
+            Side::Callee => history
                 .callees
                 .iter_mut()
                 .find(|end| (end.peer, end.call) == (peer, call)),
@@ -152,20 +152,20 @@ pub enum Wish {
 #[derive(Default)]
 pub struct PeerState {
     /// The calls.
-    pub stories: RefCell<Stories>,
+    pub histories: RefCell<CallHistories>,
     /// The current instruction.
     pub wish: Cell<Wish>,
     /// The established calls, as each peer sees them.
     talking: RefCell<BTreeMap<SocketAddr, BTreeSet<u32>>>,
     /// The RTP transport, if calls carry media.
-    pub air: Option<Air>,
+    pub rtp_network: Option<RtpNetwork>,
 }
 
 impl PeerState {
     /// Creates the shared state, without calls, over this RTP transport.
-    pub fn new(air: Option<Air>) -> PeerState {
+    pub fn new(rtp_network: Option<RtpNetwork>) -> PeerState {
         PeerState {
-            air,
+            rtp_network,
             ..PeerState::default()
         }
     }
@@ -174,10 +174,9 @@ impl PeerState {
     pub fn both_talk(&self) -> BTreeSet<u32> {
         let talking = self.talking.borrow();
         let mut ends: BTreeMap<u32, usize> = BTreeMap::new();
-        talking
-            .values()
-            .flatten()
-            .for_each(|number| *ends.entry(*number).or_default() += 1);
+        for number in talking.values().flatten() {
+            *ends.entry(*number).or_default() += 1;
+        }
         ends.into_iter()
             .filter(|(_, ends)| *ends > 1)
             .map(|(number, _)| number)
@@ -208,7 +207,8 @@ pub struct Peer {
 impl Peer {
     /// Its addresses and identifiers.
     fn local(&mut self) -> Local {
-        let (address, transport) = (self.at, self.transport);
+        let address = self.at;
+        let transport = self.transport;
         let mut local = Local::new(transport, address, 1, true);
         let over = if transport == Transport::Tcp {
             ";transport=tcp"
@@ -222,7 +222,8 @@ impl Peer {
         if self.shows_inside {
             local.lines = &INSIDE;
         }
-        (local.guard, local.account) = (self.guard.take(), self.account.take());
+        local.guard = self.guard.take();
+        local.account = self.account.take();
         if transport != Transport::Udp {
             // These manners apply only to datagrams: a connection has a fixed destination.
             let placed = [
@@ -239,7 +240,7 @@ impl Peer {
             );
         }
         let manners = self.mix.manners;
-        let door = |port| SocketAddr::new(address.ip(), port);
+        let at_port = |port| SocketAddr::new(address.ip(), port);
         local.pings = manners.has(Manner::Ping);
         if manners.has(Manner::Route) || manners.has(Manner::StrictRoute) {
             let lr = if manners.has(Manner::StrictRoute) {
@@ -248,15 +249,15 @@ impl Peer {
                 ";lr"
             };
             local.record_routes = PROXIES
-                .map(|port| format!("<sip:{}{lr}>", door(port)))
+                .map(|port| format!("<sip:{}{lr}>", at_port(port)))
                 .into();
-            local.doors.extend(PROXIES.map(door));
+            local.extra_listeners.extend(PROXIES.map(at_port));
         }
         if manners.has(Manner::Contact) {
-            local.doors.push(door(MOVED));
+            local.extra_listeners.push(at_port(MOVED));
         }
         if manners.has(Manner::Port) {
-            local.send_from(door(MUTE));
+            local.send_from(at_port(SEND_ONLY));
         }
         local
     }
@@ -275,9 +276,9 @@ pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
     } = peer;
     let spells = mix.manners.has(Manner::Number);
     let (mut rtp_senders, ports) = peer_state
-        .air
+        .rtp_network
         .clone()
-        .map(|air| RtpSenders::new(air, address.ip()))
+        .map(|rtp_network| RtpSenders::new(rtp_network, address.ip()))
         .unzip();
     let ports: Box<dyn MediaPorts> = match ports {
         Some(ports) => Box::new(ports),
@@ -297,21 +298,22 @@ pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
         let next = rtp_senders
             .as_ref()
             .and_then(RtpSenders::next)
-            .map_or(next, |speaks| speaks.min(next));
-        let mut heard = Vec::new();
-        let mut sink = |at: Instant, output: Output| heard.push((at, output));
+            .map_or(next, |rtp_due| rtp_due.min(next));
+        let mut received = Vec::new();
+        let mut sink = |at: Instant, output: Output| received.push((at, output));
         peer::drive(world, &mut endpoints, next, &mut sink)
             .await
             .expect("sockets of peers never fail");
-        let (now, [endpoint]) = (world.clock.now(), &mut endpoints);
-        for (at, output) in heard {
+        let now = world.clock.now();
+        let [endpoint] = &mut endpoints;
+        for (at, output) in received {
             if let Some(rtp_senders) = &mut rtp_senders {
-                speak(rtp_senders, endpoint.agent(), &numbers, &output);
+                update_rtp(rtp_senders, endpoint.agent(), &numbers, &output);
             }
             note(peer_state, address, endpoint.agent(), &numbers, at, output);
         }
         if let Some(rtp_senders) = &mut rtp_senders {
-            rtp_senders.speak(now);
+            rtp_senders.send_due(now);
         }
         while let Some(call) = todo.next_if(|call| call.at <= now) {
             let (destination, to) = destination(&call, transport, spells);
@@ -324,15 +326,15 @@ pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
                 refused: None,
                 ended: None,
             };
-            let story = Story {
+            let history = CallHistory {
                 caller: Some(caller),
                 callees: Vec::new(),
             };
             peer_state
-                .stories
+                .histories
                 .borrow_mut()
                 .calls
-                .insert(call.number, story);
+                .insert(call.number, history);
             numbers.push(call.number);
         }
         if peer_state.wish.get() != granted {
@@ -355,7 +357,7 @@ pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
 }
 
 /// Starts or stops an end's RTP.
-fn speak(rtp_senders: &mut RtpSenders, agent: &Agent, numbers: &[u32], output: &Output) {
+fn update_rtp(rtp_senders: &mut RtpSenders, agent: &Agent, numbers: &[u32], output: &Output) {
     match *output {
         Output::StartMedia {
             call,
@@ -380,7 +382,7 @@ fn note(
     at: Instant,
     output: Output,
 ) {
-    let mut stories = peer_state.stories.borrow_mut();
+    let mut histories = peer_state.histories.borrow_mut();
     match output {
         // The emergency call of a conversation tries these gateways after its own.
         Output::Event { call, .. }
@@ -388,17 +390,17 @@ fn note(
                 .called(call)
                 .is_some_and(|uri| uri == "112" || uri.contains(":112@")) =>
         {
-            stories.emergency_gateways.insert(address);
+            histories.emergency_gateways.insert(address);
         }
         // The SDP of a callee without media names its SIP port, where the audio of such a call arrives.
         Output::Stray(peer::Violation::Unreadable)
-            if stories.emergency_gateways.contains(&address) => {}
+            if histories.emergency_gateways.contains(&address) => {}
         Output::Event { call, event } => {
             let number = number_of(agent, call, numbers);
-            stories.note(address, number, at, call, event);
+            histories.note(address, number, at, call, event);
         }
         Output::Stray(violation) => {
-            stories.strays.push(format!(
+            histories.strays.push(format!(
                 "{address} at {} ms: {violation}",
                 at.as_nanos() / 1_000_000
             ));
@@ -415,7 +417,7 @@ fn number_of(agent: &Agent, call: CallRef, placed: &[u32]) -> Option<u32> {
         Side::Callee => [agent.called(call), agent.to(call)]
             .into_iter()
             .flatten()
-            .find_map(|it| number_in(it.as_bytes())),
+            .find_map(|uri| number_in(uri.as_bytes())),
     }
 }
 
@@ -448,14 +450,19 @@ fn grant(
 
 /// The destination and To header of a call. A number in human-readable format has its digits as the display name.
 fn destination(call: &Placed, transport: Transport, spells: bool) -> (Destination, String) {
-    let (to, number) = (sip_of(call.to), call.number);
+    let to = sip_of(call.to);
+    let number = call.number;
     let (flow, over) = match transport {
         Transport::Udp => (Flow::Datagram(to), ""),
         Transport::Tcp => (Flow::Dialled(to), ";transport=tcp"),
         Transport::Tls => (Flow::Dialled(to), ";transport=tls"),
     };
     let plain = format!("{PREFIX}{number:07}");
-    let user = if spells { spelt(number) } else { plain.clone() };
+    let user = if spells {
+        with_separators(number)
+    } else {
+        plain.clone()
+    };
     let uri = format!("sip:{user}@{to}{over}");
     let name = if spells {
         format!("\"{plain}\" ")
@@ -474,8 +481,9 @@ fn destination(call: &Placed, transport: Transport, spells: bool) -> (Destinatio
 }
 
 /// A number as people write it, and telephones pass it on (RFC 3966 §5.1.1, §5.1.4; RFC 3261 §19.1.4).
-fn spelt(number: u32) -> String {
-    let (first, last) = (number / 10_000, number % 10_000);
+fn with_separators(number: u32) -> String {
+    let first = number / 10_000;
+    let last = number % 10_000;
     match number % 6 {
         0 => format!("+31-30-{first:03}-{last:04}"),
         1 => format!("+31.30.{first:03}{last:04}"),
@@ -489,7 +497,7 @@ fn spelt(number: u32) -> String {
 /// The ports of the proxies before a peer, of a second Contact, and of what only sends.
 const PROXIES: [u16; 2] = [5063, 5062];
 const MOVED: u16 = 5066;
-const MUTE: u16 = 5064;
+const SEND_ONLY: u16 = 5064;
 /// Network-internal headers in various spellings. The node must neither relay them nor take them for its own.
 const INSIDE: [&str; 4] = [
     "P-Charging-Vector : icid-value=inside",

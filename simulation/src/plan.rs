@@ -155,7 +155,7 @@ impl Plan {
         for fault in plan
             .faults
             .iter_mut()
-            .filter(|it| it.from >= FIRST && it.kind != Kind::Overload)
+            .filter(|fault| fault.from >= FIRST && fault.kind != Kind::Overload)
         {
             let lasting = fault.until.since(fault.from);
             let shift = Duration::from_micros(rng.below(2 * reach.as_micros() as u64 + 1));
@@ -179,9 +179,9 @@ impl Plan {
             1_000
         };
         let mut variety = Variety::of(seed);
-        cut.manner
-            .into_iter()
-            .for_each(|choice| variety.choose(choice, seed));
+        if let Some(choice) = cut.manner {
+            variety.choose(choice, seed);
+        }
         let mut planned = Plan {
             homes,
             callers,
@@ -219,7 +219,8 @@ impl Plan {
         };
         planned.behave(cut.manner);
         let any = |what: fn(Kind) -> bool| planned.faults.iter().any(|fault| what(fault.kind));
-        let (named, guarded) = (any(Kind::needs_names), any(Kind::needs_guards));
+        let named = any(Kind::needs_names);
+        let guarded = any(Kind::needs_guards);
         // An older program knows no shards, and so many nodes are seldom all upgraded in time.
         let old = any(|kind| kind == Kind::RollingUpgrade)
             && (planned.shard_size == 0 || options.below(13) == 0);
@@ -227,12 +228,14 @@ impl Plan {
         if has_old_program && cut.only.is_none() && Rng::from_u64(seed ^ RELEASE).below(2) == 0 {
             planned.old_version = LAST_RELEASE;
         }
-        (planned.named, planned.guarded, planned.old) = (named, guarded, old);
+        planned.named = named;
+        planned.guarded = guarded;
+        planned.old = old;
         if old {
             planned.deployment = planned.deployment.for_old_program();
         }
         planned.take_desk();
-        redirects::lure(&mut planned);
+        redirects::assign_contacts(&mut planned);
         let busy = cut.only.is_none() && fault::is_busy(&planned);
         if busy {
             planned.limit = 1_000;
@@ -286,8 +289,10 @@ impl Plan {
     /// The PBX that registers is a callee like others, behind those that gateways and redirects lead to.
     fn take_desk(&mut self) {
         let has_desk = self.variety.accounts.is_some_and(|accounts| accounts.desk);
-        let mix = self.callees.first().filter(|_| has_desk).cloned();
-        self.callees.extend(mix);
+        if has_desk {
+            let mix = self.callees.first().cloned();
+            self.callees.extend(mix);
+        }
     }
 
     /// Sets `keep-floating` in some small worlds of floating homes, with a limit that faults outlast or one that they
@@ -326,8 +331,9 @@ impl Plan {
             0.0
         };
         for mix in self.callers.iter_mut().chain(&mut self.callees) {
-            (mix.callee_ends, mix.holds) = (callee_ends, if holds { 0.7 } else { 0.0 });
-            let challenges = accounts.is_some_and(|it| it.challenges);
+            mix.callee_ends = callee_ends;
+            mix.holds = if holds { 0.7 } else { 0.0 };
+            let challenges = accounts.is_some_and(|accounts| accounts.challenges);
             mix.challenges = if challenges { 0.4 } else { 0.0 };
             // With fixed homes a re-INVITE announces a call's new address, so it must not be refused.
             let refuses = challenges && homes == Homes::Floating;
@@ -337,28 +343,27 @@ impl Plan {
 
     /// Peers take the manners of the world.
     fn behave(&mut self, choice: Option<Choice>) {
-        choice
-            .into_iter()
-            .for_each(|choice| self.variety.choose(choice, self.seed));
+        if let Some(choice) = choice {
+            self.variety.choose(choice, self.seed);
+        }
         let manners = self.variety.manners;
-        self.callers
-            .iter_mut()
-            .chain(&mut self.callees)
-            .for_each(|mix| mix.manners = manners);
+        for mix in self.callers.iter_mut().chain(&mut self.callees) {
+            mix.manners = manners;
+        }
     }
 
     /// All peers mean to hold a call for the same time: so both ends hang up at once.
     fn hang_up_together(&mut self) {
         let hold = self.callers.first().map_or(Duration::ZERO, |mix| mix.hold);
-        self.callers
-            .iter_mut()
-            .chain(&mut self.callees)
-            .for_each(|mix| mix.hold = hold);
+        for mix in self.callers.iter_mut().chain(&mut self.callees) {
+            mix.hold = hold;
+        }
     }
 
     /// Peers do nothing but one thing; nothing at all, if that is cut. A limit that is never reached.
     fn only(&mut self, kind: Kind, is_cut: bool) {
-        (self.limit, self.variety) = (1_000, Variety::plain());
+        self.limit = 1_000;
+        self.variety = Variety::plain();
         if matches!(kind, Kind::TcpReset | Kind::TcpHalfOpen) {
             // Everybody has connections.
             self.variety.tcp = u8::MAX;
@@ -381,7 +386,10 @@ impl Plan {
             match kind {
                 Kind::Cancel => mix.cancel = share,
                 // Without a CANCEL nobody can answer late.
-                Kind::LateAnswer => (mix.cancel, mix.answer_late) = (0.6, share),
+                Kind::LateAnswer => {
+                    mix.cancel = 0.6;
+                    mix.answer_late = share;
+                }
                 Kind::LostAck => mix.lose_ack = share,
                 Kind::Glare => mix.glare = share,
                 Kind::Refusal => mix.refuse = share,
@@ -402,7 +410,8 @@ impl Plan {
             hold: Duration::from_secs(10),
             ..Mix::default()
         };
-        let (callers, callees) = (vec![mix.clone()], vec![mix]);
+        let callers = vec![mix.clone()];
+        let callees = vec![mix];
         let mut planned = Plan {
             callers,
             callees,
@@ -413,7 +422,8 @@ impl Plan {
         let count = u64::from(rate) * lasting.as_secs();
         for number in 0..count {
             let at = FIRST + Duration::from_nanos(1_000_000_000 / u64::from(rate) * number);
-            let (number, to) = (number as u32, home((number % 3) as u8));
+            let to = home((number % 3) as u8);
+            let number = number as u32;
             planned.calls.push(Placed {
                 at,
                 caller: 0,
@@ -520,7 +530,8 @@ impl Plan {
             pbx.settings.access.auth = vec![AuthMethod::Digest];
         }
         if self.prepaid().is_some() {
-            (pbx.tenant, pbx.tariff) = (Some(prepaid::tenant()), Some(prepaid::tariff()));
+            pbx.tenant = Some(prepaid::tenant());
+            pbx.tariff = Some(prepaid::tariff());
         }
         let carrier = |place: usize| {
             let mut carrier = Gateway::new(Name::new(&format!("carrier{place}")).expect("a name"));
@@ -559,13 +570,13 @@ impl Plan {
         let more = self
             .variety
             .accounts
-            .map(|it| accounts::resources(self, &it))
+            .map(|accounts| accounts::resources(self, &accounts))
             .unwrap_or_default();
         let help = self.variety.emergencies.then(|| self.emergency());
         let forwarder = self
             .variety
             .redirects
-            .and_then(|it| it.trunk(self.prepaid().is_some()))
+            .and_then(|redirects| redirects.trunk(self.prepaid().is_some()))
             .into_iter()
             .chain(help);
         let paid = self.prepaid().into_iter().flat_map(Prepaid::resources);
@@ -613,7 +624,7 @@ impl Plan {
 
     /// The prepaid mode, if any. An older program does not support it.
     pub fn prepaid(&self) -> Option<Prepaid> {
-        self.variety.prepaid.filter(|_| !self.old)
+        if self.old { None } else { self.variety.prepaid }
     }
 
     /// The emergency numbers, which all gateways carry.
@@ -633,7 +644,7 @@ impl Plan {
         let beyond = self
             .variety
             .redirects
-            .map_or(0, |it| usize::from(it.beyond));
+            .map_or(0, |redirects| usize::from(redirects.beyond));
         self.desk().unwrap_or(self.callees.len()) - beyond
     }
 
@@ -704,11 +715,16 @@ fn shard_size(rng: &mut Rng, nodes: u64) -> u8 {
 /// Draws a peer's behaviour.
 fn mix(rng: &mut Rng, glare: f64) -> Mix {
     let mut ms = |up_to: u64| Duration::from_millis(rng.below(up_to));
-    let (ring, answer) = (ms(1_200), ms(4_000));
-    let (hold, spread) = (ms(5_000) + Duration::from_millis(300), ms(25_000));
+    let ring = ms(1_200);
+    let answer = ms(4_000);
+    let hold = ms(5_000) + Duration::from_millis(300);
+    let spread = ms(25_000);
     let mut sometimes = |share: f64| if rng.below(3) == 0 { share } else { 0.0 };
-    let (cancel, answer_late, lose_ack) = (sometimes(0.5), sometimes(0.9), sometimes(0.6));
-    let (refuse, reinvite) = (sometimes(0.3), sometimes(0.5));
+    let cancel = sometimes(0.5);
+    let answer_late = sometimes(0.9);
+    let lose_ack = sometimes(0.6);
+    let refuse = sometimes(0.3);
+    let reinvite = sometimes(0.5);
     let refuse_status = [486, 404, 603, 503][rng.below(4) as usize];
     // Both ends hang up at once only if both mean to hold the call for the same time.
     let hold_spread = if glare > 0.0 { Duration::ZERO } else { spread };

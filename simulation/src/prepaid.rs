@@ -100,7 +100,7 @@ pub fn is_spent(state: &State) -> bool {
     limited.any(|(name, credit)| {
         let (money, reserved) = state
             .balance(name)
-            .map_or((0, 0), |it| (it.money.0, it.reserved.0));
+            .map_or((0, 0), |balance| (balance.money.0, balance.reserved.0));
         i128::from(credit.0) + i128::from(money) - i128::from(reserved) < i128::from(CALL)
     })
 }
@@ -116,6 +116,8 @@ mod tests {
     fn one_seed_of_six_pays() {
         let drawn: Vec<Prepaid> = (1_000..1_600).filter_map(Prepaid::of).collect();
         assert!((70..130).contains(&drawn.len()), "{}", drawn.len());
-        assert!(drawn.contains(&Prepaid::Time) && drawn.iter().any(|it| *it != Prepaid::Time));
+        assert!(
+            drawn.contains(&Prepaid::Time) && drawn.iter().any(|prepaid| *prepaid != Prepaid::Time)
+        );
     }
 }

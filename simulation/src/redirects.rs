@@ -96,13 +96,13 @@ pub fn widen(plan: &mut Plan) {
     let beyond = plan
         .variety
         .redirects
-        .map_or(0, |it| usize::from(it.beyond));
+        .map_or(0, |redirects| usize::from(redirects.beyond));
     let more: Vec<_> = plan.callees.iter().cycle().take(beyond).cloned().collect();
     plan.callees.extend(more);
 }
 
 /// Gives the callees their redirect Contacts.
-pub fn lure(plan: &mut Plan) {
+pub fn assign_contacts(plan: &mut Plan) {
     let Some(Redirects { share, .. }) = plan.variety.redirects else {
         return;
     };
@@ -151,14 +151,16 @@ fn contacts(plan: &Plan, me: usize) -> Vec<String> {
     let others: Vec<usize> = others.collect();
     let near = others.first().copied().unwrap_or(me);
     let far = others.get(1).copied().unwrap_or(near);
-    let (stranger, other) = (
-        plan::stranger().ip().to_string(),
-        plan::other_stranger().ip().to_string(),
-    );
+    let stranger = plan::stranger().ip().to_string();
+    let other = plan::other_stranger().ip().to_string();
     let myself = at(&plan.host_of(me), over(me), "0.9");
     let under = |name: &str, q| at(name, over(near), q);
     // Forwarding to an untrusted Contact's number makes another call, so vary the number.
-    let other_user = if plan.variety.redirects.is_some_and(|it| it.forwards) {
+    let other_user = if plan
+        .variety
+        .redirects
+        .is_some_and(|redirects| redirects.forwards)
+    {
         "{user}1"
     } else {
         "{user}"
@@ -176,7 +178,7 @@ fn contacts(plan: &Plan, me: usize) -> Vec<String> {
         format!("{}, {}", callee(near, "", "0.1"), strange(&other, "1")),
         format!(
             "{}, {}",
-            strange(&sounds(near), "0.9"),
+            strange(&lookalike_name(near), "0.9"),
             callee(near, "", "0.5")
         ),
         callee(near, &format!(";maddr={stranger}"), "1"),
@@ -240,8 +242,8 @@ fn mixed_of(host: &str) -> Option<usize> {
         .ok()
 }
 
-/// A name that ends as a trusted one does, and leads to the stranger.
-fn sounds(callee: usize) -> String {
+/// A name with the suffix of a trusted one that resolves to an untrusted host.
+fn lookalike_name(callee: usize) -> String {
     format!("a.{}", name_of(callee))
 }
 
@@ -302,8 +304,8 @@ mod tests {
                     .expect("a host");
                 let host = trunk::Host::parse(host).expect("a host");
                 // The node ignores any Contact with an maddr.
-                let trusted =
-                    settings.trusted.iter().any(|it| it.covers(&host)) && !uri.contains("maddr");
+                let trusted = settings.trusted.iter().any(|prefix| prefix.covers(&host))
+                    && !uri.contains("maddr");
                 assert_eq!(trusted, fate(uri) != Fate::Strange, "{uri}");
                 fates.push(fate(uri));
             }
@@ -316,11 +318,11 @@ mod tests {
     }
 
     #[test]
-    fn names_of_redirects_lead_where_their_fate_says() {
+    fn names_of_redirects_resolve_according_to_their_fate() {
         let stranger = plan::stranger().ip();
         assert_eq!(addresses_of(&rebound()), Some(vec![stranger]));
         assert_eq!(
-            addresses_of(&sounds(1)),
+            addresses_of(&lookalike_name(1)),
             Some(vec![plan::other_stranger().ip()])
         );
         assert_eq!(

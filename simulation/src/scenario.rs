@@ -20,9 +20,10 @@ use crate::branches::Branches;
 use crate::conversations::Played;
 use crate::eavesdropper::{self, Eavesdropper};
 use crate::fault::{Kind, Site, perform};
-use crate::healing::{Progress, ails};
+use crate::healing::{Progress, find_problem};
 use crate::invariants::{
-    JudgedCalls, Oracle, View, Violation, all, judge, left, live_number, of_accounts, sound, talk,
+    JudgedCalls, Oracle, View, Violation, all, judge, live_number, of_accounts, one_sided_calls,
+    talk, two_way_audio,
 };
 use crate::known_failures::{self, KnownFailure};
 use crate::members::Members;
@@ -120,19 +121,20 @@ impl Run {
 
 /// Collects panic messages, since a panic ends a task or an actor silently.
 fn collect_panics() -> Arc<Mutex<Vec<String>>> {
-    let (heard, before) = (Arc::new(Mutex::new(Vec::new())), std::panic::take_hook());
-    let kept = heard.clone();
+    let collected = Arc::new(Mutex::new(Vec::new()));
+    let before = std::panic::take_hook();
+    let kept = collected.clone();
     std::panic::set_hook(Box::new(move |panic| {
-        let said = panic.to_string();
+        let panic_text = panic.to_string();
         // openraft's own, where a task of a process that was killed asks for one that is gone.
-        if !said.contains("RaftCore should have already quit") {
+        if !panic_text.contains("RaftCore should have already quit") {
             kept.lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .push(said);
+                .push(panic_text);
             before(panic);
         }
     }));
-    heard
+    collected
 }
 
 /// The configuration of a node of the plan that serves SIP at this address.
@@ -202,10 +204,8 @@ fn oracle(plan: &Plan, world: &World, settled: Option<&Settled>) -> Arc<Oracle> 
             .flat_map(|settled| of_accounts(plan, settled, world)),
     );
     let oracle = Arc::new(Oracle::new(invariants, world.trace.clone()));
-    let (watch, ways) = (
-        oracle.clone(),
-        Mutex::new(PeerBehaviour::new(world.effects.clone())),
-    );
+    let watch = oracle.clone();
+    let ways = Mutex::new(PeerBehaviour::new(world.effects.clone()));
     let eavesdropper = plan
         .account()
         .map(|_| Mutex::new(Eavesdropper::new(plan, world.wire.clone())));
@@ -218,15 +218,17 @@ fn oracle(plan: &Plan, world: &World, settled: Option<&Settled>) -> Arc<Oracle> 
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .sees(at, life.node(), way, (message, bytes));
-            found
-                .into_iter()
-                .for_each(|found| watch.found(at, eavesdropper::CLAUSE, found));
+            if let Some(found) = found {
+                watch.found(at, eavesdropper::CLAUSE, found);
+            }
         }
         if Eavesdropper::is_party(way) {
             return;
         }
         watch.sent(at, life, way, bytes);
-        if let Some(message) = message.filter(|_| !crate::conversations::is_party(way)) {
+        if let Some(message) = message
+            && !crate::conversations::is_party(way)
+        {
             ways.lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .sees(&message, life.node() == 0);
@@ -266,7 +268,11 @@ fn peer_state(plan: &Plan, world: &mut World) -> Vec<Peer> {
             peer::Transport::Udp
         };
         let shows_inside = plan.variety.insides;
-        let account = plan.account().filter(|_| plan::is_caller(at.ip()));
+        let account = if plan::is_caller(at.ip()) {
+            plan.account()
+        } else {
+            None
+        };
         Peer {
             at,
             transport,
@@ -300,12 +306,12 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     let drift = |id: u64| {
         plan.faults
             .iter()
-            .filter(move |it| it.who == crate::fault::Who::Node(id))
+            .filter(move |fault| fault.who == crate::fault::Who::Node(id))
     };
     let ppm = |id: u64| {
         drift(id)
-            .find(|it| it.kind == Kind::ClockDrift)
-            .map_or(0, |it| it.amount)
+            .find(|fault| fault.kind == Kind::ClockDrift)
+            .map_or(0, |fault| fault.amount)
     };
     let links = |id: u64| std::net::SocketAddr::new(plan::node(id), 7000);
     let configs = (1..=plan.nodes)
@@ -328,7 +334,7 @@ async fn play(plan: &Plan, lines: bool) -> Run {
         .await
         .expect("it was not fenced off")
         .expect("good resources");
-    let peer_state = PeerState::new(plan.variety.media.then(|| world.air()));
+    let peer_state = PeerState::new(plan.variety.media.then(|| world.rtp_network()));
     let peers = self::peer_state(plan, &mut world);
     let seams = world.peers();
     let lives = futures::future::join_all(
@@ -336,25 +342,26 @@ async fn play(plan: &Plan, lines: bool) -> Run {
             .into_iter()
             .map(|peer| live(&seams, peer, &peer_state)),
     );
-    let (clock, trace, effects) = (
-        world.clock.clone(),
-        world.trace.clone(),
-        world.effects.clone(),
-    );
+    let clock = world.clock.clone();
+    let trace = world.trace.clone();
+    let effects = world.effects.clone();
     let mut figures = Figures::default();
     let mut site = Site::new(&mut world, &mut members, &oracle, plan);
-    let story = tell(&mut site, &peer_state, &mut figures);
-    tokio::join!(biased; lives, story);
+    let phases = run_phases(&mut site, &peer_state, &mut figures);
+    tokio::join!(biased; lives, phases);
     let nodes = members.alive();
-    if let Some(air) = &peer_state.air {
-        talk::judge(&oracle, clock.now(), air, &effects, plan);
-        sound::judge(&oracle, clock.now(), air, &effects, plan);
+    if let Some(rtp_network) = &peer_state.rtp_network {
+        talk::judge(&oracle, clock.now(), rtp_network, &effects, plan);
+        two_way_audio::judge(&oracle, clock.now(), rtp_network, &effects, plan);
     }
     figures.branches = once_more(&members, &oracle, clock.now());
-    let stories = peer_state.stories.into_inner();
-    judge(&oracle, clock.now(), &stories, &effects, plan);
-    left::judge(&oracle, clock.now(), &stories, &effects, plan);
-    let (at, up, waiting, links) = (clock.now(), members.up(), members.waiting(), &*world.links);
+    let histories = peer_state.histories.into_inner();
+    judge(&oracle, clock.now(), &histories, &effects, plan);
+    one_sided_calls::judge(&oracle, clock.now(), &histories, &effects, plan);
+    let at = clock.now();
+    let up = members.up();
+    let waiting = members.waiting();
+    let links = &*world.links;
     let violations = oracle.end(&View {
         at,
         nodes: &nodes,
@@ -363,14 +370,17 @@ async fn play(plan: &Plan, lines: bool) -> Run {
         waiting: &waiting,
         links,
     });
-    figures.placed = stories.calls.len() + figures.conversations.len();
+    figures.placed = histories.calls.len() + figures.conversations.len();
     let conversations = figures.conversations.iter().map(|played| played.number);
     figures.judged_conversations = JudgedCalls::count(&effects, conversations.clone());
-    figures.judged =
-        JudgedCalls::count(&effects, stories.calls.keys().copied().chain(conversations));
-    let answered =
-        |story: &&crate::peers::Story| story.callees.iter().any(|end| end.answered.is_some());
-    figures.answered = stories.calls.values().filter(answered).count();
+    figures.judged = JudgedCalls::count(
+        &effects,
+        histories.calls.keys().copied().chain(conversations),
+    );
+    let answered = |history: &&crate::peers::CallHistory| {
+        history.callees.iter().any(|end| end.answered.is_some())
+    };
+    figures.answered = histories.calls.values().filter(answered).count();
     let made = nodes
         .iter()
         .map(|node| node.cluster().read(cluster::State::cdrs_made));
@@ -397,17 +407,16 @@ fn once_more(members: &Members, oracle: &Oracle, at: Instant) -> Vec<(String, u6
     let Some(node) = written.max_by_key(|node| node.cluster().applied()) else {
         return Vec::new();
     };
-    let (id, applied) = (node.cluster().node(), node.cluster().applied());
+    let id = node.cluster().node();
+    let applied = node.cluster().applied();
     let Some(branches) = members
         .disk(id.0)
         .and_then(|disk| Branches::of(disk, applied))
     else {
         return Vec::new();
     };
-    let (made, held) = (
-        branches.state.digest(),
-        node.cluster().read(cluster::State::digest),
-    );
+    let made = branches.state.digest();
+    let held = node.cluster().read(cluster::State::digest);
     if made != held {
         let found =
             format!("node {id} holds {held:016x} at {applied}, and its log makes {made:016x}");
@@ -427,7 +436,7 @@ fn once_more(members: &Members, oracle: &Oracle, at: Instant) -> Vec<(String, u6
 }
 
 /// Faults, then calm, healing, a probe of what survived, and the end of all calls.
-async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures) {
+async fn run_phases(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures) {
     let clock = site.world.clock.clone();
     site.backup = Backup::prepare(site.plan, site.members).await;
     site.pass(plan::FIRST - STEP).await;
@@ -442,8 +451,8 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
         .iter()
         .map(|node| node.cluster().read(|state| state.call_counts().all()));
     figures.survived = live.max().unwrap_or_default();
-    if let Err(ails) = healed {
-        site.oracle.found(clock.now(), HEALS, ails);
+    if let Err(problem) = healed {
+        site.oracle.found(clock.now(), HEALS, problem);
     }
     if site.plan.variety.homes != Homes::Floating {
         site.pass(site.plan.calm + SETTLE).await;
@@ -452,12 +461,12 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
         site.pass(accounts::settled(site.plan, accounts) + REGISTERED)
             .await;
     }
-    if let Some(air) = &peer_state.air {
+    if let Some(rtp_network) = &peer_state.rtp_network {
         site.pass(clock.now() + TALK).await;
-        talk::all_hear(
+        talk::check_all_receive(
             site.oracle,
             clock.now(),
-            air,
+            rtp_network,
             peer_state,
             &site.world.effects,
             site.plan,
@@ -476,14 +485,14 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
     peer_state.wish.set(Wish::CalleesHangUp);
     finish_conversations(site).await;
     let deadline = clock.now() + END_MAX;
-    while clock.now() < deadline && !(peer_state.stories.borrow().are_over() && is_empty(site)) {
+    while clock.now() < deadline && !(peer_state.histories.borrow().are_over() && is_empty(site)) {
         site.pass(clock.now() + STEP).await;
     }
-    if let Err(ails) = heal(site, LINGER_MAX, false).await {
+    if let Err(problem) = heal(site, LINGER_MAX, false).await {
         site.oracle.found(
             clock.now(),
             HEALS,
-            format!("when all calls had ended: {ails}"),
+            format!("when all calls had ended: {problem}"),
         );
     }
     if !is_empty(site) {
@@ -536,7 +545,7 @@ async fn loans_left(site: &mut Site<'_>) -> Option<String> {
         state
             .shards()
             .iter()
-            .find(|(_, it)| !it.is_empty())
+            .find(|(_, shard)| !shard.is_empty())
             .map(|(id, _)| id)
     };
     let deadline = site.world.clock.now() + HEAL_MAX;
@@ -616,12 +625,13 @@ async fn finish_uploads(site: &mut Site<'_>) {
 /// Waits until all is well again.
 async fn heal(site: &mut Site<'_>, at_most: Duration, lingering: bool) -> Result<(), String> {
     let clock = site.world.clock.clone();
-    let (deadline, mut before) = (clock.now() + at_most, None);
+    let deadline = clock.now() + at_most;
+    let mut before = None;
     loop {
         if lingering && before.is_none() && clock.now() + CATCH_UP >= deadline {
             before = Progress::of(&site.members.alive());
         }
-        let Some(ails) = ails(
+        let Some(problem) = find_problem(
             &site.members.alive(),
             &site.members.ids(),
             lingering,
@@ -630,7 +640,7 @@ async fn heal(site: &mut Site<'_>, at_most: Duration, lingering: bool) -> Result
             return Ok(());
         };
         if clock.now() >= deadline {
-            return Err(ails);
+            return Err(problem);
         }
         site.resume_drained();
         // Beside shards the main group is seldom without an entry that some copy lacks.

@@ -57,8 +57,11 @@ impl SipText<'_> {
             Some(rest) => Start::Response(rest.get(..3)?.parse().ok()?),
             None => Start::Request(first.strip_suffix(" SIP/2.0")?.split(' ').next()?),
         };
-        let (mut call_id, mut cseq, mut from_tag, mut to_tag, mut branch) =
-            (None, None, "", "", "");
+        let mut call_id = None;
+        let mut cseq = None;
+        let mut from_tag = "";
+        let mut to_tag = "";
+        let mut branch = "";
         for line in lines {
             let Some((name, value)) = line.split_once(':') else {
                 continue;
@@ -111,7 +114,7 @@ pub fn headers<'a>(bytes: &'a [u8], name: &'a str) -> impl Iterator<Item = &'a s
         .skip(1)
         .filter_map(|line| line.split_once(':'));
     lines
-        .filter(move |(it, _)| it.trim_end().eq_ignore_ascii_case(name))
+        .filter(move |(key, _)| key.trim_end().eq_ignore_ascii_case(name))
         .map(|(_, value)| value.trim())
 }
 

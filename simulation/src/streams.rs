@@ -118,14 +118,15 @@ impl Line {
     /// Resets the connection: reads and writes fail at both ends.
     fn breaks(&mut self, wire: &Wire) {
         wire.effects.broke(self.serial);
-        (self.state, self.broken) = (State::Broken, [true; 2]);
+        self.state = State::Broken;
+        self.broken = [true; 2];
         for pipe in &mut self.pipes {
             wake(&mut pipe.waker);
         }
     }
 
     /// Makes it half-open: one end has lost it, and the other's bytes are silently dropped.
-    fn halves(&mut self, wire: &Wire, lost: usize) {
+    fn make_half_open(&mut self, wire: &Wire, lost: usize) {
         wire.effects.broke(self.serial);
         self.state = State::Silent(None);
         self.broken[lost] = true;
@@ -135,8 +136,9 @@ impl Line {
     /// Marks the calls with requests pending on it as interrupted.
     fn harm(&self, wire: &Wire) {
         let lost = lock(&wire.lines).lost(self.serial);
-        lost.into_iter()
-            .for_each(|number| wire.effects.interrupt(number));
+        for number in lost {
+            wire.effects.interrupt(number);
+        }
     }
 
     fn touches(&self, peer: Option<IpAddr>) -> bool {
@@ -207,7 +209,7 @@ impl Wire {
     }
 
     /// Every stream of a peer, or all, breaks or falls silent; gives how many did.
-    pub(crate) fn spoil_streams(&self, kind: Kind, peer: Option<IpAddr>) -> usize {
+    pub(crate) fn break_streams(&self, kind: Kind, peer: Option<IpAddr>) -> usize {
         let lines = lock(&self.lines).living();
         let hit = lines.iter().filter(|line| {
             let mut line = lock(line);
@@ -219,7 +221,7 @@ impl Wire {
                 line.breaks(self);
             } else {
                 let peers = usize::from(is_server(line.ends[0].ip()));
-                line.halves(self, peers);
+                line.make_half_open(self, peers);
             }
             true
         });
@@ -265,7 +267,7 @@ impl Wire {
     /// A piece of a stream arrives.
     fn piece(&self, line: &Mutex<Line>, side: usize, bytes: &[u8]) {
         let mut line = lock(line);
-        // What a node had sent before it lost its address still arrives.
+        // Bytes that a node sent before it lost its address still arrive.
         let is_for_peer =
             matches!(line.state, State::Orphaned(lost) if lost.is_inbound == (side == 0));
         if line.state != State::Intact && !is_for_peer {
@@ -298,7 +300,8 @@ impl Lines {
     fn add(&mut self, from: SocketAddr, to: SocketAddr, node: u64) -> Arc<Mutex<Line>> {
         self.made += 1;
         let pipes = <[Pipe; 2]>::default();
-        let (state, broken) = (State::Intact, [false; 2]);
+        let state = State::Intact;
+        let broken = [false; 2];
         let line = Line {
             serial: self.made,
             node,
@@ -323,9 +326,15 @@ impl Lines {
         let (cseq, method) = message.cseq;
         let key = |method: &str| (message.call_id.to_owned(), cseq, method.to_owned());
         match message.start {
-            Start::Request("ACK") => drop(self.asked.remove(&key("INVITE"))),
-            Start::Request(_) => drop(self.asked.insert(key(method), (number, serial))),
-            Start::Response(200..) if method != "INVITE" => drop(self.asked.remove(&key(method))),
+            Start::Request("ACK") => {
+                self.asked.remove(&key("INVITE"));
+            }
+            Start::Request(_) => {
+                self.asked.insert(key(method), (number, serial));
+            }
+            Start::Response(200..) if method != "INVITE" => {
+                self.asked.remove(&key(method));
+            }
             Start::Response(_) => {}
         }
     }
@@ -377,8 +386,10 @@ impl MemoryStream {
 
     /// The node has closed a peer's connection for what came on it, unless it gives up the address, too.
     fn blame(&self) {
-        let (life, wire) = (self.life.clone(), self.wire.clone());
-        let (local, remote) = (self.local.ip(), self.remote);
+        let life = self.life.clone();
+        let wire = self.wire.clone();
+        let local = self.local.ip();
+        let remote = self.remote;
         let judge = move || {
             if !life.is_over() && wire.guards.has(life.node(), local) {
                 wire.effects.shut(remote);
@@ -394,7 +405,7 @@ impl MemoryStream {
     }
 
     /// Records dropped bytes. A kernel gives up a connection whose bytes stay unacknowledged.
-    fn swallow(&self, line: &mut Line, bytes: &[u8]) {
+    fn record_dropped(&self, line: &mut Line, bytes: &[u8]) {
         let message = SipText::read(bytes);
         let number = message.as_ref().and_then(|message| message.number);
         if let Some(number) = number {
@@ -424,7 +435,8 @@ impl MemoryStream {
         }
         if line.state == State::Silent(None) {
             line.state = State::Silent(Some(now));
-            let (line, wire) = (Arc::downgrade(&self.line), Arc::downgrade(&self.wire));
+            let line = Arc::downgrade(&self.line);
+            let wire = Arc::downgrade(&self.wire);
             let give_up = move || {
                 if let (Some(line), Some(wire)) = (line.upgrade(), wire.upgrade()) {
                     let mut line = lock(&line);
@@ -516,11 +528,11 @@ impl Stream for MemoryStream {
                 to: self.remote,
                 line: Some(serial),
             };
-            self.wire.says(&self.life, way, &piece);
+            self.wire.note_stream_message(&self.life, way, &piece);
             if line.state == State::Intact {
                 self.launch(&mut line, Some(piece));
             } else {
-                self.swallow(&mut line, &piece);
+                self.record_dropped(&mut line, &piece);
             }
         }
         line.pipes[1 - self.side].partial = written.to_vec();
@@ -564,7 +576,8 @@ impl Listener for MemoryListener {
         let mut backlog = lock(&self.backlog);
         match backlog.streams.pop_front() {
             Some((line, local, remote)) => {
-                let (wire, life) = (self.wire.clone(), self.life.clone());
+                let wire = self.wire.clone();
+                let life = self.life.clone();
                 Poll::Ready(Ok(Box::new(MemoryStream {
                     line,
                     side: 1,
@@ -603,8 +616,9 @@ mod tests {
 
     /// RFC 6298 §5.5: the SYN is sent at 0, 1 and 3 s.
     #[tokio::test(start_paused = true)]
-    async fn a_syn_to_a_floating_address_is_repeated_until_somebody_listens() {
-        let (world, to) = (World::new(1), plan::sip_of(plan::home(0)));
+    async fn a_syn_to_a_floating_address_is_repeated_until_it_has_a_listener() {
+        let world = World::new(1);
+        let to = plan::sip_of(plan::home(0));
         let dialled = tokio::spawn(world.wire.clone().dial_stream(
             Life::of_peers(),
             plan::caller(0),

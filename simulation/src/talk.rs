@@ -18,16 +18,16 @@ use crate::time::VirtualClock;
 
 /// The RTP transport between all peers of a world, with a record of the packets received.
 #[derive(Clone)]
-pub struct Air {
+pub struct RtpNetwork {
     wire: Arc<Wire>,
     clock: Arc<VirtualClock>,
     life: Arc<Life>,
-    heard: Arc<Mutex<Heard>>,
+    received: Arc<Mutex<ReceivedRtp>>,
 }
 
 /// The RTP received by all ends.
 #[derive(Debug, Default)]
-pub struct Heard {
+pub struct ReceivedRtp {
     /// By call and receiving end.
     pub ends: BTreeMap<(u32, SocketAddr), RtpReception>,
     /// Packets that came to an end which they are not for: when, of which call, and in words.
@@ -54,14 +54,13 @@ pub struct RtpReception {
 impl RtpReception {
     /// An empty record for a sender with this packet interval.
     pub(crate) fn every(every: Duration) -> RtpReception {
-        let (gaps, spans, times) = (Vec::new(), Vec::new(), Vec::new());
         RtpReception {
             every,
             since: None,
             last: None,
-            gaps,
-            spans,
-            times,
+            gaps: Vec::new(),
+            spans: Vec::new(),
+            times: Vec::new(),
         }
     }
 
@@ -90,38 +89,42 @@ impl RtpReception {
 
     /// The time without a packet while RTP is expected.
     pub fn silent(&self, now: Instant) -> Duration {
+        if self.since.is_none() {
+            return Duration::ZERO;
+        }
         self.last
             .max(self.since)
-            .filter(|_| self.since.is_some())
             .map_or(Duration::ZERO, |since| now.since(since))
     }
 }
 
-impl Air {
+impl RtpNetwork {
     /// Creates the RTP transport over a wire, owned by the peers' life.
-    pub(crate) fn new(wire: Arc<Wire>, clock: Arc<VirtualClock>, life: Arc<Life>) -> Air {
-        Air {
+    pub(crate) fn new(wire: Arc<Wire>, clock: Arc<VirtualClock>, life: Arc<Life>) -> RtpNetwork {
+        RtpNetwork {
             wire,
             clock,
             life,
-            heard: Arc::default(),
+            received: Arc::default(),
         }
     }
 
     /// The RTP received by all ends so far.
-    pub fn heard(&self) -> MutexGuard<'_, Heard> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    pub fn received(&self) -> MutexGuard<'_, ReceivedRtp> {
+        self.received.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts receiving RTP for an end of a call.
     fn listen(&self, number: u32, side: Side, local: SocketAddr) {
-        let (air, now) = (self.clone(), self.clock.now());
-        let hearing = RtpReception::every(every(number));
-        self.heard().ends.insert((number, local), hearing);
-        let handler =
-            move |from: SocketAddr, bytes: &[u8]| air.receive((number, side), local, from, bytes);
+        let rtp_network = self.clone();
+        let now = self.clock.now();
+        let reception = RtpReception::every(every(number));
+        self.received().ends.insert((number, local), reception);
+        let handler = move |from: SocketAddr, bytes: &[u8]| {
+            rtp_network.receive((number, side), local, from, bytes)
+        };
         if let Err(error) = self.wire.attach(&self.life, local, Arc::new(handler)) {
-            self.heard()
+            self.received()
                 .strange
                 .push((now, number, format!("{local} is taken: {error}")));
         }
@@ -134,38 +137,39 @@ impl Air {
         from: SocketAddr,
         bytes: &[u8],
     ) {
-        let (now, label) = (self.clock.now(), Label::read(bytes));
-        let mut heard = self.heard();
+        let now = self.clock.now();
+        let label = Label::read(bytes);
+        let mut received = self.received();
         match label {
             Some(label) if label.call.number == number && label.call.side != side => {
-                if let Some(hearing) = heard.ends.get_mut(&(number, local)) {
-                    hearing.receive(now);
+                if let Some(reception) = received.ends.get_mut(&(number, local)) {
+                    reception.receive(now);
                 }
             }
             // A corrupted packet has no valid label.
             None => {}
             Some(label) => {
                 let ms = now.as_nanos() / 1_000_000;
-                let said = format!(
+                let description = format!(
                     "at {ms} ms call #{number} hears {:?} at {local} from {from}",
                     label.call
                 );
-                heard.strange.push((now, label.call.number, said));
+                received.strange.push((now, label.call.number, description));
             }
         }
     }
 
     fn expects(&self, number: u32, local: SocketAddr, does: bool) {
         let now = self.clock.now();
-        if let Some(hearing) = self.heard().ends.get_mut(&(number, local)) {
-            hearing.expects(now, does);
+        if let Some(reception) = self.received().ends.get_mut(&(number, local)) {
+            reception.expects(now, does);
         }
     }
 }
 
 /// The media of the calls of one peer.
 pub struct RtpSenders {
-    air: Air,
+    rtp_network: RtpNetwork,
     ports: Arc<Mutex<BTreeMap<CallRef, SocketAddr>>>,
     rtp_senders: BTreeMap<CallRef, RtpSender>,
 }
@@ -194,11 +198,11 @@ impl MediaPorts for Ports {
 
 impl RtpSenders {
     /// The media of a peer at this address, and its ports.
-    pub fn new(air: Air, at: IpAddr) -> (RtpSenders, Ports) {
+    pub fn new(rtp_network: RtpNetwork, at: IpAddr) -> (RtpSenders, Ports) {
         let given = Arc::new(Mutex::new(BTreeMap::new()));
         (
             RtpSenders {
-                air,
+                rtp_network,
                 ports: given.clone(),
                 rtp_senders: BTreeMap::new(),
             },
@@ -215,9 +219,10 @@ impl RtpSenders {
             .get(&call)
             .copied();
         let Some(local) = local else { return };
-        let (air, now) = (&self.air, self.air.clock.now());
+        let rtp_network = &self.rtp_network;
+        let now = self.rtp_network.clock.now();
         let rtp_sender = self.rtp_senders.entry(call).or_insert_with(|| {
-            air.listen(number, call.side, local);
+            rtp_network.listen(number, call.side, local);
             RtpSender {
                 number,
                 local,
@@ -227,7 +232,7 @@ impl RtpSenders {
             }
         });
         rtp_sender.remote = Some(remote);
-        air.expects(number, local, both_ways);
+        rtp_network.expects(number, local, both_ways);
     }
 
     /// Stops an end's RTP, for good or temporarily.
@@ -236,9 +241,12 @@ impl RtpSenders {
             return;
         };
         rtp_sender.remote = None;
-        self.air.expects(rtp_sender.number, rtp_sender.local, false);
+        self.rtp_network
+            .expects(rtp_sender.number, rtp_sender.local, false);
         if ended {
-            self.air.wire.detach(&self.air.life, rtp_sender.local);
+            self.rtp_network
+                .wire
+                .detach(&self.rtp_network.life, rtp_sender.local);
             self.rtp_senders.remove(&call);
         }
     }
@@ -253,10 +261,12 @@ impl RtpSenders {
     }
 
     /// Sends the packets that are due.
-    pub fn speak(&mut self, now: Instant) {
+    pub fn send_due(&mut self, now: Instant) {
         for (call, rtp_sender) in &mut self.rtp_senders {
-            let Some((remote, payload)) = rtp_sender.remote.filter(|_| rtp_sender.next <= now)
-            else {
+            if rtp_sender.next > now {
+                continue;
+            }
+            let Some((remote, payload)) = rtp_sender.remote else {
                 continue;
             };
             let call = CallRef {
@@ -266,15 +276,15 @@ impl RtpSenders {
             let label = Label {
                 run: RUN,
                 call,
-                heard: None,
+                receives_from: None,
                 sequence: rtp_sender.sequence,
             };
             rtp_sender.sequence += 1;
             rtp_sender.next = now + every(rtp_sender.number);
             let bytes = Bytes::copy_from_slice(&label.write(payload));
-            self.air
+            self.rtp_network
                 .wire
-                .send(&self.air.life, rtp_sender.local, remote, bytes);
+                .send(&self.rtp_network.life, rtp_sender.local, remote, bytes);
         }
     }
 }
@@ -304,27 +314,27 @@ mod tests {
     }
 
     #[test]
-    fn a_silence_is_measured_from_what_was_heard_last_or_first_expected() {
+    fn silence_is_measured_from_the_last_packet_or_the_first_expected() {
         let every = Duration::from_millis(20);
-        let mut hearing = RtpReception::every(every);
-        hearing.expects(at(100), true);
-        hearing.receive(at(130));
-        hearing.receive(at(170));
-        assert!(hearing.gaps.is_empty());
-        hearing.receive(at(1_170));
-        assert_eq!(hearing.gaps, [(at(170), at(1_170))]);
-        assert_eq!(hearing.silent(at(1_200)), Duration::from_millis(30));
-        hearing.expects(at(1_200), false);
-        assert_eq!(hearing.spans, [(at(100), at(1_200))]);
+        let mut reception = RtpReception::every(every);
+        reception.expects(at(100), true);
+        reception.receive(at(130));
+        reception.receive(at(170));
+        assert!(reception.gaps.is_empty());
+        reception.receive(at(1_170));
+        assert_eq!(reception.gaps, [(at(170), at(1_170))]);
+        assert_eq!(reception.silent(at(1_200)), Duration::from_millis(30));
+        reception.expects(at(1_200), false);
+        assert_eq!(reception.spans, [(at(100), at(1_200))]);
         assert_eq!(
-            hearing.silent(at(9_000)),
+            reception.silent(at(9_000)),
             Duration::ZERO,
             "nothing is expected"
         );
     }
 
     #[test]
-    fn no_two_calls_of_a_peer_hear_at_one_port() {
+    fn no_two_calls_of_a_peer_share_an_rtp_port() {
         let mut ports = Ports {
             at: [10, 0, 1, 1].into(),
             given: Arc::default(),

@@ -98,10 +98,8 @@ impl NodeClock {
 
     /// The first moment of the world's clock at which this one shows `at` or more.
     pub(crate) fn true_time(&self, at: Instant) -> Instant {
-        let (nanos, rate) = (
-            i128::from(at.as_nanos()),
-            MILLION + i128::from(self.drift_ppm),
-        );
+        let nanos = i128::from(at.as_nanos());
+        let rate = MILLION + i128::from(self.drift_ppm);
         let exact = (nanos * MILLION + rate - 1) / rate;
         // Division rounds twice; a nanosecond more is never too early.
         Instant::from_nanos(u64::try_from(exact + 1).unwrap_or(u64::MAX))
@@ -206,7 +204,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_halted_life_does_nothing_and_goes_on_where_it_stood() {
+    async fn a_halted_life_does_nothing_until_it_resumes() {
         let life = Life::new(1, 1);
         let clock = Arc::new(NodeClock::right(Arc::new(VirtualClock::start())));
         let spawn = VirtualSpawn {
@@ -214,7 +212,8 @@ mod tests {
             life: life.clone(),
         };
         let done = Arc::new(AtomicI64::new(0));
-        let (noted, sleeper) = (done.clone(), spawn.clone());
+        let noted = done.clone();
+        let sleeper = spawn.clone();
         let task = async move {
             sleeper
                 .sleep_until(Instant::from_nanos(1_000_000_000))

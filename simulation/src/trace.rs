@@ -13,11 +13,11 @@ use crate::sip_text::number_in;
 #[derive(Debug)]
 pub struct Trace {
     keeps: bool,
-    book: Mutex<Book>,
+    log: Mutex<Log>,
 }
 
 #[derive(Debug)]
-struct Book {
+struct Log {
     lines: String,
     hash: u64,
     steps: u64,
@@ -34,7 +34,7 @@ impl Trace {
     pub fn new(keeps: bool) -> Trace {
         Trace {
             keeps,
-            book: Mutex::new(Book {
+            log: Mutex::new(Log {
                 lines: String::new(),
                 hash: BASIS,
                 steps: 0,
@@ -64,12 +64,12 @@ impl Trace {
         bytes: &[u8],
     ) {
         let digest = fold(BASIS, bytes);
-        let mut book = self.book();
-        book.steps += 1;
+        let mut log = self.log();
+        log.steps += 1;
         for part in [now.as_nanos(), end(from), end(to), digest, node] {
-            book.hash = fold(book.hash, &part.to_le_bytes());
+            log.hash = fold(log.hash, &part.to_le_bytes());
         }
-        book.hash = fold(book.hash, what.as_bytes());
+        log.hash = fold(log.hash, what.as_bytes());
         if !self.keeps {
             return;
         }
@@ -89,45 +89,46 @@ impl Trace {
             Some(number) => format!("#{number}"),
             None => "-".to_owned(),
         };
-        let (at, length) = (now.as_nanos(), bytes.len());
+        let at = now.as_nanos();
+        let length = bytes.len();
         // Writing into a String can't fail.
         let _ = writeln!(
-            book.lines,
+            log.lines,
             "{at:>14} {what}@{node} {from} > {to} {length} {digest:016x} {call} {first}"
         );
     }
 
     /// Notes something that happened to the world.
     pub fn note(&self, now: Instant, what: &str) {
-        let mut book = self.book();
-        book.steps += 1;
-        book.hash = fold(
-            fold(book.hash, &now.as_nanos().to_le_bytes()),
+        let mut log = self.log();
+        log.steps += 1;
+        log.hash = fold(
+            fold(log.hash, &now.as_nanos().to_le_bytes()),
             what.as_bytes(),
         );
         if self.keeps {
             // Writing into a String can't fail.
-            let _ = writeln!(book.lines, "{:>14} {what}", now.as_nanos());
+            let _ = writeln!(log.lines, "{:>14} {what}", now.as_nanos());
         }
     }
 
     /// A digest of all that was noted.
     pub fn hash(&self) -> u64 {
-        self.book().hash
+        self.log().hash
     }
 
     /// The number of messages and other events recorded.
     pub fn steps(&self) -> u64 {
-        self.book().steps
+        self.log().steps
     }
 
     /// The lines so far.
     pub fn text(&self) -> String {
-        self.book().lines.clone()
+        self.log().lines.clone()
     }
 
-    fn book(&self) -> MutexGuard<'_, Book> {
-        self.book.lock().expect("no holder of this lock panics")
+    fn log(&self) -> MutexGuard<'_, Log> {
+        self.log.lock().expect("no holder of this lock panics")
     }
 }
 

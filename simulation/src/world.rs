@@ -20,7 +20,7 @@ use crate::names::{Asking, Names};
 use crate::network::{Latency, MemoryNetwork, Wire};
 use crate::relay::MemoryRelay;
 use crate::services::{NodeServices, Services};
-use crate::talk::Air;
+use crate::talk::RtpNetwork;
 use crate::threads::LateThread;
 use crate::time::{NodeClock, VirtualClock, VirtualSpawn};
 use crate::trace::Trace;
@@ -50,16 +50,16 @@ pub struct World {
     /// The number of call threads per node.
     pub threads: u64,
     peers: Arc<Life>,
-    chance: Chance,
+    world_rng: WorldRng,
 }
 
 /// The world's random numbers.
-struct Chance {
+struct WorldRng {
     rng: Rng,
     timing: u64,
 }
 
-impl Chance {
+impl WorldRng {
     /// A generator for a part whose numbers differ with the timing.
     fn fork(&mut self) -> Rng {
         let mut fork = self.rng.fork();
@@ -98,7 +98,7 @@ impl World {
         lines: bool,
         floats: impl IntoIterator<Item = IpAddr>,
     ) -> World {
-        let mut chance = Chance {
+        let mut world_rng = WorldRng {
             rng: Rng::from_u64(seed),
             timing,
         };
@@ -107,17 +107,17 @@ impl World {
         let effects = Arc::new(Effects::default());
         let guards = Arc::new(Guards::new(clock.clone(), floats));
         let parts = (LATENCY, effects.clone(), guards.clone());
-        let wire = Wire::new(clock.clone(), trace.clone(), parts, chance.fork());
+        let wire = Wire::new(clock.clone(), trace.clone(), parts, world_rng.fork());
         tokio::spawn(wire.clone().run());
         let links = Links::new(
             wire.clone(),
             clock.clone(),
             trace.clone(),
             DETECT,
-            chance.fork(),
+            world_rng.fork(),
         );
         guards.follow(&links);
-        let names = Arc::new(Names::new(effects.clone(), chance.fork()));
+        let names = Arc::new(Names::new(effects.clone(), world_rng.fork()));
         let resolve = Arc::new(Asking(names.clone()));
         World {
             clock,
@@ -132,7 +132,7 @@ impl World {
             resolve,
             threads: 1,
             peers: Life::of_peers(),
-            chance,
+            world_rng,
         }
     }
 
@@ -178,7 +178,7 @@ impl World {
         let services = NodeServices::new(self.services.clone(), spawn.clone(), config);
         let relay = Arc::new(MemoryRelay::start(self, services.clone(), &spawn, config));
         let thread =
-            |_| Arc::new(LateThread::new(spawn.clone(), self.chance.fork())) as Arc<dyn Spawn>;
+            |_| Arc::new(LateThread::new(spawn.clone(), self.world_rng.fork())) as Arc<dyn Spawn>;
         let threads = (1..self.threads).map(thread).collect();
         let spawn = Arc::new(spawn);
         node::World {
@@ -189,7 +189,7 @@ impl World {
                 spawn.clone(),
             ),
             clock: clock.clone(),
-            entropy: Arc::new(SeededEntropy::new(self.chance.fork())),
+            entropy: Arc::new(SeededEntropy::new(self.world_rng.fork())),
             spawn,
             network: Arc::new(MemoryNetwork {
                 wire: self.wire.clone(),
@@ -226,13 +226,19 @@ impl World {
         );
         life.end();
         self.links.kill(life.node());
-        disk.crash(&mut self.chance.rng)
+        disk.crash(&mut self.world_rng.rng)
     }
 
     /// Sends a guard's notification that a life of its server has ended, retrying while a node is unreachable.
-    pub(crate) fn tell_of(&self, node: NodeId, life: Incarnation, others: Vec<NodeHandle>) {
+    pub(crate) fn send_death_notice(
+        &self,
+        node: NodeId,
+        life: Incarnation,
+        others: Vec<NodeHandle>,
+    ) {
         for other in others {
-            let (links, to) = (self.links.clone(), other.cluster().node().0);
+            let links = self.links.clone();
+            let to = other.cluster().node().0;
             tokio::spawn(async move {
                 tokio::time::sleep(WORD_TAKES).await;
                 for _ in 0..WORDS_MAX {
@@ -261,18 +267,19 @@ impl World {
     }
 
     /// The RTP transport of callers and callees.
-    pub fn air(&self) -> Air {
-        Air::new(self.wire.clone(), self.clock.clone(), self.peers.clone())
+    pub fn rtp_network(&self) -> RtpNetwork {
+        RtpNetwork::new(self.wire.clone(), self.clock.clone(), self.peers.clone())
     }
 
     /// A generator for the decisions of a peer or an operator: the same with every timing.
     pub fn rng(&mut self) -> Rng {
-        self.chance.rng.fork()
+        self.world_rng.rng.fork()
     }
 
     /// Lets a disk's lane work: each operation takes its drawn time.
     fn turn(&mut self, spawn: &VirtualSpawn, disk: &MemDisk, lane: Lane, submitted: Arc<Notify>) {
-        let (disk, mut rng) = (disk.clone(), self.chance.fork());
+        let disk = disk.clone();
+        let mut rng = self.world_rng.fork();
         let work = async move {
             loop {
                 let waits = submitted.notified();

@@ -168,10 +168,15 @@ pub fn settle(plan: &Plan, world: &World) -> Option<Settled> {
     let accounts = plan.variety.accounts?;
     let mut rng = Rng::from_u64(plan.seed ^ LIVES);
     let registrar = Registrar::open(accounts, world, rng.fork());
-    let desk = plan
-        .desk()
-        .map(|place| Pbx::open(plan::callee(place).ip(), ways_in(plan), world, rng.fork()));
-    stranger::arrive(&ways_in(plan), world, rng);
+    let desk = plan.desk().map(|place| {
+        Pbx::open(
+            plan::callee(place).ip(),
+            sip_addresses(plan),
+            world,
+            rng.fork(),
+        )
+    });
+    stranger::arrive(&sip_addresses(plan), world, rng);
     Some(Settled {
         accounts,
         registrar,
@@ -180,7 +185,7 @@ pub fn settle(plan: &Plan, world: &World) -> Option<Settled> {
 }
 
 /// The cluster's SIP addresses.
-fn ways_in(plan: &Plan) -> Vec<SocketAddr> {
+fn sip_addresses(plan: &Plan) -> Vec<SocketAddr> {
     let floating = (0..plan.homes).map(plan::home);
     let all: Vec<IpAddr> = match plan.homes {
         0 => (1..=plan.nodes).map(plan::node).collect(),
@@ -220,12 +225,12 @@ pub fn resources(plan: &Plan, accounts: &Accounts) -> Vec<Resource> {
         all.extend(
             plan.calls
                 .iter()
-                .filter(|call| is_desks(call.number))
+                .filter(|call| is_for_desk(call.number))
                 .map(|call| {
                     let e164 = Name::new(&format!("{PREFIX}{:07}", call.number)).expect("digits");
-                    let (trunk, cnam) = (name.clone(), None);
+                    let trunk = name.clone();
                     Resource::Number(Number {
-                        cnam,
+                        cnam: None,
                         ..Number::new(e164, trunk)
                     })
                 }),
@@ -235,7 +240,7 @@ pub fn resources(plan: &Plan, accounts: &Accounts) -> Vec<Resource> {
 }
 
 /// Whether a call is one to the PBX, where there is one.
-pub const fn is_desks(number: u32) -> bool {
+pub const fn is_for_desk(number: u32) -> bool {
     number.is_multiple_of(3)
 }
 
@@ -327,18 +332,21 @@ mod tests {
     fn about_one_world_in_six_has_accounts_and_every_trouble_is_drawn() {
         let drawn: Vec<Accounts> = (0..600).filter_map(Accounts::of).collect();
         assert!((70..130).contains(&drawn.len()), "{}", drawn.len());
-        let any = |is: fn(&Trouble) -> bool| drawn.iter().any(|it| is(&it.trouble));
-        assert!(any(|it| *it == Trouble::None) && any(|it| *it == Trouble::Silent));
+        let any = |is: fn(&Trouble) -> bool| drawn.iter().any(|accounts| is(&accounts.trouble));
         assert!(
-            any(|it| matches!(it, Trouble::Busy(_))) && any(|it| matches!(it, Trouble::Short(_)))
+            any(|trouble| *trouble == Trouble::None) && any(|trouble| *trouble == Trouble::Silent)
         );
-        assert!(any(|it| *it == Trouble::Foreign));
-        let is_bounded = |it: &&Accounts| it.trouble != Trouble::Foreign;
+        assert!(
+            any(|trouble| matches!(trouble, Trouble::Busy(_)))
+                && any(|trouble| matches!(trouble, Trouble::Short(_)))
+        );
+        assert!(any(|trouble| *trouble == Trouble::Foreign));
+        let is_bounded = |accounts: &&Accounts| accounts.trouble != Trouble::Foreign;
         assert!(
             drawn
                 .iter()
                 .filter(is_bounded)
-                .all(|it| it.until.since(it.from) <= TROUBLE_MAX)
+                .all(|accounts| accounts.until.since(accounts.from) <= TROUBLE_MAX)
         );
     }
 }

@@ -21,7 +21,7 @@ use crate::world::World;
 pub struct Pbx {
     /// The address at which it receives calls.
     ip: IpAddr,
-    doors: Vec<SocketAddr>,
+    servers: Vec<SocketAddr>,
     wire: Arc<Wire>,
     clock: Arc<VirtualClock>,
     life: Arc<Life>,
@@ -38,10 +38,10 @@ struct Course {
 
 impl Pbx {
     /// Starts registering from this address at these cluster addresses.
-    pub(super) fn open(ip: IpAddr, doors: Vec<SocketAddr>, world: &World, rng: Rng) -> Arc<Pbx> {
+    pub(super) fn open(ip: IpAddr, servers: Vec<SocketAddr>, world: &World, rng: Rng) -> Arc<Pbx> {
         let desk = Arc::new(Pbx {
             ip,
-            doors,
+            servers,
             wire: world.wire.clone(),
             clock: world.clock.clone(),
             life: Life::of_peers(),
@@ -94,8 +94,8 @@ impl Pbx {
     fn ask(&self) {
         let mut course = lock(&self.course);
         course.cseq += 1;
-        let place = course.rng.below(self.doors.len() as u64) as usize;
-        let Some(door) = self.doors.get(place).copied() else {
+        let place = course.rng.below(self.servers.len() as u64) as usize;
+        let Some(server) = self.servers.get(place).copied() else {
             return;
         };
         let claim = course
@@ -105,11 +105,12 @@ impl Pbx {
             .unwrap_or_default();
         let bytes = self.register(course.cseq, &claim);
         drop(course);
-        self.wire.send(&self.life, self.from(), door, bytes);
+        self.wire.send(&self.life, self.from(), server, bytes);
     }
 
     fn register(&self, cseq: u32, claim: &str) -> Bytes {
-        let (from, contact) = (self.from(), self.contact());
+        let from = self.from();
+        let contact = self.contact();
         format!(
             "REGISTER sip:sim.example SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKdesk{cseq}\r\nMax-Forwards: 70\r\n\
              From: <sip:{DESK}@sim.example>;tag=desk\r\nTo: <sip:{DESK}@sim.example>\r\nCall-ID: desk\r\n\
@@ -122,7 +123,7 @@ impl Pbx {
     fn receive(&self, bytes: &[u8]) {
         let mut course = lock(&self.course);
         let Some(cseq) =
-            header(bytes, "CSeq").and_then(|it| it.split_once(' ')?.0.parse::<u32>().ok())
+            header(bytes, "CSeq").and_then(|cseq| cseq.split_once(' ')?.0.parse::<u32>().ok())
         else {
             return;
         };
@@ -142,15 +143,17 @@ impl Pbx {
 /// The line that answers a challenge.
 fn claim(challenge: &str) -> String {
     let get = |name| field(challenge, name).unwrap_or_default();
-    let (realm, nonce, uri) = (get("realm"), get("nonce"), "sip:sim.example");
-    let said = response(
+    let realm = get("realm");
+    let nonce = get("nonce");
+    let uri = "sip:sim.example";
+    let digest = response(
         (DESK, realm, &password(DESK)),
         ("REGISTER", uri),
         (nonce, "00000001", "desk"),
     );
     format!(
         "Authorization: Digest username=\"{DESK}\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"{uri}\", algorithm=MD5, \
-         response=\"{said}\", qop=auth, nc=00000001, cnonce=\"desk\"\r\n"
+         response=\"{digest}\", qop=auth, nc=00000001, cnonce=\"desk\"\r\n"
     )
 }
 

@@ -32,10 +32,10 @@ pub struct Registrar {
     wire: Arc<Wire>,
     clock: Arc<VirtualClock>,
     life: Arc<Life>,
-    books: Mutex<Books>,
+    database: Mutex<Database>,
 }
 
-struct Books {
+struct Database {
     rng: Rng,
     nonces: BTreeSet<String>,
     /// The Contacts of each account.
@@ -60,13 +60,13 @@ impl<'a> Asked<'a> {
         let to = header(bytes, "To")?;
         let username = to.split_once("sip:")?.1.split_once('@')?.0;
         let (cseq, _) = header(bytes, "CSeq")?.split_once(' ')?;
-        let expires = header(bytes, "Expires").and_then(|it| it.parse().ok());
+        let expires = header(bytes, "Expires").and_then(|value| value.parse().ok());
         let contacts = headers(bytes, "Contact").map(|contact| {
             let (uri, rest) = contact.strip_prefix('<')?.split_once('>')?;
             Some((
                 uri,
                 rest.split_once("expires=")
-                    .and_then(|(_, it)| it.parse().ok()),
+                    .and_then(|(_, value)| value.parse().ok()),
             ))
         });
         Some(Asked {
@@ -87,7 +87,7 @@ impl Registrar {
             wire: world.wire.clone(),
             clock: world.clock.clone(),
             life: Life::of_peers(),
-            books: Mutex::new(Books::new(rng)),
+            database: Mutex::new(Database::new(rng)),
         });
         let receive = registrar.clone();
         let handler = Arc::new(move |from: SocketAddr, bytes: &[u8]| receive.receive(from, bytes));
@@ -100,7 +100,7 @@ impl Registrar {
 
     /// The bindings of an account that have not run out.
     pub fn bound(&self, username: &str, now: Instant) -> BTreeMap<String, Kept> {
-        let mut bound = lock(&self.books)
+        let mut bound = lock(&self.database)
             .bound
             .get(username)
             .cloned()
@@ -115,14 +115,14 @@ impl Registrar {
         if trouble == Trouble::Silent {
             return;
         }
-        let said = match bytes.split(|byte| *byte == b' ').next() {
+        let reply = match bytes.split(|byte| *byte == b' ').next() {
             Some(b"OPTIONS") => answer(bytes, "200 OK", ""),
             Some(b"REGISTER") => self.register(now, trouble, bytes),
             _ => None,
         };
-        if let Some(said) = said {
+        if let Some(reply) = reply {
             self.wire
-                .send(&self.life, super::at(), from, said.into_bytes().into());
+                .send(&self.life, super::at(), from, reply.into_bytes().into());
         }
     }
 
@@ -135,28 +135,28 @@ impl Registrar {
             );
         }
         let asked = Asked::read(bytes)?;
-        let mut books = lock(&self.books);
+        let mut database = lock(&self.database);
         let is_right =
-            header(bytes, "Authorization").is_some_and(|claim| books.takes(&asked, claim));
+            header(bytes, "Authorization").is_some_and(|claim| database.takes(&asked, claim));
         // Report a stale nonce at random, but never twice in a row.
-        let again = is_right && books.stale.remove(asked.call_id);
-        let is_stale = is_right && books.rng.below(8) == 0 && !again;
+        let again = is_right && database.stale.remove(asked.call_id);
+        let is_stale = is_right && database.rng.below(8) == 0 && !again;
         if is_stale {
-            books.stale.insert(asked.call_id.to_owned());
+            database.stale.insert(asked.call_id.to_owned());
         }
         if !is_right || is_stale {
             return answer(
                 bytes,
                 "401 Unauthorized",
-                &books.challenge(&asked, trouble, is_stale),
+                &database.challenge(&asked, trouble, is_stale),
             );
         }
-        books.series.insert(asked.call_id.to_owned());
+        database.series.insert(asked.call_id.to_owned());
         let granted = match trouble {
             Trouble::Short(seconds) => seconds,
             _ => u32::MAX,
         };
-        match books.bind(now, &asked, granted) {
+        match database.bind(now, &asked, granted) {
             Some(contacts) => answer(bytes, "200 OK", &contacts),
             // RFC 3261 §10.3, step 7: the update is aborted and the request fails.
             None => answer(bytes, "500 Server Internal Error", ""),
@@ -164,9 +164,9 @@ impl Registrar {
     }
 }
 
-impl Books {
-    const fn new(rng: Rng) -> Books {
-        Books {
+impl Database {
+    const fn new(rng: Rng) -> Database {
+        Database {
             rng,
             nonces: BTreeSet::new(),
             bound: BTreeMap::new(),
@@ -178,7 +178,8 @@ impl Books {
     /// Whether the credentials are valid.
     fn takes(&self, asked: &Asked<'_>, claim: &str) -> bool {
         let get = |name| field(claim, name).unwrap_or_default();
-        let (username, nonce) = (get("username"), get("nonce"));
+        let username = get("username");
+        let nonce = get("nonce");
         let who = (username, REALM, &*password(username));
         let expected = response(
             who,
@@ -215,16 +216,18 @@ impl Books {
         let bound = self.bound.entry(asked.username.to_owned()).or_default();
         bound.retain(|_, kept| kept.until > now);
         let is_late = |uri: &str| {
-            bound
-                .get(uri)
-                .is_some_and(|it| it.call_id == asked.call_id && it.cseq > asked.cseq)
+            bound.get(uri).is_some_and(|binding| {
+                binding.call_id == asked.call_id && binding.cseq > asked.cseq
+            })
         };
         if asked.contacts.iter().any(|(uri, _)| is_late(uri)) {
             return None;
         }
         for (uri, own) in &asked.contacts {
             match own.unwrap_or(asked.expires_s) {
-                0 => drop(bound.remove(*uri)),
+                0 => {
+                    bound.remove(*uri);
+                }
                 wanted => {
                     let until = now + Duration::from_secs(wanted.min(at_most).into());
                     let kept = Kept {
@@ -256,8 +259,8 @@ impl std::fmt::Debug for Registrar {
 mod tests {
     use super::*;
 
-    fn books() -> Books {
-        Books::new(Rng::from_u64(7))
+    fn database() -> Database {
+        Database::new(Rng::from_u64(7))
     }
 
     fn asked(cseq: u32, contacts: Vec<(&'static str, Option<u32>)>) -> Asked<'static> {
@@ -271,28 +274,29 @@ mod tests {
     }
 
     #[test]
-    fn a_binding_is_made_shortened_taken_away_and_never_by_an_older_word() {
-        let (mut books, now) = (books(), Instant::ZERO);
-        let lines = books.bind(now, &asked(2, vec![("sip:a", None)]), u32::MAX);
+    fn a_binding_is_added_shortened_and_removed_but_not_by_an_older_request() {
+        let mut database = database();
+        let now = Instant::ZERO;
+        let lines = database.bind(now, &asked(2, vec![("sip:a", None)]), u32::MAX);
         assert_eq!(lines.as_deref(), Some("Contact: <sip:a>;expires=20\r\n"));
         assert_eq!(
-            books.bind(now, &asked(1, vec![("sip:a", Some(0))]), u32::MAX),
+            database.bind(now, &asked(1, vec![("sip:a", Some(0))]), u32::MAX),
             None
         );
-        let lines = books.bind(now, &asked(3, vec![("sip:b", None), ("sip:a", Some(0))]), 4);
+        let lines = database.bind(now, &asked(3, vec![("sip:b", None), ("sip:a", Some(0))]), 4);
         assert_eq!(lines.as_deref(), Some("Contact: <sip:b>;expires=4\r\n"));
         let later = now + Duration::from_secs(5);
         assert_eq!(
-            books.bind(later, &asked(4, vec![]), u32::MAX).as_deref(),
+            database.bind(later, &asked(4, vec![]), u32::MAX).as_deref(),
             Some("")
         );
     }
 
     #[test]
     fn the_right_answer_is_taken_for_its_realm_alone() {
-        let mut books = books();
+        let mut database = database();
         let asks = asked(1, vec![]);
-        let challenge = books.challenge(&asks, Trouble::Foreign, false);
+        let challenge = database.challenge(&asks, Trouble::Foreign, false);
         assert!(
             !challenge.contains(ELSEWHERE),
             "nobody is misled at first: {challenge}"
@@ -300,22 +304,22 @@ mod tests {
         let nonce =
             field(challenge.split_once(": ").expect("a line").1, "nonce").expect("it has one");
         let claim = |realm: &str, password: &str| {
-            let said = response(
+            let reply = response(
                 ("acct-1", realm, password),
                 ("REGISTER", "sip:10.0.6.1"),
                 (nonce, "00000001", "c"),
             );
             format!(
                 "Digest username=\"acct-1\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"sip:10.0.6.1\", \
-                 response=\"{said}\", qop=auth, nc=00000001, cnonce=\"c\""
+                 response=\"{reply}\", qop=auth, nc=00000001, cnonce=\"c\""
             )
         };
-        assert!(books.takes(&asks, &claim(REALM, &password("acct-1"))));
-        assert!(!books.takes(&asks, &claim(REALM, "another")));
-        assert!(!books.takes(&asks, &claim(ELSEWHERE, &password("acct-1"))));
-        books.series.insert("c".into());
+        assert!(database.takes(&asks, &claim(REALM, &password("acct-1"))));
+        assert!(!database.takes(&asks, &claim(REALM, "another")));
+        assert!(!database.takes(&asks, &claim(ELSEWHERE, &password("acct-1"))));
+        database.series.insert("c".into());
         assert!(
-            books
+            database
                 .challenge(&asks, Trouble::Foreign, false)
                 .contains(ELSEWHERE)
         );

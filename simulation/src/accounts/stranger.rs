@@ -14,22 +14,29 @@ use crate::world::World;
 pub const NUMBER: &str = "+32470999999";
 
 /// Schedules its messages to these cluster addresses.
-pub(super) fn arrive(doors: &[SocketAddr], world: &World, mut rng: Rng) {
+pub(super) fn arrive(servers: &[SocketAddr], world: &World, mut rng: Rng) {
     let life = Life::of_peers();
     for number in 0..20 + rng.below(40) {
         let when = Instant::ZERO + Duration::from_millis(1_000 + rng.below(24_000));
-        let Some(door) = doors.get(rng.below(doors.len() as u64) as usize).copied() else {
+        let Some(server) = servers
+            .get(rng.below(servers.len() as u64) as usize)
+            .copied()
+        else {
             return;
         };
-        let bytes = knock(number, door, &mut rng);
-        let (wire, life) = (world.wire.clone(), life.clone());
+        let bytes = send_request(number, server, &mut rng);
+        let wire = world.wire.clone();
+        let life = life.clone();
         let sends = wire.clone();
-        wire.schedule(when, Box::new(move || sends.send(&life, at(), door, bytes)));
+        wire.schedule(
+            when,
+            Box::new(move || sends.send(&life, at(), server, bytes)),
+        );
     }
 }
 
 /// Builds one of its messages.
-fn knock(number: u64, door: SocketAddr, rng: &mut Rng) -> Bytes {
+fn send_request(number: u64, server: SocketAddr, rng: &mut Rng) -> Bytes {
     let method = match rng.below(6) {
         0 | 1 => "INVITE",
         2 => "REGISTER",
@@ -52,8 +59,8 @@ fn knock(number: u64, door: SocketAddr, rng: &mut Rng) -> Bytes {
         _ => "",
     };
     format!(
-        "{method} sip:{NUMBER}@{door} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKstranger{number}\r\n\
-         Max-Forwards: 70\r\nFrom: <sip:{NUMBER}@{from}>;tag=s{number}\r\nTo: <sip:{NUMBER}@{door}>{tag}\r\n\
+        "{method} sip:{NUMBER}@{server} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKstranger{number}\r\n\
+         Max-Forwards: 70\r\nFrom: <sip:{NUMBER}@{from}>;tag=s{number}\r\nTo: <sip:{NUMBER}@{server}>{tag}\r\n\
          Call-ID: stranger-{number}\r\nCSeq: 1 {method}\r\nContact: <sip:s@{from}>\r\n{claim}Content-Length: 0\r\n\r\n"
     )
     .into_bytes()

@@ -9,8 +9,8 @@ use crate::sip_text::{header, headers};
 pub fn field<'a>(value: &'a str, name: &str) -> Option<&'a str> {
     let fields = value.strip_prefix("Digest ").unwrap_or(value).split(',');
     let found = fields
-        .filter_map(|it| it.trim().split_once('='))
-        .find(|(it, _)| *it == name);
+        .filter_map(|field| field.trim().split_once('='))
+        .find(|(key, _)| *key == name);
     found.map(|(_, value)| value.trim_matches('"'))
 }
 
@@ -39,7 +39,8 @@ pub(super) fn response(
         let parts: Vec<&[u8]> = parts.iter().map(|part| part.as_bytes()).collect();
         String::from_utf8(auth::Algorithm::Md5.hash(&parts)).unwrap_or_default()
     };
-    let (ha1, ha2) = (md5(&[username, realm, password]), md5(&[method, uri]));
+    let ha1 = md5(&[username, realm, password]);
+    let ha2 = md5(&[method, uri]);
     md5(&[&ha1, nonce, nc, cnonce, "auth", &ha2])
 }
 
@@ -56,8 +57,8 @@ mod tests {
             "00000001",
             "f2/wE4q74E6zIJEtWaHKaf5wv/H5QzzpXusqGemxURZJ",
         );
-        let said = response(who, ("GET", "/dir/index.html"), once);
-        assert_eq!(said, "8ca523f5e9506fed4657c9700eebdbec");
+        let computed = response(who, ("GET", "/dir/index.html"), once);
+        assert_eq!(computed, "8ca523f5e9506fed4657c9700eebdbec");
     }
 
     #[test]
@@ -71,14 +72,15 @@ mod tests {
         );
         assert_eq!(field(claim, "realm"), None);
         assert_eq!(headers(request, "To").count(), 1, "a body has no headers");
-        let said = answer(request, "200 OK", "Expires: 5\r\n").expect("it can be answered");
+        let computed = answer(request, "200 OK", "Expires: 5\r\n").expect("it can be answered");
         assert!(
-            said.starts_with("SIP/2.0 200 OK\r\nVia: SIP/2.0/UDP a;branch=b\r\n"),
-            "{said}"
+            computed.starts_with("SIP/2.0 200 OK\r\nVia: SIP/2.0/UDP a;branch=b\r\n"),
+            "{computed}"
         );
         assert!(
-            said.contains("To: <sip:u@r>;tag=registrar\r\n") && said.contains("Expires: 5\r\n"),
-            "{said}"
+            computed.contains("To: <sip:u@r>;tag=registrar\r\n")
+                && computed.contains("Expires: 5\r\n"),
+            "{computed}"
         );
         assert_eq!(answer(b"junk", "200 OK", ""), None);
     }

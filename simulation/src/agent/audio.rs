@@ -16,7 +16,7 @@ use super::message::Message;
 
 /// One media stream.
 pub struct Audio {
-    /// What its next offer or answer has.
+    /// The media of its next offer or answer.
     pub profile: Profile,
     socket: Arc<dyn Datagrams>,
     version: u32,
@@ -33,7 +33,7 @@ pub struct Audio {
     receiver: Option<(String, Receiver)>,
 }
 
-/// What an agent offers and accepts.
+/// The media that an agent offers and accepts.
 #[derive(Clone, Debug, Default)]
 pub struct Profile {
     /// Its codecs. With none, it offers G.711 and accepts the first format of any offer.
@@ -49,7 +49,7 @@ pub struct Profile {
 /// An RTP packet that was received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packet {
-    /// Where it came from.
+    /// The source address.
     pub source: SocketAddr,
     /// Its payload type.
     pub format: u8,

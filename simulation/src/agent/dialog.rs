@@ -12,7 +12,7 @@ use super::text::Text;
 pub struct Dialog {
     /// Every message that it has received, without retransmissions.
     pub received: Vec<Message>,
-    /// How many of them the script has taken.
+    /// The number of them that the script has taken.
     pub taken: usize,
     /// Its requests that got no response, and its responses that got no ACK.
     pub timed_out: Vec<Message>,
@@ -85,7 +85,7 @@ impl Dialog {
         self.local += text;
     }
 
-    /// Where its requests go.
+    /// The next hop of its requests.
     pub const fn next_hop(&self) -> SocketAddr {
         self.next_hop.address
     }
@@ -216,10 +216,10 @@ impl Dialog {
             self.retarget(&request);
         }
         // The ACK of a refusal has the branch of its INVITE (§17.1.1.3).
-        let is_its_invite = |invite: &Message| {
+        let is_own_invite = |invite: &Message| {
             invite.name() == "INVITE" && invite.header("Via") == request.header("Via")
         };
-        if request.name() == "ACK" && self.received.iter().any(is_its_invite) {
+        if request.name() == "ACK" && self.received.iter().any(is_own_invite) {
             self.is_refusal_acknowledged = true;
             return;
         }

@@ -9,7 +9,8 @@ pub fn credentials(
     (method, uri): (&str, &str),
     count: u32,
 ) -> String {
-    let (realm, nonce) = (field(challenge, "realm"), field(challenge, "nonce"));
+    let realm = field(challenge, "realm");
+    let nonce = field(challenge, "nonce");
     let offered = Offered {
         realm: realm.as_bytes(),
         nonce: nonce.as_bytes(),

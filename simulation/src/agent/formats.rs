@@ -2,7 +2,7 @@
 
 use env::AudioCodec;
 
-/// What a payload type stands for.
+/// The media format of a payload type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// A codec that the agent can encode and decode.

@@ -10,7 +10,7 @@ use trunk::Transport;
 
 use super::message::{Message, framed};
 
-/// Where a message came from or goes.
+/// The source or destination of a message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Remote {
     pub(super) address: SocketAddr,
@@ -105,9 +105,9 @@ impl Link {
 
     /// Closes every connection.
     pub(super) fn disconnect(&mut self) {
-        self.connections
-            .iter_mut()
-            .for_each(|connection| connection.state = State::Closed);
+        for connection in &mut self.connections {
+            connection.state = State::Closed;
+        }
     }
 
     /// Writes what is queued, and gives the messages that have arrived.
@@ -131,8 +131,10 @@ impl Link {
                 },
             ));
         }
-        while let Some(Poll::Ready(Ok(stream))) =
-            self.listener.as_mut().map(|it| it.poll_accept(&mut cx))
+        while let Some(Poll::Ready(Ok(stream))) = self
+            .listener
+            .as_mut()
+            .map(|listener| listener.poll_accept(&mut cx))
         {
             self.connections
                 .push(Connection::new(stream.remote(), State::Open(stream)));
@@ -193,7 +195,8 @@ impl Connection {
 
 /// The datagrams that a socket has received, with their sources.
 pub(super) fn datagrams(socket: &dyn Datagrams) -> Vec<(SocketAddr, Vec<u8>)> {
-    let (mut batch, mut cx) = (Batch::default(), Context::from_waker(Waker::noop()));
+    let mut batch = Batch::default();
+    let mut cx = Context::from_waker(Waker::noop());
     while let Poll::Ready(Ok(())) = socket.poll_recv(&mut cx, &mut batch) {}
     batch
         .iter()

@@ -46,7 +46,7 @@ impl Message {
         self.text.lines().next().unwrap_or_default()
     }
 
-    /// Where it came from.
+    /// The source of the message.
     pub const fn source(&self) -> SocketAddr {
         self.way.address
     }
@@ -83,7 +83,7 @@ impl Message {
             .take_while(|line| !line.is_empty())
             .filter_map(|line| line.split_once(':'));
         fields
-            .filter(|(it, _)| it.eq_ignore_ascii_case(name))
+            .filter(|(key, _)| key.eq_ignore_ascii_case(name))
             .map(|(_, value)| value.trim())
             .collect()
     }
@@ -115,12 +115,12 @@ impl Message {
             .sdp_line("c=")
             .rsplit(' ')
             .next()
-            .and_then(|it| it.parse().ok());
+            .and_then(|address| address.parse().ok());
         let port = self
             .sdp_line("m=")
             .split(' ')
             .nth(1)
-            .and_then(|it| it.parse().ok());
+            .and_then(|port| port.parse().ok());
         Some(SocketAddr::new(address?, port?))
     }
 
@@ -180,7 +180,7 @@ fn user(uri: &str) -> &str {
 
 /// The length of the first message on a stream, once all of it is there (RFC 3261 §18.3).
 pub(super) fn framed(bytes: &[u8]) -> Option<usize> {
-    let head = bytes.windows(4).position(|it| it == b"\r\n\r\n")? + 4;
+    let head = bytes.windows(4).position(|window| window == b"\r\n\r\n")? + 4;
     let text = String::from_utf8_lossy(&bytes[..head]);
     let body = text
         .lines()

@@ -31,7 +31,7 @@ use transactions::Transactions;
 
 /// A user agent at one address.
 pub struct Agent {
-    /// Where its new requests go.
+    /// The next hop of its new requests.
     pub server: SocketAddr,
     /// The user in its From and Contact.
     pub user: String,
@@ -365,7 +365,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_request_is_not_sent_after_its_final_response() {
         let world = World::new(1);
-        let (local, server) = (plan::caller(0), plan::sip_of(plan::home(0)));
+        let local = plan::caller(0);
+        let server = plan::sip_of(plan::home(0));
         let agent_at = |index, address, other| {
             Agent::new(
                 index,

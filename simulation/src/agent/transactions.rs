@@ -11,7 +11,7 @@ use super::message::Message;
 
 #[derive(Default)]
 pub(super) struct Transactions {
-    /// What was received, each with its last reply.
+    /// The received messages, each with its last reply.
     seen: BTreeMap<String, Option<Message>>,
     pending: Vec<Pending>,
 }
@@ -136,7 +136,7 @@ impl Pending {
     }
 }
 
-/// What the retransmissions of a message have in common (§17.2.3).
+/// The key that matches the retransmissions of a message (§17.2.3).
 fn key(message: &Message) -> String {
     if message
         .status()

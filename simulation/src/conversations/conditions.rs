@@ -169,7 +169,7 @@ const fn is_harmless(fault: &Fault) -> bool {
 }
 
 fn disturbs(fault: &Fault, now: Instant) -> bool {
-    // What these do shows as a change of the cluster. The time for which their node stays away is no excuse.
+    // Their effect shows as a change of the cluster, so their node's downtime is no excuse.
     let is_observed = matches!(
         fault.kind,
         Kind::Crash

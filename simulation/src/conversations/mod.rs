@@ -239,7 +239,8 @@ impl Conversations {
         ];
         let mut played = Vec::new();
         for conversation in self.tenants.iter().flat_map(|tenant| &tenant.conversations) {
-            let (number, verdict) = (conversation.call_number(), &conversation.verdict);
+            let number = conversation.call_number();
+            let verdict = &conversation.verdict;
             for exception in &verdict.exceptions {
                 world.effects.except(number, *exception);
             }

@@ -12,7 +12,7 @@ pub(crate) struct Number {
     pub route: usize,
 }
 
-/// Who has a number.
+/// The owner of a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Party {
     /// The staff at the PBX.
@@ -59,7 +59,7 @@ impl Number {
         })
     }
 
-    /// What all numbers of one kind of party of a conversation begin with.
+    /// The prefix of all numbers of one kind of party of a conversation.
     pub fn prefix(conversation: u8, party: Party) -> String {
         format!("{PREFIX}{}{}", call_number(conversation), party as u8)
     }

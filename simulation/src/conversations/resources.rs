@@ -399,11 +399,11 @@ fn prefixes(hosts: &Hosts, parties: &[Party]) -> Vec<String> {
 
 /// The length of each of a menu's four tones.
 pub(super) const MENU_PART: Duration = Duration::from_millis(1_500);
-/// How long a flow lets a target ring.
+/// The time for which a flow lets a target ring.
 pub(super) const RING: Duration = Duration::from_secs(3);
 /// The wait after which a queue overflows.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(4);
 /// The spending cap, in millionths.
 pub(super) const CAP: u64 = 3_500_000;
-/// What a prepaid tenant has paid, in millionths.
+/// The credit of a prepaid tenant, in millionths.
 pub(super) const PAYMENT: u64 = 100_000_000;

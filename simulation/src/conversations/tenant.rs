@@ -35,7 +35,7 @@ pub(super) struct Tenant {
     is_cleared: bool,
 }
 
-/// What the conversations of a tenant share.
+/// The state that the conversations of a tenant share.
 struct Shared {
     hosts: Hosts,
     devices: Devices,
@@ -80,10 +80,8 @@ impl Tenant {
     /// Lets the operator and all devices do what is due.
     pub fn poll(&mut self, tick: &Tick<'_>) {
         let is_calm = tick.conditions.is_calm(tick.now);
-        if let (Some(refusal), true) = (
-            self.shared.operator.poll(tick.now, tick.members, is_calm),
-            is_calm,
-        ) {
+        let refusal = self.shared.operator.poll(tick.now, tick.members, is_calm);
+        if is_calm && let Some(refusal) = refusal {
             self.fail(REQUESTS, refusal);
         }
         self.poll_recorder(tick);

@@ -26,7 +26,7 @@ pub(crate) enum Speaker {
     /// One of three members of staff.
     Staff(u8),
     Bot,
-    /// Whoever speaks while the recordings are paused.
+    /// Any party, while the recordings are paused.
     Secret,
 }
 

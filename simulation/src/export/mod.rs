@@ -91,7 +91,7 @@ impl Export {
         })
     }
 
-    /// What keeps the export from being complete.
+    /// The reason why the export is incomplete.
     fn unfinished(&self, node: &NodeHandle) -> Option<String> {
         let made = node.cluster().read(State::cdrs_made);
         let delivered = self.delivered(node);

@@ -27,7 +27,7 @@ pub(super) struct MemorySink {
     violation: Option<String>,
 }
 
-/// What happens to a request.
+/// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     Stored,

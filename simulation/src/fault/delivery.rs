@@ -1,4 +1,4 @@
-//! What the network has done to the SIP datagrams of one call.
+//! The losses and delays of the SIP datagrams of one call.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -68,16 +68,13 @@ pub(super) fn begin(site: &mut Site<'_>, fault: &Fault) {
         return site.world.wire.rebind(plan::caller(caller));
     }
     let half = Duration::from_micros(fault.amount.unsigned_abs() / 2);
-    pairs(site).for_each(|(a, b)| {
-        site.world.links.slow(
-            a,
-            b,
-            Latency {
-                min: half * 9 / 10,
-                max: half,
-            },
-        )
-    });
+    for (a, b) in pairs(site) {
+        let latency = Latency {
+            min: half * 9 / 10,
+            max: half,
+        };
+        site.world.links.slow(a, b, latency);
+    }
     set_pace(
         site,
         Some((Duration::from_millis(40), Duration::from_millis(100))),
@@ -86,7 +83,9 @@ pub(super) fn begin(site: &mut Site<'_>, fault: &Fault) {
 
 /// Links and disks are quick again.
 pub(super) fn end(site: &mut Site<'_>) {
-    pairs(site).for_each(|(a, b)| _ = site.world.links.hasten(a, b));
+    for (a, b) in pairs(site) {
+        site.world.links.hasten(a, b);
+    }
     set_pace(site, None);
 }
 
@@ -96,7 +95,9 @@ fn pairs(site: &Site<'_>) -> impl Iterator<Item = (u64, u64)> + use<> {
 }
 
 fn set_pace(site: &Site<'_>, pace: Option<(Duration, Duration)>) {
-    (1..=site.plan.nodes)
-        .filter_map(|node| site.members.disk(node))
-        .for_each(|disk| disk.set_pace(pace));
+    for node in 1..=site.plan.nodes {
+        if let Some(disk) = site.members.disk(node) {
+            disk.set_pace(pace);
+        }
+    }
 }

@@ -38,7 +38,7 @@ struct Done {
     misresolved: BTreeSet<u32>,
     /// Calls for which a node sent a message into a connection that the peer had lost, each with the time at which the
     /// last such connection times out.
-    unheard: BTreeMap<u32, Instant>,
+    silently_lost: BTreeMap<u32, Instant>,
     /// Connections that are over.
     broken: BTreeSet<u64>,
     /// Peers whose connection a node closed because of the data received on it.
@@ -174,7 +174,7 @@ impl Effects {
             || done.corrupted.contains(&number);
         done.lost_byes.contains(&number)
             && !is_harmed
-            && !done.unheard.contains_key(&number)
+            && !done.silently_lost.contains_key(&number)
             && !done.adopted.contains_key(&number)
     }
 
@@ -204,17 +204,17 @@ impl Effects {
     /// Records that a node sent a message of a call into a connection that the peer had lost, and when that times out.
     pub fn miss(&self, number: u32, times_out_at: Instant) {
         let mut done = self.lock();
-        let until = done.unheard.entry(number).or_insert(times_out_at);
+        let until = done.silently_lost.entry(number).or_insert(times_out_at);
         *until = times_out_at.max(*until);
     }
 
     /// When the last connection times out that has swallowed a node's message for this call.
     pub fn half_open_until(&self, number: u32) -> Option<Instant> {
-        self.lock().unheard.get(&number).copied()
+        self.lock().silently_lost.get(&number).copied()
     }
 
     /// Whether a node's message for this call was silently lost in such a connection.
-    pub fn is_unheard(&self, number: u32) -> bool {
+    pub fn was_silently_lost(&self, number: u32) -> bool {
         self.half_open_until(number).is_some()
     }
 

@@ -47,7 +47,7 @@ pub struct Site<'a> {
     /// The nodes affected by each active fault.
     pub(super) met: BTreeMap<usize, Vec<u64>>,
     /// The operator task in progress.
-    pub(super) errand: Option<OperatorTask>,
+    pub(super) operator_task: Option<OperatorTask>,
     /// Nodes that came back with an older program.
     pub(super) older: BTreeSet<u64>,
     /// Copies of nodes' disks, by the faults for which they were made.
@@ -56,7 +56,7 @@ pub struct Site<'a> {
     pub(super) armed: Vec<(usize, Vec<u64>)>,
     /// Per fault, a node's counter, life number or link state, kept for when the fault ends.
     before: BTreeMap<usize, u64>,
-    /// The nodes that were told to stop, each with the number of that life.
+    /// The nodes that were asked to stop, each with the number of that life.
     stopping: BTreeSet<(u64, u64)>,
     looks: u64,
 }
@@ -134,10 +134,6 @@ impl<'a> Site<'a> {
         plan: &'a Plan,
     ) -> Site<'a> {
         let rng = world.rng();
-        let (works, met, armed) = (FuturesUnordered::new(), BTreeMap::new(), Vec::new());
-        let (before, older, copies, errand) =
-            (BTreeMap::new(), BTreeSet::new(), BTreeMap::new(), None);
-        let (stopping, looks) = (BTreeSet::new(), 0);
         Site {
             conversations: Conversations::new(plan, world),
             export: Export::of(plan, world),
@@ -146,16 +142,16 @@ impl<'a> Site<'a> {
             members,
             oracle,
             plan,
-            works,
+            works: FuturesUnordered::new(),
             rng,
-            met,
-            errand,
-            older,
-            copies,
-            armed,
-            before,
-            stopping,
-            looks,
+            met: BTreeMap::new(),
+            operator_task: None,
+            older: BTreeSet::new(),
+            copies: BTreeMap::new(),
+            armed: Vec::new(),
+            before: BTreeMap::new(),
+            stopping: BTreeSet::new(),
+            looks: 0,
         }
     }
 
@@ -179,7 +175,7 @@ impl<'a> Site<'a> {
                 continue;
             }
             self.fire_armed();
-            self.bury();
+            self.restart_failed();
             self.conversations.poll(self.world, self.members);
             if let Some(export) = &mut self.export {
                 export.step(clock.now(), self.members, self.oracle);
@@ -187,12 +183,11 @@ impl<'a> Site<'a> {
             if let Some(backup) = &mut self.backup {
                 backup.step(clock.now(), self.members);
             }
-            let (nodes, up, waiting) = (
-                self.members.alive(),
-                self.members.up(),
-                self.members.waiting(),
-            );
-            let (at, links) = (clock.now(), &*self.world.links);
+            let nodes = self.members.alive();
+            let up = self.members.up();
+            let waiting = self.members.waiting();
+            let at = clock.now();
+            let links = &*self.world.links;
             self.oracle.look(&View {
                 at,
                 nodes: &nodes,
@@ -255,7 +250,7 @@ impl<'a> Site<'a> {
     }
 
     /// Ends and restarts a process that has failed for good, as a service manager would.
-    fn bury(&mut self) {
+    fn restart_failed(&mut self) {
         self.looks += 1;
         if !self.looks.is_multiple_of(BURY_EVERY) {
             return;
@@ -313,7 +308,7 @@ impl<'a> Site<'a> {
         for (place, nodes) in std::mem::take(&mut self.armed) {
             let kind = self.plan.faults[place].kind;
             let is_due = |node: &u64| match kind {
-                Kind::ShardCrashAtInvite => shards::lets_a_call_in(self, *node),
+                Kind::ShardCrashAtInvite => shards::is_admitting_call(self, *node),
                 _ => self
                     .members
                     .disk(*node)
@@ -358,7 +353,7 @@ impl<'a> Site<'a> {
         let victims = self.victims(fault);
         let victim = victims.first().copied();
         match fault.kind {
-            Kind::TcpReset | Kind::TcpHalfOpen => self.spoil_streams(fault),
+            Kind::TcpReset | Kind::TcpHalfOpen => self.break_streams(fault),
             Kind::FarApart | Kind::NatRebinding => super::distance::begin(self, fault),
             Kind::Crash => self.met_all(place, fault.kind, victims),
             Kind::CrashAtSync => self.armed.push((place, victims)),
@@ -372,13 +367,15 @@ impl<'a> Site<'a> {
             }
             Kind::LongOutage => sites::switch_off(self, place),
             Kind::DeadLink => sites::break_service_links(self, place, victims),
-            Kind::Restart => victims
-                .into_iter()
-                .for_each(|node| self.end_in_order(node, Kind::Restart)),
+            Kind::Restart => {
+                for node in victims {
+                    self.end_in_order(node, Kind::Restart);
+                }
+            }
             Kind::ShortPause | Kind::LongPause => self.halt(place, victims),
             Kind::ClockDrift => self.world.effects.count(fault.kind),
             Kind::ClockJump => self.set_clock(fault, victim),
-            Kind::SlowDisk | Kind::DiskFull => self.spoil_disk(place, fault, victims),
+            Kind::SlowDisk | Kind::DiskFull => self.break_disk(place, fault, victims),
             Kind::DrainAndResume => {
                 if let Some(node) = victim {
                     self.ask(Command::Drain {
@@ -425,11 +422,11 @@ impl<'a> Site<'a> {
             | Kind::PeerCut
             | Kind::DnsEmpty
             | Kind::DnsFlip
-            | Kind::DnsNxdomain => self.unsettle(place, fault),
+            | Kind::DnsNxdomain => self.begin_network_fault(place, fault),
             Kind::ShardSplit | Kind::ShardCrash | Kind::ShardCrashAtInvite | Kind::ShardMoved => {
-                victims
-                    .into_iter()
-                    .for_each(|node| shards::begin(self, place, fault, node))
+                for node in victims {
+                    shards::begin(self, place, fault, node);
+                }
             }
             // A torn write is what a crash leaves; what peers do follows from their plans.
             _ => {}
@@ -439,7 +436,8 @@ impl<'a> Site<'a> {
     /// The plan has the calls of an overload already.
     fn overload(&self, fault: &Fault) {
         let calls = self.plan.calls.iter();
-        let extra = calls.filter(|it| it.extra && fault.from <= it.at && it.at < fault.until);
+        let extra =
+            calls.filter(|call| call.extra && fault.from <= call.at && call.at < fault.until);
         self.world
             .effects
             .count_many(fault.kind, extra.count() as u64);
@@ -455,15 +453,16 @@ impl<'a> Site<'a> {
     }
 
     /// Starts a fault of the network or of DNS.
-    fn unsettle(&mut self, place: usize, fault: &Fault) {
+    fn begin_network_fault(&mut self, place: usize, fault: &Fault) {
         match fault.kind {
             Kind::Loss | Kind::Duplication | Kind::Reordering | Kind::Corruption => {
-                let front = PacketFault::Chance(fault.kind, fault.amount.unsigned_abs());
-                self.world.wire.set_weather(place, Some(front));
+                let packet_fault = PacketFault::Chance(fault.kind, fault.amount.unsigned_abs());
+                self.world.wire.set_weather(place, Some(packet_fault));
             }
             Kind::Delay => {
-                let front = PacketFault::Late(Duration::from_micros(fault.amount.unsigned_abs()));
-                self.world.wire.set_weather(place, Some(front));
+                let packet_fault =
+                    PacketFault::Late(Duration::from_micros(fault.amount.unsigned_abs()));
+                self.world.wire.set_weather(place, Some(packet_fault));
             }
             Kind::Mtu => self
                 .world
@@ -486,7 +485,7 @@ impl<'a> Site<'a> {
 
     fn step(&mut self, place: usize, fault: &Fault, step: u64) {
         match (fault.kind, self.met.get(&place).map(Vec::as_slice)) {
-            (Kind::TcpReset, _) => self.spoil_streams(fault),
+            (Kind::TcpReset, _) => self.break_streams(fault),
             (Kind::Reapplication, _) => {
                 self.put(None);
                 self.world.effects.count(fault.kind);
@@ -525,29 +524,44 @@ impl<'a> Site<'a> {
             | Kind::PowerCut
             | Kind::ShardCrash
             | Kind::ShardCrashAtInvite => {
-                met.into_iter().for_each(|node| self.start(node));
+                for node in met {
+                    self.start(node);
+                }
             }
             Kind::LongOutage => sites::switch_on(self, &met),
             Kind::DeadLink => sites::restore_service_links(self, &met),
             Kind::ShortPause | Kind::LongPause => {
-                self.go_on(fault.kind, met, before.unwrap_or_default())
+                self.end_pause(fault.kind, met, before.unwrap_or_default())
             }
             Kind::SlowDisk | Kind::DiskFull => {
-                self.mend_disk(fault, met, before.unwrap_or_default())
+                self.restore_disk(fault, met, before.unwrap_or_default())
             }
             Kind::DrainAndResume => {
-                met.into_iter()
-                    .for_each(|node| self.ask(Command::Resume(call::NodeId(node))));
+                for node in met {
+                    self.ask(Command::Resume(call::NodeId(node)));
+                }
             }
             Kind::LimitLowered => self.put(None),
             Kind::FarApart => super::distance::end(self),
             Kind::ShardSplit => shards::turn(&self.world.links, &met, crate::Links::heal),
-            Kind::MemberAdded => met.into_iter().for_each(|node| self.send_away(node)),
-            Kind::OldProgram => met.into_iter().for_each(|node| self.upgrade_again(node)),
+            Kind::MemberAdded => {
+                for node in met {
+                    self.remove_added_node(node);
+                }
+            }
+            Kind::OldProgram => {
+                for node in met {
+                    self.upgrade_again(node);
+                }
+            }
             Kind::CopyRestored => self.put_copy_back(place),
-            Kind::GuardDead | Kind::GuardMute => met.into_iter().for_each(|node| self.start(node)),
+            Kind::GuardDead | Kind::GuardMute => {
+                for node in met {
+                    self.start(node);
+                }
+            }
             Kind::FsyncError | Kind::ReadError => {
-                self.mend_machine(fault, met, before.unwrap_or_default())
+                self.restore_machine(fault, met, before.unwrap_or_default())
             }
             Kind::DnsEmpty | Kind::DnsFlip | Kind::DnsNxdomain => self.world.names.set(place, None),
             Kind::Isolation
@@ -555,22 +569,24 @@ impl<'a> Site<'a> {
             | Kind::OneWay
             | Kind::Flapping
             | Kind::SlowLink => {
-                self.mend_links(fault, &met, before.unwrap_or_default());
+                self.restore_links(fault, &met, before.unwrap_or_default());
             }
             _ => {}
         }
     }
 
-    fn spoil_streams(&mut self, fault: &Fault) {
+    fn break_streams(&mut self, fault: &Fault) {
         let peer = match fault.who {
             Who::Peer(peer) => Some(self.peer(peer)),
             _ => None,
         };
-        let spoilt = self.world.wire.spoil_streams(fault.kind, peer);
+        let broken = self.world.wire.break_streams(fault.kind, peer);
         // A half-open connection is counted later, when it drops bytes.
-        (0..spoilt)
-            .filter(|_| fault.kind == Kind::TcpReset)
-            .for_each(|_| self.world.effects.count(fault.kind));
+        if fault.kind == Kind::TcpReset {
+            for _ in 0..broken {
+                self.world.effects.count(fault.kind);
+            }
+        }
     }
 
     pub(super) fn met_all(&mut self, place: usize, kind: Kind, nodes: Vec<u64>) {
@@ -623,7 +639,7 @@ impl<'a> Site<'a> {
         self.met.insert(place, nodes);
     }
 
-    fn go_on(&mut self, kind: Kind, nodes: Vec<u64>, number: u64) {
+    fn end_pause(&mut self, kind: Kind, nodes: Vec<u64>, number: u64) {
         for node in nodes {
             self.cut_off(node, crate::Links::heal);
             // If another pause of the same life is still on, the first to end ends both.
@@ -680,7 +696,7 @@ impl<'a> Site<'a> {
         }
     }
 
-    fn mend_links(&mut self, fault: &Fault, met: &[u64], before: u64) {
+    fn restore_links(&mut self, fault: &Fault, met: &[u64], before: u64) {
         let held = self.world.links.held_up().saturating_sub(before);
         match (fault.kind, met) {
             (Kind::Isolation, &[node]) => {
@@ -689,8 +705,8 @@ impl<'a> Site<'a> {
             }
             (Kind::LeaderDeposed, &[node]) => {
                 self.cut_off(node, crate::Links::heal);
-                let leads = |it: &NodeHandle| {
-                    it.cluster().node().0 != node && it.cluster().leads().is_some()
+                let leads = |handle: &NodeHandle| {
+                    handle.cluster().node().0 != node && handle.cluster().leads().is_some()
                 };
                 if self.members.alive().iter().any(leads) {
                     self.world.effects.count(fault.kind);
@@ -712,7 +728,7 @@ impl<'a> Site<'a> {
         }
     }
 
-    fn spoil_disk(&mut self, place: usize, fault: &Fault, nodes: Vec<u64>) {
+    fn break_disk(&mut self, place: usize, fault: &Fault, nodes: Vec<u64>) {
         let Some(disk) = nodes.first().and_then(|node| self.members.disk(*node)) else {
             return;
         };
@@ -727,7 +743,7 @@ impl<'a> Site<'a> {
         self.met.insert(place, nodes);
     }
 
-    fn mend_disk(&mut self, fault: &Fault, nodes: Vec<u64>, before: u64) {
+    fn restore_disk(&mut self, fault: &Fault, nodes: Vec<u64>, before: u64) {
         let Some(disk) = nodes.first().and_then(|node| self.members.disk(*node)) else {
             return;
         };
@@ -777,7 +793,7 @@ impl<'a> Site<'a> {
         self.met.insert(place, vec![node]);
     }
 
-    fn mend_machine(&mut self, fault: &Fault, met: Vec<u64>, before: u64) {
+    fn restore_machine(&mut self, fault: &Fault, met: Vec<u64>, before: u64) {
         for disk in met.into_iter().filter_map(|node| self.members.disk(node)) {
             let now = if fault.kind == Kind::FsyncError {
                 disk.fail_next(lane_of(fault), None);
@@ -796,7 +812,7 @@ impl<'a> Site<'a> {
         match (fault.kind, victim) {
             (Kind::RollingUpgrade, _) => self.upgrade(),
             (Kind::OldProgram, Some(node)) => self.downgrade(place, node),
-            _ => self.set_out(place, fault, victim),
+            _ => self.start_task(place, fault, victim),
         }
     }
 
@@ -808,11 +824,8 @@ impl<'a> Site<'a> {
         {
             self.works.push(Box::pin(async move {
                 // The deck may or may not be loaded: both are valid.
-                drop(
-                    node.cluster()
-                        .put(vec![crate::invariants::deck(place as u64)])
-                        .await,
-                );
+                let deck = crate::invariants::deck(place as u64);
+                let _ = node.cluster().put(vec![deck]).await;
                 Done::Asked
             }));
         }
@@ -825,7 +838,7 @@ impl<'a> Site<'a> {
         let resources = self.plan.resources(limit);
         self.works.push(Box::pin(async move {
             // A proposal with an unknown outcome may or may not be committed: both are valid.
-            drop(handle.cluster().put(resources).await);
+            let _ = handle.cluster().put(resources).await;
             Done::Asked
         }));
     }
@@ -835,7 +848,7 @@ impl<'a> Site<'a> {
             return;
         };
         self.works.push(Box::pin(async move {
-            drop(handle.cluster().proposer().ask(command).await);
+            let _ = handle.cluster().proposer().ask(command).await;
             Done::Asked
         }));
     }
@@ -875,9 +888,9 @@ impl<'a> Site<'a> {
                 .life(id.0)
                 .is_none_or(|life| !self.stopping.contains(&(id.0, life.number())))
         });
-        drained
-            .into_iter()
-            .for_each(|node| self.ask(Command::Resume(node)));
+        for node in drained {
+            self.ask(Command::Resume(node));
+        }
     }
 
     /// Ends all faults: heals links, repairs disks, and restarts all nodes that are down.
@@ -888,9 +901,9 @@ impl<'a> Site<'a> {
                 disk.set_full(false);
                 disk.set_pace(None);
                 disk.set_unreadable(false);
-                LANES
-                    .into_iter()
-                    .for_each(|lane| disk.fail_next(lane, None));
+                for lane in LANES {
+                    disk.fail_next(lane, None);
+                }
             }
             if let Some(life) = self.members.life(node) {
                 life.go_on();
@@ -902,7 +915,7 @@ impl<'a> Site<'a> {
     }
 }
 
-/// Who holds the first home, as a node knows.
+/// The holder of the first home, according to a node.
 fn holder(node: &NodeHandle) -> Option<u64> {
     node.cluster().read(|state| {
         let floating = state

@@ -24,10 +24,11 @@ impl Site<'_> {
                 }
             }
             Kind::CopyRestored => {
-                let copy = self.members.disk(node).map(MemDisk::copy);
-                self.copies.extend(copy.map(|copy| (place, (node, copy))));
+                if let Some(copy) = self.members.disk(node).map(MemDisk::copy) {
+                    self.copies.insert(place, (node, copy));
+                }
             }
-            _ => self.set_out(place, fault, Some(node)),
+            _ => self.start_task(place, fault, Some(node)),
         }
     }
 
@@ -50,26 +51,27 @@ impl Site<'_> {
     }
 
     /// Follows the advice in a waiting node's status; polls until there is some.
-    pub(super) fn take_advice(&mut self, node: u64) {
-        let said = self
+    pub(super) fn follow_advice(&mut self, node: u64) {
+        let error_text = self
             .members
             .config(node)
             .map(|config| config.waiting.words())
             .unwrap_or_default();
-        let next = said.split_once("set id = ").and_then(|(_, rest)| {
-            let digits = rest.split(|it: char| !it.is_ascii_digit()).next()?;
+        let next = error_text.split_once("set id = ").and_then(|(_, rest)| {
+            let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
             digits.parse().ok()
         });
-        if let (Some(next), Some(errand)) = (next, self.errand.as_mut()) {
-            errand.heir = next;
+        if let (Some(next), Some(operator_task)) = (next, self.operator_task.as_mut()) {
+            operator_task.heir = next;
             self.world.effects.count(Kind::DiskWiped);
-            return self.done_with();
+            return self.finish_task();
         }
         self.ask_again("it does not say what to do");
     }
 
     fn ask_again(&mut self, why: &str) {
-        let (clock, why) = (self.world.clock.clone(), why.to_owned());
+        let clock = self.world.clock.clone();
+        let why = why.to_owned();
         self.works.push(Box::pin(async move {
             clock.sleep_until(clock.now() + AGAIN).await;
             Done::Ordered(Err(why))
@@ -84,7 +86,10 @@ impl Site<'_> {
         let Some(at) = self.members.config(node).map(|config| config.media) else {
             return;
         };
-        if self.errand.is_some() || self.members.is_held(node) || !self.are_others_current(node) {
+        if self.operator_task.is_some()
+            || self.members.is_held(node)
+            || !self.are_others_current(node)
+        {
             return;
         }
         self.members.kill(self.world, node);
@@ -95,7 +100,7 @@ impl Site<'_> {
         {
             let steps = [Step::Verdict, Step::Force, Step::SetUp, Step::Join].into();
             let heir = self.free_id();
-            self.errand = Some(OperatorTask {
+            self.operator_task = Some(OperatorTask {
                 kind: Kind::CopyRestored,
                 node,
                 heir,
@@ -132,14 +137,14 @@ impl Site<'_> {
     }
 
     /// Whether a node refuses to start with the required error that its disk is an older copy.
-    pub(super) fn is_known_as_copy(&mut self, node: u64, said: &str) -> bool {
-        if !self.is_about(node, Step::Verdict) || !said.contains("older copy") {
+    pub(super) fn is_known_as_copy(&mut self, node: u64, error_text: &str) -> bool {
+        if !self.is_about(node, Step::Verdict) || !error_text.contains("older copy") {
             return false;
         }
         self.world.effects.count(Kind::CopyRestored);
         self.members.kill(self.world, node);
         self.members.hold(node, true);
-        self.done_with();
+        self.finish_task();
         true
     }
 
@@ -147,18 +152,18 @@ impl Site<'_> {
     pub(super) fn has_started_again(&mut self, node: u64) {
         if self.is_about(node, Step::Advice) {
             self.is_two_disks(node);
-            self.errand = None;
+            self.operator_task = None;
         }
         if self.is_about(node, Step::Verdict) {
             self.world.effects.count(Kind::CopyRestored);
-            self.errand = None;
+            self.operator_task = None;
         }
     }
 
     fn is_about(&self, node: u64, step: Step) -> bool {
-        self.errand
-            .as_ref()
-            .is_some_and(|errand| errand.node == node && errand.steps.front() == Some(&step))
+        self.operator_task.as_ref().is_some_and(|operator_task| {
+            operator_task.node == node && operator_task.steps.front() == Some(&step)
+        })
     }
 
     /// Reports that the cluster mistook one disk for another.
@@ -181,7 +186,10 @@ impl Site<'_> {
         if alive.len() < 2 || !newest.is_some_and(misses) {
             return self.ask_again("nobody misses it yet");
         }
-        let named = self.errand.as_ref().and_then(|errand| errand.wrong);
+        let named = self
+            .operator_task
+            .as_ref()
+            .and_then(|operator_task| operator_task.wrong);
         // Repeat the same order even if its node has died meanwhile: it may be half done.
         let drawn = || {
             alive[self.rng.below(alive.len() as u64) as usize]
@@ -193,13 +201,13 @@ impl Site<'_> {
         let asked = alive.swap_remove(self.rng.below(alive.len() as u64) as usize);
         // Half of the orders are forced. Retry until the cluster gives a reason to refuse.
         let is_forced = (self.plan.seed + dead).is_multiple_of(2);
-        if let Some(errand) = self.errand.as_mut() {
-            errand.wrong = Some(wrong.0);
+        if let Some(operator_task) = self.operator_task.as_mut() {
+            operator_task.wrong = Some(wrong.0);
         }
         let clock = self.world.clock.clone();
         self.works.push(Box::pin(async move {
             if !is_forced {
-                drop(asked.drain_node(wrong).await);
+                let _ = asked.drain_node(wrong).await;
             }
             let answer = match asked.remove(wrong, is_forced).await {
                 // The wrong node was removed.
@@ -218,9 +226,9 @@ impl Site<'_> {
     /// again, completes that.
     pub(super) fn is_half_removed(&self) -> bool {
         let Some(wrong) = self
-            .errand
+            .operator_task
             .as_ref()
-            .and_then(|errand| errand.wrong)
+            .and_then(|operator_task| operator_task.wrong)
             .map(call::NodeId)
         else {
             return false;
@@ -237,22 +245,27 @@ impl Site<'_> {
 
     /// Handles the node that was named by mistake: it keeps serving, or its machine is taken away. `is_told`: the order
     /// succeeded, whether or not the running nodes know that.
-    pub(super) fn see_what_was_removed(&mut self, is_told: bool) {
-        let Some(wrong) = self.errand.as_mut().and_then(|errand| errand.wrong.take()) else {
+    pub(super) fn see_what_was_removed(&mut self, is_reported: bool) {
+        let Some(wrong) = self
+            .operator_task
+            .as_mut()
+            .and_then(|operator_task| operator_task.wrong.take())
+        else {
             return;
         };
         self.world.effects.count(Kind::WrongRemoved);
         let alive = self.members.alive();
         let newest = alive.iter().max_by_key(|node| node.cluster().applied());
-        if !is_told && !newest.is_some_and(|newest| is_gone(newest, call::NodeId(wrong))) {
+        if !is_reported && !newest.is_some_and(|newest| is_gone(newest, call::NodeId(wrong))) {
             return self.resume(wrong);
         }
         let at = self.members.config(wrong).map(|config| config.media);
         self.members.take_away(self.world, wrong);
         // The machine that was meant comes back, and that of the removed node joins as a new one.
-        if let (Some(at), Some(errand)) = (at, self.errand.as_mut()) {
-            let dead = std::mem::replace(&mut errand.node, wrong);
-            (errand.at, errand.steps) = (at, [Step::Wrong, Step::SetUp, Step::Join].into());
+        if let (Some(at), Some(operator_task)) = (at, self.operator_task.as_mut()) {
+            let dead = std::mem::replace(&mut operator_task.node, wrong);
+            operator_task.at = at;
+            operator_task.steps = [Step::Wrong, Step::SetUp, Step::Join].into();
             self.members.hold(dead, false);
             self.start(dead);
         }

@@ -581,7 +581,8 @@ const LAST_RETRANSMISSION: std::time::Duration = std::time::Duration::from_secs(
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |at: Instant| at.as_nanos() / 1_000_000;
-        let (from, until) = (ms(self.from), ms(self.until));
+        let from = ms(self.from);
+        let until = ms(self.until);
         write!(
             f,
             "{} {from}-{until} ms {:?} {}",

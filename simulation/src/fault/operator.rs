@@ -51,15 +51,15 @@ pub(super) enum Step {
 
 impl Site<'_> {
     /// Starts an operator task unless one is running, or injects a machine fault that needs one.
-    pub(super) fn set_out(&mut self, place: usize, fault: &Fault, victim: Option<u64>) {
+    pub(super) fn start_task(&mut self, place: usize, fault: &Fault, victim: Option<u64>) {
         use Step::{Advice, Force, Join, Refusal, Remove, SetUp, Wrong};
-        if self.errand.is_some() {
+        if self.operator_task.is_some() {
             return;
         }
         let heir = self.free_id();
         let at = victim
             .and_then(|node| self.members.config(node))
-            .map_or(plan::node(heir), |it| it.media);
+            .map_or(plan::node(heir), |config| config.media);
         let known = victim.filter(|node| self.members.ids().contains(node));
         let (node, steps) = match (fault.kind, known) {
             (Kind::MemberAdded, _) => {
@@ -107,7 +107,7 @@ impl Site<'_> {
             heir
         };
         let wrong = None;
-        self.errand = Some(OperatorTask {
+        self.operator_task = Some(OperatorTask {
             kind: fault.kind,
             node,
             heir,
@@ -115,14 +115,15 @@ impl Site<'_> {
             wrong,
             steps: steps.into(),
         });
-        self.go_about();
+        self.advance_task();
     }
 
     /// Removes a node that was added, unless another task is running.
-    pub(super) fn send_away(&mut self, node: u64) {
-        if self.errand.is_none() && self.members.ids().contains(&node) {
-            let (kind, steps) = (Kind::MemberRemoved, [Step::Remove].into());
-            self.errand = Some(OperatorTask {
+    pub(super) fn remove_added_node(&mut self, node: u64) {
+        if self.operator_task.is_none() && self.members.ids().contains(&node) {
+            let kind = Kind::MemberRemoved;
+            let steps = [Step::Remove].into();
+            self.operator_task = Some(OperatorTask {
                 kind,
                 node,
                 heir: node,
@@ -130,7 +131,7 @@ impl Site<'_> {
                 wrong: None,
                 steps,
             });
-            self.go_about();
+            self.advance_task();
         }
     }
 
@@ -167,20 +168,24 @@ impl Site<'_> {
     }
 
     /// Performs the next step of the task, if there is one.
-    pub(super) fn go_about(&mut self) {
-        let Some(errand) = &self.errand else { return };
-        let (node, heir, step) = (errand.node, errand.heir, errand.steps.front().copied());
+    pub(super) fn advance_task(&mut self) {
+        let Some(operator_task) = &self.operator_task else {
+            return;
+        };
+        let node = operator_task.node;
+        let heir = operator_task.heir;
+        let step = operator_task.steps.front().copied();
         match step {
-            None => self.errand = None,
+            None => self.operator_task = None,
             Some(Step::Refusal | Step::Verdict) => {}
-            Some(Step::Advice) => self.take_advice(node),
+            Some(Step::Advice) => self.follow_advice(node),
             Some(Step::Wrong) => self.order_wrongly(node),
             Some(Step::SetUp) => {
-                let mut config = config(self.plan, heir, errand.at);
+                let mut config = config(self.plan, heir, operator_task.at);
                 config.supports = APPLY_VERSION;
                 self.members.set_up(self.world, links(heir), config);
                 self.start(heir);
-                self.done_with();
+                self.finish_task();
             }
             Some(Step::Join) => self.order(heir, Step::Join),
             Some(step @ (Step::Remove | Step::Force)) => self.order(node, step),
@@ -202,7 +207,8 @@ impl Site<'_> {
         let newest = alive
             .into_iter()
             .max_by_key(|node| node.cluster().applied());
-        let (leaving, clock) = (self.members.handle(node).cloned(), self.world.clock.clone());
+        let leaving = self.members.handle(node).cloned();
+        let clock = self.world.clock.clone();
         self.works.push(Box::pin(async move {
             let granted = match &asked {
                 Some(asked) => granted(asked, node, step, (leaving, newest)).await,
@@ -217,14 +223,18 @@ impl Site<'_> {
 
     /// An order was granted, or is given again.
     pub(super) fn ordered(&mut self, granted: Result<(), String>) {
-        let Some(errand) = &self.errand else { return };
-        let (node, heir, kind) = (errand.node, errand.heir, errand.kind);
-        let step = errand.steps.front().copied();
-        let said = match &granted {
+        let Some(operator_task) = &self.operator_task else {
+            return;
+        };
+        let node = operator_task.node;
+        let heir = operator_task.heir;
+        let kind = operator_task.kind;
+        let step = operator_task.steps.front().copied();
+        let error_text = match &granted {
             Ok(()) => format!("operator: {step:?} of node {node}, heir {heir}: done"),
             Err(why) => format!("operator: {step:?} of node {node}, heir {heir}: {why}"),
         };
-        self.world.trace.note(self.world.clock.now(), &said);
+        self.world.trace.note(self.world.clock.now(), &error_text);
         if granted.is_ok() {
             match step {
                 Some(Step::Remove) => {
@@ -247,7 +257,7 @@ impl Site<'_> {
                 Some(Step::Wrong) => self.see_what_was_removed(false),
                 Some(Step::SetUp | Step::Refusal | Step::Verdict | Step::Advice) | None => {}
             }
-            return self.done_with();
+            return self.finish_task();
         }
         // The cluster refuses an id that was used before: join with another one.
         if step == Some(Step::Join)
@@ -260,52 +270,52 @@ impl Site<'_> {
             }
             return self.take_another_id();
         }
-        // Only a running node can tell what the order has done.
+        // Only a running node can report the effect of the order.
         let is_over = self.world.clock.now() >= plan::CALM && !self.members.alive().is_empty();
         if step == Some(Step::Wrong) && is_over && !self.is_half_removed() {
             self.see_what_was_removed(false);
-            return self.done_with();
+            return self.finish_task();
         }
         let waits = step == Some(Step::Remove) && self.world.clock.now() >= plan::CALM;
         if waits && granted.is_err_and(|why| why.contains("still holds")) {
-            self.errand = None;
+            self.operator_task = None;
             return self.resume(node);
         }
-        self.go_about();
+        self.advance_task();
     }
 
     /// Retries with a fresh id after a join was refused because the node's id is spent.
     fn take_another_id(&mut self) {
         let next = self.free_id();
-        if let Some(errand) = self.errand.as_mut() {
-            let before = std::mem::replace(&mut errand.heir, next);
-            errand.steps = [Step::SetUp, Step::Join].into();
+        if let Some(operator_task) = self.operator_task.as_mut() {
+            let before = std::mem::replace(&mut operator_task.heir, next);
+            operator_task.steps = [Step::SetUp, Step::Join].into();
             self.members.take_away(self.world, before);
         }
-        self.go_about();
+        self.advance_task();
     }
 
     pub(super) fn resume(&mut self, node: u64) {
         self.ask(cluster::Command::Resume(NodeId(node)));
     }
 
-    pub(super) fn done_with(&mut self) {
-        if let Some(errand) = self.errand.as_mut() {
-            errand.steps.pop_front();
+    pub(super) fn finish_task(&mut self) {
+        if let Some(operator_task) = self.operator_task.as_mut() {
+            operator_task.steps.pop_front();
         }
-        self.go_about();
+        self.advance_task();
     }
 
     /// A node has started, of whatever program.
     pub(super) fn has_started(&mut self, node: u64) {
-        let flipped = |errand: &OperatorTask| {
-            errand.node == node && errand.steps.front() == Some(&Step::Refusal)
+        let flipped = |operator_task: &OperatorTask| {
+            operator_task.node == node && operator_task.steps.front() == Some(&Step::Refusal)
         };
-        if self.errand.as_ref().is_some_and(flipped) {
+        if self.operator_task.as_ref().is_some_and(flipped) {
             let found =
                 format!("node {node} starts, and a bit of its log is another than it wrote");
             self.oracle.found(self.world.clock.now(), DAMAGED, found);
-            self.errand = None;
+            self.operator_task = None;
         }
         self.has_started_again(node);
         if self.older.contains(&node) {
@@ -315,22 +325,22 @@ impl Site<'_> {
 
     /// Handles a failed start. Returns whether the failure was expected and is handled.
     pub(super) fn does_not_start(&mut self, node: u64, error: &StartError) -> bool {
-        let said = error.to_string();
-        let flipped = |errand: &OperatorTask| {
-            errand.node == node && errand.steps.front() == Some(&Step::Refusal)
+        let error_text = error.to_string();
+        let flipped = |operator_task: &OperatorTask| {
+            operator_task.node == node && operator_task.steps.front() == Some(&Step::Refusal)
         };
-        if self.errand.as_ref().is_some_and(flipped) && said.contains("damaged") {
-            if !said.contains("banyan node join") {
-                let found = format!("node {node} does not say what to do: {said}");
+        if self.operator_task.as_ref().is_some_and(flipped) && error_text.contains("damaged") {
+            if !error_text.contains("banyan node join") {
+                let found = format!("node {node} does not say what to do: {error_text}");
                 self.oracle.found(self.world.clock.now(), DAMAGED, found);
             }
             self.world.effects.count(Kind::BitFlip);
             self.members.kill(self.world, node);
             self.members.hold(node, true);
-            self.done_with();
+            self.finish_task();
             return true;
         }
-        if self.is_known_as_copy(node, &said) {
+        if self.is_known_as_copy(node, &error_text) {
             return true;
         }
         let too_old = |error: &StartError| {
@@ -351,7 +361,7 @@ impl Site<'_> {
         let is_old = |node: &u64| {
             self.members
                 .config(*node)
-                .is_some_and(|it| it.supports < APPLY_VERSION)
+                .is_some_and(|config| config.supports < APPLY_VERSION)
         };
         let next = self
             .members
@@ -409,12 +419,12 @@ async fn granted(
         Ok(()) => {}
         // An earlier attempt succeeded unconfirmed. Otherwise the asked node may not know that node yet.
         Err(MemberError::Unknown(_))
-            if step != Step::Join && newest.is_some_and(|it| is_gone(&it, id)) => {}
+            if step != Step::Join && newest.is_some_and(|handle| is_gone(&handle, id)) => {}
         Err(error) => return Err(error.to_string()),
     }
     if let (Step::Remove, Some(leaving)) = (step, leaving) {
         // It ends by itself once it knows; one that was killed meanwhile does not.
-        drop(tokio::time::timeout(LEAVES_WITHIN, leaving.removed()).await);
+        let _ = tokio::time::timeout(LEAVES_WITHIN, leaving.removed()).await;
     }
     Ok(())
 }

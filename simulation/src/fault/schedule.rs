@@ -11,7 +11,7 @@ use crate::plan::{CALM, FIRST, Plan};
 
 /// The fault profile of a run. Many faults excuse nearly any failed call; a calm run excuses none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mood {
+enum Profile {
     /// Many troubles, of any kinds.
     Stormy,
     /// A few.
@@ -22,13 +22,13 @@ enum Mood {
     Rare,
 }
 
-impl Mood {
-    fn of(plan: &Plan) -> Mood {
+impl Profile {
+    fn of(plan: &Plan) -> Profile {
         match (plan.seed % 7, (plan.seed / 7).is_multiple_of(2)) {
-            (3, true) => Mood::Calm,
-            (3, false) => Mood::Orders,
-            (4, _) => Mood::Rare,
-            _ => Mood::Stormy,
+            (3, true) => Profile::Calm,
+            (3, false) => Profile::Orders,
+            (4, _) => Profile::Rare,
+            _ => Profile::Stormy,
         }
     }
 }
@@ -39,14 +39,14 @@ pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
         return distance::far_apart(plan);
     }
     let mut faults = Vec::new();
-    let (drawn, rare): (u64, &[Kind]) = match Mood::of(plan) {
-        Mood::Stormy => (1 + rng.below(TROUBLES_MAX), &[]),
-        Mood::Calm => (1 + rng.below(CALM_TROUBLES_MAX), &[]),
-        Mood::Orders => (
+    let (drawn, rare): (u64, &[Kind]) = match Profile::of(plan) {
+        Profile::Stormy => (1 + rng.below(TROUBLES_MAX), &[]),
+        Profile::Calm => (1 + rng.below(CALM_TROUBLES_MAX), &[]),
+        Profile::Orders => (
             0,
             std::slice::from_ref(&ORDERS[(plan.seed / 14 % 3) as usize]),
         ),
-        Mood::Rare => (
+        Profile::Rare => (
             0,
             if (plan.seed / 7).is_multiple_of(2) {
                 RARE[0]
@@ -59,8 +59,9 @@ pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
         let kind = kind(rng);
         trouble(rng, plan, kind, &mut faults);
     }
-    rare.iter()
-        .for_each(|kind| trouble(rng, plan, *kind, &mut faults));
+    for kind in rare.iter() {
+        trouble(rng, plan, *kind, &mut faults);
+    }
     faults.extend(of_streams(plan));
     faults.extend(mistakes(plan));
     faults.extend(distance::rebindings(plan, false));
@@ -72,7 +73,7 @@ pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
 
 /// Whether calls come many times as often as elsewhere.
 pub fn is_busy(plan: &Plan) -> bool {
-    Mood::of(plan) == Mood::Orders
+    Profile::of(plan) == Profile::Orders
 }
 
 /// Faults of one kind only.
@@ -194,10 +195,10 @@ fn trouble(rng: &mut Rng, plan: &Plan, kind: Kind, faults: &mut Vec<Fault>) {
 /// Draws connection faults, if the world uses TCP, from a separate random stream.
 fn of_streams(plan: &Plan) -> Vec<Fault> {
     let mut rng = Rng::from_u64(plan.seed ^ STREAMS);
-    let count = match (plan.has_streams(), Mood::of(plan)) {
+    let count = match (plan.has_streams(), Profile::of(plan)) {
         (false, _) => 0,
-        (_, Mood::Calm) => rng.below(3),
-        (_, Mood::Orders) => 0,
+        (_, Profile::Calm) => rng.below(3),
+        (_, Profile::Orders) => 0,
         _ => 4 + rng.below(20),
     };
     let peers = (plan.callers.len() + plan.callees.len()) as u64;
@@ -230,11 +231,11 @@ fn of_streams(plan: &Plan) -> Vec<Fault> {
 /// Draws operator mistakes for one world in three, from a separate random stream.
 fn mistakes(plan: &Plan) -> Vec<Fault> {
     let mut rng = Rng::from_u64(plan.seed ^ MISTAKES);
-    let count = match Mood::of(plan) {
-        Mood::Orders => 0,
+    let count = match Profile::of(plan) {
+        Profile::Orders => 0,
         _ if rng.below(3) > 0 => 0,
-        Mood::Calm => 1,
-        Mood::Stormy | Mood::Rare => 1 + rng.below(3),
+        Profile::Calm => 1,
+        Profile::Stormy | Profile::Rare => 1 + rng.below(3),
     };
     let kinds: Vec<Kind> = Kind::all().filter(|kind| kind.is_mistake()).collect();
     let storm_ms = CALM.since(FIRST).as_millis() as u64 - 1_000;
@@ -248,7 +249,8 @@ fn mistakes(plan: &Plan) -> Vec<Fault> {
 
 /// Draws shard faults, if the world has shards, from a separate random stream.
 fn of_shards(plan: &Plan) -> Vec<Fault> {
-    let (mut rng, mut faults) = (Rng::from_u64(plan.seed ^ SHARDS), Vec::new());
+    let mut rng = Rng::from_u64(plan.seed ^ SHARDS);
+    let mut faults = Vec::new();
     let kinds = [
         (Kind::ShardMoved, 2),
         (Kind::ShardSplit, 2),
@@ -256,7 +258,7 @@ fn of_shards(plan: &Plan) -> Vec<Fault> {
         (Kind::ShardCrashAtInvite, 8),
     ];
     for (kind, one_of) in kinds {
-        let fits = kind == Kind::ShardMoved || Mood::of(plan) != Mood::Orders;
+        let fits = kind == Kind::ShardMoved || Profile::of(plan) != Profile::Orders;
         if plan.shard_size > 0 && fits && rng.below(one_of) == 0 {
             trouble(&mut rng, plan, kind, &mut faults);
         }
@@ -269,7 +271,7 @@ fn of_sites(plan: &Plan) -> Vec<Fault> {
     let mut rng = Rng::from_u64(plan.seed ^ SITES);
     let mut faults = Vec::new();
     for (kind, one_of) in [(Kind::DeadLink, 4), (Kind::LongOutage, 12)] {
-        if rng.below(one_of) == 0 && Mood::of(plan) != Mood::Orders {
+        if rng.below(one_of) == 0 && Profile::of(plan) != Profile::Orders {
             trouble(&mut rng, plan, kind, &mut faults);
         }
     }
@@ -460,7 +462,9 @@ mod tests {
     fn every_kind_with_a_time_is_drawn_and_no_other() {
         let mut rng = Rng::from_u64(1);
         let mut drawn: BTreeMap<Kind, u64> = BTreeMap::new();
-        (0..20_000).for_each(|_| *drawn.entry(kind(&mut rng)).or_default() += 1);
+        for _ in 0..20_000 {
+            *drawn.entry(kind(&mut rng)).or_default() += 1;
+        }
         for kind in Kind::all() {
             let found = drawn.get(&kind).is_some_and(|times| *times > 50);
             assert_eq!(found, is_drawn(kind), "{kind}");

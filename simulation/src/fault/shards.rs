@@ -27,7 +27,7 @@ pub(super) fn begin(site: &mut Site<'_>, place: usize, fault: &Fault, victim: u6
                 .get(id)?
                 .replicas
                 .iter()
-                .map(|it| it.0)
+                .map(|replica| replica.0)
                 .collect::<Vec<_>>(),
         ))
     };
@@ -65,13 +65,13 @@ pub(super) fn begin(site: &mut Site<'_>, place: usize, fault: &Fault, victim: u6
 }
 
 /// Whether a node was just called, and has written something to a shard's log that it has not applied.
-pub(super) fn lets_a_call_in(site: &Site<'_>, id: u64) -> bool {
+pub(super) fn is_admitting_call(site: &Site<'_>, id: u64) -> bool {
     let now = site.world.clock.now();
     let Some(node) = site
         .members
         .alive()
         .into_iter()
-        .find(|it| it.cluster().node().0 == id)
+        .find(|handle| handle.cluster().node().0 == id)
     else {
         return false;
     };

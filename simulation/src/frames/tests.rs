@@ -91,7 +91,9 @@ async fn next(node: &MemoryFrames) -> LinkEvent {
         // They count as read: of no connection.
         let mut state = node.links.lock();
         let inbox = &mut state.nodes.get_mut(&node.node).unwrap().inbox;
-        events.rev().for_each(|event| inbox.push_front((event, 0)));
+        for event in events.rev() {
+            inbox.push_front((event, 0));
+        }
         Poll::Ready(first.unwrap())
     });
     tokio::time::timeout(Duration::from_secs(60), come)
@@ -131,9 +133,9 @@ fn frames_of_a_purpose_keep_their_order() {
         net.pass(IDLE).await;
         let seen = all(&nodes[1]).await;
         for purpose in Purpose::ALL {
-            let mine = seen
-                .iter()
-                .filter(|it| matches!(it, LinkEvent::Frame { purpose: p, .. } if *p == purpose));
+            let mine = seen.iter().filter(
+                |event| matches!(event, LinkEvent::Frame { purpose: p, .. } if *p == purpose),
+            );
             assert!(
                 mine.eq((0..50)
                     .map(|n| frame(1, purpose, n))
@@ -151,7 +153,8 @@ fn frames_of_a_purpose_keep_their_order() {
 fn up_comes_before_the_first_frame() {
     worlds(|seed| async move {
         let net = Net::new(seed);
-        let (one, two) = (net.open(1, &[2]), net.open(2, &[1]));
+        let one = net.open(1, &[2]);
+        let two = net.open(2, &[1]);
         assert_eq!(next(&two).await, LinkEvent::Up(1));
         assert!(two.send(1, Purpose::Raft, vec![7]));
         assert_eq!(next(&one).await, LinkEvent::Up(2));
@@ -205,17 +208,20 @@ fn a_long_cut_ends_the_link_and_its_frames_and_a_heal_makes_a_new_one() {
 #[test]
 fn a_cut_of_one_way_is_noticed_by_one_side_and_then_by_the_other() {
     worlds(|seed| async move {
-        for (deaf, heard) in [(1, 2), (2, 1)] {
+        for (receiver, received) in [(1, 2), (2, 1)] {
             let net = Net::new(seed);
             let nodes = net.linked(2).await;
             let node = |id: u64| &nodes[id as usize - 1];
-            net.links.cut(heard, deaf);
-            assert!(node(deaf).send(heard, Purpose::Raft, vec![1]));
-            assert!(node(heard).send(deaf, Purpose::Raft, vec![2]));
-            assert_eq!(next(node(heard)).await, frame(deaf, Purpose::Raft, 1));
-            assert_eq!(next(node(deaf)).await, LinkEvent::Down(heard));
-            assert!(node(heard).is_up(deaf));
-            assert_eq!(next(node(heard)).await, LinkEvent::Down(deaf));
+            net.links.cut(received, receiver);
+            assert!(node(receiver).send(received, Purpose::Raft, vec![1]));
+            assert!(node(received).send(receiver, Purpose::Raft, vec![2]));
+            assert_eq!(
+                next(node(received)).await,
+                frame(receiver, Purpose::Raft, 1)
+            );
+            assert_eq!(next(node(receiver)).await, LinkEvent::Down(received));
+            assert!(node(received).is_up(receiver));
+            assert_eq!(next(node(received)).await, LinkEvent::Down(receiver));
             net.pass(IDLE * 5).await;
             assert_eq!((all(node(1)).await, all(node(2)).await), (vec![], vec![]));
         }
@@ -241,12 +247,13 @@ fn a_node_that_dies_is_down_after_a_silence_and_its_handle_is_dead() {
 }
 
 #[test]
-fn a_node_that_returns_is_linked_anew_and_its_past_is_silent() {
+fn a_restarted_node_is_linked_again_and_its_old_incarnation_is_silent() {
     worlds(|seed| async move {
         for (mortal, other) in [(1, 2), (2, 1)] {
             let net = Net::new(seed);
             let nodes = net.linked(2).await;
-            let (past, other_node) = (&nodes[mortal as usize - 1], &nodes[other as usize - 1]);
+            let past = &nodes[mortal as usize - 1];
+            let other_node = &nodes[other as usize - 1];
             assert!(
                 other_node.send(mortal, Purpose::Raft, vec![1]),
                 "never read"
@@ -266,7 +273,7 @@ fn a_node_that_returns_is_linked_anew_and_its_past_is_silent() {
 }
 
 #[test]
-fn a_node_that_stops_says_so() {
+fn a_node_that_stops_notifies_its_peers() {
     worlds(|seed| async move {
         let net = Net::new(seed);
         let nodes = net.linked(2).await;
@@ -280,7 +287,8 @@ fn a_node_that_stops_says_so() {
 fn both_must_count_the_other_among_their_peers_at_its_address() {
     worlds(|seed| async move {
         let net = Net::new(seed);
-        let (one, two) = (net.open(1, &[2]), net.open(2, &[]));
+        let one = net.open(1, &[2]);
+        let two = net.open(2, &[]);
         net.pass(IDLE * 3).await;
         assert!(!one.is_up(2));
         two.set_peers(&[at(1)]);
@@ -332,7 +340,7 @@ fn a_node_that_waits_or_is_open_is_linked_with_whoever_counts_it_among_its_peers
 }
 
 #[test]
-fn what_nobody_reads_is_bounded() {
+fn unread_frames_are_bounded() {
     worlds(|seed| async move {
         let net = Net::new(seed);
         let nodes = net.linked(2).await;
@@ -364,12 +372,15 @@ fn a_seed_gives_one_trace() {
             let mut nodes = net.linked(3).await;
             let mut rng = Rng::from_u64(seed);
             for n in 0..200 {
-                let (a, b) = (1 + rng.below(3), 1 + rng.below(3));
+                let a = 1 + rng.below(3);
+                let b = 1 + rng.below(3);
                 match rng.below(12) {
                     0 => net.links.cut(a, b),
                     1 => net.links.heal_all(),
                     2 => nodes[a as usize - 1] = net.open(a, &[1, 2, 3]),
-                    _ => drop(nodes[a as usize - 1].send(b, Purpose::Raft, vec![n])),
+                    _ => {
+                        let _ = nodes[a as usize - 1].send(b, Purpose::Raft, vec![n]);
+                    }
                 }
                 net.pass(Duration::from_millis(rng.below(100))).await;
             }

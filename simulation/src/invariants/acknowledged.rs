@@ -33,7 +33,7 @@ pub struct Acknowledged {
 
 /// Whether a replica has the call as answered by this dialog, and has the ACK's SDP if it needs any: the caller's
 /// answer to an offer in the 2xx (RFC 3261 §13.2.2.4).
-fn stands(state: &State, call_id: &str) -> bool {
+fn is_committed(state: &State, call_id: &str) -> bool {
     state.calls().any(|record| match &record.phase {
         Phase::Answered { confirm, .. } => {
             let awaits_answer = confirm.delayed_offer && confirm.ingress.remote_sdp.is_empty();
@@ -58,12 +58,11 @@ impl Acknowledged {
             .filter(|fault| !befalls_peers(fault.kind))
             .copied()
             .collect();
-        let (waits, early) = (BTreeMap::new(), BTreeMap::new());
         Acknowledged {
             effects,
             troubles,
-            waits,
-            early,
+            waits: BTreeMap::new(),
+            early: BTreeMap::new(),
             pracks: BTreeMap::new(),
             settled: BTreeMap::new(),
         }
@@ -138,7 +137,10 @@ impl Acknowledged {
             .get_mut(message.call_id)
             .filter(|(settled, _)| settled.as_str() == rseq)?;
         *copies += 1;
-        let number = message.number.filter(|_| *copies > 1)?;
+        if *copies <= 1 {
+            return None;
+        }
+        let number = message.number?;
         let exempt = self
             .effects
             .excuses(number, self.effects.harm_or_adoption(number));
@@ -171,7 +173,10 @@ impl Invariant for Acknowledged {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let message = sent.message.filter(|_| sent.line.is_none())?;
+        if sent.line.is_some() {
+            return None;
+        }
+        let message = sent.message?;
         match (message.start, message.cseq) {
             (Start::Request("ACK"), _) if sent.life.node() != 0 => {
                 self.is_acknowledged(&message);
@@ -202,16 +207,16 @@ impl Invariant for Acknowledged {
                 let waited = self.repeats(sent.at, &message)?;
                 let number = message.number?;
 
-                let stands = |node: &node::NodeHandle| {
+                let is_committed = |node: &node::NodeHandle| {
                     node.cluster().read(|state| match status {
-                        ..300 => stands(state, message.call_id),
+                        ..300 => is_committed(state, message.call_id),
                         _ => lives(state, number),
                     })
                 };
                 let is_owed = sent
                     .nodes
                     .iter()
-                    .all(|node| node.is_ready() && stands(node));
+                    .all(|node| node.is_ready() && is_committed(node));
                 (is_owed && !self.effects.excuses(number, self.exception(number, sent))).then(
                     || {
                         let ms = waited.as_millis();
@@ -240,7 +245,8 @@ mod tests {
 
     #[test]
     fn i14_an_answer_that_is_repeated_for_long_and_never_acknowledged_is_found() {
-        let (start, cseq) = (Start::Response(200), (1, "INVITE"));
+        let start = Start::Response(200);
+        let cseq = (1, "INVITE");
         let answer = SipText {
             start,
             call_id: "c",

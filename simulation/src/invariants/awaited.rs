@@ -41,7 +41,7 @@ impl Invariant for CallsAwaited {
         for handle in view
             .nodes
             .iter()
-            .filter(|it| view.up.contains(&it.cluster().node().0))
+            .filter(|handle| view.up.contains(&handle.cluster().node().0))
         {
             for (home, claimed_at, address) in awaiting(handle) {
                 let since = *self.first_seen.entry((home, claimed_at)).or_insert(view.at);
@@ -58,7 +58,8 @@ impl Invariant for CallsAwaited {
 
 /// The homes of a node that should wait, by its own reckoning: since when, and at which address.
 fn awaiting(handle: &NodeHandle) -> Vec<(HomeId, ClusterTime, IpAddr)> {
-    let (node, now) = (handle.cluster().node(), handle.cluster().time());
+    let node = handle.cluster().node();
+    let now = handle.cluster().time();
     let mut claimed: Vec<_> = handle.cluster().read(|state| {
         let held = state.homes().filter(|(_, home)| home.holder == Some(node));
         let claimed = held.filter_map(|(id, home)| {
@@ -74,14 +75,12 @@ fn awaiting(handle: &NodeHandle) -> Vec<(HomeId, ClusterTime, IpAddr)> {
 
 /// Whether a node has read the records of all calls that shards have frozen of a home.
 fn has_every_record(handle: &NodeHandle, home: HomeId) -> bool {
-    let (shards, live) = (
-        handle.cluster().shards(),
-        handle.cluster().read(State::live),
-    );
+    let shards = handle.cluster().shards();
+    let live = handle.cluster().read(State::live);
     let epoch = handle
         .cluster()
-        .read(|state| state.home(home).map(|it| it.epoch));
-    let is_missing = |call: LiveCall<'_>| matches!(call, LiveCall::Summary(it) if it.home == home && Some(it.epoch) < epoch && shards.record(it.id).is_none());
+        .read(|state| state.home(home).map(|entry| entry.epoch));
+    let is_missing = |call: LiveCall<'_>| matches!(call, LiveCall::Summary(summary) if summary.home == home && Some(summary.epoch) < epoch && shards.record(summary.id).is_none());
     shards.has_read_frozen_calls(home) && !live.iter().any(is_missing)
 }
 

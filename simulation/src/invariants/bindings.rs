@@ -29,7 +29,7 @@ impl Bound {
         Name::new("desk").is_ok_and(|name| {
             state
                 .binding(&name, 1)
-                .is_some_and(|it| it.place.contact == contact)
+                .is_some_and(|binding| binding.place.contact == contact)
         })
     }
 }

@@ -67,7 +67,7 @@ impl Invariant for OneCdrPerCall {
                     state
                         .shards()
                         .iter()
-                        .filter(|(_, it)| it.lost_at.is_some())
+                        .filter(|(_, shard)| shard.lost_at.is_some())
                         .map(|(id, _)| id),
                 );
                 let twice = state

@@ -49,7 +49,7 @@ impl Invariant for OneClaimant {
                 let id = older.cluster().node();
                 let home = its
                     .iter()
-                    .find(|(home, epoch)| theirs.get(home).is_some_and(|it| it > epoch))?;
+                    .find(|(home, epoch)| theirs.get(home).is_some_and(|other| other > epoch))?;
                 let wrong = newer.cluster().read(|state| is_evicted(state, id));
                 wrong.then(|| {
                     format!(

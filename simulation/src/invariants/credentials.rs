@@ -57,11 +57,11 @@ impl NoLeak {
         let username = field(proof, "username").unwrap_or_default();
         let realm = field(proof, "realm").unwrap_or_default();
         // The name of a callee may lead there: a successor looks it up anew, and it is that gateway's target then.
-        let is_its_name = |at: &IpAddr| plan::is_callee(*at) && to == plan::nobody().ip();
+        let is_own_name = |at: &IpAddr| plan::is_callee(*at) && to == plan::nobody().ip();
         if !self
             .owners
             .get(username)
-            .is_some_and(|at| *at == to || is_its_name(at))
+            .is_some_and(|at| *at == to || is_own_name(at))
         {
             return Some(format!("{to} learns of {username}"));
         }
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn i35_a_proof_that_goes_astray_or_is_for_another_realm_is_found() {
+    fn i35_credentials_for_another_target_or_realm_are_found() {
         let ip = |last: u8| IpAddr::from([10, 0, 4, last]);
         let owners = [("acct-1".to_owned(), ip(1)), ("callee-0".to_owned(), ip(2))].into();
         let no_leak = NoLeak {

@@ -17,10 +17,8 @@ pub fn deck(price: u64) -> Resource {
         setup: Money(0).into(),
         ..Default::default()
     };
-    let (name, rates) = (
-        Name::new(NAME).expect("a word"),
-        (0..RATES).map(rate).collect(),
-    );
+    let name = Name::new(NAME).expect("a word");
+    let rates = (0..RATES).map(rate).collect();
     Resource::Tariff(Tariff {
         name,
         currency: "USD".to_owned(),
@@ -47,7 +45,7 @@ impl Invariant for DeckIsWhole {
             let price = |n: usize| {
                 deck.rates
                     .get(&format!("+1{n:09}"), false)
-                    .map(|it| it.per_minute)
+                    .map(|rate| rate.per_minute)
             };
             (deck.rates.len() != RATES || price(0) != price(RATES - 1)).then(|| {
                 format!(

@@ -22,7 +22,7 @@ pub struct DrainedIsEmpty {
 }
 
 /// The nodes that are drained and hold floating homes that another node could take.
-fn laden(state: &State) -> Vec<u64> {
+fn undrained(state: &State) -> Vec<u64> {
     let takes = |but| {
         state
             .nodes()
@@ -44,10 +44,10 @@ fn laden(state: &State) -> Vec<u64> {
 }
 
 impl DrainedIsEmpty {
-    /// These nodes are laden now; gives one that has been for too long.
-    fn are_laden(&mut self, at: Instant, laden: &[u64]) -> Option<String> {
-        self.since.retain(|node, _| laden.contains(node));
-        laden.iter().find_map(|node| {
+    /// Takes the drained nodes that hold homes now, and reports one that has held them for too long.
+    fn check_undrained(&mut self, at: Instant, undrained: &[u64]) -> Option<String> {
+        self.since.retain(|node, _| undrained.contains(node));
+        undrained.iter().find_map(|node| {
             let since = *self.since.entry(*node).or_insert(at);
             let ringing = if self.with_streams.contains(node) {
                 RINGING_MAX
@@ -80,7 +80,7 @@ impl Invariant for DrainedIsEmpty {
         let joined = |node: &u64| {
             view.up
                 .iter()
-                .all(|it| it == node || view.links.are_joined(*node, *it))
+                .all(|peer| peer == node || view.links.are_joined(*node, *peer))
         };
         let newest = view
             .nodes
@@ -97,12 +97,12 @@ impl Invariant for DrainedIsEmpty {
             .is_some_and(|equal| view.at.since(equal) < LAG_MAX);
         let undisturbed =
             quick && view.nodes.len() == all && view.up.len() == all && view.up.iter().all(joined);
-        let laden = if undisturbed {
-            newest.cluster().read(laden)
+        let undrained = if undisturbed {
+            newest.cluster().read(undrained)
         } else {
             Vec::new()
         };
-        self.are_laden(view.at, &laden)
+        self.check_undrained(view.at, &undrained)
     }
 }
 
@@ -119,13 +119,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_drained_node_that_keeps_a_home_is_found_and_one_that_lets_go_is_not() {
+    fn a_drained_node_is_found_only_if_it_keeps_a_home() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         let mut drained = DrainedIsEmpty::default();
-        assert_eq!(drained.are_laden(at(0), &[1, 2]), None);
-        assert_eq!(drained.are_laden(at(3_000), &[1]), None);
-        assert_eq!(drained.are_laden(at(3_400), &[1, 2]), None);
-        assert!(drained.are_laden(at(3_600), &[1, 2]).is_some(), "node 1");
-        assert_eq!(drained.are_laden(at(6_000), &[2]), None, "it began anew");
+        assert_eq!(drained.check_undrained(at(0), &[1, 2]), None);
+        assert_eq!(drained.check_undrained(at(3_000), &[1]), None);
+        assert_eq!(drained.check_undrained(at(3_400), &[1, 2]), None);
+        assert!(
+            drained.check_undrained(at(3_600), &[1, 2]).is_some(),
+            "node 1"
+        );
+        assert_eq!(
+            drained.check_undrained(at(6_000), &[2]),
+            None,
+            "it began anew"
+        );
     }
 }

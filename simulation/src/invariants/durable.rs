@@ -53,15 +53,16 @@ impl Invariant for OnDisks {
             return None;
         }
         self.newest = status.applied;
-        let voters = || status.members.iter().filter(|it| it.is_voter);
+        let voters = || status.members.iter().filter(|member| member.is_voter);
         let lacks = |id| {
             let node = view.nodes.iter().find(|node| node.cluster().node() == id);
             node.is_some_and(|node| node.cluster().durable() <= status.applied)
         };
-        let without = voters().filter(|it| lacks(it.node)).count();
+        let without = voters().filter(|member| lacks(member.node)).count();
         let wrong = !may_be_on_disks(voters().count(), without);
         wrong.then(|| {
-            let (node, applied) = (newest.cluster().node(), status.applied);
+            let node = newest.cluster().node();
+            let applied = status.applied;
             format!("node {node} has applied entry {applied}, and {without} disks don't have it")
         })
     }

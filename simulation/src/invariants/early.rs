@@ -87,7 +87,7 @@ impl Promise {
     }
 
     /// Whether the replica's state allows this commitment.
-    const fn stands(self, known: Known) -> bool {
+    const fn is_allowed_by(self, known: Known) -> bool {
         match (self, known) {
             (Promise::Trying, known) => !matches!(known, Known::Nothing),
             // The INVITE of an attempt abandoned while its node had no lease may leave after another was answered.
@@ -107,18 +107,18 @@ impl Promise {
 
 /// The state of a call in a node's replica of the main group, or else in the shard that carries it.
 fn known(node: &NodeHandle, nodes: &[NodeHandle], number: u32) -> Known {
-    let is_current = |it: &CallRecord| {
+    let is_current = |record: &CallRecord| {
         node.cluster().read(|state| {
             state
-                .home(it.home)
-                .is_some_and(|home| home.epoch <= it.epoch)
+                .home(record.home)
+                .is_some_and(|home| home.epoch <= record.epoch)
         })
     };
     let in_shard = || {
         nodes
             .iter()
             .flat_map(in_shards)
-            .find(|it| number_of(it) == Some(number) && is_current(it))
+            .find(|record| number_of(record) == Some(number) && is_current(record))
     };
     let Some(record) = node
         .cluster()
@@ -139,17 +139,15 @@ fn known(node: &NodeHandle, nodes: &[NodeHandle], number: u32) -> Known {
 impl NothingEarly {
     /// Creates the check for this variety. Skips calls whose bytes the network corrupted.
     pub fn new(effects: Arc<Effects>, variety: Variety) -> NothingEarly {
-        let (invites, attempts, admitted) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let (newest, decided, asked) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
         NothingEarly {
             effects,
             variety,
-            invites,
-            attempts,
-            newest,
-            admitted,
-            decided,
-            asked,
+            invites: BTreeMap::new(),
+            attempts: BTreeMap::new(),
+            newest: BTreeMap::new(),
+            admitted: BTreeMap::new(),
+            decided: BTreeSet::new(),
+            asked: BTreeMap::new(),
             keeps_floating: false,
             early_acks: BTreeMap::new(),
         }
@@ -169,7 +167,10 @@ impl NothingEarly {
             (Start::Request("INVITE"), _) if to_callee => {
                 let known = self.invites.entry(message.call_id.to_owned()).or_default();
                 known.insert(message.branch.to_owned());
-                let number = message.number.filter(|_| message.to_tag.is_empty())?;
+                if !message.to_tag.is_empty() {
+                    return None;
+                }
+                let number = message.number?;
                 let attempts = self.attempts.entry(number).or_default();
                 let fresh = attempts.insert(message.branch.to_owned());
                 let promise = fresh.then_some(Promise::Invite(attempts.len()))?;
@@ -180,7 +181,7 @@ impl NothingEarly {
                 let refusal = self
                     .invites
                     .get(message.call_id)
-                    .is_some_and(|it| it.contains(message.branch));
+                    .is_some_and(|branches| branches.contains(message.branch));
                 // A callee that was abandoned as unresponsive, and answers while the next one rings, gets ACK and BYE
                 // (RFC 3261 §13.2.2.4). Under packet loss there need not be a next one.
                 let next = message.number.and_then(|number| self.newest.get(&number));
@@ -259,8 +260,10 @@ impl Invariant for NothingEarly {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let (message, node) = (sent.message?, sent.life.node());
-        let (to_caller, to_callee) = (is_caller(sent.to.ip()), is_callee(sent.to.ip()));
+        let message = sent.message?;
+        let node = sent.life.node();
+        let to_caller = is_caller(sent.to.ip());
+        let to_callee = is_callee(sent.to.ip());
         // A callee's response to the CANCEL itself decides nothing.
         if node == 0
             && message
@@ -297,11 +300,12 @@ impl Invariant for NothingEarly {
         let known = known(sender, sent.nodes, number);
         // A message relayed for the node that adopted the call is checked against that node's replica.
         let applied = sender.cluster().applied();
-        let stands = |handle: &NodeHandle| {
+        let is_allowed_by = |handle: &NodeHandle| {
             let cluster = handle.cluster();
-            cluster.applied() >= applied && promise.stands(self::known(handle, sent.nodes, number))
+            cluster.applied() >= applied
+                && promise.is_allowed_by(self::known(handle, sent.nodes, number))
         };
-        let wrong = !sent.nodes.iter().any(stands)
+        let wrong = !sent.nodes.iter().any(is_allowed_by)
             && !self.needs_no_commit(promise, number)
             && !self
                 .effects
@@ -329,7 +333,7 @@ impl Invariant for NothingEarly {
             .moved
             .iter()
             .flat_map(records)
-            .filter_map(|it| number_of(&it))
+            .filter_map(|record| number_of(&record))
         {
             self.admitted.entry(number).or_insert(view.at);
         }
@@ -347,7 +351,7 @@ mod tests {
     #[test]
     fn i9_only_a_callee_that_is_given_up_is_acknowledged_before_an_answer_is_committed() {
         let mut early = NothingEarly::new(Arc::default(), Variety::plain());
-        let mut says = |start, method, call_id, branch, to_tag| {
+        let mut sends = |start, method, call_id, branch, to_tag| {
             let message = SipText {
                 start,
                 call_id,
@@ -360,44 +364,44 @@ mod tests {
             early.promise(&message, true)
         };
         assert_eq!(
-            says(Start::Request("INVITE"), "INVITE", "a", "a1", ""),
+            sends(Start::Request("INVITE"), "INVITE", "a", "a1", ""),
             Some(Promise::Invite(1))
         );
         assert_eq!(
-            says(Start::Request("ACK"), "ACK", "a", "a2", "t"),
+            sends(Start::Request("ACK"), "ACK", "a", "a2", "t"),
             Some(Promise::Ack)
         );
         assert_eq!(
-            says(Start::Request("INVITE"), "INVITE", "b", "b1", ""),
+            sends(Start::Request("INVITE"), "INVITE", "b", "b1", ""),
             Some(Promise::Invite(2))
         );
         assert_eq!(
-            says(Start::Request("ACK"), "ACK", "a", "a2", "t"),
+            sends(Start::Request("ACK"), "ACK", "a", "a2", "t"),
             None,
             "the first target is given up"
         );
         assert_eq!(
-            says(Start::Request("ACK"), "ACK", "b", "b2", "t"),
+            sends(Start::Request("ACK"), "ACK", "b", "b2", "t"),
             Some(Promise::Ack)
         );
     }
 
     #[test]
-    fn i9_each_promise_stands_on_what_is_committed_and_on_nothing_less() {
+    fn i9_each_message_requires_its_commit() {
         let all = [
             Known::Nothing,
             Known::Rings(1),
             Known::GivenUp(1),
             Known::Answered(1),
         ];
-        let stands = |promise: Promise| all.map(|known| promise.stands(known));
-        assert_eq!(stands(Promise::Trying), [false, true, true, true]);
-        assert_eq!(stands(Promise::Invite(1)), [false, true, true, true]);
-        assert_eq!(stands(Promise::Invite(2)), [false; 4]);
-        assert_eq!(stands(Promise::Answer), [true, false, true, true]);
-        assert_eq!(stands(Promise::Ack), [true, false, true, true]);
-        assert_eq!(stands(Promise::Refusal), [true, false, false, true]);
-        assert_eq!(stands(Promise::Bye), [true, true, true, false]);
-        assert_eq!(stands(Promise::Cancel), [true, false, true, true]);
+        let is_allowed_by = |promise: Promise| all.map(|known| promise.is_allowed_by(known));
+        assert_eq!(is_allowed_by(Promise::Trying), [false, true, true, true]);
+        assert_eq!(is_allowed_by(Promise::Invite(1)), [false, true, true, true]);
+        assert_eq!(is_allowed_by(Promise::Invite(2)), [false; 4]);
+        assert_eq!(is_allowed_by(Promise::Answer), [true, false, true, true]);
+        assert_eq!(is_allowed_by(Promise::Ack), [true, false, true, true]);
+        assert_eq!(is_allowed_by(Promise::Refusal), [true, false, false, true]);
+        assert_eq!(is_allowed_by(Promise::Bye), [true, true, true, false]);
+        assert_eq!(is_allowed_by(Promise::Cancel), [true, false, true, true]);
     }
 }

@@ -38,11 +38,13 @@ impl LeaderIsElected {
                         | ReadError
                 )
         };
-        let excuses = plan
-            .faults
-            .iter()
-            .filter(|it| matches!(it.kind, SlowLink | Flapping | OneWay | DiskFull | LongPause));
-        let is_judged = plan.nodes <= 5 && !plan.faults.iter().any(|it| is_for_good(it.kind));
+        let excuses = plan.faults.iter().filter(|fault| {
+            matches!(
+                fault.kind,
+                SlowLink | Flapping | OneWay | DiskFull | LongPause
+            )
+        });
+        let is_judged = plan.nodes <= 5 && !plan.faults.iter().any(|fault| is_for_good(fault.kind));
         is_judged.then(|| LeaderIsElected {
             voters: plan.nodes as usize,
             excuses: excuses.copied().collect(),
@@ -66,7 +68,7 @@ impl Invariant for LeaderIsElected {
         let is_excused = self
             .excuses
             .iter()
-            .any(|it| (it.from..=it.until).contains(&view.at));
+            .any(|fault| (fault.from..=fault.until).contains(&view.at));
         // A leader counts once an entry of its own term is committed.
         let has_leader = view
             .nodes

@@ -31,9 +31,11 @@ impl Invariant for EmergencyCallsPass {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let message = sent
-            .message
-            .filter(|message| message.is_final_to_invite().is_some_and(|it| it >= 300))?;
+        let message = sent.message.filter(|message| {
+            message
+                .is_final_to_invite()
+                .is_some_and(|status| status >= 300)
+        })?;
         let number = message.number?;
         let rule = rule(sent.bytes)?;
         // The PBX of a trunk that the operator has deleted is an unknown source.
@@ -53,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn i27_a_refusal_by_a_rule_is_told_from_one_for_want_of_an_answer() {
+    fn i27_a_refusal_by_a_rule_is_distinguished_from_a_timeout() {
         let refused = |text: &str| {
             format!(
                 "SIP/2.0 503 Service Unavailable\r\nWarning: 399 sim.example \"{text}\"\r\n\r\n"

@@ -23,7 +23,7 @@ pub enum Exception {
     ShardLost,
     /// A target was given up, or a refusal forgotten, because a message took over 2 s.
     LateMessage,
-    /// The call was refused, or passed over a target, after a DNS fault gave it no address or a wrong one.
+    /// The call was refused, or skipped a target, after a DNS fault gave it no address or a wrong one.
     Unresolved,
     /// The call rang, or a transaction was open, at a node's own address when that node was lost.
     FixedHomeLost,

@@ -89,12 +89,17 @@ impl OneFinal {
 
     /// A node without a majority answers an emergency call without a commit. If the call's start was committed, another
     /// process restores it as ringing.
-    fn is_taken_up_again(&mut self, number: u32, sent: &Sent<'_>, message: &SipText<'_>) -> bool {
+    fn is_restored_as_ringing(
+        &mut self,
+        number: u32,
+        sent: &Sent<'_>,
+        message: &SipText<'_>,
+    ) -> bool {
         let life = (sent.life.node(), sent.life.number());
         let is_recorded = || {
             let mut all = sent.nodes.iter().flat_map(records);
-            all.any(|it| {
-                number_of(&it) == Some(number) && matches!(it.phase, Phase::Answered { .. })
+            all.any(|record| {
+                number_of(&record) == Some(number) && matches!(record.phase, Phase::Answered { .. })
             })
         };
         let answers_help =
@@ -155,7 +160,7 @@ impl Invariant for OneFinal {
             }
             return None;
         }
-        if self.is_taken_up_again(number, sent, &message) {
+        if self.is_restored_as_ringing(number, sent, &message) {
             self.effects
                 .except(number, Exception::EmergencyWithoutMajority);
             return None;
@@ -191,7 +196,8 @@ mod tests {
     use super::*;
 
     fn message(to_tag: &str) -> SipText<'_> {
-        let (start, cseq) = (Start::Response(0), (1, "INVITE"));
+        let start = Start::Response(0);
+        let cseq = (1, "INVITE");
         SipText {
             start,
             call_id: "c",

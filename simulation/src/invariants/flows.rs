@@ -49,15 +49,16 @@ impl NewFlow {
         message: &SipText<'_>,
     ) -> Option<u64> {
         let (newest, since) = *self.newest.get(&(message.call_id.to_owned(), ours))?;
-        let stale = newest > line && at.since(since) > HEARD && !self.effects.is_broken(newest);
+        let stale =
+            newest > line && at.since(since) > READ_WITHIN && !self.effects.is_broken(newest);
         stale.then_some(newest)
     }
 }
 
 /// Whether a shard has yet to hand a call over; messages for it are dropped meanwhile.
-fn is_on_its_way(state: &State, number: Option<u32>) -> bool {
+fn is_in_transit(state: &State, number: Option<u32>) -> bool {
     state.live().iter().any(|call| {
-        matches!(call, LiveCall::Summary(it) if state.shards().claimed_at(it.home).is_some())
+        matches!(call, LiveCall::Summary(summary) if state.shards().claimed_at(summary.home).is_some())
             && live_number(call) == number
     })
 }
@@ -68,7 +69,8 @@ impl Invariant for NewFlow {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let (line, message) = (sent.line?, sent.message?);
+        let line = sent.line?;
+        let message = sent.message?;
         let Start::Request(method) = message.start else {
             return None;
         };
@@ -78,19 +80,20 @@ impl Invariant for NewFlow {
         if sent.life.node() == 0 {
             if !sent.nodes.iter().any(|node| {
                 node.cluster()
-                    .read(|state| is_on_its_way(state, message.number))
+                    .read(|state| is_in_transit(state, message.number))
             }) {
                 self.peer_asks(sent.at, (line, sent.to.ip()), &message);
             }
             return None;
         }
         let newest = self.node_asks(sent.at, (line, sent.from.ip()), &message)?;
-        let (node, number) = (sent.life.node(), message.number.unwrap_or_default());
+        let node = sent.life.node();
+        let number = message.number.unwrap_or_default();
         let (_, since) = *self
             .newest
             .get(&(message.call_id.to_owned(), sent.from.ip()))?;
         let was_held = self.effects.took_none_at(node, since)
-            && self.effects.took_none_at(node, sent.at - HEARD);
+            && self.effects.took_none_at(node, sent.at - READ_WITHIN);
         let detail = if was_held {
             "; the request had waited for a lease"
         } else {
@@ -104,7 +107,7 @@ impl Invariant for NewFlow {
 }
 
 /// Time for a node to read a message that was sent.
-const HEARD: Duration = Duration::from_millis(50);
+const READ_WITHIN: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
 mod tests {
@@ -112,7 +115,8 @@ mod tests {
 
     #[test]
     fn i19_a_request_on_an_older_connection_is_found_unless_the_newer_is_over() {
-        let (cseq, start) = ((2, "BYE"), Start::Request("BYE"));
+        let cseq = (2, "BYE");
+        let start = Start::Request("BYE");
         let bye = SipText {
             start,
             call_id: "c",

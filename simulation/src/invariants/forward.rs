@@ -126,7 +126,8 @@ impl Invariant for OnlyForward {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
-            let (id, index) = (node.cluster().node().0, node.cluster().applied());
+            let id = node.cluster().node().0;
+            let index = node.cluster().applied();
             let now = records(node)
                 .iter()
                 .map(|record| (record.id, Progress::of(record)))
@@ -145,8 +146,7 @@ mod tests {
     }
 
     #[test]
-    #[expect(clippy::too_many_lines)]
-    fn i31_a_record_that_knows_less_than_before_is_found() {
+    fn i31_a_record_that_loses_progress_is_found() {
         let answered = Progress {
             answered: true,
             acked: true,
@@ -226,6 +226,16 @@ mod tests {
                 "{before:?} {after:?}"
             );
         }
+    }
+
+    #[test]
+    fn i31_a_crossed_cancel_and_a_new_callee_are_not_regressions() {
+        let answered = Progress {
+            answered: true,
+            acked: true,
+            reserved_to: [64, 128],
+            ..Progress::default()
+        };
         let given_up = Progress {
             cancelled: true,
             ..Progress::default()
@@ -235,16 +245,14 @@ mod tests {
             None,
             "the answer crossed the CANCEL"
         );
-        let (in_menu, taken) = (
-            Progress {
-                in_menu: true,
-                ..answered
-            },
-            Progress {
-                reserved_to: [64, 64],
-                ..answered
-            },
-        );
+        let in_menu = Progress {
+            in_menu: true,
+            ..answered
+        };
+        let taken = Progress {
+            reserved_to: [64, 64],
+            ..answered
+        };
         assert_eq!(
             taken.falls(&in_menu),
             None,
@@ -253,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn i31_time_that_falls_is_found_and_a_process_that_begins_anew_is_not() {
+    fn i31_decreasing_time_is_found_except_after_a_restart() {
         let mut forward = OnlyForward::default();
         assert_eq!(forward.compare(1, 5, ClusterTime(9), BTreeMap::new()), None);
         assert_eq!(

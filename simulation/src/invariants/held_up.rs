@@ -50,7 +50,7 @@ impl Invariant for NothingHeldUp {
             .nodes
             .iter()
             .map(NodeHandle::cluster)
-            .filter(|it| view.up.contains(&it.node().0))
+            .filter(|cluster| view.up.contains(&cluster.node().0))
         {
             if node.shards().longest_wait() > DETECT {
                 seen.push(Wait::Call(node.node()));
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn i55_what_is_seen_at_every_look_for_long_is_found_and_a_break_begins_anew() {
+    fn i55_a_lasting_wait_is_found_and_a_break_resets_it() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         let mut lasting = Lasting::new(PATIENCE);
         assert_eq!(lasting.see(at(0), vec!['a', 'b']), None);

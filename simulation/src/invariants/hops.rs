@@ -20,7 +20,7 @@ pub struct RightNextHop {
     /// The Via of each request of a peer, and where it came from, by its branch and by whose it is.
     asked: BTreeMap<(String, IpAddr), (String, SocketAddr)>,
     /// The peers' remote targets and route sets, by Call-ID and peer tag.
-    dialogs: BTreeMap<(String, String), Told>,
+    dialogs: BTreeMap<(String, String), RemoteState>,
     /// Branches of the nodes' requests: a retransmission keeps its destination.
     sent: BTreeSet<String>,
     /// Dialogs that a node initiated: the peer's first response gives its target and routes.
@@ -29,7 +29,7 @@ pub struct RightNextHop {
 
 /// A peer's remote target and route set in a dialog.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Told {
+struct RemoteState {
     target: String,
     routes: Vec<String>,
     /// The target before, and until when it was that.
@@ -38,7 +38,7 @@ struct Told {
     asked: Option<(u32, String)>,
 }
 
-impl Told {
+impl RemoteState {
     fn moves(&mut self, at: Instant, target: &str) {
         if self.target != target && !self.target.is_empty() {
             self.before = Some((std::mem::take(&mut self.target), at));
@@ -51,7 +51,7 @@ impl Told {
         let recent = self
             .before
             .as_ref()
-            .filter(|(_, until)| at.since(*until) < TOLD);
+            .filter(|(_, until)| at.since(*until) < COMMITTED_WITHIN);
         let asked = self.asked.as_ref().map(|(_, target)| target);
         let targets = recent
             .map(|(target, _)| target)
@@ -80,22 +80,19 @@ impl Told {
 impl RightNextHop {
     /// Skips calls whose bytes the network corrupted.
     pub fn new(effects: Arc<Effects>) -> RightNextHop {
-        let (asked, dialogs) = (BTreeMap::new(), BTreeMap::new());
         RightNextHop {
             effects,
-            asked,
-            dialogs,
+            asked: BTreeMap::new(),
+            dialogs: BTreeMap::new(),
             sent: BTreeSet::new(),
             opened: BTreeSet::new(),
         }
     }
 
     /// Observes a message from a peer.
-    fn is_told(&mut self, at: Instant, from: SocketAddr, message: &Message) {
-        let (id, makes) = (
-            &message.call_id,
-            matches!(message.cseq.1, Method::Invite | Method::Update),
-        );
+    fn on_peer_message(&mut self, at: Instant, from: SocketAddr, message: &Message) {
+        let id = &message.call_id;
+        let sets_target = matches!(message.cseq.1, Method::Invite | Method::Update);
         let (tag, routes) = match message.start {
             Start::Request(..) => {
                 let via = message.vias.first().cloned().unwrap_or_default();
@@ -110,7 +107,10 @@ impl RightNextHop {
             ),
             Start::Response(_) => return,
         };
-        let Some(target) = message.contact.as_deref().filter(|_| makes) else {
+        if !sets_target {
+            return;
+        }
+        let Some(target) = message.contact.as_deref() else {
             return;
         };
         let later = match message.status() {
@@ -122,29 +122,35 @@ impl RightNextHop {
         if later && !self.dialogs.contains_key(&key) {
             return;
         }
-        let told = self.dialogs.entry(key).or_default();
+        let remote = self.dialogs.entry(key).or_default();
         // Later requests and their answers change the target alone (§12.2).
-        if told.target.is_empty() {
-            told.routes = routes;
+        if remote.target.is_empty() {
+            remote.routes = routes;
         }
         if later && message.status().is_none() {
-            told.asked = Some((message.cseq.0, target.to_owned()));
+            remote.asked = Some((message.cseq.0, target.to_owned()));
         } else {
-            told.moves(at, target);
+            remote.moves(at, target);
         }
     }
 
     /// Checks a message from a node.
-    fn says(&mut self, at: Instant, to: SocketAddr, message: &Message) -> Option<String> {
+    fn on_node_message(
+        &mut self,
+        at: Instant,
+        to: SocketAddr,
+        message: &Message,
+    ) -> Option<String> {
         match &message.start {
             Start::Response(status) => {
                 let key = (message.call_id.clone(), message.from_tag.clone());
-                if let Some(told) = self.dialogs.get_mut(&key).filter(|_| *status >= 200)
+                if *status >= 200
+                    && let Some(remote) = self.dialogs.get_mut(&key)
                     && let Some((_, target)) =
-                        told.asked.take_if(|(cseq, _)| *cseq == message.cseq.0)
+                        remote.asked.take_if(|(cseq, _)| *cseq == message.cseq.0)
                     && *status < 300
                 {
-                    told.moves(at, &target);
+                    remote.moves(at, &target);
                 }
                 let (via, source) = self.asked.get(&(message.branch.clone(), to.ip()))?;
                 let due = of_response(via, *source)?;
@@ -163,10 +169,11 @@ impl RightNextHop {
                 if !self.sent.insert(message.branch.clone()) || message.to_tag.is_empty() {
                     return None;
                 }
-                let told = self
+                let remote = self
                     .dialogs
                     .get(&(message.call_id.clone(), message.to_tag.clone()))?;
-                told.breaks(at, to, uri, &message.routes)
+                remote
+                    .breaks(at, to, uri, &message.routes)
                     .map(|found| format!("{} {found}", method.as_str()))
             }
         }
@@ -179,22 +186,25 @@ impl Invariant for RightNextHop {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let message = sent.message.filter(|_| sent.line.is_none())?;
+        if sent.line.is_some() {
+            return None;
+        }
+        let message = sent.message?;
         let number = message
             .number
             .filter(|number| !self.effects.is_forged(*number))?;
         let message = Message::read(sent.bytes).ok()?;
         if sent.life.node() == 0 {
-            self.is_told(sent.at, sent.from, &message);
+            self.on_peer_message(sent.at, sent.from, &message);
             return None;
         }
-        self.says(sent.at, sent.to, &message)
+        self.on_node_message(sent.at, sent.to, &message)
             .map(|found| format!("call #{number}: {found}"))
     }
 }
 
 /// Time for a node to receive and commit a peer's new target.
-const TOLD: Duration = Duration::from_secs(1);
+const COMMITTED_WITHIN: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {
@@ -213,15 +223,13 @@ mod tests {
     }
 
     #[test]
-    fn i43_what_does_not_go_by_the_route_or_to_the_via_is_found() {
-        let (mut way, now, peer) = (
-            RightNextHop::new(Arc::default()),
-            Instant::ZERO,
-            at("10.0.2.1:5064"),
-        );
+    fn i43_a_message_that_ignores_the_route_or_the_via_is_found() {
+        let mut way = RightNextHop::new(Arc::default());
+        let now = Instant::ZERO;
+        let peer = at("10.0.2.1:5064");
         let first = message("INVITE sip:b@x SIP/2.0", 9, "CSeq: 1 INVITE\r\n");
         assert_eq!(
-            way.says(
+            way.on_node_message(
                 now,
                 peer,
                 &Message {
@@ -232,46 +240,51 @@ mod tests {
             None
         );
         let lines = "CSeq: 1 INVITE\r\nContact: <sip:b@10.0.2.1:5060>\r\nRecord-Route: <sip:10.0.2.1:5062;lr>\r\n";
-        way.is_told(now, peer, &message("SIP/2.0 200 OK", 1, lines));
+        way.on_peer_message(now, peer, &message("SIP/2.0 200 OK", 1, lines));
         let route = "CSeq: 2 BYE\r\nRoute: <sip:10.0.2.1:5062;lr>\r\n";
         let bye = |branch, lines| message("BYE sip:b@10.0.2.1:5060 SIP/2.0", branch, lines);
-        assert_eq!(way.says(now, at("10.0.2.1:5062"), &bye(2, route)), None);
+        assert_eq!(
+            way.on_node_message(now, at("10.0.2.1:5062"), &bye(2, route)),
+            None
+        );
         assert!(
-            way.says(now, at("10.0.2.1:5060"), &bye(3, route)).is_some(),
+            way.on_node_message(now, at("10.0.2.1:5060"), &bye(3, route))
+                .is_some(),
             "past the proxy"
         );
         assert!(
-            way.says(now, at("10.0.2.1:5062"), &bye(4, "CSeq: 2 BYE\r\n"))
+            way.on_node_message(now, at("10.0.2.1:5062"), &bye(4, "CSeq: 2 BYE\r\n"))
                 .is_some(),
             "without its route"
         );
-        way.is_told(
+        way.on_peer_message(
             now,
             peer,
             &message("BYE sip:n@10.0.9.1 SIP/2.0", 5060, "CSeq: 2 BYE\r\n"),
         );
         let ok = message("SIP/2.0 200 OK", 5060, "CSeq: 2 BYE\r\n");
-        assert_eq!(way.says(now, at("10.0.2.1:5060"), &ok), None);
+        assert_eq!(way.on_node_message(now, at("10.0.2.1:5060"), &ok), None);
         assert!(
-            way.says(now, peer, &ok).is_some(),
+            way.on_node_message(now, peer, &ok).is_some(),
             "to where it came from, without rport"
         );
     }
 
     #[test]
-    fn i43_who_has_moved_is_asked_at_the_new_place_after_a_while() {
-        let mut told = Told::default();
-        let later = Instant::ZERO + TOLD;
-        told.moves(Instant::ZERO, "sip:b@10.0.2.1:5060");
-        told.moves(Instant::ZERO, "sip:b@10.0.2.1:5066");
+    fn i43_a_new_remote_target_applies_after_a_delay() {
+        let mut remote = RemoteState::default();
+        let later = Instant::ZERO + COMMITTED_WITHIN;
+        remote.moves(Instant::ZERO, "sip:b@10.0.2.1:5060");
+        remote.moves(Instant::ZERO, "sip:b@10.0.2.1:5066");
         let goes = |at, port: u16| {
-            told.breaks(
-                at,
-                ([10, 0, 2, 1], port).into(),
-                &format!("sip:b@10.0.2.1:{port}"),
-                &[],
-            )
-            .is_none()
+            remote
+                .breaks(
+                    at,
+                    ([10, 0, 2, 1], port).into(),
+                    &format!("sip:b@10.0.2.1:{port}"),
+                    &[],
+                )
+                .is_none()
         };
         assert!(goes(Instant::ZERO, 5060) && goes(Instant::ZERO, 5066));
         assert!(goes(later, 5066) && !goes(later, 5060));

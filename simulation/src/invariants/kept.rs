@@ -42,8 +42,9 @@ impl KeptSafely {
         let is_prompt = plan
             .faults
             .iter()
-            .all(|it| matches!(it.kind, Crash | CrashOfTwo | Isolation));
-        let (limit, variety) = (plan.keeps_floating()?, plan.variety);
+            .all(|fault| matches!(fault.kind, Crash | CrashOfTwo | Isolation));
+        let limit = plan.keeps_floating()?;
+        let variety = plan.variety;
         let (peers_sent, hung_up, answered) = Default::default();
         Some(KeptSafely {
             guards,
@@ -60,15 +61,16 @@ impl KeptSafely {
     fn unrecorded_end(&mut self, view: &View<'_>) -> Option<String> {
         let clusters = || view.nodes.iter().map(node::NodeHandle::cluster);
         for (number, (life, since)) in &mut self.answered {
-            let rejoined = clusters().find(|it| it.booted().incarnation == *life && it.may_send());
+            let rejoined = clusters()
+                .find(|cluster| cluster.booted().incarnation == *life && cluster.may_send());
             let is_live = |state: &cluster::State| {
                 state
                     .live()
                     .iter()
-                    .any(|it| live_number(it) == Some(*number))
+                    .any(|call| live_number(call) == Some(*number))
             };
             *since = rejoined
-                .filter(|it| it.read(is_live))
+                .filter(|cluster| cluster.read(is_live))
                 .map(|_| since.unwrap_or(view.at));
             if since.is_some_and(|since| view.at.since(since) > REPORTED) {
                 return Some(format!(
@@ -80,7 +82,7 @@ impl KeptSafely {
     }
 }
 
-/// What is wrong with an address that is on its interface without a lease.
+/// The violation, if any, of an address that is on its interface without a lease.
 fn judge(now: Instant, limit: Duration, kept: &Holding, all: &[Holding]) -> Option<String> {
     let Holding {
         node,
@@ -88,8 +90,10 @@ fn judge(now: Instant, limit: Duration, kept: &Holding, all: &[Holding]) -> Opti
         until,
         observed,
     } = *kept;
-    let is_silent = |it: &&Holding| {
-        it.address == address && now < it.until && now.since(it.observed.announced) > REPEAT
+    let is_silent = |holding: &&Holding| {
+        holding.address == address
+            && now < holding.until
+            && now.since(holding.observed.announced) > REPEAT
     };
     if observed.announced >= until {
         Some(format!("node {node} announces {address} without a lease"))
@@ -102,10 +106,10 @@ fn judge(now: Instant, limit: Duration, kept: &Holding, all: &[Holding]) -> Opti
             "node {node} keeps {address} for longer than {limit:?}"
         ))
     } else {
-        all.iter().find(is_silent).map(|it| {
+        all.iter().find(is_silent).map(|holding| {
             format!(
                 "node {node} keeps {address}, and node {} does not announce it",
-                it.node
+                holding.node
             )
         })
     }
@@ -117,15 +121,14 @@ impl Invariant for KeptSafely {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let (message, node) = (sent.message?, sent.life.node());
+        let message = sent.message?;
+        let node = sent.life.node();
         if node == 0 {
             self.peers_sent
                 .extend(message.number.map(|number| (number, sent.at)));
-            self.hung_up.extend(
-                message
-                    .number
-                    .filter(|_| message.start == Start::Request("BYE")),
-            );
+            if message.start == Start::Request("BYE") {
+                self.hung_up.extend(message.number);
+            }
             return None;
         }
         let incarnation = keeper(&self.guards, sent)?;
@@ -156,8 +159,8 @@ impl Invariant for KeptSafely {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         let all = self.guards.holdings();
-        let mut kept = all.iter().filter(|it| view.at >= it.until);
-        kept.find_map(|it| judge(view.at, self.limit, it, &all))
+        let mut kept = all.iter().filter(|holding| view.at >= holding.until);
+        kept.find_map(|holding| judge(view.at, self.limit, holding, &all))
             .or_else(|| self.unrecorded_end(view))
     }
 }
@@ -169,12 +172,12 @@ fn keeper(guards: &Guards, sent: &Sent<'_>) -> Option<call::Incarnation> {
         .nodes
         .iter()
         .map(node::NodeHandle::cluster)
-        .find(|it| it.node().0 == node)?;
+        .find(|cluster| cluster.node().0 == node)?;
     let is_there = || {
         guards
             .holdings()
             .iter()
-            .any(|it| it.node == node && it.address == sent.from.ip())
+            .any(|holding| holding.node == node && holding.address == sent.from.ip())
     };
     (!cluster.may_send() && (is_there() || guards.was_just_killed(node)))
         .then(|| cluster.booted().incarnation)
@@ -183,7 +186,7 @@ fn keeper(guards: &Guards, sent: &Sent<'_>) -> Option<call::Incarnation> {
 /// Whether this is the 200 to a BYE.
 pub fn is_ok_to_bye(sent: &Sent<'_>) -> bool {
     sent.message
-        .is_some_and(|it| it.start == Start::Response(200) && it.cseq.1 == "BYE")
+        .is_some_and(|message| message.start == Start::Response(200) && message.cseq.1 == "BYE")
 }
 
 /// An invariant that does not see some of the datagrams from kept addresses, because I-63 covers them.
@@ -240,5 +243,5 @@ impl Invariant for ExceptKept {
 const REPEAT: Duration = Duration::from_millis(1_100);
 /// The transit of a message, and the delay of a late thread in both directions.
 const REACTION: Duration = Duration::from_millis(100);
-/// The time for a takeover and a report. A holder that is not told probes the peers only after 5 s.
+/// The time for a takeover and a report. A holder that is not notified probes the peers only after 5 s.
 const REPORTED: Duration = Duration::from_secs(2);

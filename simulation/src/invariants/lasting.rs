@@ -24,11 +24,11 @@ impl<T: Copy + Ord> Lasting<T> {
     pub(super) fn see(&mut self, now: Instant, seen: Vec<T>) -> Option<T> {
         self.since = seen
             .into_iter()
-            .map(|it| (it, self.since.get(&it).copied().unwrap_or(now)))
+            .map(|key| (key, self.since.get(&key).copied().unwrap_or(now)))
             .collect();
         self.since
             .iter()
             .find(|(_, since)| now.since(**since) > self.patience)
-            .map(|(it, _)| *it)
+            .map(|(key, _)| *key)
     }
 }

@@ -39,10 +39,8 @@ impl Invariant for OneLeader {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
-            let (id, life) = (
-                node.cluster().node().0,
-                node.cluster().booted().incarnation.0,
-            );
+            let id = node.cluster().node().0;
+            let life = node.cluster().booted().incarnation.0;
             self.leads(
                 id,
                 life,

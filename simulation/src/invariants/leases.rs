@@ -54,7 +54,8 @@ fn beyond(leader: &NodeHandle, node: &NodeHandle, left: Duration) -> Option<Dura
     // A deposed leader that does not know it yet has no record of its successor's grants.
     let leads = || {
         // A node whose disk has failed may know of the next leader, and not of its term.
-        let (own, theirs) = (leader.cluster().status(), node.cluster().status());
+        let own = leader.cluster().status();
+        let theirs = node.cluster().status();
         own.term >= theirs.term && !matches!(theirs.health, cluster::Health::Failed(_))
     };
     (!beyond.is_zero() && leads()).then_some(beyond)
@@ -70,8 +71,8 @@ impl Invariant for NoLongLease {
             .nodes
             .iter()
             .max_by_key(|node| node.cluster().applied())?;
-        let leads = |it: &&NodeHandle| {
-            it.cluster().leads().is_some() && view.up.contains(&it.cluster().node().0)
+        let leads = |handle: &&NodeHandle| {
+            handle.cluster().leads().is_some() && view.up.contains(&handle.cluster().node().0)
         };
         let leaders: Vec<&NodeHandle> = view.nodes.iter().filter(leads).collect();
         view.nodes.iter().find_map(|node| {
@@ -79,7 +80,7 @@ impl Invariant for NoLongLease {
             let left = node.cluster().lease_left().unwrap_or_default();
             let evicted = newest
                 .cluster()
-                .read(|state| state.node(id).is_some_and(|it| !it.alive));
+                .read(|state| state.node(id).is_some_and(|entry| !entry.alive));
             if let Some(beyond) = self.too_long(view.at, id.0, evicted, left) {
                 return Some(format!(
                     "node {id} was evicted, and has a lease for {} ms more",
@@ -103,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn i7_who_is_evicted_has_a_lease_for_as_long_as_it_had_before_and_no_longer() {
+    fn i7_the_lease_of_an_evicted_node_is_not_extended() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         let ms = Duration::from_millis;
         let mut leases = NoLongLease::new(ms(250));

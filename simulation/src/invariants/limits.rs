@@ -48,10 +48,8 @@ impl Counted {
 
 /// Counts a scope's slots directly, since the state's own sums may be wrong; one by one only if there may be too many.
 fn count(state: &State, scope: &Scope, held: &[(CallId, Side)]) -> Counted {
-    let (limit, version) = (
-        state.resources().concurrent(scope),
-        state.resources().version,
-    );
+    let limit = state.resources().concurrent(scope);
+    let version = state.resources().version;
     let lent = state.shards().lent(scope);
     if limit.is_none_or(|limit| held.len() as u32 + lent <= limit) {
         return Counted {
@@ -85,7 +83,8 @@ fn count(state: &State, scope: &Scope, held: &[(CallId, Side)]) -> Counted {
 
 /// The slots of each scope, one scope after the other.
 fn by_scope(state: &State, mut each: impl FnMut(&Scope, &[(CallId, Side)])) {
-    let (mut of, mut held) = (None, Vec::new());
+    let mut of = None;
+    let mut held = Vec::new();
     for (scope, call, side) in state.slots() {
         if let Some(before) = of.filter(|before: &&Scope| !std::ptr::eq(*before, scope)) {
             each(before, &held);
@@ -102,7 +101,7 @@ fn by_scope(state: &State, mut each: impl FnMut(&Scope, &[(CallId, Side)])) {
 impl Limits {
     fn look_at(&mut self, node: u64, applied: u64, state: &State) -> Option<String> {
         // A replica that starts late or skips entries hides the order of events; the others show it.
-        let is_new = self.leaps.leapt(node, applied) || !self.last.contains_key(&node);
+        let is_new = self.leaps.has_leapt(node, applied) || !self.last.contains_key(&node);
         let last = self.last.entry(node).or_default();
         // Forget scopes that are empty now: their state does not constrain later calls, under any limit.
         let mut before_now = std::mem::take(last);

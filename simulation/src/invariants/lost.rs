@@ -49,7 +49,8 @@ impl Invariant for NothingLost {
             .iter()
             .filter(|node| node.cluster().leads().is_some() && node.is_ready())
             .find_map(|node| {
-                let (own, status) = (node.cluster().node(), node.cluster().status());
+                let own = node.cluster().node();
+                let status = node.cluster().status();
                 let last = status
                     .members
                     .iter()

@@ -14,7 +14,7 @@ use crate::plan::CALM;
 
 /// I-33 on the wire.
 #[derive(Debug)]
-pub struct MuteMinority {
+pub struct SilentMinority {
     homes: Vec<IpAddr>,
     grace: Duration,
     effects: Arc<Effects>,
@@ -24,12 +24,12 @@ pub struct MuteMinority {
     since: BTreeMap<u64, Instant>,
 }
 
-impl MuteMinority {
+impl SilentMinority {
     /// Watches the homes with these addresses, given the lease length. Records loss of quorum in `effects`.
-    pub fn new(homes: Vec<IpAddr>, lease: Duration, effects: Arc<Effects>) -> MuteMinority {
+    pub fn new(homes: Vec<IpAddr>, lease: Duration, effects: Arc<Effects>) -> SilentMinority {
         // Allow for a clock that runs 1 % slow, and for a check up to 5 ms late.
         let grace = lease + lease / 50 + Duration::from_millis(10);
-        MuteMinority {
+        SilentMinority {
             homes,
             grace,
             effects,
@@ -38,11 +38,11 @@ impl MuteMinority {
         }
     }
 
-    fn speaks(&self, at: Instant, node: u64, home: IpAddr) -> Option<String> {
-        let since = self
-            .since
-            .get(&node)
-            .filter(|_| self.homes.contains(&home))?;
+    fn check_send(&self, at: Instant, node: u64, home: IpAddr) -> Option<String> {
+        if !self.homes.contains(&home) {
+            return None;
+        }
+        let since = self.since.get(&node)?;
         let cut_off = at.since(*since);
         (cut_off > self.grace).then(|| {
             format!(
@@ -52,12 +52,12 @@ impl MuteMinority {
         })
     }
 
-    fn hears_majority(&self, heard: &BTreeSet<u64>) -> bool {
+    fn reaches_majority(&self, reachable: &BTreeSet<u64>) -> bool {
         let mut voters = self.voters.values();
         // Six vote while a vote moves, and three of them may be a majority of those before and of those after.
         let needed = |all: usize| if all == 6 { 3 } else { all / 2 + 1 };
         self.voters.is_empty()
-            || voters.any(|it| it.intersection(heard).count() >= needed(it.len()))
+            || voters.any(|set| set.intersection(reachable).count() >= needed(set.len()))
     }
 
     fn is_cut_off(&mut self, at: Instant, node: u64, cut_off: bool) {
@@ -69,13 +69,13 @@ impl MuteMinority {
     }
 }
 
-impl Invariant for MuteMinority {
+impl Invariant for SilentMinority {
     fn clause(&self) -> &'static str {
         "I-33 a minority is mute"
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        self.speaks(sent.at, sent.life.node(), sent.from.ip())
+        self.check_send(sent.at, sent.life.node(), sent.from.ip())
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
@@ -85,7 +85,7 @@ impl Invariant for MuteMinority {
                 .voters
                 .values()
                 .flatten()
-                .all(|it| view.up.contains(it));
+                .all(|voter| view.up.contains(voter));
         if view.at > CALM && self.since.is_empty() && is_everybody && !view.up.is_empty() {
             return None;
         }
@@ -94,13 +94,16 @@ impl Invariant for MuteMinority {
             let members = node.cluster().status().members;
             let voters = members
                 .iter()
-                .filter(|it| it.is_voter)
-                .map(|it| it.node.0)
+                .filter(|member| member.is_voter)
+                .map(|member| member.node.0)
                 .collect();
             self.voters.insert(node.cluster().node().0, voters);
         }
-        self.voters
-            .retain(|node, _| view.nodes.iter().any(|it| it.cluster().node().0 == *node));
+        self.voters.retain(|node, _| {
+            view.nodes
+                .iter()
+                .any(|handle| handle.cluster().node().0 == *node)
+        });
         self.since.retain(|node, _| view.up.contains(node));
         let furthest = view
             .nodes
@@ -111,19 +114,24 @@ impl Invariant for MuteMinority {
             .cloned();
         let newest = newest.as_ref();
         let mut quorum = false;
-        let heard = |node: u64| -> BTreeSet<u64> {
-            let hears = |it: &u64| *it == node || view.links.are_joined(node, *it);
-            view.up.iter().copied().filter(hears).collect()
+        let reachable = |node: u64| -> BTreeSet<u64> {
+            let reaches = |peer: &u64| *peer == node || view.links.are_joined(node, *peer);
+            view.up.iter().copied().filter(reaches).collect()
         };
-        let heard: Vec<(u64, BTreeSet<u64>)> =
-            view.up.iter().map(|node| (*node, heard(*node))).collect();
-        let may_lead = heard.iter().filter(|(_, heard)| self.hears_majority(heard));
+        let reachable: Vec<(u64, BTreeSet<u64>)> = view
+            .up
+            .iter()
+            .map(|node| (*node, reachable(*node)))
+            .collect();
+        let may_lead = reachable
+            .iter()
+            .filter(|(_, reachable)| self.reaches_majority(reachable));
         let may_lead: BTreeSet<u64> = may_lead.map(|(node, _)| *node).collect();
-        for (node, heard) in &heard {
+        for (node, reachable) in &reachable {
             // A leader must reach a majority; a follower need only reach the leader. During a membership change nodes
             // disagree on the voters: a majority of either set will do.
-            let led = !heard.is_disjoint(&may_lead);
-            quorum |= newest.is_none_or(|it| it.intersection(heard).count() * 2 > it.len());
+            let led = !reachable.is_disjoint(&may_lead);
+            quorum |= newest.is_none_or(|set| set.intersection(reachable).count() * 2 > set.len());
             self.is_cut_off(view.at, *node, !led);
         }
         if !quorum {
@@ -138,20 +146,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn i33_who_is_cut_off_may_speak_for_its_lease_and_no_longer() {
+    fn i33_an_isolated_node_may_send_only_until_its_lease_ends() {
         let home: IpAddr = [10, 0, 9, 1].into();
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        let mut mute = MuteMinority::new(vec![home], Duration::from_millis(250), Arc::default());
-        mute.is_cut_off(at(100), 1, true);
-        assert_eq!(mute.speaks(at(350), 1, home), None);
-        assert!(mute.speaks(at(400), 1, home).is_some());
+        let mut invariant =
+            SilentMinority::new(vec![home], Duration::from_millis(250), Arc::default());
+        invariant.is_cut_off(at(100), 1, true);
+        assert_eq!(invariant.check_send(at(350), 1, home), None);
+        assert!(invariant.check_send(at(400), 1, home).is_some());
         assert_eq!(
-            mute.speaks(at(400), 1, [10, 0, 0, 1].into()),
+            invariant.check_send(at(400), 1, [10, 0, 0, 1].into()),
             None,
             "its own, fixed, home"
         );
-        assert_eq!(mute.speaks(at(400), 2, home), None);
-        mute.is_cut_off(at(500), 1, false);
-        assert_eq!(mute.speaks(at(501), 1, home), None);
+        assert_eq!(invariant.check_send(at(400), 2, home), None);
+        invariant.is_cut_off(at(500), 1, false);
+        assert_eq!(invariant.check_send(at(501), 1, home), None);
     }
 }

@@ -2,7 +2,7 @@
 //! milliseconds; the first violation of each is kept.
 
 mod acknowledged;
-mod alike;
+mod availability;
 mod awaited;
 mod billing;
 mod bindings;
@@ -10,34 +10,32 @@ mod cdrs;
 mod claimants;
 mod credentials;
 mod dead_links;
-mod deaf;
 mod decks;
 mod digests;
-mod downs;
+mod down_targets;
 mod drained;
 mod durable;
 mod early;
 mod early_legs;
 mod elected;
 mod emergencies;
+mod equal_states;
 mod exceptions;
 mod finals;
 mod flows;
 mod forward;
 mod held_up;
 mod hops;
-mod insides;
 mod interfaces;
 mod kept;
 mod lasting;
 mod leaders;
 mod leases;
-pub mod left;
 mod limits;
 mod lost;
 mod minority;
-mod mute;
 mod offers;
+pub mod one_sided_calls;
 mod outages;
 mod paid;
 mod paid_legs;
@@ -50,13 +48,15 @@ mod refusals;
 mod registrants;
 mod rehomed;
 mod resolutions;
+mod senders;
 mod sequence;
 mod shards;
 mod slots;
-pub mod sound;
-mod speakers;
 mod strangers;
 pub mod talk;
+mod topology_hiding;
+pub mod two_way_audio;
+mod unleased_proposals;
 mod versions;
 mod windows;
 mod written;
@@ -84,49 +84,49 @@ use crate::trace::Trace;
 use crate::world::World;
 
 pub use acknowledged::Acknowledged;
-pub use alike::ServeAlike;
+pub use availability::NodesAreAvailable;
 pub use awaited::CallsAwaited;
 pub use billing::NoNegativeBill;
 pub use bindings::Bound;
 pub use cdrs::OneCdrPerCall;
 pub use claimants::OneClaimant;
 pub use credentials::NoLeak;
-pub use deaf::NobodyIsDeaf;
 pub use decks::deck;
 pub use digests::EqualDigests;
-pub use downs::LiveFirst;
+pub use down_targets::LiveFirst;
 pub use drained::DrainedIsEmpty;
 pub use durable::OnDisks;
 pub use early::NothingEarly;
 pub use emergencies::EmergencyCallsPass;
+pub use equal_states::ServeAlike;
 pub use exceptions::Exception;
 pub use finals::OneFinal;
 pub use flows::NewFlow;
 pub use forward::OnlyForward;
 pub use held_up::NothingHeldUp;
 pub use hops::RightNextHop;
-pub use insides::Hidden;
 pub use interfaces::OneInterface;
 pub use kept::ExceptKept;
 pub use leaders::OneLeader;
 pub use leases::NoLongLease;
 pub use limits::Limits;
 pub use lost::NothingLost;
-pub use minority::MuteMinority;
-pub use mute::MuteInShards;
+pub use minority::SilentMinority;
 pub use offers::OneOffer;
 pub use paid::PaidFor;
+pub use topology_hiding::Hidden;
+pub use unleased_proposals::NoProposalWithoutLease;
 
 pub use promises::{JudgedCalls, judge};
 pub use redirects::Redirected;
 pub use refusals::NoFalseRefusal;
 pub use registrants::{Forged, OneRegistrant, Registered};
 pub use rehomed::Rehomed;
+pub use senders::OneSender;
 pub use sequence::Sequence;
 pub use shards::{EqualShards, WithinGrant};
 pub use slots::Slots;
-pub use speakers::OneSender;
-pub use strangers::DeafToStrangers;
+pub use strangers::UnknownSourcesIgnored;
 pub use versions::Understood;
 pub use windows::CountedOnce;
 pub use written::CdrsWritten;
@@ -242,38 +242,38 @@ pub(crate) fn record_of(state: &State, number: u32) -> Option<&Arc<CallRecord>> 
 
 /// The records of a node's own calls that its shards keep.
 pub(crate) fn in_shards(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
-    let (shards, life, mut own) = (
-        node.cluster().shards(),
-        node.cluster().booted().incarnation,
-        Vec::new(),
-    );
+    let shards = node.cluster().shards();
+    let life = node.cluster().booted().incarnation;
+    let mut own = Vec::new();
     shards.read(|_, _, state| {
         own.extend(
             state
                 .calls()
-                .filter(|it| it.id.incarnation() == life)
+                .filter(|record| record.id.incarnation() == life)
                 .cloned(),
         )
     });
-    own.retain(|it| {
+    own.retain(|record| {
         shards
-            .record(it.id)
-            .is_some_and(|current| Arc::ptr_eq(it, &current))
+            .record(record.id)
+            .is_some_and(|current| Arc::ptr_eq(record, &current))
     });
     own
 }
 
 /// Those, the frozen ones that it has taken over, and what its copy of the main group has.
 pub(crate) fn records(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
-    let (mut records, cluster) = (in_shards(node), node.cluster());
+    let mut records = in_shards(node);
+    let cluster = node.cluster();
     let held = cluster.read(|state| state.held(cluster.node()));
     for held in held
         .into_iter()
-        .filter(|it| cluster.shards().has_read_frozen_calls(it.home))
+        .filter(|record| cluster.shards().has_read_frozen_calls(record.home))
     {
         let mut all = cluster.shards().records(held.home);
-        cluster
-            .read(|state| all.retain(|it| it.epoch < held.epoch && state.summary(it.id).is_some()));
+        cluster.read(|state| {
+            all.retain(|record| record.epoch < held.epoch && state.summary(record.id).is_some())
+        });
         records.extend(all);
     }
     node.cluster()
@@ -295,7 +295,7 @@ pub(crate) fn unseen_cdrs(
         .unwrap_or_default()
         .into_iter();
     written
-        .filter_map(|cdr| Some((cdr["seq"].as_u64().filter(|it| !is_seen(*it))?, cdr)))
+        .filter_map(|cdr| Some((cdr["seq"].as_u64().filter(|seq| !is_seen(*seq))?, cdr)))
         .collect()
 }
 
@@ -305,8 +305,8 @@ pub(crate) fn unseen_cdrs(
 pub(crate) struct Leaps(BTreeMap<u64, u64>);
 
 impl Leaps {
-    /// Whether a copy has come further by more than a look can follow.
-    pub(crate) fn leapt(&mut self, node: u64, applied: u64) -> bool {
+    /// Whether a replica has advanced by more entries than one check can follow.
+    pub(crate) fn has_leapt(&mut self, node: u64, applied: u64) -> bool {
         let before = self.0.insert(node, applied).unwrap_or(0);
         applied.saturating_sub(before) > 2
     }
@@ -327,10 +327,8 @@ pub struct Violation {
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (ms, us) = (
-            self.at.as_nanos() / 1_000_000,
-            self.at.as_nanos() / 1_000 % 1_000,
-        );
+        let ms = self.at.as_nanos() / 1_000_000;
+        let us = self.at.as_nanos() / 1_000 % 1_000;
         write!(
             f,
             "step {}, {ms}.{us:03} ms: {}: {}",
@@ -446,7 +444,7 @@ impl Oracle {
             moved: &moved,
             ..*view
         };
-        watch.ask(view.at, |it| it.look(&view));
+        watch.ask(view.at, |invariant| invariant.look(&view));
     }
 
     /// Records a violation found outside the watched invariants.
@@ -468,7 +466,7 @@ impl Oracle {
             moved: view.nodes,
             ..*view
         };
-        watch.ask(view.at, |it| it.end(&view));
+        watch.ask(view.at, |invariant| invariant.end(&view));
         watch.violations.clone()
     }
 
@@ -481,7 +479,7 @@ impl Oracle {
 pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invariant>> {
     let effects = &world.effects;
     let homes: Vec<IpAddr> = (0..plan.homes).map(plan::home).collect();
-    let minority = MuteMinority::new(homes.clone(), detect / 2, effects.clone());
+    let minority = SilentMinority::new(homes.clone(), detect / 2, effects.clone());
     let early =
         NothingEarly::new(effects.clone(), plan.variety).keeping(plan.keeps_floating().is_some());
     let mut all = of_channels();
@@ -510,7 +508,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(Rehomed::new(plan, effects.clone())),
         Box::new(ServeAlike),
         Box::new(NothingLost::default()),
-        Box::new(NobodyIsDeaf::default()),
+        Box::new(NodesAreAvailable::default()),
         Box::new(EqualDigests::default()),
         Box::new(OnlyForward::default()),
         Box::new(DrainedIsEmpty::default()),
@@ -522,11 +520,12 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(EmergencyCallsPass::new(plan.variety)),
         Box::new(Hidden::new(effects.clone())),
     ]);
-    all.extend(
-        plan.prepaid()
-            .map(|prepaid| Box::new(PaidFor::new(prepaid, plan.variety)) as Box<dyn Invariant>),
-    );
-    all.extend(elected::LeaderIsElected::new(plan).map(|it| Box::new(it) as Box<dyn Invariant>));
+    if let Some(prepaid) = plan.prepaid() {
+        all.push(Box::new(PaidFor::new(prepaid, plan.variety)));
+    }
+    if let Some(check) = elected::LeaderIsElected::new(plan) {
+        all.push(Box::new(check));
+    }
     all.extend(kept::checks(plan, world));
     if let Some(check) = dead_links::LeavesDeadLink::new(plan, world.wire.clone()) {
         all.push(Box::new(check));
@@ -557,7 +556,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         all.push(Box::new(WithinGrant::default()));
         all.push(Box::new(EqualShards::new(plan)));
         all.push(Box::new(NothingHeldUp::new(plan)));
-        all.push(Box::new(MuteInShards::default()));
+        all.push(Box::new(NoProposalWithoutLease::default()));
         all.push(Box::new(CallsAwaited::default()));
     }
     // Peers without manners receive at their source address, so next hops need no check.
@@ -610,7 +609,7 @@ pub fn of_accounts(plan: &Plan, settled: &Settled, world: &World) -> Vec<Box<dyn
         Box::new(OneRegistrant::default()),
         Box::new(Registered::new(registrar.clone(), *accounts, from, forged)),
         Box::new(NoLeak::new(plan, accounts)),
-        Box::new(DeafToStrangers),
+        Box::new(UnknownSourcesIgnored),
     ];
     all.extend(
         desk.iter()

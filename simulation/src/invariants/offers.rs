@@ -47,11 +47,18 @@ impl OneOffer {
         }
     }
 
-    fn says(&mut self, leg: (String, SocketAddr), version: u64, text: &str) -> Option<String> {
+    fn check_sent(
+        &mut self,
+        leg: (String, SocketAddr),
+        version: u64,
+        text: &str,
+    ) -> Option<String> {
         let to = leg.1;
-        let said = self.legs.entry(leg).or_default();
-        let newest = said.last_key_value().map_or(0, |(version, _)| *version);
-        match said.get(&version) {
+        let last_sent = self.legs.entry(leg).or_default();
+        let newest = last_sent
+            .last_key_value()
+            .map_or(0, |(version, _)| *version);
+        match last_sent.get(&version) {
             // A retransmission, perhaps after newer versions: a 2xx is repeated until it is acknowledged.
             Some(known) if known == text => None,
             Some(known) => {
@@ -67,7 +74,7 @@ impl OneOffer {
                 Some(format!("{to} hears version {version} after {newest}"))
             }
             None => {
-                said.insert(version, text.to_owned());
+                last_sent.insert(version, text.to_owned());
                 None
             }
         }
@@ -98,25 +105,25 @@ impl Invariant for OneOffer {
         }
         // The first copy of a 200 may never have left its node. Its peer refuses later offers until it has one.
         if message.is_final_to_invite() == Some(200)
-            && let Some(said) = self.legs.get_mut(&(call_id(), sent.to))
-            && said
+            && let Some(last_sent) = self.legs.get_mut(&(call_id(), sent.to))
+            && last_sent
                 .range(version + 1..)
                 .all(|(later, _)| self.crossed.contains(&(call_id(), *later)))
         {
-            said.entry(version).or_insert_with(|| text.to_owned());
+            last_sent.entry(version).or_insert_with(|| text.to_owned());
         }
         // A released fork has its own dialog and gets one SDP, which rejects its offer.
         let is_let_go = message.cseq.1 == "ACK"
             && text
                 .lines()
-                .filter(|it| it.starts_with("m="))
-                .all(|it| it.split(' ').nth(1) == Some("0"));
+                .filter(|line| line.starts_with("m="))
+                .all(|line| line.split(' ').nth(1) == Some("0"));
         let leg = format!(
             "{}{}",
             message.call_id,
             if is_let_go { message.to_tag } else { "" }
         );
-        let found = self.says((leg, sent.to), version, text);
+        let found = self.check_sent((leg, sent.to), version, text);
         found.map(|found| format!("call #{number}: {found}"))
     }
 }
@@ -129,14 +136,18 @@ mod tests {
     fn i12_a_changed_description_under_an_old_version_is_found() {
         let leg = || ("c".to_owned(), SocketAddr::from(([10, 0, 2, 1], 5060)));
         let mut offers = OneOffer::new(Arc::default());
-        assert_eq!(offers.says(leg(), 1, "a"), None);
-        assert_eq!(offers.says(leg(), 1, "a"), None, "said again");
-        assert_eq!(offers.says(leg(), 2, "b"), None);
-        assert_eq!(offers.says(leg(), 1, "a"), None, "an old answer, repeated");
-        assert!(offers.says(leg(), 2, "c").is_some());
-        assert_eq!(offers.says(leg(), 5, "d"), None);
+        assert_eq!(offers.check_sent(leg(), 1, "a"), None);
+        assert_eq!(offers.check_sent(leg(), 1, "a"), None, "said again");
+        assert_eq!(offers.check_sent(leg(), 2, "b"), None);
+        assert_eq!(
+            offers.check_sent(leg(), 1, "a"),
+            None,
+            "an old answer, repeated"
+        );
+        assert!(offers.check_sent(leg(), 2, "c").is_some());
+        assert_eq!(offers.check_sent(leg(), 5, "d"), None);
         assert!(
-            offers.says(leg(), 3, "e").is_some(),
+            offers.check_sent(leg(), 3, "e").is_some(),
             "a new one under an older version"
         );
     }

@@ -95,7 +95,7 @@ impl PaidFor {
         }
         let (money, reserved) = state
             .balance(&self.tenant)
-            .map_or((0, 0), |it| (it.money.0, it.reserved.0));
+            .map_or((0, 0), |balance| (balance.money.0, balance.reserved.0));
         let owed = i128::from(reserved) - i128::from(money);
         let credit = self.prepaid.credit().0;
         (owed > i128::from(credit)).then(|| {
@@ -124,9 +124,11 @@ impl Invariant for PaidFor {
         }
         let billed: u64 = self.billed.values().sum();
         view.nodes.iter().find_map(|node| {
-            let (id, balance) = (node.cluster().node(), |state: &State| state.balance(&self.tenant).cloned());
+let id = node.cluster().node();
+let balance = |state: &State| state.balance(&self.tenant).cloned();
             let balance = node.cluster().read(balance).unwrap_or_default();
-            let (spent, reserved) = (balance.money.0.unsigned_abs(), balance.reserved.0);
+let spent = balance.money.0.unsigned_abs();
+let reserved = balance.reserved.0;
             (spent != billed || reserved != 0).then(|| {
                 format!(
                     "on node {id} {spent} millionths are spent and {reserved} set aside; records say {billed}"

@@ -14,7 +14,7 @@ use peer::{Outcome, Violation};
 
 use super::{Exception, Oracle};
 use crate::fault::{Adoption, Effects, Fault, Kind};
-use crate::peers::{End, Stories, Story};
+use crate::peers::{CallHistories, CallHistory, End};
 use crate::plan::{self, Plan, is_caller, node_at};
 
 /// How strictly the calls of a run were judged.
@@ -42,9 +42,15 @@ impl JudgedCalls {
 }
 
 /// Judges all calls, when all should be over.
-pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects, plan: &Plan) {
+pub fn judge(
+    oracle: &Oracle,
+    at: Instant,
+    histories: &CallHistories,
+    effects: &Effects,
+    plan: &Plan,
+) {
     let called = |number: u32| plan.calls.iter().find(|call| call.number == number);
-    for (number, story) in &stories.calls {
+    for (number, history) in &histories.calls {
         let is_timed_out = |end: &End| match &end.ended {
             Some((
                 at,
@@ -52,7 +58,7 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
             )) => plan.faults.iter().any(|fault| fault.explains_timeout(*at)),
             _ => false,
         };
-        if story.ends().any(is_timed_out) {
+        if history.ends().any(is_timed_out) {
             effects.time_out(*number);
         }
         let limited = effects.is_limited(*number);
@@ -68,7 +74,7 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
             adoption,
             is_emergency,
         };
-        let verdict = judge_call(story, &judged);
+        let verdict = judge_call(history, &judged);
         for (clause, found) in verdict.violations {
             oracle.found(at, clause, format!("call #{number}: {found}"));
         }
@@ -77,18 +83,18 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
         }
     }
     let changed = effects.counts().contains_key(&Kind::Corruption);
-    if stories.unknown > 0 && !changed {
+    if histories.unknown > 0 && !changed {
         oracle.found(
             at,
             CALLED,
-            format!("{} calls to numbers that nobody dialled", stories.unknown),
+            format!("{} calls to numbers that nobody dialled", histories.unknown),
         );
     }
     // Peers never break the framing of a stream; only corruption may.
-    if let (false, Some(peer)) = (changed, effects.any_shut()) {
+    if !changed && let Some(peer) = effects.any_shut() {
         oracle.found(
             at,
-            HEARD,
+            CONNECTION_LASTS,
             format!("the connection of {peer} is closed for what came on it"),
         );
     }
@@ -97,7 +103,10 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
         .keys()
         .all(|kind| *kind >= Kind::Isolation && !matches!(kind, Kind::DeadLink | Kind::LongOutage));
     // The INVITE of a lost home may be cancelled before it was sent.
-    if let (true, Some(stray)) = (harmless && !effects.any_adopted(), stories.strays.first()) {
+    if harmless
+        && !effects.any_adopted()
+        && let Some(stray) = histories.strays.first()
+    {
         oracle.found(at, STRAY, stray.clone());
     }
 }
@@ -107,7 +116,7 @@ const ENDS: &str = "I-10 I-11 both legs end";
 const RINGS: &str = "I-41 never two rings at once";
 const PLANNED: &str = "I-15 I-16 I-41 a call ends as its ends decide";
 const CALLED: &str = "I-11 a call goes to the number that was dialled";
-const HEARD: &str = "I-49 a connection lasts while what comes on it can be read";
+const CONNECTION_LASTS: &str = "I-49 a connection lasts while what comes on it can be read";
 const STRAY: &str = "I-11 nobody is spoken to out of the blue";
 
 /// The context in which a call is judged.
@@ -143,9 +152,9 @@ struct Verdict {
     exceptions: BTreeSet<Exception>,
 }
 
-fn judge_call(story: &Story, judged: &Judged<'_>) -> Verdict {
+fn judge_call(history: &CallHistory, judged: &Judged<'_>) -> Verdict {
     let mut verdict = Verdict::default();
-    if let Some(end) = story.ends().find(|end| end.ended.is_none()) {
+    if let Some(end) = history.ends().find(|end| end.ended.is_none()) {
         verdict
             .violations
             .push((ENDS, format!("at {} it goes on for ever", end.peer)));
@@ -161,7 +170,7 @@ fn judge_call(story: &Story, judged: &Judged<'_>) -> Verdict {
     {
         return verdict;
     }
-    if let Some((first, second)) = two_rings(story, JITTER + judged.delay()) {
+    if let Some((first, second)) = two_rings(history, JITTER + judged.delay()) {
         // The callee of a lost home rings on until its CANCEL comes.
         if judged.rang_at_lost_home() {
             verdict.exceptions.insert(Exception::FixedHomeLost);
@@ -174,14 +183,14 @@ fn judge_call(story: &Story, judged: &Judged<'_>) -> Verdict {
             ));
         }
     }
-    for end in story.ends() {
+    for end in history.ends() {
         let Some((at, how)) = &end.ended else {
             continue;
         };
-        if is_planned(end, story, judged) {
+        if is_planned(end, history, judged) {
             continue;
         }
-        if let Some(exception) = exception_for(end, story, judged) {
+        if let Some(exception) = exception_for(end, history, judged) {
             verdict.exceptions.insert(exception);
         } else {
             let clause = if end.answered.is_some() {
@@ -200,24 +209,25 @@ fn judge_call(story: &Story, judged: &Judged<'_>) -> Verdict {
     verdict
 }
 
-fn is_calling_end(end: &End, story: &Story) -> bool {
-    story
+fn is_calling_end(end: &End, history: &CallHistory) -> bool {
+    history
         .caller
         .as_ref()
         .is_some_and(|caller| std::ptr::eq(end, caller))
 }
 
 /// Whether an end's outcome follows from what the peers decided, or from a limit.
-fn is_planned(end: &End, story: &Story, judged: &Judged<'_>) -> bool {
+fn is_planned(end: &End, history: &CallHistory, judged: &Judged<'_>) -> bool {
     let Some((at, how)) = &end.ended else {
         return false;
     };
     match how {
         Outcome::Completed | Outcome::Cancelled | Outcome::Declined | Outcome::Challenged => true,
-        Outcome::Refused(504) if has_no_address(story, judged) => true,
+        Outcome::Refused(504) if has_no_address(history, judged) => true,
         // Another invariant checks refusals by limits.
         Outcome::Refused(_) => {
-            is_calling_end(end, story) && (judged.limited || story.callees.iter().any(has_refused))
+            is_calling_end(end, history)
+                && (judged.limited || history.callees.iter().any(has_refused))
         }
         Outcome::Broken(
             violation @ Violation::UnexpectedResponse {
@@ -226,16 +236,16 @@ fn is_planned(end: &End, story: &Story, judged: &Judged<'_>) -> bool {
             },
         ) => {
             is_challenge(violation, judged)
-                || was_pending(*status, end, *at + judged.delay(), story)
+                || was_pending(*status, end, *at + judged.delay(), history)
         }
         Outcome::HungUp | Outcome::TimedOut(_) | Outcome::Broken(_) => false,
     }
 }
 
 /// The exception that covers an end's unplanned outcome, if any.
-fn exception_for(end: &End, story: &Story, judged: &Judged<'_>) -> Option<Exception> {
+fn exception_for(end: &End, history: &CallHistory, judged: &Judged<'_>) -> Option<Exception> {
     let (at, how) = end.ended.as_ref()?;
-    let is_caller = is_calling_end(end, story);
+    let is_caller = is_calling_end(end, history);
     match how {
         Outcome::Refused(_) if is_caller && judged.rang_at_lost_home() => {
             Some(Exception::FixedHomeLost)
@@ -249,15 +259,15 @@ fn exception_for(end: &End, story: &Story, judged: &Judged<'_>) -> Option<Except
         Outcome::Refused(_) if is_caller => {
             // A node without a lease reaches no callee, and need not be declared dead meanwhile.
             let had_no_lease =
-                story.callees.is_empty() && judged.effects.any_took_none(end.began, *at);
+                history.callees.is_empty() && judged.effects.any_took_none(end.began, *at);
             (had_no_lease || is_excused(end, *at, judged)).then_some(Exception::Unavailable)
         }
-        Outcome::HungUp if story.ends().any(|end| is_lost(end, judged)) => {
+        Outcome::HungUp if history.ends().any(|end| is_lost(end, judged)) => {
             Some(Exception::FixedHomeLost)
         }
         Outcome::HungUp if is_held_back(judged) => Some(Exception::ReinviteForbidden),
-        Outcome::TimedOut(awaited) => exception_for_timeout(awaited, end, *at, story, judged),
-        Outcome::Broken(violation) => exception_for_violation(violation, end, *at, story, judged),
+        Outcome::TimedOut(awaited) => exception_for_timeout(awaited, end, *at, history, judged),
+        Outcome::Broken(violation) => exception_for_violation(violation, end, *at, history, judged),
         _ => None,
     }
 }
@@ -266,25 +276,25 @@ fn exception_for_timeout(
     awaited: &str,
     end: &End,
     at: Instant,
-    story: &Story,
+    history: &CallHistory,
     judged: &Judged<'_>,
 ) -> Option<Exception> {
-    let declined = story.callees.iter().any(has_refused);
+    let declined = history.callees.iter().any(has_refused);
     match awaited {
         _ if judged.effects.is_interrupted(judged.number) => {
             Some(Exception::TransactionInterrupted)
         }
-        _ if is_unspoken(end, at, judged) => Some(Exception::RefusalLost),
-        _ if is_crossed(end, story, judged) => Some(Exception::ByeBeforeAck),
-        "final after CANCEL" if declined && died_amid(story, judged, at) => {
+        _ if is_unsent_refusal(end, at, judged) => Some(Exception::RefusalLost),
+        _ if is_crossed(end, history, judged) => Some(Exception::ByeBeforeAck),
+        "final after CANCEL" if declined && node_died_during(history, judged, at) => {
             Some(Exception::RefusalLost)
         }
         // The callee answered a cancelled call whose node was lost: no node is left to send ACK and BYE.
-        "ACK" if has_given_up(story) => judged
+        "ACK" if has_given_up(history) => judged
             .effects
             .any_took_none(end.began, answered_by(at))
             .then_some(Exception::LateAnswer),
-        "ACK of a refusal" if died_amid(story, judged, answered_by(at)) => {
+        "ACK of a refusal" if node_died_during(history, judged, answered_by(at)) => {
             Some(Exception::RefusalLost)
         }
         _ if is_refused_a_stream(end, at, judged) => Some(Exception::ConnectionRefused),
@@ -296,7 +306,7 @@ fn exception_for_violation(
     violation: &Violation,
     end: &End,
     at: Instant,
-    story: &Story,
+    history: &CallHistory,
     judged: &Judged<'_>,
 ) -> Option<Exception> {
     // No other node knows an emergency call that was admitted without a majority (docs/internals/leases.md).
@@ -319,13 +329,13 @@ fn exception_for_violation(
                 .adoption
                 .is_some_and(|adoption| at.since(adoption.at) < GIVE_UP);
             let was_interrupted =
-                judged.effects.any_took_none(end.began, at) && is_disturbed(story, judged);
+                judged.effects.any_took_none(end.began, at) && is_disturbed(history, judged);
             (was_adopted || was_interrupted).then_some(Exception::RequestAfterEnd)
         }
         Violation::UnexpectedResponse {
             status: 481,
             method: "INVITE",
-        } => is_after_the_other(end, at, story, judged).then_some(Exception::RequestAfterEnd),
+        } => is_after_the_other(end, at, history, judged).then_some(Exception::RequestAfterEnd),
         // The early dialog has ended with its address (RFC 3261 §12.2.2).
         Violation::UnexpectedResponse {
             status: 481,
@@ -347,18 +357,19 @@ fn exception_for_violation(
             .any_took_none(end.began, at)
             .then_some(Exception::ByeBeforeAck),
         Violation::ForkLeft => {
-            is_said_to_a_lost_home(end, judged).then_some(Exception::FixedHomeLost)
+            was_sent_to_lost_home(end, judged).then_some(Exception::FixedHomeLost)
         }
         // The challenge of a finished attempt is not recorded, so the ACK of its late 2xx has no credentials.
         Violation::Credentials(NO_PROOF) => {
-            let was_abandoned = has_given_up(story) || story.callees.len() > 1;
-            (was_abandoned && died_amid(story, judged, at)).then_some(Exception::LateAnswer)
+            let was_abandoned = has_given_up(history) || history.callees.len() > 1;
+            (was_abandoned && node_died_during(history, judged, at))
+                .then_some(Exception::LateAnswer)
         }
         Violation::Missing { header: "PRACK" } if judged.rang_at_lost_home() => {
             Some(Exception::FixedHomeLost)
         }
         Violation::Missing { header: "PRACK" } if is_unrecorded => {
-            died_amid(story, judged, end.began + AFTER)
+            node_died_during(history, judged, end.began + AFTER)
                 .then_some(Exception::EmergencyWithoutMajority)
         }
         _ => None,
@@ -380,19 +391,23 @@ fn is_challenge(violation: &Violation, judged: &Judged<'_>) -> bool {
 }
 
 /// Whether 504 is the right response: the call reached no callee, and DNS really had no address for its target.
-fn has_no_address(story: &Story, judged: &Judged<'_>) -> bool {
+fn has_no_address(history: &CallHistory, judged: &Judged<'_>) -> bool {
     let removes_address = |fault: &Fault| {
-        matches!(fault.kind, Kind::DnsEmpty | Kind::DnsNxdomain) && overlaps(story, fault)
+        matches!(fault.kind, Kind::DnsEmpty | Kind::DnsNxdomain) && overlaps(history, fault)
     };
-    story.callees.is_empty()
+    history.callees.is_empty()
         && judged.effects.is_misresolved(judged.number)
         && judged.plan.faults.iter().any(removes_address)
 }
 
 /// Whether a fault was under way while a call was.
-fn overlaps(story: &Story, fault: &Fault) -> bool {
-    let began = story.ends().map(|end| end.began).min().unwrap_or_default();
-    let ended = story
+fn overlaps(history: &CallHistory, fault: &Fault) -> bool {
+    let began = history
+        .ends()
+        .map(|end| end.began)
+        .min()
+        .unwrap_or_default();
+    let ended = history
         .ends()
         .filter_map(|end| end.ended.as_ref())
         .map(|(at, _)| *at)
@@ -401,14 +416,15 @@ fn overlaps(story: &Story, fault: &Fault) -> bool {
     began < fault.until + AFTER && fault.from <= ended
 }
 
-/// Whether a node may have died while a call was, up to a moment.
-fn died_amid(story: &Story, judged: &Judged<'_>, until: Instant) -> bool {
-    let kills = |fault: &Fault| fault.kind.kills() && fault.from <= until && overlaps(story, fault);
+/// Whether a node may have died during a call, before `until`.
+fn node_died_during(history: &CallHistory, judged: &Judged<'_>, until: Instant) -> bool {
+    let kills =
+        |fault: &Fault| fault.kind.kills() && fault.from <= until && overlaps(history, fault);
     judged.plan.faults.iter().any(kills)
 }
 
 /// Whether any fault other than an operator's order overlapped a call; orders interrupt no transaction.
-fn is_disturbed(story: &Story, judged: &Judged<'_>) -> bool {
+fn is_disturbed(history: &CallHistory, judged: &Judged<'_>) -> bool {
     let is_order = |kind: Kind| {
         matches!(
             kind,
@@ -425,7 +441,7 @@ fn is_disturbed(story: &Story, judged: &Judged<'_>) -> bool {
         .plan
         .faults
         .iter()
-        .any(|fault| !is_order(fault.kind) && overlaps(story, fault))
+        .any(|fault| !is_order(fault.kind) && overlaps(history, fault))
 }
 
 /// The time by which any available node had received the 2xx of a callee that timed out waiting for its ACK. Later
@@ -484,7 +500,7 @@ fn is_excused(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
 
 /// Whether a refusal was committed but its node was lost before sending it: a caller that cancels gets 481, and the
 /// callee's refusal is never acknowledged. Tolerated until a successor repeats the refusals of its home.
-fn is_unspoken(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
+fn is_unsent_refusal(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
     let until = match outcome(end) {
         Some(Outcome::TimedOut("final after CANCEL")) if is_caller(end.peer.ip()) => ended,
         Some(Outcome::TimedOut("ACK of a refusal")) => answered_by(ended),
@@ -505,7 +521,7 @@ fn is_refused_a_stream(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
 
 /// Whether a call's home was lost as the callee's second fork answered, just after the first: that 2xx reaches no node,
 /// and the successor knows only the winning answer.
-fn is_said_to_a_lost_home(end: &End, judged: &Judged<'_>) -> bool {
+fn was_sent_to_lost_home(end: &End, judged: &Judged<'_>) -> bool {
     let lost = |at: Instant| judged.effects.any_took_none(at, at + CROSSES);
     let is_away = |at: Instant| {
         judged
@@ -517,51 +533,60 @@ fn is_said_to_a_lost_home(end: &End, judged: &Judged<'_>) -> bool {
 }
 
 /// When the other ends of a call have ended.
-fn others_ended(end: &End, story: &Story) -> impl Iterator<Item = Instant> {
-    let others = story.ends().filter(move |other| !std::ptr::eq(*other, end));
+fn others_ended(end: &End, history: &CallHistory) -> impl Iterator<Item = Instant> {
+    let others = history
+        .ends()
+        .filter(move |other| !std::ptr::eq(*other, end));
     others
         .filter_map(|other| other.ended.as_ref())
         .map(|(ended, _)| *ended)
 }
 
 /// Whether a pending re-INVITE got 487 because the other end hung up (RFC 3261 §15.1.2).
-fn was_pending(status: u16, end: &End, at: Instant, story: &Story) -> bool {
-    status == 487 && others_ended(end, story).any(|ended| ended <= at + CROSSES)
+fn was_pending(status: u16, end: &End, at: Instant, history: &CallHistory) -> bool {
+    status == 487 && others_ended(end, history).any(|ended| ended <= at + CROSSES)
 }
 
 /// Whether a probe crossed the other end's BYE; or it came after that, and the node that owed this end a BYE, for which it
 /// waited for an ACK (RFC 3261 §15), was lost.
-fn is_after_the_other(end: &End, at: Instant, story: &Story, judged: &Judged<'_>) -> bool {
-    others_ended(end, story).any(|ended| {
+fn is_after_the_other(end: &End, at: Instant, history: &CallHistory, judged: &Judged<'_>) -> bool {
+    others_ended(end, history).any(|ended| {
         let crossed = ended.since(at).max(at.since(ended)) < CROSSES + judged.delay();
         // It may have retransmitted its BYE to a lost home until the transaction timed out.
-        let said = if ended < at {
+        let sent_at = if ended < at {
             ended
         } else {
             end.began.max(ended - GIVE_UP)
         };
-        let unheard = ended.since(at) < GIVE_UP && judged.effects.any_took_none(said, at);
-        crossed || unheard && is_disturbed(story, judged)
+        let was_not_received =
+            ended.since(at) < GIVE_UP && judged.effects.any_took_none(sent_at, at);
+        crossed || was_not_received && is_disturbed(history, judged)
     })
 }
 
 /// Whether ACK and BYE left together, since the caller had given up meanwhile, and came the other way round; or the ACK
 /// came due while its node had no lease, and the callee's next copy of its answer was too late to ask for it.
-fn is_crossed(end: &End, story: &Story, judged: &Judged<'_>) -> bool {
+fn is_crossed(end: &End, history: &CallHistory, judged: &Judged<'_>) -> bool {
     let Some((at, Outcome::TimedOut("ACK before BYE"))) = &end.ended else {
         return false;
     };
-    has_given_up(story) || judged.effects.any_took_none(end.began, *at) || !judged.delay().is_zero()
+    has_given_up(history)
+        || judged.effects.any_took_none(end.began, *at)
+        || !judged.delay().is_zero()
 }
 
-fn has_given_up(story: &Story) -> bool {
+fn has_given_up(history: &CallHistory) -> bool {
     let gave_up = |how: &Outcome| {
         matches!(
             how,
             Outcome::Cancelled | Outcome::TimedOut("final after CANCEL")
         )
     };
-    story.caller.as_ref().and_then(outcome).is_some_and(gave_up)
+    history
+        .caller
+        .as_ref()
+        .and_then(outcome)
+        .is_some_and(gave_up)
 }
 
 /// Whether an end of an adopted call timed out on the lost home: a callee awaiting an ACK, or either end awaiting the
@@ -578,10 +603,10 @@ fn is_lost(end: &End, judged: &Judged<'_>) -> bool {
         variety.gateways_forbid
     };
     // The request was sent 64·T1 before the timeout.
-    let told = *at > adoption.at + GIVE_UP + AFTER;
+    let is_overdue = *at > adoption.at + GIVE_UP + AFTER;
     match *what {
         "ACK" | "ACK of a refusal" => !adoption.answered,
-        "answer to BYE" | "answer to re-INVITE" => !told || forbids,
+        "answer to BYE" | "answer to re-INVITE" => !is_overdue || forbids,
         _ => forbids,
     }
 }
@@ -599,17 +624,21 @@ fn is_held_back(judged: &Judged<'_>) -> bool {
 }
 
 /// Two callees that ring, or talk, at the same time.
-fn two_rings(story: &Story, transit: Duration) -> Option<(&End, &End)> {
+fn two_rings(history: &CallHistory, transit: Duration) -> Option<(&End, &End)> {
     // A callee rings no more once it has refused, or has sent the call elsewhere: the ACK of that may be long in coming,
     // where its node was lost.
     let ended = |end: &End| end.refused.or(end.ended.as_ref().map(|(at, _)| *at));
-    let mut pairs = story.callees.iter().enumerate().flat_map(|(place, first)| {
-        story
-            .callees
-            .iter()
-            .skip(place + 1)
-            .map(move |second| (first, second))
-    });
+    let mut pairs = history
+        .callees
+        .iter()
+        .enumerate()
+        .flat_map(|(place, first)| {
+            history
+                .callees
+                .iter()
+                .skip(place + 1)
+                .map(move |second| (first, second))
+        });
     pairs.find(|(first, second)| {
         let over = ended(first).is_some_and(|at| at <= second.began + transit);
         let unborn = ended(second).is_some_and(|at| at <= first.began + transit);

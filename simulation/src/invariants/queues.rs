@@ -89,7 +89,7 @@ impl Invariant for InOrder {
             let id = cluster.node().0;
             let now = cluster.read(read);
             // Within a leap a caller may have been served and returned to its place.
-            let has_leapt = self.leaps.leapt(id, cluster.applied());
+            let has_leapt = self.leaps.has_leapt(id, cluster.applied());
             let before = self.last.entry(id).or_default();
             let found = now.iter().find_map(|(scope, callers)| {
                 let free = if has_leapt {

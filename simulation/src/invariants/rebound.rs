@@ -16,17 +16,18 @@ impl Invariant for FollowsRebinding {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let message = sent
-            .message
-            .filter(|_| sent.life.node() != 0 && is_caller(sent.to.ip()))?;
+        if sent.life.node() == 0 || !is_caller(sent.to.ip()) {
+            return None;
+        }
+        let message = sent.message?;
         if message.is_final_to_invite() == Some(200) {
             let port = self.0.entry(message.call_id.to_owned()).or_default();
             *port = sent.to.port().max(*port);
         }
-        let port = *self
-            .0
-            .get(message.call_id)
-            .filter(|_| matches!(message.start, Start::Request { .. }))?;
+        if !matches!(message.start, Start::Request { .. }) {
+            return None;
+        }
+        let port = *self.0.get(message.call_id)?;
         (sent.to.port() < port).then(|| {
             format!(
                 "{} of {} goes to {}, not to port {port}",

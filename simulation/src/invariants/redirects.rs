@@ -15,7 +15,7 @@ use machine::Instant;
 use trunk::{Party, Scope};
 
 use super::{Exception, Invariant, Sent, View, number_of};
-use crate::accounts::is_desks;
+use crate::accounts::is_for_desk;
 use crate::fault::Effects;
 use crate::plan::{self, Plan, is_callee, is_caller};
 use crate::redirects::{self, Fate, fate};
@@ -63,7 +63,7 @@ struct Asked {
     /// The Contacts of its 3xx, best first.
     moved: Vec<String>,
     /// Whether its 3xx was acknowledged before the next attempt, and whether it rang before that.
-    heard: bool,
+    acknowledged: bool,
     late: bool,
 }
 
@@ -141,8 +141,14 @@ impl Chain {
                 .then(|| format!("{uri} is no gateway's target"))
         };
         let wrong = followed.and_then(Result::err).or_else(foreign);
-        let wrong = wrong.or_else(|| self.passes_over(uri, max_hops).filter(|_| strict));
-        let (call_id, uri, whom) = (call_id.to_owned(), uri.to_owned(), whom.to_owned());
+        let wrong = if strict {
+            wrong.or_else(|| self.skips_best(uri, max_hops))
+        } else {
+            wrong
+        };
+        let call_id = call_id.to_owned();
+        let uri = uri.to_owned();
+        let whom = whom.to_owned();
         self.asked.push(Asked {
             call_id,
             uri,
@@ -150,7 +156,7 @@ impl Chain {
             at,
             hops,
             moved: Vec::new(),
-            heard: false,
+            acknowledged: false,
             late: false,
         });
         wrong
@@ -187,7 +193,7 @@ impl Chain {
     }
 
     /// Reports an attempt at `uri` that skips the Contact required by the last acknowledged 3xx.
-    fn passes_over(&self, uri: &str, max_hops: u8) -> Option<String> {
+    fn skips_best(&self, uri: &str, max_hops: u8) -> Option<String> {
         let wanted = self.wanted(max_hops)?;
         (wanted != uri).then(|| format!("it is sent on to {wanted}, and {uri} is asked"))
     }
@@ -207,7 +213,7 @@ impl Chain {
         let last = self
             .asked
             .last()
-            .filter(|last| last.heard && !self.rang && last.hops < max_hops)?;
+            .filter(|last| last.acknowledged && !self.rang && last.hops < max_hops)?;
         let (_, before) = self.asked.split_last()?;
         // A Contact from an earlier 3xx may still be queued.
         let waits = |contact: &String| before.iter().any(|asked| asked.moved.contains(contact));
@@ -238,7 +244,7 @@ impl Redirected {
         let gateways =
             (0..plan.gateways()).map(|place| format!("{}{}", plan.host_of(place), over(place)));
         let is_to_desk = |number: &u32| {
-            plan.desk().is_some() && is_desks(*number) && !plan.variety.is_emergency(*number)
+            plan.desk().is_some() && is_for_desk(*number) && !plan.variety.is_emergency(*number)
         };
         Redirected {
             effects,
@@ -248,8 +254,14 @@ impl Redirected {
                 .map(|call| call.number)
                 .filter(is_to_desk)
                 .collect(),
-            max_hops: plan.variety.redirects.map_or(0, |it| it.max_hops),
-            forwards: plan.variety.redirects.is_some_and(|it| it.forwards),
+            max_hops: plan
+                .variety
+                .redirects
+                .map_or(0, |redirects| redirects.max_hops),
+            forwards: plan
+                .variety
+                .redirects
+                .is_some_and(|redirects| redirects.forwards),
             gateways: gateways.collect(),
             calls: BTreeMap::new(),
             parties: BTreeMap::new(),
@@ -258,7 +270,7 @@ impl Redirected {
     }
 
     /// Observes a message from a peer.
-    fn is_told(&mut self, number: u32, message: &SipText<'_>, bytes: &[u8]) {
+    fn on_peer_message(&mut self, number: u32, message: &SipText<'_>, bytes: &[u8]) {
         let Some(chain) = self.calls.get_mut(&number) else {
             return;
         };
@@ -286,7 +298,7 @@ impl Redirected {
         }
     }
 
-    /// The exception that lets a call pass over the best Contact of a 3xx, if any.
+    /// The exception that lets a call skip the best Contact of a 3xx, if any.
     fn exception(&self, number: u32) -> Option<Exception> {
         let unresolved = self
             .effects
@@ -299,12 +311,18 @@ impl Redirected {
     }
 
     /// Checks a message from a node.
-    fn says(&mut self, number: u32, sent: &Sent<'_>, message: &SipText<'_>) -> Option<String> {
+    fn on_node_message(
+        &mut self,
+        number: u32,
+        sent: &Sent<'_>,
+        message: &SipText<'_>,
+    ) -> Option<String> {
         // Only the gateways of the plan have the redirect rules that this check knows.
         if self.to_desk.contains(&number) || sent.is_of_conversation() {
             return None;
         }
-        let (to, max_hops) = (sent.to.ip(), self.max_hops);
+        let to = sent.to.ip();
+        let max_hops = self.max_hops;
         let is_redirected = self
             .calls
             .get(&number)
@@ -348,7 +366,7 @@ impl Redirected {
                 let last = chain.asked.last_mut();
                 let last =
                     last.filter(|last| last.call_id == message.call_id && !last.moved.is_empty())?;
-                last.heard = true;
+                last.acknowledged = true;
                 None
             }
             (Start::Response(101..200), "INVITE") if is_caller(to) => {
@@ -374,10 +392,8 @@ impl Redirected {
                 .parties
                 .get(&record.id)
                 .map_or(0, |(attempts, _)| *attempts);
-            if let Some(tried) = record
-                .attempts
-                .last()
-                .filter(|_| record.attempts.len() > seen)
+            if record.attempts.len() > seen
+                && let Some(tried) = record.attempts.last()
             {
                 self.parties
                     .insert(record.id, (record.attempts.len(), tried.party.clone()));
@@ -417,7 +433,8 @@ impl Redirected {
                 None => true,
             };
             let lacks = redirect.forwarded && cdr.linked.is_none() && !has_forwarded_leg;
-            let (trunk, gateway) = (&cdr.trunk, &cdr.gateway);
+            let trunk = &cdr.trunk;
+            let gateway = &cdr.gateway;
             (trunk.as_ref() != Some(&owner) || !by || lacks).then(|| {
                 let lacks = if lacks {
                     ", and no trunk has forwarded it"
@@ -489,22 +506,19 @@ impl Invariant for Redirected {
             .number
             .filter(|number| !self.effects.is_forged(*number))?;
         if node == 0 {
-            self.is_told(number, &message, sent.bytes);
+            self.on_peer_message(number, &message, sent.bytes);
             return None;
         }
-        self.says(number, sent, &message)
+        self.on_node_message(number, sent, &message)
             .map(|found| format!("call #{number}: {found}"))
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         // Skip this until a call has been redirected.
-        let moved = view
-            .moved
-            .iter()
-            .filter(|_| self.has_moved)
-            .cloned()
-            .collect::<Vec<_>>();
-        moved.iter().find_map(|node| {
+        if !self.has_moved {
+            return None;
+        }
+        view.moved.iter().find_map(|node| {
             let own = super::in_shards(node);
             node.cluster().read(|state| self.of_state(state, &own))
         })
@@ -524,8 +538,11 @@ mod tests {
         let mut chain = Chain::default();
         assert_eq!(asks(&mut chain, "a", A, A), None);
         let asked = chain.asked.last_mut().expect("it was asked");
-        asked.moved = contacts.iter().map(|it| (*it).to_owned()).collect();
-        asked.heard = true;
+        asked.moved = contacts
+            .iter()
+            .map(|contact| (*contact).to_owned())
+            .collect();
+        asked.acknowledged = true;
         chain
     }
 
@@ -559,7 +576,7 @@ mod tests {
     }
 
     #[test]
-    fn i25_strangers_circles_and_long_chains_are_found() {
+    fn i25_untrusted_contacts_loops_and_long_chains_are_found() {
         for uri in [
             "sip:1@10.0.4.1",
             "sip:1@a.carrier1.sim.example",
@@ -593,7 +610,7 @@ mod tests {
     }
 
     #[test]
-    fn i25_what_the_server_prefers_is_asked_first() {
+    fn i25_the_preferred_contact_is_tried_first() {
         let mut chain = moved(&["sip:1@10.0.4.1", C, B]);
         assert!(asks(&mut chain, "b", B, A).is_some());
         assert_eq!(asks(&mut moved(&["sip:1@10.0.4.1", C, B]), "c", C, A), None);
@@ -605,7 +622,7 @@ mod tests {
     }
 
     #[test]
-    fn contacts_are_read_best_first_and_a_redirect_is_told_by_its_to() {
+    fn contacts_are_read_best_first_and_a_redirect_is_recognised_by_its_to() {
         let bytes = b"SIP/2.0 302 Moved\r\nContact: <sip:1@a;x=1>;q=0.3, <sip:1@b>;q=0.8, <sip:1@c>\r\n\r\n";
         assert_eq!(contacts(bytes), ["sip:1@c", "sip:1@b", "sip:1@a;x=1"]);
         let bytes = b"INVITE sip:1@b SIP/2.0\r\nTo: <sip:1@a>\r\n\r\n";

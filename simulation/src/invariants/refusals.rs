@@ -47,7 +47,8 @@ fn unreported(state: &State, scope: &Scope, is_far_apart: bool) -> u32 {
 }
 
 fn is_full(state: &State, lent: impl Fn(&Scope) -> u32) -> bool {
-    let (trunk, paid_legs) = (Scope::Trunk(trunk_name()), Scope::PaidLegs(trunk_name()));
+    let trunk = Scope::Trunk(trunk_name());
+    let paid_legs = Scope::PaidLegs(trunk_name());
     let mut scopes: Vec<&Scope> = state.slots().map(|(scope, ..)| scope).collect();
     // Slots come scope by scope.
     scopes.dedup_by(|a, b| std::ptr::eq(*a, *b));
@@ -136,12 +137,12 @@ impl Invariant for NoFalseRefusal {
             return None;
         };
         let number = message.number?;
-        let says = |words: &[u8]| {
+        let contains_words = |words: &[u8]| {
             sent.bytes
                 .windows(words.len())
                 .any(|window| window == words)
         };
-        if !says(LIMITED) && !says(PAID_LEGS) && !says(UNPAID) {
+        if !contains_words(LIMITED) && !contains_words(PAID_LEGS) && !contains_words(UNPAID) {
             return None;
         }
         self.effects.limit(number);
@@ -153,7 +154,7 @@ impl Invariant for NoFalseRefusal {
         let sender = |node: &&NodeHandle| node.cluster().node().0 == sent.life.node();
         // Skip a node that has not been checked since it started.
         sent.nodes.iter().find(sender)?;
-        let leapt = |node: &NodeHandle| {
+        let has_leapt = |node: &NodeHandle| {
             let before = self
                 .seen
                 .get(&node.cluster().node().0)
@@ -164,7 +165,7 @@ impl Invariant for NoFalseRefusal {
         let full_now = sent
             .nodes
             .iter()
-            .any(|node| leapt(node) || self.is_full(node));
+            .any(|node| has_leapt(node) || self.is_full(node));
         let asked = self.asked.get(&number).copied().unwrap_or(sent.at);
         let is_proven = self.seen_full.is_some_and(|full| full + RECENT > asked)
             || sent.nodes.iter().any(is_seen_full);

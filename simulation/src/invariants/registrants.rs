@@ -61,7 +61,7 @@ impl OneRegistrant {
         let Some(place) = account
             .series
             .iter()
-            .position(|it| it.call_id == message.call_id)
+            .position(|series| series.call_id == message.call_id)
         else {
             let series = Series {
                 call_id: message.call_id.to_owned(),
@@ -78,7 +78,7 @@ impl OneRegistrant {
             return account.storm(at);
         };
         if place + 1 < account.series.len() {
-            let newer = account.series.last().map_or(0, |it| it.node);
+            let newer = account.series.last().map_or(0, |series| series.node);
             return Some(format!(
                 "{user}: node {node} registers, and node {newer} has begun to"
             ));
@@ -100,7 +100,8 @@ impl OneRegistrant {
         series.is_at_first = source == series.first_source;
         series.may_have_wrong_password = false;
         let before = series.asked.last().copied().unwrap_or_default();
-        let (waited, least) = (at.since(before), least_wait(series.in_vain));
+        let waited = at.since(before);
+        let least = least_wait(series.in_vain);
         series.asked.push(at);
         series.in_vain += u32::from(!is_fallback);
         if waited < least && !is_fallback {
@@ -231,7 +232,7 @@ impl Registered {
         for (enrolment, account) in enrolments.iter().zip(1..) {
             let username = accounts::username(account);
             let bound = self.registrar.bound(&username, now);
-            let Some(enrolment) = enrolment.filter(|it| state.is_claimed(it)) else {
+            let Some(enrolment) = enrolment.filter(|enrolment| state.is_claimed(enrolment)) else {
                 return Some(format!("nobody registers {username}"));
             };
             if !bound.contains_key(&enrolment.contact) {
@@ -259,11 +260,13 @@ impl Registered {
             );
         }
         match enrolments.as_slice() {
-            [Some(first), Some(second)] if first.node == second.node && able(state) > 1 => {
+            [Some(first), Some(second)]
+                if first.node == second.node && eligible_nodes(state) > 1 =>
+            {
                 Some(format!(
                     "node {} registers both accounts, and {} nodes could",
                     first.node,
-                    able(state)
+                    eligible_nodes(state)
                 ))
             }
             _ => None,
@@ -282,7 +285,7 @@ fn floating_holders(state: &State) -> BTreeSet<call::NodeId> {
 }
 
 /// The number of nodes that could register an account.
-fn able(state: &State) -> usize {
+fn eligible_nodes(state: &State) -> usize {
     let floating = floating_holders(state);
     if !floating.is_empty() {
         return floating.len();
@@ -304,10 +307,12 @@ impl Invariant for Registered {
             return None;
         }
         let ready: Vec<&NodeHandle> = view.nodes.iter().filter(|node| node.is_ready()).collect();
-        let majority = ready.len() * 2 > view.up.len();
+        let has_majority = ready.len() * 2 > view.up.len();
+        if !has_majority {
+            return None;
+        }
         let lacks = ready
-            .first()
-            .filter(|_| majority)?
+            .first()?
             .cluster()
             .read(|state| self.lacks(view.at, state));
         let Some(lacks) = lacks else {
@@ -335,7 +340,8 @@ mod tests {
     const SOURCE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
     fn message(call_id: &str, cseq: u32) -> SipText<'_> {
-        let (start, cseq) = (Start::Request("REGISTER"), (cseq, "REGISTER"));
+        let start = Start::Request("REGISTER");
+        let cseq = (cseq, "REGISTER");
         SipText {
             start,
             call_id,

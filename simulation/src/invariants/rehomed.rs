@@ -41,7 +41,7 @@ pub struct Rehomed {
     /// Calls whose callers were sent a 2xx.
     answered: BTreeSet<u32>,
     /// When the caller, and the callee, of a call last got a re-INVITE from a node.
-    told: BTreeMap<u32, [Option<Instant>; 2]>,
+    reinvited: BTreeMap<u32, [Option<Instant>; 2]>,
     /// The node that sends from each machine: the original one, or its latest replacement.
     owners: BTreeMap<u64, u64>,
 }
@@ -60,12 +60,11 @@ impl Rehomed {
             .filter_map(|call| Some((call.number, node_at(call.to)?)))
             .collect();
         let forbid = [variety.trunk_forbids, variety.gateways_forbid];
-        let (homes, told, owners) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let homes = BTreeMap::new();
         let watches = variety.homes != Homes::Floating;
-        let (answered, known, back) = (BTreeSet::new(), BTreeMap::new(), BTreeSet::new());
         Rehomed {
-            known,
-            back,
+            known: BTreeMap::new(),
+            back: BTreeSet::new(),
             effects,
             nodes,
             calm: plan.calm,
@@ -74,9 +73,9 @@ impl Rehomed {
             watches,
             homes,
             called,
-            answered,
-            told,
-            owners,
+            answered: BTreeSet::new(),
+            reinvited: BTreeMap::new(),
+            owners: BTreeMap::new(),
         }
     }
 
@@ -108,14 +107,17 @@ impl Rehomed {
     }
 
     /// Whether an end, caller or callee, is overdue for the re-INVITE after an adoption.
-    fn is_untold(&self, number: u32, adoption: &Adoption, side: usize) -> bool {
-        let told = self.told.get(&number).and_then(|told| told[side]);
+    fn lacks_reinvite(&self, number: u32, adoption: &Adoption, side: usize) -> bool {
+        let reinvited = self
+            .reinvited
+            .get(&number)
+            .and_then(|reinvited| reinvited[side]);
         // An adoption is seen at the next look.
-        let told = told.is_some_and(|told| told + LOOK >= adoption.at);
-        !told && !self.forbid[side]
+        let reinvited = reinvited.is_some_and(|reinvited| reinvited + LOOK >= adoption.at);
+        !reinvited && !self.forbid[side]
     }
 
-    fn untold(&self, at: Instant, state: &State) -> Option<String> {
+    fn missing_reinvite(&self, at: Instant, state: &State) -> Option<String> {
         if at.since(self.calm) < SETTLES {
             return None;
         }
@@ -124,11 +126,11 @@ impl Rehomed {
             let adoption = self
                 .effects
                 .adoption(number)
-                .filter(|it| it.answered && at.since(it.at) > SETTLES)?;
+                .filter(|adoption| adoption.answered && at.since(adoption.at) > SETTLES)?;
             if self.back.contains(&number) {
                 return None;
             }
-            let side = (0..2).find(|side| self.is_untold(number, &adoption, *side))?;
+            let side = (0..2).find(|side| self.lacks_reinvite(number, &adoption, *side))?;
             if self.effects.excuses(number, self.effects.harm_to(number)) {
                 return None;
             }
@@ -166,7 +168,8 @@ impl Invariant for Rehomed {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let (node, from) = (sent.life.node(), sent.from.ip());
+        let node = sent.life.node();
+        let from = sent.from.ip();
         if let Some(machine) = node_at(from) {
             let owner = self.owners.entry(machine).or_insert(machine);
             // Only a newer node may stand in for another, which is then gone for good.
@@ -175,7 +178,10 @@ impl Invariant for Rehomed {
             }
             *owner = node;
         }
-        let message = sent.message.filter(|_| node != 0)?;
+        if node == 0 {
+            return None;
+        }
+        let message = sent.message?;
         let number = message.number?;
         if is_caller(sent.to.ip())
             && message
@@ -206,7 +212,7 @@ impl Invariant for Rehomed {
             (_, true) => 1,
             _ => return None,
         };
-        self.told.entry(number).or_default()[side] = Some(sent.at);
+        self.reinvited.entry(number).or_default()[side] = Some(sent.at);
         self.known.remove(&number);
         self.back.remove(&number);
         let named = contact(sent.bytes);
@@ -221,15 +227,17 @@ impl Invariant for Rehomed {
                 kept.extend(
                     state
                         .calls()
-                        .filter(|it| !self.homes.contains_key(&it.id))
+                        .filter(|record| !self.homes.contains_key(&record.id))
                         .cloned(),
                 )
             });
             node.cluster().read(|state| {
-                self.homes.extend(
-                    kept.iter()
-                        .map(|it| (it.id, (it.home, owner(state, it.home), number_of(it)))),
-                )
+                self.homes.extend(kept.iter().map(|record| {
+                    (
+                        record.id,
+                        (record.home, owner(state, record.home), number_of(record)),
+                    )
+                }))
             });
         }
 
@@ -244,9 +252,11 @@ impl Invariant for Rehomed {
             let here = view.nodes.iter().find(|node| serves(node, *machine));
             here.is_some_and(|node| node.is_ready() && view.up.contains(&node.cluster().node().0))
         };
-        (1..=self.nodes)
-            .filter(|id| !takes(id))
-            .for_each(|id| self.effects.takes_none(id, view.at));
+        for id in 1..=self.nodes {
+            if !takes(&id) {
+                self.effects.takes_none(id, view.at);
+            }
+        }
         if !self.watches {
             return None;
         }
@@ -260,7 +270,7 @@ impl Invariant for Rehomed {
         self.newest = applied(&newest);
         newest.cluster().read(|state| {
             self.find_adopted(view.at, state);
-            self.untold(view.at, state)
+            self.missing_reinvite(view.at, state)
         })
     }
 }

@@ -183,7 +183,8 @@ mod tests {
 
     #[test]
     fn i12_a_second_answer_of_one_callee_is_a_dialog_of_its_own() {
-        let (mut sequence, peer) = (Sequence::new(Arc::default()), IpAddr::from([10, 0, 2, 1]));
+        let mut sequence = Sequence::new(Arc::default());
+        let peer = IpAddr::from([10, 0, 2, 1]);
         sequence.answered.insert(
             ("c".to_owned(), peer),
             vec!["first".to_owned(), "second".to_owned()],

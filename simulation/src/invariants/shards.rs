@@ -26,14 +26,15 @@ pub struct WithinGrant {
 
 /// Checks a shard's permits against its grant, if neither replica has read more than the other has written.
 fn unlent(main: &State, id: ShardId, copy: &ShardState, scope: &Scope) -> Option<String> {
-    let shard = main.shards().get(id).filter(|it| it.lost_at.is_none())?;
+    let shard = main
+        .shards()
+        .get(id)
+        .filter(|shard| shard.lost_at.is_none())?;
     let orders = shard.orders(u64::MAX);
     let unread = copy.events(orders.read);
-    let is_spent = |events: &&ShardEvent| matches!(events, ShardEvent::Admitted(it) | ShardEvent::AdmittedFree(it) if it.summary.caller.scope() == *scope);
-    let (has, lent) = (
-        copy.tokens(scope) + unread.messages.iter().filter(is_spent).count() as u32,
-        shard.lent(scope),
-    );
+    let is_spent = |events: &&ShardEvent| matches!(events, ShardEvent::Admitted(admitted) | ShardEvent::AdmittedFree(admitted) if admitted.summary.caller.scope() == *scope);
+    let has = copy.tokens(scope) + unread.messages.iter().filter(is_spent).count() as u32;
+    let lent = shard.lent(scope);
     (unread.after == orders.read && unread.read <= orders.after && has > lent).then(|| {
         format!(
             "shard {id} has or has spent {has} tokens of {}, and {lent} are lent",
@@ -43,7 +44,7 @@ fn unlent(main: &State, id: ShardId, copy: &ShardState, scope: &Scope) -> Option
 }
 
 fn is_beyond(state: &State, scope: &Scope) -> bool {
-    let helped = state.calls().filter(|it| it.admit.emergency).count() as u32;
+    let helped = state.calls().filter(|call| call.admit.emergency).count() as u32;
     let taken = state.usage(scope).concurrent.saturating_sub(helped) + state.shards().lent(scope);
     state
         .resources()
@@ -57,9 +58,11 @@ impl Invariant for WithinGrant {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let (scope, mut found) = (Scope::Trunk(trunk_name()), None);
+        let scope = Scope::Trunk(trunk_name());
+        let mut found = None;
         for node in view.moved {
-            let (cluster, id) = (node.cluster(), node.cluster().node());
+            let cluster = node.cluster();
+            let id = node.cluster().node();
             cluster.shards().read(|shard, _, copy| {
                 found = found
                     .take()
@@ -125,7 +128,8 @@ impl Invariant for EqualShards {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let (mut found, mut fresh) = (None, Vec::new());
+        let mut found = None;
+        let mut fresh = Vec::new();
         for node in view.moved.iter().map(node::NodeHandle::cluster) {
             node.shards().read(|id, (index, _), copy| {
                 let (first, compared) = self.seen.entry((id, index)).or_insert_with(|| {
@@ -149,7 +153,8 @@ impl Invariant for EqualShards {
             .into_iter()
             .filter(|(_, index)| *index > 0 && !self.disks_forget)
         {
-            let size = newest.read(|state| state.shards().get(id).map(|it| it.replicas.len()));
+            let size =
+                newest.read(|state| state.shards().get(id).map(|shard| shard.replicas.len()));
             if size.is_some_and(|size| disks_without(view, id, index) * 2 > size) {
                 found = Some(format!(
                     "entry {index} of shard {id} is applied, and most disks don't have it"
@@ -163,9 +168,9 @@ impl Invariant for EqualShards {
     fn end(&mut self, view: &View<'_>) -> Option<String> {
         let mut left = None;
         for node in view.nodes {
-            node.cluster()
-                .shards()
-                .read(|id, _, copy| left = left.or(copy.calls().next().map(|it| (id, it.id))));
+            node.cluster().shards().read(|id, _, copy| {
+                left = left.or(copy.calls().next().map(|record| (id, record.id)))
+            });
         }
         left.map(|(shard, call)| format!("shard {shard} keeps call {call} when all have ended"))
     }

@@ -29,7 +29,8 @@ fn wrong(state: &State) -> Option<String> {
         held.entry(scope).or_default().insert((call, side));
     }
     for (scope, held) in &held {
-        let (held, counted) = (held.len(), state.usage(scope).concurrent);
+        let held = held.len();
+        let counted = state.usage(scope).concurrent;
         if counted as usize != held {
             return Some(format!(
                 "{} counts {counted} and holds {held}",

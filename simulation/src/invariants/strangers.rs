@@ -5,9 +5,9 @@ use crate::accounts::{self, STRANGERS_NUMBER};
 
 /// I-36 on the wire and in the state. That no deadline and no task is left is asked when all is over (`scenario.rs`).
 #[derive(Debug, Default)]
-pub struct DeafToStrangers;
+pub struct UnknownSourcesIgnored;
 
-impl Invariant for DeafToStrangers {
+impl Invariant for UnknownSourcesIgnored {
     fn clause(&self) -> &'static str {
         "I-36 a stranger hears nothing and leaves nothing"
     }
@@ -24,7 +24,7 @@ impl Invariant for DeafToStrangers {
                     let facts = &call.admit.facts;
                     [&*facts.from, &*facts.to]
                         .iter()
-                        .any(|it| it.contains(STRANGERS_NUMBER))
+                        .any(|party| party.contains(STRANGERS_NUMBER))
                 })
             });
             admitted.then(|| {

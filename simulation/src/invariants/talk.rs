@@ -10,14 +10,14 @@ use super::{Exception, Oracle};
 use crate::fault::{Effects, Kind, Who};
 use crate::peers::{End, PeerState};
 use crate::plan::{Plan, is_caller};
-use crate::talk::{Air, RtpReception};
+use crate::talk::{RtpNetwork, RtpReception};
 
-const HEARD: &str = "liveness: surviving calls talk both ways";
+const BOTH_WAYS: &str = "liveness: surviving calls talk both ways";
 const CROSSED: &str = "I-37 media goes to the other end of the call alone";
 const BRIEF: &str = "I-8 a takeover is a short silence";
 
 /// Whether the call was adopted and the far end forbids re-INVITEs, so that its RTP is lost.
-fn is_deaf(plan: &Plan, number: u32, peer: SocketAddr, effects: &Effects) -> bool {
+fn is_rtp_lost(plan: &Plan, number: u32, peer: SocketAddr, effects: &Effects) -> bool {
     let far = if is_caller(peer.ip()) {
         plan.variety.gateways_forbid
     } else {
@@ -27,26 +27,26 @@ fn is_deaf(plan: &Plan, number: u32, peer: SocketAddr, effects: &Effects) -> boo
 }
 
 /// Checks, after recovery, that every end of an established call has recently received RTP from the other.
-pub fn all_hear(
+pub fn check_all_receive(
     oracle: &Oracle,
     at: Instant,
-    air: &Air,
+    rtp_network: &RtpNetwork,
     peer_state: &PeerState,
     effects: &Effects,
     plan: &Plan,
 ) {
     let both = peer_state.both_talk();
 
-    for ((number, end), hearing) in &air.heard().ends {
+    for ((number, end), reception) in &rtp_network.received().ends {
         let exception = || exception_for_silence(*number, *end, peer_state, effects, plan);
-        let silent = hearing.silent(at);
+        let silent = reception.silent(at);
         if both.contains(number)
-            && silent > hearing.every * 2
+            && silent > reception.every * 2
             && !effects.excuses(*number, exception())
         {
             oracle.found(
                 at,
-                HEARD,
+                BOTH_WAYS,
                 format!(
                     "call #{number}: {end} has heard nothing for {} ms",
                     silent.as_millis()
@@ -67,7 +67,7 @@ fn exception_for_silence(
     if effects.is_forged(number) {
         return Some(Exception::CorruptedMessage);
     }
-    if is_deaf(plan, number, end, effects) {
+    if is_rtp_lost(plan, number, end, effects) {
         return Some(Exception::ReinviteForbidden);
     }
     // The re-INVITE with the new home may have gone into a connection that the peer had lost; over TCP it is not
@@ -78,7 +78,7 @@ fn exception_for_silence(
             .iter()
             .any(|fault| fault.kind == Kind::NatRebinding && fault.who == Who::Peer(caller))
     };
-    let is_unreachable = effects.is_unheard(number)
+    let is_unreachable = effects.was_silently_lost(number)
         || plan
             .calls
             .iter()
@@ -86,10 +86,10 @@ fn exception_for_silence(
     if effects.adoption(number).is_some() && is_unreachable {
         return Some(Exception::FixedHomeLost);
     }
-    let stories = peer_state.stories.borrow();
-    let story = stories.calls.get(&number)?;
+    let histories = peer_state.histories.borrow();
+    let history = histories.calls.get(&number)?;
     // The BYE to a callee that answered too late is not on record: lost on the way, it is not repeated by a successor.
-    if story
+    if history
         .callees
         .iter()
         .filter(|callee| callee.answered.is_some())
@@ -104,40 +104,46 @@ fn exception_for_silence(
         end.answered
             .is_some_and(|at| effects.lacked_quorum(end.began, at))
     };
-    if plan.variety.manners.has(Manner::PlainAnswer) && story.callees.iter().any(was_missed) {
+    if plan.variety.manners.has(Manner::PlainAnswer) && history.callees.iter().any(was_missed) {
         return Some(Exception::AudioGap);
     }
-    super::left::is_on_its_own_word(number, story, effects, plan)
+    super::one_sided_calls::may_be_uncommitted(number, history, effects, plan)
         .then_some(Exception::EmergencyWithoutMajority)
 }
 
 /// Whether the audio that an end receives is not judged. If so, the exception is counted.
 pub(super) fn is_skipped(plan: &Plan, number: u32, end: SocketAddr, effects: &Effects) -> bool {
-    let forbidden = is_deaf(plan, number, end, effects).then_some(Exception::ReinviteForbidden);
+    let forbidden = is_rtp_lost(plan, number, end, effects).then_some(Exception::ReinviteForbidden);
     effects.excuses(number, effects.harm_to(number).or(forbidden))
 }
 
 /// Whether a gap in a call's audio is too long. One that is longer than a takeover and has no bound is an exception.
 pub(super) fn is_too_long(
     number: u32,
-    hearing: &RtpReception,
+    reception: &RtpReception,
     gap: (Instant, Instant),
     effects: &Effects,
     plan: &Plan,
 ) -> bool {
     let length = gap.1.since(gap.0).saturating_sub(effects.delay(number));
-    if let Some(bound) = bound(hearing, gap, plan) {
+    if let Some(bound) = bound(reception, gap, plan) {
         return length > bound;
     }
-    if length > hearing.every * 2 + TAKEOVER {
+    if length > reception.every * 2 + TAKEOVER {
         effects.except(number, Exception::AudioGap);
     }
     false
 }
 
 /// Checks the RTP that all ends received, at the end of the run.
-pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &Plan) {
-    let heard = air.heard();
+pub fn judge(
+    oracle: &Oracle,
+    at: Instant,
+    rtp_network: &RtpNetwork,
+    effects: &Effects,
+    plan: &Plan,
+) {
+    let received = rtp_network.received();
     let corrupts = |at: Instant| {
         let mut corruptions = plan
             .faults
@@ -145,7 +151,7 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
             .filter(|fault| fault.kind == Kind::Corruption);
         corruptions.any(|fault| fault.from <= at && at < fault.until + AFTER)
     };
-    let mut strange = heard.strange.iter();
+    let mut strange = received.strange.iter();
     let strange = strange.find(|(at, number, _)| {
         !effects.is_forged(*number)
             && !effects.excuses(
@@ -156,18 +162,19 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
     if let Some((_, _, said)) = strange {
         oracle.found(at, CROSSED, said.clone());
     }
-    for ((number, end), hearing) in &heard.ends {
+    for ((number, end), reception) in &received.ends {
         if is_skipped(plan, *number, *end, effects) {
             continue;
         }
         // With a late offer or hold, an end expects RTP before the other sends; I-42 considers both ends.
-        let mut gaps = hearing
-            .gaps
-            .iter()
-            .filter(|_| plan.variety.manners.is_empty());
-        let long = gaps.find(|gap| is_too_long(*number, hearing, **gap, effects, plan));
+        if !plan.variety.manners.is_empty() {
+            continue;
+        }
+        let mut gaps = reception.gaps.iter();
+        let long = gaps.find(|gap| is_too_long(*number, reception, **gap, effects, plan));
         if let Some((from, until)) = long {
-            let (from, ms) = (from.as_nanos() / 1_000_000, until.since(*from).as_millis());
+            let ms = until.since(*from).as_millis();
+            let from = from.as_nanos() / 1_000_000;
             oracle.found(
                 at,
                 BRIEF,
@@ -179,7 +186,7 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
 
 /// The longest RTP gap allowed for an end; `None` if the faults at that time exceed one node's death.
 fn bound(
-    hearing: &RtpReception,
+    reception: &RtpReception,
     (from, until): (Instant, Instant),
     plan: &Plan,
 ) -> Option<Duration> {
@@ -207,7 +214,7 @@ fn bound(
         }
     }
     let rests = [MOVE, TAKEOVER].get(deaths)?;
-    Some(hearing.every * 2 + *rests)
+    Some(reception.every * 2 + *rests)
 }
 
 /// Until what a fault has left behind is gone.

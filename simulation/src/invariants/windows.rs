@@ -67,7 +67,9 @@ impl CountedOnce {
     fn read(&mut self, node: &NodeHandle) {
         for (number, cdr) in unseen_cdrs(node, |number| self.seen.contains(&number)) {
             let text = |field: &str| cdr[field].as_str().unwrap_or_default();
-            let has_tried = cdr["attempts"].as_array().is_some_and(|it| !it.is_empty());
+            let has_tried = cdr["attempts"]
+                .as_array()
+                .is_some_and(|attempts| !attempts.is_empty());
             self.count(
                 number,
                 (text("trunk"), text("to"), text("reason")),
@@ -86,8 +88,8 @@ impl CountedOnce {
     ) {
         self.seen.insert(number);
         // A redirect forwards an emergency call to a longer number, which is an ordinary one.
-        let is_emergency =
-            !is_linked && number_in(to.as_bytes()).is_some_and(|it| self.variety.is_emergency(it));
+        let is_emergency = !is_linked
+            && number_in(to.as_bytes()).is_some_and(|number| self.variety.is_emergency(number));
         // The attempts of a call that was lost with its shard are unknown.
         if (has_tried || reason.ends_with("lost with most of its nodes"))
             && !is_emergency
@@ -117,7 +119,10 @@ fn compare(ended: &BTreeSet<u64>, counted: u32, live: usize) -> Option<String> {
 
 /// Whether a trunk has forwarded a call.
 fn is_forwarded(record: &CallRecord) -> bool {
-    record.attempts.iter().any(|it| it.forwarded.is_some())
+    record
+        .attempts
+        .iter()
+        .any(|attempt| attempt.forwarded.is_some())
 }
 
 impl Invariant for CountedOnce {
@@ -126,15 +131,17 @@ impl Invariant for CountedOnce {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved
-            .iter()
-            .for_each(|node| node.cluster().read(|state| self.see(state)));
+        for node in view.moved {
+            node.cluster().read(|state| self.see(state));
+        }
         None
     }
 
     fn end(&mut self, view: &View<'_>) -> Option<String> {
         self.look(view);
-        view.nodes.iter().for_each(|node| self.read(node));
+        for node in view.nodes {
+            self.read(node);
+        }
         let day = |state: &State, trunk| state.usage(&Scope::Trunk(trunk)).day;
         view.nodes.iter().find_map(|node| {
             node.cluster().read(|state| {

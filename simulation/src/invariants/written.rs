@@ -19,10 +19,8 @@ impl Invariant for CdrsWritten {
     fn end(&mut self, view: &View<'_>) -> Option<String> {
         let mut copies: BTreeMap<u64, usize> = BTreeMap::new();
         for node in view.nodes {
-            let (id, written) = (
-                node.cluster().node(),
-                node.cluster().cdrs(&CdrFilter::default()),
-            );
+            let id = node.cluster().node();
+            let written = node.cluster().cdrs(&CdrFilter::default());
             let written = match written {
                 Ok(written) => written,
                 Err(error) => return Some(format!("node {id}: {error}")),

@@ -165,7 +165,7 @@ fn read_cut(cut: &mut Cut, option: &str, value: &str) -> Option<()> {
             )
         }
         "--shard-size" => {
-            cut.shard_size = Some(value.parse().ok().filter(|it| [0, 3, 5].contains(it))?)
+            cut.shard_size = Some(value.parse().ok().filter(|size| [0, 3, 5].contains(size))?)
         }
         "--calls" => cut.calls = Some(value.parse().ok()?),
         _ => return None,
@@ -205,16 +205,16 @@ pub fn cut_options(cut: &Cut) -> Vec<String> {
         |name: &str, value: Option<String>| value.map(|value| vec![name.to_owned(), value]);
     let options = [
         option("--plan", cut.stored.as_ref().map(|(name, _)| name.clone())),
-        option("--only", cut.only.map(|it| it.to_string())),
-        option("--manner", cut.manner.map(|it| it.to_string())),
+        option("--only", cut.only.map(|kind| kind.to_string())),
+        option("--manner", cut.manner.map(|manner| manner.to_string())),
         cut.conversations
             .then(|| vec!["--conversations".to_owned()]),
         option("--faults", cut.faults.as_ref().map(write_indexes)),
         option("--parts", cut.parts.as_ref().map(write_indexes)),
-        option("--nodes", cut.nodes.map(|it| it.to_string())),
-        option("--shard-size", cut.shard_size.map(|it| it.to_string())),
+        option("--nodes", cut.nodes.map(|nodes| nodes.to_string())),
+        option("--shard-size", cut.shard_size.map(|size| size.to_string())),
         cut.busy.then(|| vec!["--busy".to_owned()]),
-        option("--calls", cut.calls.map(|it| it.to_string())),
+        option("--calls", cut.calls.map(|calls| calls.to_string())),
         option("--plant", machine::museum::chosen().map(str::to_owned)),
     ];
     options.into_iter().flatten().flatten().collect()
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_words_are_refused() {
+    fn invalid_arguments_are_refused() {
         for line in [
             "--seed",
             "--seed x",

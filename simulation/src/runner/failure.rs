@@ -14,10 +14,8 @@ pub fn of(seed: u64, plan: &Plan, run: &Run, cut: &Cut) -> String {
     let mut text = String::new();
     // Writing into a String can't fail.
     if let Some(first) = run.violations.first() {
-        let (ms, us) = (
-            first.at.as_nanos() / 1_000_000,
-            first.at.as_nanos() / 1_000 % 1_000,
-        );
+        let ms = first.at.as_nanos() / 1_000_000;
+        let us = first.at.as_nanos() / 1_000 % 1_000;
         let _ = writeln!(
             text,
             "seed {seed} fails at step {}, after {ms}.{us:03} ms",
@@ -52,7 +50,7 @@ mod tests {
     use crate::invariants::Violation;
 
     #[test]
-    fn a_failure_says_seed_step_invariant_ladder_and_the_line_that_replays_it() {
+    fn a_failure_shows_seed_step_invariant_ladder_and_replay_command() {
         let cut = Cut {
             faults: Some([].into()),
             calls: Some(4),
@@ -74,8 +72,8 @@ mod tests {
             violations: vec![violation],
             figures: Default::default(),
         };
-        let said = of(42, &plan, &run, &cut);
-        let lines: Vec<&str> = said.lines().map(str::trim_start).collect();
+        let output = of(42, &plan, &run, &cut);
+        let lines: Vec<&str> = output.lines().map(str::trim_start).collect();
         assert_eq!(
             lines[..3],
             [

@@ -78,8 +78,12 @@ impl Line<'_> {
         let mut words = line.split_whitespace();
         let at = words.next()?.parse().ok()?;
         let (what, node) = words.next()?.split_once('@')?;
-        let (from, _, to) = (words.next()?, words.next()?, words.next()?);
-        let (_, digest, call) = (words.next()?, words.next()?, words.next()?);
+        let from = words.next()?;
+        let _arrow = words.next()?;
+        let to = words.next()?;
+        let _length = words.next()?;
+        let digest = words.next()?;
+        let call = words.next()?;
         let first = words.collect::<Vec<_>>().join(" ");
         Some(Line {
             at,
@@ -106,7 +110,8 @@ impl Ladder {
 
     /// The ladder of a call, or of none.
     pub fn of_call(trace: &str, call: Option<&str>) -> Ladder {
-        let (mut ladder, mut flying) = (Ladder { rungs: Vec::new() }, Flying::new());
+        let mut ladder = Ladder { rungs: Vec::new() };
+        let mut flying = Flying::new();
         for line in trace.lines() {
             match Line::read(line) {
                 Some(line) if Some(line.call) == call => ladder.message(&line, &mut flying),
@@ -119,7 +124,7 @@ impl Ladder {
 
     /// The ladder of the first call for which more than one node has sent messages; else of the first call.
     pub fn of_takeover(trace: &str) -> Ladder {
-        let mut speakers: BTreeMap<u32, BTreeSet<u64>> = BTreeMap::new();
+        let mut senders: BTreeMap<u32, BTreeSet<u64>> = BTreeMap::new();
         for line in trace
             .lines()
             .filter_map(Line::read)
@@ -130,16 +135,16 @@ impl Ladder {
                 .strip_prefix('#')
                 .and_then(|call| call.parse().ok())
             {
-                speakers
+                senders
                     .entry(call)
                     .or_default()
                     .extend(Some(line.node).filter(|node| *node > 0));
             }
         }
-        let call = speakers
+        let call = senders
             .iter()
             .find(|(_, nodes)| nodes.len() > 1)
-            .or(speakers.first_key_value());
+            .or(senders.first_key_value());
         Ladder::of_call(trace, call.map(|(call, _)| format!("#{call}")).as_deref())
     }
 
@@ -210,7 +215,10 @@ impl Ladder {
         };
         match how {
             "got" => message.arrived = Some((line.at, line.node)),
-            "void" => (message.arrived, message.fate) = (Some((line.at, 0)), Fate::Unheard),
+            "void" => {
+                message.arrived = Some((line.at, 0));
+                message.fate = Fate::Unheard;
+            }
             _ => message.fate = Fate::Lost,
         }
     }
@@ -310,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ladder_of_a_takeover_is_of_a_call_that_two_nodes_have_spoken_for() {
+    fn the_ladder_of_a_takeover_is_of_a_call_that_two_nodes_have_served() {
         let trace = TRACE.replace("#4", "#2").replace("put@2", "put@1")
             + "9000000 put@2 10.0.9.1:5060 > 10.0.1.1:5060 90 1123456789abcdef #3 SIP/2.0 200 OK\n";
         assert!(Ladder::of_takeover(&trace).text().contains("200 OK"));

@@ -127,7 +127,7 @@ fn save(plan: Plan, arguments: &Arguments) -> Result<(), ExitCode> {
     };
     let planted = machine::museum::chosen().and_then(machine::museum::named);
     let (about, plant) = planted
-        .map(|it| (it.what.to_owned(), it.name.to_owned()))
+        .map(|bug| (bug.what.to_owned(), bug.name.to_owned()))
         .unzip();
     let stored = Stored {
         about: about.unwrap_or_default(),
@@ -146,7 +146,7 @@ fn run(seed: u64, arguments: &Arguments) -> ExitCode {
     {
         return usage();
     }
-    museum::watch_over();
+    museum::limit_cpu_time();
     let plan = Plan::of(seed, &arguments.cut);
     interpose(plan.seed);
     let run = Run::of(&plan, arguments.needs_trace());

@@ -115,7 +115,7 @@ pub fn plant(name: Option<&str>) -> Result<(), ExitCode> {
 }
 
 /// A mutant may make a run loop for ever: a run that uses too much CPU time is ended and counts as a failure.
-pub(super) fn watch_over() {
+pub(super) fn limit_cpu_time() {
     std::thread::spawn(|| {
         while sweep::cpu_seconds() < RUN_CPU_S_MAX {
             std::thread::sleep(std::time::Duration::from_millis(500));
@@ -264,7 +264,8 @@ fn one(
         &["--plant".to_owned(), search.plant.name.to_owned()],
     ]
     .concat();
-    let (before, mut running) = (sweep::cpu_seconds(), Vec::new());
+    let before = sweep::cpu_seconds();
+    let mut running = Vec::new();
     let (mut seeds, mut caught): (u64, Option<Catch>) = (0, None);
     while caught.is_none() && seeds < arguments.seeds_max && !is_out_of_time() {
         while let Some(seed) = left.next_if(|_| running.len() < arguments.jobs) {
@@ -273,7 +274,7 @@ fn one(
         // In the order of seeds, so that the answer does not depend on how many run at once.
         let ran = sweep::finish(running.remove(0));
         seeds += 1;
-        caught = (!ran.good && is_innocent_without(search, &ran)?).then(|| Catch {
+        caught = (!ran.good && passes_without_mutant(search, &ran)?).then(|| Catch {
             seed: ran.seed,
             clause: clause(&ran),
         });
@@ -281,7 +282,9 @@ fn one(
             eprint!("\r{}: {seeds} seeds \r", search.name);
         }
     }
-    running.into_iter().for_each(sweep::end);
+    for child in running {
+        sweep::end(child);
+    }
     let is_cut_off = caught.is_none() && seeds < arguments.seeds_max;
     Ok(Hunt {
         caught,
@@ -292,7 +295,7 @@ fn one(
 }
 
 /// Whether a failing seed passes without the mutant; otherwise it has caught another bug.
-fn is_innocent_without(search: &Search, ran: &Ran) -> Result<bool, ExitCode> {
+fn passes_without_mutant(search: &Search, ran: &Ran) -> Result<bool, ExitCode> {
     let good = sweep::finish(sweep::start(ran.seed, &search.options)?).good;
     if !good {
         eprintln!(
@@ -307,7 +310,7 @@ fn is_innocent_without(search: &Search, ran: &Ran) -> Result<bool, ExitCode> {
 /// The invariant of the first violation.
 fn clause(ran: &Ran) -> String {
     let first = ran
-        .said
+        .stdout
         .lines()
         .find_map(|line| line.strip_prefix("VIOLATION "));
     let mut words = first.unwrap_or_default().split(": ").skip(1);
@@ -329,18 +332,18 @@ const RUN_CPU_S_MAX: f64 = 120.0;
 mod tests {
     use super::*;
 
-    fn ran(said: &str) -> Ran {
+    fn ran(stdout: &str) -> Ran {
         Ran {
             seed: 3,
-            said: said.to_owned(),
+            stdout: stdout.to_owned(),
             good: false,
         }
     }
 
     #[test]
     fn a_catch_is_named_by_the_invariant_that_saw_it_first() {
-        let said = "seed 3 trace 00 placed 4\nVIOLATION 4000.000 ms: I-9 nothing early: node 1: #3\nVIOLATION 5.0 ms: I-1 x: y\nbad\n";
-        assert_eq!(clause(&ran(said)), "I-9 nothing early");
+        let stdout = "seed 3 trace 00 placed 4\nVIOLATION 4000.000 ms: I-9 nothing early: node 1: #3\nVIOLATION 5.0 ms: I-1 x: y\nbad\n";
+        assert_eq!(clause(&ran(stdout)), "I-9 nothing early");
         assert_eq!(clause(&ran("")), ENDS);
     }
 
@@ -367,7 +370,7 @@ mod tests {
         let searches = |plans: &[(String, Stored)]| -> Vec<(String, u64)> {
             Search::of(&BUG, plans)
                 .iter()
-                .map(|it| (it.options.join(" "), it.first_seed))
+                .map(|search| (search.options.join(" "), search.first_seed))
                 .collect()
         };
         assert_eq!(
@@ -405,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_catches_stands_out() {
+    fn an_uncaught_bug_is_marked() {
         let hunt = Hunt {
             caught: None,
             is_cut_off: false,

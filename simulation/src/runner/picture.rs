@@ -93,9 +93,9 @@ impl Picture {
         for rung in shown {
             if let What::Message(message) = &rung.what {
                 let (from, to) = message.ends();
-                from.into_iter()
-                    .chain(to)
-                    .for_each(|who| _ = lines.insert(who, 0));
+                for who in from.into_iter().chain(to) {
+                    lines.insert(who, 0);
+                }
             }
         }
         for (place, x) in (0..).zip(lines.values_mut()) {
@@ -125,12 +125,13 @@ impl Picture {
         let passed = at.saturating_sub(self.last);
         self.last = at;
         if passed >= PAUSE_NS {
-            let (y, right) = (self.y + ROW, self.right());
-            let said = format!("{:.1} s later", passed as f64 / 1e9);
+            let y = self.y + ROW;
+            let right = self.right();
+            let caption = format!("{:.1} s later", passed as f64 / 1e9);
             // Writing into a String can't fail.
             let _ = write!(
                 self.body,
-                "<path class='pause' d='M{} {y}H{right}'/><text class='note' x='{}' y='{}'>{said}</text>",
+                "<path class='pause' d='M{} {y}H{right}'/><text class='note' x='{}' y='{}'>{caption}</text>",
                 LEFT - 40,
                 right + 8,
                 y + 4
@@ -219,7 +220,7 @@ impl Picture {
 
     fn death(&mut self, node: u64, x: i32) {
         let y = self.y;
-        self.lived(node, x, y);
+        self.draw_lifeline(node, x, y);
         let _ = write!(
             self.body,
             "<path class='death' d='M{} {}l16 16m0-16l-16 16'/><text class='dead' x='{}' y='{}'>node {node} is killed</text>",
@@ -241,8 +242,8 @@ impl Picture {
         );
     }
 
-    /// A node lived until here.
-    fn lived(&mut self, node: u64, x: i32, until: i32) {
+    /// Draws a node's lifeline down to `until`.
+    fn draw_lifeline(&mut self, node: u64, x: i32, until: i32) {
         if let Some(since) = self.lives.remove(&node) {
             let _ = write!(
                 self.under,
@@ -268,9 +269,10 @@ impl Picture {
                 Who::Caller(_) | Who::Callee(_) => None,
             })
         {
-            self.lived(node, x, bottom);
+            self.draw_lifeline(node, x, bottom);
         }
-        let (width, height) = (self.right() + RIGHT, bottom + 16);
+        let width = self.right() + RIGHT;
+        let height = bottom + 16;
         let mut svg = format!(
             "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 {width} {height}' width='{width}' height='{height}' \
              role='img' aria-label='{title}'>{STYLE}<rect class='card' x='.5' y='.5' width='{}' height='{}' rx='10'/>\
@@ -356,7 +358,7 @@ mod tests {
         900000000 node 7 dies in its life 1\n";
 
     #[test]
-    fn a_picture_has_a_lifeline_for_each_who_takes_part_and_marks_the_death() {
+    fn a_picture_has_a_lifeline_per_participant_and_marks_a_crash() {
         let svg = draw(&Ladder::of_call(TRACE, Some("#3")), "A <takeover>");
         for part in [
             "caller 1</text>",
@@ -373,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ladder_of_nothing_is_a_picture_of_nothing() {
+    fn an_empty_ladder_gives_an_empty_picture() {
         assert!(draw(&Ladder { rungs: Vec::new() }, "nothing").ends_with("</svg>"));
     }
 }

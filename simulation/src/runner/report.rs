@@ -76,8 +76,8 @@ const KNOWN: &str = "KNOWN ";
 const BRANCHES: &str = "branches ";
 
 /// Parses the number of effects of each kind of fault from a report.
-pub fn effects(said: &str) -> BTreeMap<Kind, u64> {
-    let line = said
+pub fn effects(stdout: &str) -> BTreeMap<Kind, u64> {
+    let line = stdout
         .lines()
         .find_map(|line| line.strip_prefix(EFFECTS))
         .unwrap_or_default();
@@ -88,8 +88,8 @@ pub fn effects(said: &str) -> BTreeMap<Kind, u64> {
 }
 
 /// Parses the count of each branch from a report.
-pub fn branches(said: &str) -> BTreeMap<String, u64> {
-    counts(said, BRANCHES)
+pub fn branches(stdout: &str) -> BTreeMap<String, u64> {
+    counts(stdout, BRANCHES)
 }
 
 /// Parses the number of calls of each exception from a report.
@@ -132,8 +132,8 @@ fn counts(report: &str, prefix: &str) -> BTreeMap<String, u64> {
 }
 
 /// A figure of the first line.
-pub fn figure(said: &str, name: &str) -> u64 {
-    let mut words = said.lines().next().unwrap_or_default().split(' ');
+pub fn figure(stdout: &str, name: &str) -> u64 {
+    let mut words = stdout.lines().next().unwrap_or_default().split(' ');
     words.find(|word| *word == name);
     words
         .next()
@@ -149,8 +149,8 @@ pub fn failures(report: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The clauses that were breached.
-pub fn clauses(said: &str) -> Vec<String> {
-    let breaches = said
+pub fn clauses(stdout: &str) -> Vec<String> {
+    let breaches = stdout
         .lines()
         .filter_map(|line| line.strip_prefix("VIOLATION "));
     breaches
@@ -191,7 +191,7 @@ mod tests {
     use crate::invariants::{Exception, JudgedCalls};
 
     #[test]
-    fn a_sweep_reads_back_what_a_run_says() {
+    fn a_sweep_parses_the_output_of_a_run() {
         let figures = crate::Figures {
             placed: 7,
             judged: JudgedCalls {
@@ -209,7 +209,7 @@ mod tests {
             clause: "I-9 nothing early",
             found,
         };
-        let said = of_run(
+        let stdout = of_run(
             5,
             &Run {
                 trace: String::new(),
@@ -219,11 +219,11 @@ mod tests {
                 figures,
             },
         );
-        assert_eq!(figure(&said, "judged_in_full"), 5);
-        assert_eq!(exceptions(&said), [("dns-fault".to_owned(), 2)].into());
-        assert_eq!(figure(&said, "placed"), 7);
-        assert_eq!(effects(&said), [(Kind::Loss, 3), (Kind::Crash, 1)].into());
-        assert_eq!(branches(&said), [("boot=booted".to_owned(), 3)].into());
-        assert_eq!(clauses(&said), ["I-9 nothing early"]);
+        assert_eq!(figure(&stdout, "judged_in_full"), 5);
+        assert_eq!(exceptions(&stdout), [("dns-fault".to_owned(), 2)].into());
+        assert_eq!(figure(&stdout, "placed"), 7);
+        assert_eq!(effects(&stdout), [(Kind::Loss, 3), (Kind::Crash, 1)].into());
+        assert_eq!(branches(&stdout), [("boot=booted".to_owned(), 3)].into());
+        assert_eq!(clauses(&stdout), ["I-9 nothing early"]);
     }
 }

@@ -15,11 +15,11 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
     let Some(first) = ran(seed, cut) else {
         return ExitCode::from(2);
     };
-    let clauses = report::clauses(&first.said);
+    let clauses = report::clauses(&first.stdout);
     let is_same = |run: &Ran| match &arguments.keep {
-        Some(text) => report::failures(&run.said).any(|line| line.contains(text)),
+        Some(text) => report::failures(&run.stdout).any(|line| line.contains(text)),
         // A run that panics names no clause; then any panic is the same failure.
-        None => !run.good && report::clauses(&run.said).first() == clauses.first(),
+        None => !run.good && report::clauses(&run.stdout).first() == clauses.first(),
     };
     if !is_same(&first) {
         println!(
@@ -51,10 +51,10 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
     )
     .faults
     .len();
-    let faults = cut
-        .faults
-        .as_ref()
-        .map_or_else(|| (0..count).collect(), |it| it.iter().copied().collect());
+    let faults = cut.faults.as_ref().map_or_else(
+        || (0..count).collect(),
+        |kept| kept.iter().copied().collect(),
+    );
     let with = |faults: &[usize]| Cut {
         faults: Some(faults.iter().copied().collect()),
         ..cut.clone()

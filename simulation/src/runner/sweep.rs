@@ -25,7 +25,7 @@ pub(super) struct Running {
 /// The result of a seed: its output, and whether it passed.
 pub(super) struct Ran {
     pub(super) seed: u64,
-    pub(super) said: String,
+    pub(super) stdout: String,
     pub(super) good: bool,
 }
 
@@ -51,27 +51,27 @@ struct Seen {
 impl Seen {
     fn add(&mut self, ran: &Ran) {
         self.seeds += 1;
-        self.calls += report::figure(&ran.said, "placed");
-        self.simulated_ms += report::figure(&ran.said, "lasted_ms");
-        for (kind, times) in report::effects(&ran.said) {
+        self.calls += report::figure(&ran.stdout, "placed");
+        self.simulated_ms += report::figure(&ran.stdout, "lasted_ms");
+        for (kind, times) in report::effects(&ran.stdout) {
             let (all, seeds) = self.effects.entry(kind).or_default();
             *all += times;
             *seeds += 1;
         }
-        for (branch, times) in report::branches(&ran.said) {
+        for (branch, times) in report::branches(&ran.stdout) {
             *self.branches.entry(branch).or_default() += times;
         }
-        self.judged_in_full += report::figure(&ran.said, "judged_in_full");
-        for (exception, calls) in report::exceptions(&ran.said) {
+        self.judged_in_full += report::figure(&ran.stdout, "judged_in_full");
+        for (exception, calls) in report::exceptions(&ran.stdout) {
             *self.exceptions.entry(exception).or_default() += calls;
         }
-        for played in report::conversations(&ran.said) {
+        for played in report::conversations(&ran.stdout) {
             self.pairs.add(&played);
             self.conversations += 1;
         }
-        self.not_played += report::figure(&ran.said, "not_played");
-        self.conversations_in_full += report::figure(&ran.said, "conversations_in_full");
-        for name in report::known_failures(&ran.said) {
+        self.not_played += report::figure(&ran.stdout, "not_played");
+        self.conversations_in_full += report::figure(&ran.stdout, "conversations_in_full");
+        for name in report::known_failures(&ran.stdout) {
             self.known
                 .entry(name.to_owned())
                 .or_default()
@@ -138,7 +138,8 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode 
             .minutes
             .is_some_and(|minutes| began.elapsed().as_secs_f64() > minutes * 60.0)
     };
-    let (mut seen, mut running) = (Seen::default(), Vec::new());
+    let mut seen = Seen::default();
+    let mut running = Vec::new();
     let mut left = seeds.clone().peekable();
     let shows = std::io::stderr().is_terminal();
     loop {
@@ -218,17 +219,17 @@ pub(super) fn end(mut running: Running) {
 
 /// Waits for its end.
 pub(super) fn finish(mut running: Running) -> Ran {
-    let mut said = String::new();
+    let mut stdout = String::new();
     let read = running
         .child
         .stdout
         .take()
-        .map(|mut out| out.read_to_string(&mut said));
+        .map(|mut out| out.read_to_string(&mut stdout));
     let good = running.child.wait().is_ok_and(|status| status.success())
         && read.is_some_and(|read| read.is_ok());
     Ran {
         seed: running.seed,
-        said,
+        stdout,
         good,
     }
 }
@@ -246,11 +247,10 @@ fn again(seed: u64, cut: &Cut) -> String {
         .args(cut_options(cut));
     match command.output() {
         Ok(output) => {
-            let (said, cried) = (output.stdout, output.stderr);
             format!(
                 "{}{}",
-                String::from_utf8_lossy(&said),
-                String::from_utf8_lossy(&cried)
+                String::from_utf8_lossy(&output.stdout),
+                String::from_utf8_lossy(&output.stderr)
             )
         }
         Err(error) => format!("seed {seed} can't be run again: {error}"),

@@ -1,4 +1,4 @@
-//! How a service responds.
+//! The simulated health of a service.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::network::lock;
 
-/// How a service responds.
+/// The way in which a service responds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Health {

@@ -79,16 +79,16 @@ pub(crate) mod mixes {
         let table = |mix: &Mix| Table::try_from(One(mix.clone())).map_err(S::Error::custom);
         let defaults = table(&Mix::default())?;
         let mut tables = mixes.iter().map(table).collect::<Result<Vec<_>, _>>()?;
-        tables
-            .iter_mut()
-            .for_each(|it| crate::stored::remove_defaults(it, &defaults));
+        for table in tables.iter_mut() {
+            crate::stored::remove_defaults(table, &defaults);
+        }
         tables.serialize(to)
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Mix>, D::Error> {
         Ok(Vec::<One>::deserialize(from)?
             .into_iter()
-            .map(|it| it.0)
+            .map(|one| one.0)
             .collect())
     }
 }
@@ -234,10 +234,8 @@ impl Line for Fault {
             _ => return None,
         };
         let (from, until) = span.split_once('-')?;
-        let (from, until) = (
-            Instant::from_nanos(read_ms(from)?),
-            Instant::from_nanos(read_ms(until)?),
-        );
+        let from = Instant::from_nanos(read_ms(from)?);
+        let until = Instant::from_nanos(read_ms(until)?);
         Some(Fault {
             kind: Kind::named(kind)?,
             from,
@@ -256,8 +254,8 @@ fn write_ms(ns: u64) -> String {
 
 fn read_ms(text: &str) -> Option<u64> {
     let (whole, decimals) = text.split_once('.').unwrap_or((text, ""));
-    format!("{whole}{decimals:0<6}")
-        .parse()
-        .ok()
-        .filter(|_| decimals.len() <= 6)
+    if decimals.len() > 6 {
+        return None;
+    }
+    format!("{whole}{decimals:0<6}").parse().ok()
 }

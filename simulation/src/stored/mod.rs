@@ -77,13 +77,10 @@ impl Stored {
     pub fn all() -> Result<Vec<(String, Stored)>, StoredError> {
         let mut names = Vec::new();
         for entry in fs::read_dir(folder())? {
-            names.extend(
-                entry?
-                    .file_name()
-                    .to_string_lossy()
-                    .strip_suffix(SUFFIX)
-                    .map(str::to_owned),
-            );
+            let file_name = entry?.file_name();
+            if let Some(name) = file_name.to_string_lossy().strip_suffix(SUFFIX) {
+                names.push(name.to_owned());
+            }
         }
         names.sort_unstable();
         let open = |name: String| match Stored::open(&name) {
@@ -191,10 +188,8 @@ mod tests {
     #[test]
     fn a_plan_can_be_written_by_hand() {
         let text = "about = 'x'\n[plan]\nnodes = 5\nfaults = ['crash 4500.25-6000 ms node 2']\n";
-        let (from, until) = (
-            Instant::from_nanos(4_500_250_000),
-            Instant::from_nanos(6_000_000_000),
-        );
+        let from = Instant::from_nanos(4_500_250_000);
+        let until = Instant::from_nanos(6_000_000_000);
         let faults = vec![Fault {
             kind: Kind::Crash,
             from,
@@ -222,13 +217,13 @@ mod tests {
     }
 
     #[test]
-    fn each_plan_of_the_project_says_what_it_is_about_and_names_a_known_bug() {
+    fn each_stored_plan_has_a_description_and_names_a_known_bug() {
         for (name, stored) in Stored::all().expect("the plans can be read") {
             assert!(!stored.about.is_empty(), "{name}");
             assert!(
                 stored
                     .plant
-                    .is_none_or(|it| machine::museum::named(&it).is_some()),
+                    .is_none_or(|plant| machine::museum::named(&plant).is_some()),
                 "{name}"
             );
         }

@@ -10,11 +10,11 @@ fn trace(seed: u64) -> String {
     let mut run = Command::new(env!("CARGO_BIN_EXE_banyan-sim"));
     run.args(["run", "--seed", &seed.to_string(), "--trace"])
         .arg(&file);
-    let said = run.output().expect("the program runs");
+    let output = run.output().expect("the program runs");
     assert!(
-        said.status.success(),
+        output.status.success(),
         "seed {seed}: {}",
-        String::from_utf8_lossy(&said.stdout)
+        String::from_utf8_lossy(&output.stdout)
     );
     let text = std::fs::read_to_string(&file).expect("it has written its trace");
     std::fs::remove_file(&file).expect("it is ours");
@@ -35,7 +35,7 @@ fn count(trace: &str, words: &[&str]) -> usize {
 }
 
 #[test]
-fn nodes_register_callees_challenge_the_pbx_is_called_and_the_stranger_knocks_in_vain() {
+fn nodes_register_callees_challenge_the_pbx_is_called_and_unknown_sources_fail() {
     let mut missing = vec![
         (
             "node 1 registers",

@@ -18,16 +18,16 @@ fn world(seed: u64, kind: &str, without: bool) -> String {
         run.args(["--faults", "none"]);
     }
     let run = run.output().expect("the program runs");
-    let said = String::from_utf8(run.stdout).expect("it writes text");
+    let stdout = String::from_utf8(run.stdout).expect("it writes text");
     assert!(
         run.status.success(),
-        "seed {seed} --only {kind}, without: {without}\n{said}"
+        "seed {seed} --only {kind}, without: {without}\n{stdout}"
     );
-    said
+    stdout
 }
 
-fn effects(said: &str, kind: &str) -> u64 {
-    let line = said
+fn effects(stdout: &str, kind: &str) -> u64 {
+    let line = stdout
         .lines()
         .find_map(|line| line.strip_prefix("effects "))
         .expect("a line of effects");
@@ -38,8 +38,9 @@ fn effects(said: &str, kind: &str) -> u64 {
         .sum()
 }
 
-fn trace(said: &str) -> &str {
-    said.split(" trace ")
+fn trace(stdout: &str) -> &str {
+    stdout
+        .split(" trace ")
         .nth(1)
         .and_then(|rest| rest.split(' ').next())
         .expect("a digest")
@@ -74,14 +75,18 @@ fn every_kind_of_fault_is_delivered_and_changes_what_happens() {
         .filter_map(|line| line.split(' ').next())
         .collect();
     assert!(kinds.len() >= 40, "{} kinds", kinds.len());
-    let (left, toothless) = (Mutex::new(kinds), Mutex::new(Vec::new()));
+    let left = Mutex::new(kinds);
+    let ineffective = Mutex::new(Vec::new());
     let work = || {
         loop {
             let Some(kind) = left.lock().expect("nobody panics with it").pop() else {
                 return;
             };
             if !bites(kind) {
-                toothless.lock().expect("nobody panics with it").push(kind);
+                ineffective
+                    .lock()
+                    .expect("nobody panics with it")
+                    .push(kind);
             }
         }
     };
@@ -90,7 +95,7 @@ fn every_kind_of_fault_is_delivered_and_changes_what_happens() {
         scope.spawn(work);
     });
     assert_eq!(
-        toothless.into_inner().expect("nobody panics with it"),
+        ineffective.into_inner().expect("nobody panics with it"),
         [""; 0]
     );
 }

@@ -31,17 +31,17 @@ const TIMINGS_MAX: u32 = 20;
 
 #[test]
 fn thirty_seeds_break_no_invariant() {
-    let (said, good) = sim(&["sweep", "--seeds", "101..131", "--jobs", "2"]);
-    assert!(good, "{said}");
+    let (stdout, good) = sim(&["sweep", "--seeds", "101..131", "--jobs", "2"]);
+    assert!(good, "{stdout}");
 }
 
 /// A fault that meets nothing proves nothing: each kind must have taken effect, on some of the seeds.
 #[test]
 fn a_hundred_seeds_of_every_trouble_break_no_invariant() {
-    let (said, good) = sim(&["coverage", "--seeds", "1..101", "--jobs", "4"]);
-    assert!(good, "{said}");
+    let (stdout, good) = sim(&["coverage", "--seeds", "1..101", "--jobs", "4"]);
+    assert!(good, "{stdout}");
     for (line, min) in [("pairs of features:", 85.0), ("judged in full:", 75.0)] {
-        let line = said
+        let line = stdout
             .lines()
             .find(|known| known.starts_with(line))
             .expect("the line is printed");
@@ -60,7 +60,7 @@ fn a_hundred_seeds_of_every_trouble_break_no_invariant() {
     for kind in kinds
         .filter(|kind| *kind != "glare" && !MISTAKES.contains(kind) && !kind.starts_with("shard-"))
     {
-        let row = said
+        let row = stdout
             .lines()
             .find(|line| line.split(' ').next() == Some(kind))
             .expect("a row per kind");
@@ -76,8 +76,8 @@ fn a_hundred_seeds_of_every_trouble_break_no_invariant() {
 #[test]
 fn more_nodes_than_vote_break_no_invariant() {
     for (nodes, seeds) in [("9", "1..7"), ("15", "7..9")] {
-        let (said, good) = sim(&["sweep", "--nodes", nodes, "--seeds", seeds, "--jobs", "2"]);
-        assert!(good, "{said}");
+        let (stdout, good) = sim(&["sweep", "--nodes", nodes, "--seeds", seeds, "--jobs", "2"]);
+        assert!(good, "{stdout}");
     }
 }
 
@@ -87,8 +87,8 @@ fn stored_plans_break_no_invariant() {
     let plans = Stored::all().expect("the plans can be read");
     assert!(!plans.is_empty());
     for (name, stored) in plans {
-        let (said, good) = sim(&["run", "--digest", "--plan", &name]);
-        assert!(good, "{name}: {}\n{said}", stored.about);
+        let (stdout, good) = sim(&["run", "--digest", "--plan", &name]);
+        assert!(good, "{name}: {}\n{stdout}", stored.about);
     }
 }
 
@@ -143,8 +143,8 @@ fn calls_are_judged_in_full_unless_the_network_harms_them() {
 #[test]
 fn each_mistake_of_an_operator_takes_effect_where_it_is_the_only_trouble() {
     for kind in MISTAKES {
-        let (said, good) = sim(&["run", "--seed", "1", "--only", kind]);
-        assert!(good && said.contains(&format!("{kind}=")), "{said}");
+        let (stdout, good) = sim(&["run", "--seed", "1", "--only", kind]);
+        assert!(good && stdout.contains(&format!("{kind}=")), "{stdout}");
     }
 }
 
@@ -171,10 +171,8 @@ fn a_planted_bug_is_caught_and_its_shrunk_plan_is_good_without_it() {
     ]
     .concat());
     let stored = Stored::open(file).expect("the plan was saved");
-    let (with, without) = (
-        sim(&[&["run", "--plan", file], &bug[..]].concat()),
-        sim(&["run", "--plan", file]),
-    );
+    let with = sim(&[&["run", "--plan", file], &bug[..]].concat());
+    let without = sim(&["run", "--plan", file]);
     std::fs::remove_file(file).expect("it is ours");
     // Every answered call shows this bug, without any fault.
     assert_eq!(
@@ -193,9 +191,10 @@ fn a_planted_bug_is_caught_and_its_shrunk_plan_is_good_without_it() {
 
 /// The digest and the figures of a good world.
 fn trace(seed: &str, more: &[&str]) -> String {
-    let (said, good) = sim(&[&["run", "--seed", seed], more].concat());
-    assert!(good, "{said}");
-    said.lines()
+    let (stdout, good) = sim(&[&["run", "--seed", seed], more].concat());
+    assert!(good, "{stdout}");
+    stdout
+        .lines()
         .next()
         .and_then(|line| line.split(" trace ").nth(1))
         .expect("a trace")
@@ -218,7 +217,7 @@ fn a_seed_is_one_world_in_any_process_and_another_seed_another() {
 }
 
 #[test]
-fn a_reader_that_has_gone_is_no_failure() {
+fn a_closed_stdout_is_no_failure() {
     for words in [&["faults"][..], &["plants"], &["plan", "--seed", "1"]] {
         let (_, pipe) = std::io::pipe().expect("a pipe");
         let ended = Command::new(env!("CARGO_BIN_EXE_banyan-sim"))
@@ -234,7 +233,7 @@ fn a_reader_that_has_gone_is_no_failure() {
 }
 
 #[test]
-fn what_the_command_line_can_do_and_what_not_shows_in_the_exit_code() {
+fn the_exit_code_shows_whether_a_command_succeeded() {
     let code = |words: &[&str]| {
         let run = Command::new(env!("CARGO_BIN_EXE_banyan-sim"))
             .args(words)

@@ -532,7 +532,7 @@ pub static PLANTS: &[Plant] = &[
     plant("abandoned-callee-unexcused", "the ACK to an abandoned callee counts as an early promise", "I-9")
         .by_test("i9_only_a_callee_that_is_given_up_is_acknowledged_before_an_answer_is_committed"),
     plant("unheld-address-refuses", "a floating address without a holder refuses connections", "RFC 6298")
-        .by_test("a_syn_to_a_floating_address_is_repeated_until_somebody_listens"),
+        .by_test("a_syn_to_a_floating_address_is_repeated_until_it_has_a_listener"),
 ];
 
 const fn of_shards(name: &'static str, what: &'static str, lesson: &'static str) -> Plant {

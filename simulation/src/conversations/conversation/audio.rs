@@ -36,10 +36,11 @@ pub(in crate::conversations) fn exchange_audio(
             .current(cx.now - Duration::from_millis(20));
         leg.phone
             .exchange_audio(cx.now, &mut cx.devices[leg.phone.device]);
-        let heard = leg.phone.receiver.detector.current(cx.now);
-        if leg.phone.is_live() && (heard != before || !leg.phone.receiver.digits.is_empty()) {
+        let received_tone = leg.phone.receiver.detector.current(cx.now);
+        if leg.phone.is_live() && (received_tone != before || !leg.phone.receiver.digits.is_empty())
+        {
             tracing::debug!(
-                "#{} {:?} hears {heard:?} {:?}",
+                "#{} {:?} hears {received_tone:?} {:?}",
                 super::call_number(conversation.script.id),
                 leg.role,
                 leg.phone.receiver.digits
@@ -64,14 +65,14 @@ pub(in crate::conversations) fn exchange_audio(
     check_sources(conversation, cx);
     let mut exchanged = Vec::new();
     if let (Phase::Running, Some(customer)) = (conversation.phase, conversation.customer()) {
-        let heard = tone_at(conversation, cx, Endpoint::Leg(customer));
-        transfer::follow_transfer(conversation, cx, heard);
-        route::follow_route(conversation, cx, customer, heard);
+        let received_tone = tone_at(conversation, cx, Endpoint::Leg(customer));
+        transfer::follow_transfer(conversation, cx, received_tone);
+        route::follow_route(conversation, cx, customer, received_tone);
         if let Some((far, _)) = conversation.steady
             && !conversation.orders.may_be_paused()
         {
             exchanged.extend(
-                [heard, tone_at(conversation, cx, far)]
+                [received_tone, tone_at(conversation, cx, far)]
                     .into_iter()
                     .flatten(),
             );
@@ -91,7 +92,7 @@ pub(in crate::conversations) fn exchange_audio(
     );
 }
 
-/// The parties that do not hear whom they should.
+/// The parties that do not receive the expected tone.
 pub(super) fn expected_audio(conversation: &Conversation, cx: &Context<'_>) -> Vec<Expectation> {
     let Some(customer) = conversation.customer() else {
         return Vec::new();
@@ -307,7 +308,7 @@ fn update_steady(conversation: &mut Conversation, cx: &Context<'_>) {
     };
 }
 
-/// Nobody hears another conversation or itself, whatever the faults are.
+/// No party receives its own audio or another conversation's, whatever the faults are.
 fn check_sources(conversation: &mut Conversation, cx: &Context<'_>) {
     let bots = (0..conversation.streams.len())
         .filter(|index| conversation.streams[*index].is_bot())

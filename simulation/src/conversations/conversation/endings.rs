@@ -186,7 +186,7 @@ impl Conversation {
         self.end(cx);
     }
 
-    /// Handles an overdue route whose failure no party would be told. Returns whether it is one.
+    /// Handles an overdue route whose failure is signalled to no party. Returns whether it is one.
     pub(super) fn fail_silently(&mut self, cx: &mut Context<'_>) -> bool {
         if let Some(transfer) = self
             .transfer

@@ -45,7 +45,7 @@ pub(super) use audio::{add_stream, exchange_audio};
 pub(super) use records::judge_records;
 pub(super) use route::{channels, may_use_channel};
 
-/// What a conversation needs of its tenant and its world.
+/// The parts of its tenant and its world that a conversation uses.
 pub(super) struct Context<'a> {
     pub now: Instant,
     pub wall: WallTime,
@@ -95,7 +95,7 @@ pub(super) struct Conversation {
     digits: Digits,
     copies: Copies,
     deadlines: Deadlines,
-    /// What the records must report.
+    /// The events that the records must report.
     events: Vec<&'static str>,
     silent_failures: Vec<SilentFailure>,
     /// The transfers whose target has failed, as their parties have observed. Each has an event of its own.
@@ -341,7 +341,7 @@ impl Conversation {
         })
     }
 
-    /// The words by which the signatures of known failures tell conversations apart.
+    /// The words by which the signatures of known failures distinguish conversations.
     fn circumstances(&self, cx: &Context<'_>) -> String {
         let words = [
             (

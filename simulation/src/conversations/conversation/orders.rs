@@ -26,9 +26,9 @@ pub(super) struct Orders {
     count: usize,
     search_at: Instant,
     pause: Pause,
-    /// When a prompt was accepted, and who must hear it.
+    /// When a prompt was accepted, and who must receive it.
     prompt: Option<(Instant, Option<usize>)>,
-    /// Whether the API was told to end the call.
+    /// Whether the API was asked to end the call.
     pub has_ended_call: bool,
     /// Whether that was before the customer's leg was answered.
     pub has_ended_ringing_call: bool,
@@ -40,7 +40,7 @@ pub(super) enum Order {
     Search,
     Place,
     Transfer,
-    /// With the leg that must hear it.
+    /// With the leg that must receive it.
     Play(Option<usize>),
     Digit(char),
     Record,
@@ -56,7 +56,7 @@ enum Pause {
     Off,
     /// An order about it has no response yet, or was refused.
     Unknown,
-    /// The parties say what must not be recorded, until this time.
+    /// Until this time, the parties send a tone that must not be recorded.
     Secret(Instant),
     /// They stopped at this time. The pause lasts until their packets have arrived.
     Draining(Instant),

@@ -1,4 +1,4 @@
-//! What a conversation has left behind: its records with their prices and events, and the copies of its audio.
+//! Checks a finished conversation: its records with their prices and events, and the copies of its audio.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +19,6 @@ use crate::fault::Kind;
 use crate::invariants::Exception;
 
 /// `records` and `files` are those of the whole world.
-#[expect(clippy::too_many_lines)]
 pub(in crate::conversations) fn judge_records(
     conversation: &mut Conversation,
     cx: &Context<'_>,
@@ -27,13 +26,14 @@ pub(in crate::conversations) fn judge_records(
     files: &BTreeMap<String, Vec<[i16; 2]>>,
     recorder: &Recorder,
 ) {
-    let names_it = |field: &Value| {
+    let names_conversation = |field: &Value| {
         field
             .as_str()
             .and_then(Number::find)
             .is_some_and(|number| number.conversation == conversation.script.id)
     };
-    let is_named = |record: &Value| names_it(&record["from"]) || names_it(&record["to"]);
+    let is_named =
+        |record: &Value| names_conversation(&record["from"]) || names_conversation(&record["to"]);
     // An emergency call that is transferred to a flow has the trunk's main number at both ends.
     let is_linked = |record: &Value| {
         records
@@ -86,6 +86,18 @@ pub(in crate::conversations) fn judge_records(
         }
     }
 
+    judge_events_and_copies(conversation, cx, &records, files, recorder, &context);
+}
+
+/// Checks the events in the conversation's own `records`, and the copies of its audio, whose loss an event may excuse.
+fn judge_events_and_copies(
+    conversation: &mut Conversation,
+    cx: &Context<'_>,
+    records: &[&Value],
+    files: &BTreeMap<String, Vec<[i16; 2]>>,
+    recorder: &Recorder,
+    context: &str,
+) {
     let events: Vec<&str> = records
         .iter()
         .filter_map(|record| record["events"].as_array())
@@ -101,7 +113,7 @@ pub(in crate::conversations) fn judge_records(
     }
 
     let mut copies = live_copies(conversation, cx, recorder);
-    let is_its = |name: &str| {
+    let is_own_file = |name: &str| {
         records
             .iter()
             .filter_map(|record| record["id"].as_str())
@@ -110,7 +122,7 @@ pub(in crate::conversations) fn judge_records(
     copies.extend(
         files
             .iter()
-            .filter(|(name, _)| is_its(name))
+            .filter(|(name, _)| is_own_file(name))
             .map(|(_, frames)| read_file(frames)),
     );
     let is_disturbed = conversation.verdict.disturbed_at.is_some();
@@ -139,7 +151,7 @@ pub(in crate::conversations) fn judge_records(
     conversation.copies.judge(
         conversation.script.id,
         &copies,
-        &context,
+        context,
         explain,
         &mut conversation.verdict,
     );

@@ -40,14 +40,14 @@ pub(super) enum Restriction {
     OwnChannel,
 }
 
-/// How a route or a transfer has failed, as its parties observe it.
+/// The failure of a route or a transfer, as its parties observe it.
 pub(super) struct Failure {
     /// The status that has reported it, and the Warning or the API's detail. A NOTIFY has no such reason.
     report: Option<(u16, Option<String>)>,
     description: String,
 }
 
-/// A failure that no party was told of. A record must report it.
+/// A failure that was signalled to no party. A record must report it.
 pub(super) struct SilentFailure {
     /// The index of the route that has failed.
     route: usize,

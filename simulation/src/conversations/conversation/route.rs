@@ -23,7 +23,7 @@ pub(super) struct Route {
     pub began: Instant,
     /// When a target of it was last called.
     pub offered: Option<Instant>,
-    /// Whether the prompts of an earlier route may still be heard.
+    /// Whether the prompts of an earlier route may still be playing.
     pub follows_flow: bool,
     /// The stages so far, each with its start.
     stages: Vec<(Stage, Instant)>,
@@ -96,7 +96,7 @@ impl Route {
         }
     }
 
-    /// The caller hears 20 ms of a part of the menu. Returns how far at least the menu has gone back.
+    /// The caller receives 20 ms of a part of the menu. Returns how far at least the menu has gone back.
     fn follow_menu(&mut self, now: Instant, part: u8) -> Duration {
         self.enter(now, Stage::Menu);
         let start = MENU_PART * u32::from(part);
@@ -207,14 +207,14 @@ pub(in crate::conversations) fn channels(
     }
 }
 
-/// Follows the route by what the customer hears, and lets the customer and the bot do their parts.
+/// Follows the route by the tone that the customer receives, and drives the customer and the bot.
 pub(super) fn follow_route(
     conversation: &mut Conversation,
     cx: &mut Context<'_>,
     customer: usize,
-    heard: Option<Tone>,
+    received_tone: Option<Tone>,
 ) {
-    // The next menu may be heard before the API has responded.
+    // The next menu may play before the API has responded.
     let is_leaving = conversation
         .transfer
         .as_ref()
@@ -223,10 +223,10 @@ pub(super) fn follow_route(
         return;
     };
     let now = cx.now;
-    match heard {
+    match received_tone {
         _ if route.follows_flow && now < route.began + Duration::from_secs(1) => {}
         Some(Tone::Menu(part)) if route.features.has(Feature::Menu) => {
-            // A key is lost if its node fails before the commit. The caller then hears the menu again, and repeats it.
+            // A key is lost if its node fails before the commit. The menu then plays again, and the caller repeats the key.
             let (stage, since) = route.stage();
             if stage > Stage::Menu
                 && now.since(since) > Duration::from_secs(1)
@@ -275,7 +275,7 @@ pub(super) fn follow_route(
         }
     }
     let index = route.index;
-    if let Some(person) = speaker_of(conversation, heard, index) {
+    if let Some(person) = speaker_of(conversation, received_tone, index) {
         conversation.legs[customer].was_connected = true;
         conversation.legs[person].was_connected = true;
         reach(conversation, cx, person);
@@ -308,7 +308,7 @@ pub(super) fn expected_progress(
         .channel_taken
         .max(cx.paid_legs_full)
         .is_some_and(|at| cx.now.since(at) < Duration::from_secs(1));
-    // A customer that holds hears nothing, and a stream that hangs is given up after its third ping.
+    // A customer that holds receives no audio, and a stream that hangs is given up after its third ping.
     let is_suspended = conversation
         .customer()
         .is_some_and(|customer| conversation.legs[customer].phone.is_holding)
@@ -353,7 +353,7 @@ fn reach(conversation: &mut Conversation, cx: &Context<'_>, person: usize) {
             .operator
             .may_have_applied(&[Feature::Delete], route.began)
     {
-        // The flow of a deleted trunk calls no target, and its record must say so.
+        // The flow of a deleted trunk calls no target, and its record must report that.
         if !cx
             .conditions
             .had_outage(Some(Service::Streams), route.began, cx.now)

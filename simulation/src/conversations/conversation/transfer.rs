@@ -22,7 +22,7 @@ use crate::plan::DOMAIN;
 
 /// A transfer, until its transferor's leg has ended or it has failed.
 pub(super) struct Transfer {
-    /// The way to its target. It becomes the call's once the customer hears it.
+    /// The route to its target. It becomes the call's once the customer receives its audio.
     pub route: Option<Route>,
     /// The transferor's leg; `None` if the API takes the caller from a flow.
     pub transferor: Option<usize>,
@@ -44,7 +44,7 @@ impl Transfer {
         self.is_requested && self.route.is_some()
     }
 
-    /// Whether nobody would be told of its failure.
+    /// Whether its failure would be signalled to no party.
     pub fn is_unreported(&self) -> bool {
         self.step.action == Feature::ApiTransfer
     }
@@ -92,10 +92,10 @@ pub(super) fn begin_transfer(
             Vec::new(),
         ));
     }
-    if let (Some(partner), true) = (
-        conversation.partner,
-        step.action != Feature::ApiTransfer && step.variant < 6,
-    ) {
+    if let Some(partner) = conversation.partner
+        && step.action != Feature::ApiTransfer
+        && step.variant < 6
+    {
         conversation.legs[partner].phone.change(Change::Hold);
     }
     conversation.transfer = Some(Transfer {
@@ -150,11 +150,11 @@ pub(super) fn poll_transfer(conversation: &mut Conversation, cx: &mut Context<'_
     }
 }
 
-/// A transfer is done when the customer hears its target, or its target's flow.
+/// A transfer is done when the customer receives audio from its target, or its target's flow.
 pub(super) fn follow_transfer(
     conversation: &mut Conversation,
     cx: &Context<'_>,
-    heard: Option<Tone>,
+    received_tone: Option<Tone>,
 ) {
     let Some(transfer) = conversation
         .transfer
@@ -172,9 +172,9 @@ pub(super) fn follow_transfer(
     };
     let is_in_flow = transfer.transferor.is_some()
         && (route.stage().0 == Stage::Bot
-            || matches!(heard, Some(Tone::Menu(_) | Tone::Music))
+            || matches!(received_tone, Some(Tone::Menu(_) | Tone::Music))
             || route.has_flow() && transfer.transferor.is_some_and(is_released));
-    if is_in_flow || route::speaker_of(conversation, heard, route.index).is_some() {
+    if is_in_flow || route::speaker_of(conversation, received_tone, route.index).is_some() {
         switch_route(conversation, cx);
     }
 }

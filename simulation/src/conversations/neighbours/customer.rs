@@ -71,7 +71,7 @@ pub(super) struct Customer {
     calls: BTreeSet<String>,
     reading: Option<(String, ApiCall, Instant)>,
     read_at: Instant,
-    /// What is left of its last reading of everything.
+    /// The remainder of its last full read.
     last_reads: Option<VecDeque<Request>>,
 }
 
@@ -115,7 +115,9 @@ impl Customer {
     }
 
     pub fn resources(&self) -> String {
-        let (name, at, mark) = (self.place.name(), self.address, self.mark());
+        let name = self.place.name();
+        let at = self.address;
+        let mark = self.mark();
         let [plain, hunting] = self.place.numbers();
         let channels = if self.place == Place::West { 1 } else { 10 };
         format!(

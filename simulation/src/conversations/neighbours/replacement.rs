@@ -102,7 +102,8 @@ impl Replacement {
 impl Step {
     /// The secret of a token whose response was lost can't be had again, so each `attempt` makes another.
     fn request(self, customer: &Customer, attempt: usize) -> Request {
-        let (name, mark) = (customer.place.name(), customer.mark());
+        let name = customer.place.name();
+        let mark = customer.mark();
         match self {
             Step::DeleteNumber(index) => request(
                 "DELETE",

@@ -1,4 +1,4 @@
-//! I-68 and I-69: files, recorders and listeners have what the parties said to each other, and nothing of a pause.
+//! I-68 and I-69: files, recorders and listeners have the audio that the parties exchanged, and nothing of a pause.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub(crate) enum CopyKind {
     Listener,
 }
 
-/// What one file, SIPREC dialog or stream has.
+/// The content of one file, SIPREC dialog or stream.
 pub(crate) struct Recording {
     pub kind: CopyKind,
     /// The number of frames of each tone, for each track.
@@ -26,7 +26,7 @@ pub(crate) struct Recording {
     pub keys: Vec<char>,
 }
 
-/// What the copies of a conversation must have.
+/// The expected content of the copies of a conversation.
 #[derive(Default)]
 pub(crate) struct Copies {
     /// Since when each kind is made.
@@ -132,7 +132,7 @@ impl Copies {
                 continue;
             }
             match explain(kind) {
-                Ok(exception) => _ = verdict.exceptions.insert(exception),
+Ok(exception) => { verdict.exceptions.insert(exception); }
                 Err(detail) => verdict.fail(
                     RECORDED,
                     format!("{kind:?} is incomplete {detail}{context}: {frames} of {due} frames of {tone}"),

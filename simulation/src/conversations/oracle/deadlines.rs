@@ -8,7 +8,7 @@ use machine::Instant;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Expectation {
     pub clause: &'static str,
-    /// What is wrong if it stays so. With another text, the time begins again.
+    /// The violation to report if it persists. Another text restarts the deadline.
     pub text: String,
     pub within: Duration,
 }

@@ -24,7 +24,7 @@ pub(crate) struct Digits(Vec<Press>);
 struct Press {
     key: char,
     at: Instant,
-    /// Who must receive it and how, until that is checked.
+    /// The expected receiver and method, until that is checked.
     receiver: Option<(Endpoint, DigitMode)>,
     description: String,
     arrivals: Vec<(Endpoint, DigitMode)>,

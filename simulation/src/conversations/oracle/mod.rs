@@ -1,4 +1,4 @@
-//! Judges what the parties of a conversation experience, and what its records say. Nothing here reads a node's state.
+//! Judges what the parties of a conversation observe, and its records. Nothing here reads a node's state.
 
 mod copies;
 mod deadlines;
@@ -46,7 +46,9 @@ impl Verdict {
         found: String,
     ) {
         match exception {
-            Some(exception) => _ = self.exceptions.insert(exception),
+            Some(exception) => {
+                self.exceptions.insert(exception);
+            }
             None => self.fail(clause, found),
         }
     }

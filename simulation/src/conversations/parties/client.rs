@@ -30,7 +30,7 @@ impl ApiCall {
         }
     }
 
-    /// How often the request has been sent.
+    /// The number of times that the request has been sent.
     pub const fn attempts(&self) -> usize {
         self.attempts
     }

@@ -101,7 +101,7 @@ impl Hosts {
         )
     }
 
-    /// Where it reaches a node or a home.
+    /// The address at which it reaches a node or a home.
     pub fn server(&self, device: Device, address: IpAddr) -> SocketAddr {
         SocketAddr::new(self.network(device).server(address), self.port(device))
     }

@@ -1,4 +1,4 @@
-//! What is outside the cluster: telephones, recorders, bots and API clients. They act and observe, and judge nothing.
+//! The parties outside the cluster: telephones, recorders, bots and API clients. They act and observe, and judge nothing.
 
 mod client;
 mod devices;

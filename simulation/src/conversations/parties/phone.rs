@@ -16,7 +16,7 @@ use crate::conversations::tone::Tone;
 pub(crate) struct Phone {
     pub device: Device,
     pub dialog: usize,
-    /// What it sends.
+    /// The audio that it sends.
     pub tone: Tone,
     pub receiver: Receiver,
     pub is_caller: bool,
@@ -78,7 +78,7 @@ pub(crate) enum Change {
     Refresh,
 }
 
-/// What a telephone reports.
+/// An event that a telephone reports.
 #[derive(Debug)]
 pub(crate) enum Event {
     /// A change was refused with this status. After 491 and 500 it is requested again.
@@ -178,7 +178,7 @@ impl Phone {
         self.is_up() && self.wanted.is_empty() && self.unacknowledged.is_none()
     }
 
-    /// How it sends and expects digits; `None` if its session has no way.
+    /// The method by which it sends and expects digits; `None` if its session has none.
     pub fn digit_mode(&self, agent: &Agent) -> Option<DigitMode> {
         let audio = &agent.dialogs[self.dialog].audio;
         match events_type(audio) {
@@ -339,9 +339,9 @@ impl Phone {
             }
             "INFO" => {
                 let key = request.sdp_line("Signal=").trim().chars().next();
-                self.receiver
-                    .digits
-                    .extend(key.map(|key| (key, DigitMode::Info)));
+                if let Some(key) = key {
+                    self.receiver.digits.push((key, DigitMode::Info));
+                }
                 200
             }
             _ => 200,

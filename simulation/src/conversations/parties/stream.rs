@@ -13,7 +13,7 @@ pub(crate) struct Stream {
     pub number: Number,
     pub peer: StreamPeer,
     pub opened: Instant,
-    /// What the caller sends, and what it is sent.
+    /// The audio from the caller, and the audio to it.
     pub tracks: [Receiver; 2],
     /// 20 ms of the bot's tone.
     frame: Vec<u8>,

@@ -9,7 +9,7 @@ use machine::Instant;
 use crate::agent::{Audio, Format, Packet};
 use crate::conversations::tone::{Detector, Tone, key_frame};
 
-/// How a digit travels.
+/// The method by which a digit is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DigitMode {
     /// RFC 4733, or a bot's `dtmf` message.

@@ -7,7 +7,7 @@ use machine::Rng;
 
 use crate::stored::Line;
 
-/// What a feature is drawn for.
+/// The scope for which a feature is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
     World,

@@ -50,13 +50,13 @@ pub struct Script {
     pub at: Instant,
     /// The addresses of the cluster that its first call and its later calls go to.
     pub servers: [IpAddr; 2],
-    /// How long its targets ring.
+    /// The ring time of its targets.
     #[serde(with = "crate::stored::text")]
     pub rings: Duration,
     /// The features of the call and of its first route.
     #[serde(with = "crate::stored::text")]
     pub features: Features,
-    /// What happens during it.
+    /// Its steps.
     #[serde(with = "crate::stored::lines")]
     pub steps: Vec<Step>,
 }
@@ -66,7 +66,7 @@ pub struct Script {
 pub struct Step {
     /// The time since the conversation began.
     pub after: Duration,
-    /// What is done.
+    /// The action.
     pub action: Feature,
     /// Selects among the forms of the action, such as its party.
     pub variant: u8,
@@ -80,7 +80,7 @@ pub struct Step {
 pub struct Outage {
     /// The service; `None` for the SIPREC recorders.
     pub service: Option<Service>,
-    /// How it behaves.
+    /// Its behaviour.
     pub health: Health,
     /// The start.
     #[serde(with = "crate::stored::text")]

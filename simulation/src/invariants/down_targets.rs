@@ -30,15 +30,15 @@ fn place(target: &Target) -> Option<SipTarget> {
 impl LiveFirst {
     fn knew(&self, target: &SipTarget, asked: Instant) -> Option<bool> {
         let (is_down, since) = self.known.get(target)?;
-        is_down.filter(|_| *since < asked)
+        if *since < asked { *is_down } else { None }
     }
 
     /// A target that was down stands before one that was up.
     fn wrong(&self, record: &CallRecord) -> Option<String> {
         let asked = *self.asked.get(&number_of(record)?)?;
         let mut places = record.admit.plan.targets.iter().filter_map(place);
-        let down = places.find(|it| self.knew(it, asked) == Some(true))?;
-        let up = places.find(|it| self.knew(it, asked) == Some(false))?;
+        let down = places.find(|place| self.knew(place, asked) == Some(true))?;
+        let up = places.find(|place| self.knew(place, asked) == Some(false))?;
         Some(format!(
             "call {} tries {down}, which is down, before {up}",
             record.id
@@ -87,14 +87,15 @@ impl LiveFirst {
     /// Records the target states on which all replicas agree now.
     fn agree(&mut self, view: &View<'_>) {
         for (target, (known, since)) in &mut self.known {
-            let mut says = view
+            let mut opinions = view
                 .nodes
                 .iter()
                 .map(|node| node.cluster().read(|state| state.down(target).is_some()));
-            let first = says.next();
-            let agreed = first.filter(|first| says.all(|other| other == *first));
+            let first = opinions.next();
+            let agreed = first.filter(|first| opinions.all(|other| other == *first));
             if agreed != *known {
-                (*known, *since) = (agreed, view.at);
+                *known = agreed;
+                *since = view.at;
             }
         }
     }

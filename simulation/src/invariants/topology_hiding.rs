@@ -56,7 +56,8 @@ impl Invariant for Hidden {
         let number = message
             .number
             .filter(|number| !self.effects.is_forged(*number))?;
-        let (from, to) = (sent.from.ip(), sent.to.ip());
+        let from = sent.from.ip();
+        let to = sent.to.ip();
         if sent.life.node() == 0 {
             if sent.is_of_conversation() {
                 self.parties.extend(
@@ -111,19 +112,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn i20_i38_what_shows_the_other_side_is_found() {
-        let told = |line: &str| {
+    fn i20_i38_a_leak_of_the_other_side_is_found() {
+        let check_line = |line: &str| {
             shows(
                 format!("INVITE sip:a@10.0.2.1 SIP/2.0\r\n{line}\r\n\r\no=- 10.0.1.1").as_bytes(),
                 "10.0.1.",
             )
         };
         assert_eq!(
-            told("Contact: <sip:10.0.9.1>\r\nFrom: <sip:a@sim.example>"),
+            check_line("Contact: <sip:10.0.9.1>\r\nFrom: <sip:a@sim.example>"),
             None
         );
-        assert!(told("Contact: <sip:10.0.1.1>").is_some());
-        assert!(told("Via: SIP/2.0/UDP 10.0.9.1\r\nVia: SIP/2.0/UDP 10.0.1.1").is_some());
-        assert!(told("X-Banyan-Call: inside").is_some());
+        assert!(check_line("Contact: <sip:10.0.1.1>").is_some());
+        assert!(check_line("Via: SIP/2.0/UDP 10.0.9.1\r\nVia: SIP/2.0/UDP 10.0.1.1").is_some());
+        assert!(check_line("X-Banyan-Call: inside").is_some());
     }
 }

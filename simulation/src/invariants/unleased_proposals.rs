@@ -12,7 +12,7 @@ use super::{Invariant, View};
 
 /// I-56.
 #[derive(Debug, Default)]
-pub struct MuteInShards {
+pub struct NoProposalWithoutLease {
     /// Nodes without a lease of which no call waits for a shard: how their last lease ended, and since when that is so.
     quiet: BTreeMap<NodeId, (Option<Instant>, Instant)>,
 }
@@ -24,10 +24,11 @@ struct Mute {
     waits: bool,
 }
 
-impl MuteInShards {
+impl NoProposalWithoutLease {
     /// Takes those that are mute now; gives one that has begun to wait for a shard.
     fn see(&mut self, now: Instant, mute: Vec<Mute>) -> Option<NodeId> {
-        let (before, mut found) = (std::mem::take(&mut self.quiet), None);
+        let before = std::mem::take(&mut self.quiet);
+        let mut found = None;
         for Mute {
             node,
             sent_until,
@@ -37,7 +38,7 @@ impl MuteInShards {
             let since = before
                 .get(&node)
                 .filter(|(until, _)| *until == sent_until)
-                .map_or(now, |it| it.1);
+                .map_or(now, |entry| entry.1);
             if !waits {
                 self.quiet.insert(node, (sent_until, since));
             } else if now.since(since) > LAST_BEAT {
@@ -48,7 +49,7 @@ impl MuteInShards {
     }
 }
 
-impl Invariant for MuteInShards {
+impl Invariant for NoProposalWithoutLease {
     fn clause(&self) -> &'static str {
         "I-56 a node without a lease proposes nothing to a shard"
     }
@@ -56,11 +57,11 @@ impl Invariant for MuteInShards {
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         let nodes = view.nodes.iter().map(NodeHandle::cluster);
         let mute = nodes
-            .filter(|it| view.up.contains(&it.node().0) && !it.may_send())
-            .map(|it| Mute {
-                node: it.node(),
-                sent_until: it.sends_until(),
-                waits: !it.shards().longest_wait().is_zero(),
+            .filter(|cluster| view.up.contains(&cluster.node().0) && !cluster.may_send())
+            .map(|cluster| Mute {
+                node: cluster.node(),
+                sent_until: cluster.sends_until(),
+                waits: !cluster.shards().longest_wait().is_zero(),
             });
         let node = self.see(view.at, mute.collect())?;
         Some(format!("a call of node {node} waits for its shard"))
@@ -89,7 +90,7 @@ mod tests {
                     waits,
                 }]
             };
-            let mut invariant = MuteInShards::default();
+            let mut invariant = NoProposalWithoutLease::default();
             assert_eq!(invariant.see(at(1_000), mute(900, false)), None);
             assert_eq!(
                 invariant.see(at(ms), mute(sent_until, true)).is_some(),

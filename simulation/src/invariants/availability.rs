@@ -12,21 +12,25 @@ use super::{Invariant, View};
 
 /// I-47, checked against the readiness that nodes report.
 #[derive(Debug, Default)]
-pub struct NobodyIsDeaf {
+pub struct NodesAreAvailable {
     /// Since when a node has neither served nor given a reason that holds.
     since: BTreeMap<u64, Instant>,
 }
 
-impl NobodyIsDeaf {
+impl NodesAreAvailable {
     fn sees(&mut self, at: Instant, node: u64, excuse: Option<&str>) -> Option<String> {
-        let Some(said) = excuse else {
+        let Some(reported) = excuse else {
             self.since.remove(&node);
             return None;
         };
         let since = *self.since.entry(node).or_insert(at);
-        (at.since(since) > DEAF_FOR).then(|| {
-            let said = if said.is_empty() { "nothing" } else { said };
-            format!("node {node} hears a leader, does not serve, and says: {said}")
+        (at.since(since) > UNAVAILABLE_MAX).then(|| {
+            let reported = if reported.is_empty() {
+                "nothing"
+            } else {
+                reported
+            };
+            format!("node {node} hears a leader, does not serve, and says: {reported}")
         })
     }
 }
@@ -42,27 +46,28 @@ fn holds(reason: &str) -> bool {
     .contains(&reason)
 }
 
-impl Invariant for NobodyIsDeaf {
+impl Invariant for NodesAreAvailable {
     fn clause(&self) -> &'static str {
         "I-47 no node is alive and deaf for over 5 s"
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let leads = |it: &&NodeHandle| it.cluster().leads().is_some() && it.is_ready();
+        let leads = |handle: &&NodeHandle| handle.cluster().leads().is_some() && handle.is_ready();
         let leading = view.nodes.iter().find(leads).map(NodeHandle::cluster);
         let leader = leading.map(|cluster| cluster.node().0);
         // A node that is not, or not yet, a member has nothing to serve.
-        let is_stranger =
-            |id: u64| leading.is_some_and(|it| it.read(|state| state.node(NodeId(id)).is_none()));
+        let is_stranger = |id: u64| {
+            leading.is_some_and(|leader| leader.read(|state| state.node(NodeId(id)).is_none()))
+        };
         self.since.retain(|node, _| view.up.contains(node));
         view.up.iter().find_map(|id| {
-            let hears = leader
+            let reaches_leader = leader
                 .is_some_and(|leader| leader == *id || view.links.is_link_healthy(*id, leader));
             let node = view
                 .nodes
                 .iter()
                 .find(|node| node.cluster().node().0 == *id);
-            let said = match node {
+            let reported = match node {
                 _ if is_stranger(*id) => None,
                 Some(node) if node.is_ready() => None,
                 Some(node) => Some(node.why_not_ready()),
@@ -72,12 +77,16 @@ impl Invariant for NobodyIsDeaf {
                     .find(|(waits, _)| waits == id)
                     .map(|(_, words)| words.as_str()),
             };
-            self.sees(view.at, *id, said.filter(|reason| hears && !holds(reason)))
+            self.sees(
+                view.at,
+                *id,
+                reported.filter(|reason| reaches_leader && !holds(reason)),
+            )
         })
     }
 }
 
-const DEAF_FOR: Duration = Duration::from_secs(5);
+const UNAVAILABLE_MAX: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
@@ -86,16 +95,16 @@ mod tests {
     #[test]
     fn i47_silence_is_found_after_five_seconds_and_a_reason_that_holds_is_not() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        let mut deaf = NobodyIsDeaf::default();
-        assert_eq!(deaf.sees(at(0), 1, Some("")), None);
+        let mut invariant = NodesAreAvailable::default();
+        assert_eq!(invariant.sees(at(0), 1, Some("")), None);
         assert_eq!(
-            deaf.sees(at(4_000), 1, None),
+            invariant.sees(at(4_000), 1, None),
             None,
             "it serves for a moment"
         );
-        assert_eq!(deaf.sees(at(4_010), 1, Some("")), None);
-        assert_eq!(deaf.sees(at(9_000), 1, Some("")), None);
-        assert!(deaf.sees(at(9_020), 1, Some("")).is_some());
+        assert_eq!(invariant.sees(at(4_010), 1, Some("")), None);
+        assert_eq!(invariant.sees(at(9_000), 1, Some("")), None);
+        assert!(invariant.sees(at(9_020), 1, Some("")).is_some());
         assert!(holds("the node drains") && !holds("the node starts"));
     }
 }

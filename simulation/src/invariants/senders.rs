@@ -23,7 +23,7 @@ impl OneSender {
     }
 
     /// Checks a send by a node. `holds` is the epoch in which it holds the home in its own replica, if it does.
-    fn speaks(&mut self, node: u64, home: IpAddr, holds: Option<u64>) -> Option<String> {
+    fn check_send(&mut self, node: u64, home: IpAddr, holds: Option<u64>) -> Option<String> {
         let last = self.last.get_mut(&home)?;
         let Some(epoch) = holds else {
             return Some(format!(
@@ -47,7 +47,8 @@ impl Invariant for OneSender {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let (node, home) = (sent.life.node(), sent.from.ip());
+        let node = sent.life.node();
+        let home = sent.from.ip();
         if !self.last.contains_key(&home) {
             return None;
         }
@@ -58,13 +59,14 @@ impl Invariant for OneSender {
             .find(|handle| handle.cluster().node().0 == node)?;
         let holds = handle.cluster().read(|state| {
             let mut homes = state.homes().map(|(_, home)| home);
-            let found = homes.find(|it| {
-                it.floating()
+            let found = homes.find(|candidate| {
+                candidate
+                    .floating()
                     .is_some_and(|floating| floating.address == home)
             })?;
             (found.holder.map(|holder| holder.0) == Some(node)).then_some(found.epoch.0)
         });
-        self.speaks(node, home, holds)
+        self.check_send(node, home, holds)
     }
 }
 
@@ -73,28 +75,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn i7_who_held_a_home_before_may_not_speak_and_who_holds_it_again_may() {
+    fn i7_a_former_holder_may_send_only_once_it_holds_the_home_again() {
         let home: IpAddr = [10, 0, 9, 1].into();
-        let mut speakers = OneSender::new([home]);
-        assert_eq!(speakers.speaks(1, home, Some(1)), None);
+        let mut invariant = OneSender::new([home]);
+        assert_eq!(invariant.check_send(1, home, Some(1)), None);
         assert_eq!(
-            speakers.speaks(2, [10, 0, 0, 2].into(), None),
+            invariant.check_send(2, [10, 0, 0, 2].into(), None),
             None,
             "no home of the cluster's"
         );
-        assert_eq!(speakers.speaks(2, home, Some(2)), None);
+        assert_eq!(invariant.check_send(2, home, Some(2)), None);
         assert!(
-            speakers.speaks(1, home, Some(1)).is_some(),
+            invariant.check_send(1, home, Some(1)).is_some(),
             "an older epoch"
         );
         assert!(
-            speakers.speaks(1, home, Some(2)).is_some(),
+            invariant.check_send(1, home, Some(2)).is_some(),
             "two in one epoch"
         );
         assert!(
-            speakers.speaks(1, home, None).is_some(),
+            invariant.check_send(1, home, None).is_some(),
             "it does not hold it"
         );
-        assert_eq!(speakers.speaks(1, home, Some(3)), None);
+        assert_eq!(invariant.check_send(1, home, Some(3)), None);
     }
 }

@@ -9,12 +9,15 @@ use super::{Invariant, View};
 pub struct ServeAlike;
 
 fn differ(one: &NodeHandle, other: &NodeHandle) -> Option<String> {
-    let (one, other) = (one.cluster(), other.cluster());
+    let one = one.cluster();
+    let other = other.cluster();
     let marks = one.marks().into_iter();
     let mut both = marks.filter_map(|mark| Some((mark, other.digest_at(mark.index)?)));
     let (mark, digest) = both.find(|(mark, digest)| mark.digest != *digest)?;
-    let (index, known) = (mark.index, mark.digest);
-    let (one, other) = (one.node(), other.node());
+    let index = mark.index;
+    let known = mark.digest;
+    let one = one.node();
+    let other = other.node();
     Some(format!(
         "at index {index}, node {one} had {known:016x} and node {other} {digest:016x}, and both serve"
     ))

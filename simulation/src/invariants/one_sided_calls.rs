@@ -7,21 +7,27 @@ use peer::Outcome;
 
 use super::{Exception, Oracle};
 use crate::fault::{Effects, Kind};
-use crate::peers::{End, Stories, Story};
+use crate::peers::{CallHistories, CallHistory, End};
 use crate::plan::Plan;
 
 const LEFT: &str = "I-44 a call that one end has left ends at the other";
 
 /// Judges all calls by the account of their ends, when all should be over.
-pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects, plan: &Plan) {
-    for (number, story) in &stories.calls {
-        let Some((end, from, until)) = stays(story, at) else {
+pub fn judge(
+    oracle: &Oracle,
+    at: Instant,
+    histories: &CallHistories,
+    effects: &Effects,
+    plan: &Plan,
+) {
+    for (number, history) in &histories.calls {
+        let Some((end, from, until)) = stays(history, at) else {
             continue;
         };
-        if until.since(from) <= TOLD + effects.delay(*number) {
+        if until.since(from) <= BYE_WITHIN + effects.delay(*number) {
             continue;
         }
-        let is_unrecorded = is_on_its_own_word(*number, story, effects, plan);
+        let is_unrecorded = may_be_uncommitted(*number, history, effects, plan);
         // A lost connection delays a hang-up only until the cluster has probed the peer.
         let must_find = effects.must_find_hang_up(*number) && until.since(from) > FOUND_WITHIN;
         let harm = if must_find {
@@ -73,23 +79,23 @@ fn is_tracked_by_call(kind: Kind) -> bool {
 }
 
 /// Whether a node may have carried an emergency call without a commit: it ends with the node, and gets no BYE.
-pub(super) fn is_on_its_own_word(
+pub(super) fn may_be_uncommitted(
     number: u32,
-    story: &Story,
+    history: &CallHistory,
     effects: &Effects,
     plan: &Plan,
 ) -> bool {
     plan.variety.is_emergency(number)
-        && story
+        && history
             .ends()
-            .any(|end| effects.any_took_none(end.began, end.began + TOLD))
+            .any(|end| effects.any_took_none(end.began, end.began + BYE_WITHIN))
 }
 
 /// An end that was answered and stayed up for long after the other had left; since when, and until when.
-fn stays(story: &Story, at: Instant) -> Option<(&End, Instant, Instant)> {
+fn stays(history: &CallHistory, at: Instant) -> Option<(&End, Instant, Instant)> {
     let answered = |end: &&End| end.answered.is_some();
-    let caller = story.caller.as_ref().filter(answered)?;
-    let callee = story.callees.iter().find(answered)?;
+    let caller = history.caller.as_ref().filter(answered)?;
+    let callee = history.callees.iter().find(answered)?;
     let over = |end: &End| match &end.ended {
         // It has left when it sent the BYE.
         Some((timed_out, Outcome::TimedOut("answer to BYE"))) => *timed_out - BYE_TIMEOUT,
@@ -101,11 +107,11 @@ fn stays(story: &Story, at: Instant) -> Option<(&End, Instant, Instant)> {
     } else {
         (callee, caller)
     };
-    (over(last).since(over(first)) > TOLD).then(|| (last, over(first), over(last)))
+    (over(last).since(over(first)) > BYE_WITHIN).then(|| (last, over(first), over(last)))
 }
 
 /// A BYE goes through at once; one that is challenged, a little later.
-const TOLD: Duration = Duration::from_secs(2);
+const BYE_WITHIN: Duration = Duration::from_secs(2);
 /// A peer whose BYE was lost with its connection is probed within this time of calm.
 const FOUND_WITHIN: Duration = Duration::from_secs(5);
 /// 64·T1.
@@ -142,16 +148,16 @@ mod tests {
                 (at(0), Some(at(1)), Some((at(ended), Outcome::Completed))),
             )
         };
-        let story = |caller, callee| Story {
+        let history = |caller, callee| CallHistory {
             caller: Some(end(caller)),
             callees: vec![end(callee)],
         };
-        assert!(stays(&story(5_000, 5_010), at(9_000)).is_none());
-        let left = story(5_000, 9_000);
+        assert!(stays(&history(5_000, 5_010), at(9_000)).is_none());
+        let left = history(5_000, 9_000);
         let found = stays(&left, at(9_000)).map(|(_, from, until)| (from, until));
         assert_eq!(found, Some((at(5_000), at(9_000))));
 
-        let mut unanswered = story(0, 9_000);
+        let mut unanswered = history(0, 9_000);
         unanswered.caller.as_mut().unwrap().ended =
             Some((at(37_000), Outcome::TimedOut("answer to BYE")));
         let found = stays(&unanswered, at(40_000)).map(|(_, from, until)| (from, until));
