@@ -146,7 +146,8 @@ fn pattern_source(pattern: &Hir, group: Option<u32>) -> String {
                 .collect(),
         ),
         HirKind::Repetition(repeated) => {
-            let (min, max) = (repeated.min, repeated.max.unwrap_or(DIGITS_MAX));
+            let min = repeated.min;
+            let max = repeated.max.unwrap_or(DIGITS_MAX);
             format!(
                 "Repeat(&{}, {min}, {max})",
                 pattern_source(&repeated.sub, group)
@@ -250,7 +251,7 @@ fn numbers_of(plan: &Metadata) -> Result<Shapes, Box<dyn Error>> {
         let is_possible = |length: usize| {
             kind.possible_length()
                 .iter()
-                .any(|it| usize::from(*it) == length)
+                .any(|possible| usize::from(*possible) == length)
         };
         all.extend(
             shapes(kind.national_number().as_str())?

@@ -80,19 +80,19 @@ pub enum Identified {
 
 impl Resources {
     /// Identifies the sender of a request by eight rules. The first rule that matches decides.
-    pub fn identify(&self, asked: &RequestOrigin<'_>) -> Identified {
+    pub fn identify(&self, origin: &RequestOrigin<'_>) -> Identified {
         let found =
             self.index
                 .sources
-                .candidates(asked.source.ip(), asked.transport, asked.local_port);
+                .candidates(origin.source.ip(), origin.transport, origin.local_port);
         if found.is_empty() {
             return Identified::Unknown;
         }
-        let prefix = number::tech_prefix(asked.request_user);
-        if let Some((trunk, account)) = self.claimed(asked, &found) {
+        let prefix = number::tech_prefix(origin.request_user);
+        if let Some((trunk, account)) = self.claimed(origin, &found) {
             let strip =
                 prefix.filter(|(digits, _)| trunk.access.tech_prefix.as_deref() == Some(digits));
-            return match self.agrees(trunk, asked) {
+            return match self.check_request(trunk, origin) {
                 Ok(()) => Identified::Claimed {
                     trunk: Arc::clone(trunk),
                     account,
@@ -104,40 +104,40 @@ impl Resources {
         if let Some((digits, bytes)) = prefix
             && let Some(trunk) = by_prefix(&found, digits)
         {
-            return self.proven(trunk, bytes, asked);
+            return self.accept_trunk(trunk, bytes, origin);
         }
-        if let Some(trunk) = self.by_account_header(&found, asked) {
-            return self.proven(trunk, 0, asked);
+        if let Some(trunk) = self.by_account_header(&found, origin) {
+            return self.accept_trunk(trunk, 0, origin);
         }
-        if let Some(gateway) = self.by_target(&found, asked.source) {
-            return self.gateway(&found, asked, gateway);
+        if let Some(gateway) = self.by_target(&found, origin.source) {
+            return self.gateway(&found, origin, gateway);
         }
-        match self.by_longest_network(&found, asked) {
+        match self.by_longest_network(&found, origin) {
             Some(Identified::Gateway { gateway }) => {
-                return self.gateway(&found, asked, gateway);
+                return self.gateway(&found, origin, gateway);
             }
             Some(identified) => return identified,
             None => {}
         }
         let challenged = challenge(&found);
-        match self.by_connection(&found, asked, &challenged) {
-            Some(gateway) => self.gateway(&found, asked, gateway),
+        match self.by_connection(&found, origin, &challenged) {
+            Some(gateway) => self.gateway(&found, origin, gateway),
             None => challenged,
         }
     }
 
     /// Identifies the sender of a REGISTER by its credentials alone, because a binding diverts calls (KW22). A source
     /// address or tech prefix is not sufficient.
-    pub fn identify_registrant(&self, asked: &RequestOrigin<'_>) -> Identified {
+    pub fn identify_registrant(&self, origin: &RequestOrigin<'_>) -> Identified {
         let found =
             self.index
                 .sources
-                .candidates(asked.source.ip(), asked.transport, asked.local_port);
+                .candidates(origin.source.ip(), origin.transport, origin.local_port);
         if found.is_empty() {
             return Identified::Unknown;
         }
-        if let Some((trunk, account)) = self.claimed(asked, &found) {
-            return match self.agrees(trunk, asked) {
+        if let Some((trunk, account)) = self.claimed(origin, &found) {
+            return match self.check_request(trunk, origin) {
                 Ok(()) => Identified::Claimed {
                     trunk: Arc::clone(trunk),
                     account,
@@ -159,7 +159,7 @@ impl Resources {
         }
     }
 
-    /// The trunk that has an account of this name, wherever its requests may come from, and which account it is.
+    /// The trunk and account number of a user name, regardless of the source address.
     pub fn owner_of(&self, username: &str) -> Option<(&Arc<Trunk>, u8)> {
         let (name, account) = self.index.account(username)?;
         Some((self.trunks.get(name)?, account))
@@ -273,20 +273,20 @@ impl Resources {
             Party::Gateway { name } => self
                 .gateways
                 .get(name)
-                .is_some_and(|it| self.index.sources.is_target(it, source.ip(), None)),
+                .is_some_and(|gateway| self.index.sources.is_target(gateway, source.ip(), None)),
             Party::Trunk { .. } => false,
         }
     }
 
     /// Rule 1: the owner of the user name that the request claims.
-    fn claimed(&self, asked: &RequestOrigin<'_>, found: &Found<'_>) -> Option<(&Arc<Trunk>, u8)> {
-        let (trunk, account) = self.owner_of(asked.username?)?;
+    fn claimed(&self, origin: &RequestOrigin<'_>, found: &Found<'_>) -> Option<(&Arc<Trunk>, u8)> {
+        let (trunk, account) = self.owner_of(origin.username?)?;
         let admits = self.index.sources.admits_by_username(
             &trunk.name,
-            asked.source.ip(),
-            asked.transport,
-            asked.local_port,
-        ) || trunks(found).any(|(it, _)| it.name == trunk.name);
+            origin.source.ip(),
+            origin.transport,
+            origin.local_port,
+        ) || trunks(found).any(|(listed, _)| listed.name == trunk.name);
         (admits && trunk.access.takes(AuthMethod::Digest)).then_some((trunk, account))
     }
 
@@ -294,18 +294,18 @@ impl Resources {
     fn by_account_header<'a>(
         &self,
         found: &Found<'a>,
-        asked: &RequestOrigin<'_>,
+        origin: &RequestOrigin<'_>,
     ) -> Option<&'a Arc<Trunk>> {
         trunks(found)
-            .filter(|(trunk, why)| by_address(trunk, *why))
+            .filter(|(trunk, admitted)| by_address(trunk, *admitted))
             .map(|(trunk, _)| trunk)
             .find(|trunk| {
                 trunk.access.account_header.is_some()
-                    && self.account_header_agrees(trunk, asked).is_ok()
+                    && self.check_account_header(trunk, origin).is_ok()
             })
     }
 
-    /// Rule 4: the gateway that calls to this very address and port are sent to.
+    /// Rule 4: the gateway with a target at exactly this address and port.
     fn by_target(&self, found: &Found<'_>, source: SocketAddr) -> Option<Arc<Gateway>> {
         found.iter().find_map(|(candidate, _)| match candidate {
             Candidate::Gateway(gateway)
@@ -325,46 +325,51 @@ impl Resources {
     fn by_connection(
         &self,
         found: &Found<'_>,
-        asked: &RequestOrigin<'_>,
+        origin: &RequestOrigin<'_>,
         challenged: &Identified,
     ) -> Option<Arc<Gateway>> {
-        if asked.transport == Transport::Udp || trunks(found).any(|(_, why)| why != Admitted::Open)
+        if origin.transport == Transport::Udp
+            || trunks(found).any(|(_, admitted)| admitted != Admitted::Open)
         {
             return None;
         }
         let may_be_pbx = matches!(challenged, Identified::Challenge { .. });
         let is_called = |gateway: &Gateway| {
-            gateway.registers(asked.request_user)
+            gateway.registers(origin.request_user)
                 || self
-                    .number(&gateway.identity.number(asked.request_user))
+                    .number(&gateway.identity.number(origin.request_user))
                     .is_some()
         };
-        found.iter().find_map(|(candidate, why)| match candidate {
-            Candidate::Gateway(gateway)
-                if *why == Admitted::Target && (!may_be_pbx || is_called(gateway)) =>
-            {
-                Some(Arc::clone(gateway))
-            }
-            Candidate::Gateway(_) | Candidate::Trunk(_) => None,
-        })
+        found
+            .iter()
+            .find_map(|(candidate, admitted)| match candidate {
+                Candidate::Gateway(gateway)
+                    if *admitted == Admitted::Target && (!may_be_pbx || is_called(gateway)) =>
+                {
+                    Some(Arc::clone(gateway))
+                }
+                Candidate::Gateway(_) | Candidate::Trunk(_) => None,
+            })
     }
 
     /// Accepts a gateway at this address whose TLS settings the request satisfies.
     fn gateway(
         &self,
         found: &Found<'_>,
-        asked: &RequestOrigin<'_>,
+        origin: &RequestOrigin<'_>,
         known: Arc<Gateway>,
     ) -> Identified {
-        let gateway = self.by_account(found, asked, known);
-        let Err(reject) = gateway.tls.check(asked) else {
+        let gateway = self.by_account(found, origin, known);
+        let Err(reject) = gateway.tls.check(origin) else {
             return Identified::Gateway { gateway };
         };
-        // Only a gateway with demands of its own may take its place.
-        let demands = |it: &Gateway| !it.tls.peer_names.is_empty() || it.tls.requires_contact_name;
+        // Only a gateway with TLS requirements of its own may replace it.
+        let demands = |gateway: &Gateway| {
+            !gateway.tls.peer_names.is_empty() || gateway.tls.requires_contact_name
+        };
         let other = found.iter().find_map(|(candidate, _)| match candidate {
-            Candidate::Gateway(it) if demands(it) && it.tls.check(asked).is_ok() => {
-                Some(Arc::clone(it))
+            Candidate::Gateway(other) if demands(other) && other.tls.check(origin).is_ok() => {
+                Some(Arc::clone(other))
             }
             Candidate::Gateway(_) | Candidate::Trunk(_) => None,
         });
@@ -378,25 +383,29 @@ impl Resources {
     fn by_account(
         &self,
         found: &Found<'_>,
-        asked: &RequestOrigin<'_>,
+        origin: &RequestOrigin<'_>,
         known: Arc<Gateway>,
     ) -> Arc<Gateway> {
-        let speaks = |gateway: &Gateway, why: Admitted| {
-            let port = (asked.transport == Transport::Udp).then(|| asked.source.port());
-            matches!(why, Admitted::Network(_))
+        let sends_from = |gateway: &Gateway, admitted: Admitted| {
+            let port = (origin.transport == Transport::Udp).then(|| origin.source.port());
+            matches!(admitted, Admitted::Network(_))
                 || self
                     .index
                     .sources
-                    .is_target(gateway, asked.source.ip(), port)
+                    .is_target(gateway, origin.source.ip(), port)
         };
-        let called = found.iter().find_map(|(candidate, why)| match candidate {
-            Candidate::Gateway(it) if it.registers(asked.request_user) && speaks(it, *why) => {
-                Some(it)
-            }
-            Candidate::Gateway(_) | Candidate::Trunk(_) => None,
-        });
+        let called = found
+            .iter()
+            .find_map(|(candidate, admitted)| match candidate {
+                Candidate::Gateway(gateway)
+                    if gateway.registers(origin.request_user) && sends_from(gateway, *admitted) =>
+                {
+                    Some(gateway)
+                }
+                Candidate::Gateway(_) | Candidate::Trunk(_) => None,
+            });
         called
-            .or_else(|| self.by_number(found, asked, &known, speaks))
+            .or_else(|| self.by_number(found, origin, &known, sends_from))
             .map_or(known, Arc::clone)
     }
 
@@ -404,42 +413,51 @@ impl Resources {
     fn by_number<'a>(
         &self,
         found: &Found<'a>,
-        asked: &RequestOrigin<'_>,
+        origin: &RequestOrigin<'_>,
         known: &Gateway,
-        speaks: impl Fn(&Gateway, Admitted) -> bool,
+        sends_from: impl Fn(&Gateway, Admitted) -> bool,
     ) -> Option<&'a Arc<Gateway>> {
         let tenant = known.tenant.as_ref()?;
         let owner = |gateway: &Gateway| {
-            let number = self.number(&gateway.identity.number(asked.request_user))?;
+            let number = self.number(&gateway.identity.number(origin.request_user))?;
             Some(self.trunk_of(number)?.tenant.as_ref())
         };
         if owner(known) == Some(Some(tenant)) {
             return None;
         }
-        let gateways = found.iter().filter_map(|(candidate, why)| match candidate {
-            Candidate::Gateway(it) if speaks(it, *why) || *why == Admitted::Target => Some(it),
-            Candidate::Gateway(_) | Candidate::Trunk(_) => None,
-        });
-        let serves = |it: &&Arc<Gateway>| {
-            owner(it).is_some_and(|owner| it.tenant.is_none() || it.tenant.as_ref() == owner)
+        let gateways = found
+            .iter()
+            .filter_map(|(candidate, admitted)| match candidate {
+                Candidate::Gateway(gateway)
+                    if sends_from(gateway, *admitted) || *admitted == Admitted::Target =>
+                {
+                    Some(gateway)
+                }
+                Candidate::Gateway(_) | Candidate::Trunk(_) => None,
+            });
+        let serves = |gateway: &&Arc<Gateway>| {
+            owner(gateway)
+                .is_some_and(|owner| gateway.tenant.is_none() || gateway.tenant.as_ref() == owner)
         };
-        gateways.filter(serves).min_by_key(|it| it.tenant.is_none())
+        gateways
+            .filter(serves)
+            .min_by_key(|gateway| gateway.tenant.is_none())
     }
 
-    /// Rule 5: the candidate with the longest network, if its address is proof enough. A shorter network never
-    /// wins over a longer one that wants more proof.
+    /// Rule 5: the candidate with the longest network prefix, if its address authenticates it. A shorter prefix never
+    /// wins over a longer one that requires credentials.
     fn by_longest_network(
         &self,
         found: &Found<'_>,
-        asked: &RequestOrigin<'_>,
+        origin: &RequestOrigin<'_>,
     ) -> Option<Identified> {
         let longest = found
             .iter()
-            .map(|(_, why)| *why)
+            .map(|(_, admitted)| *admitted)
             .max()
-            .filter(|why| *why != Admitted::Open)?;
+            .filter(|admitted| *admitted != Admitted::Open)?;
         let mut refusal = None;
-        for (candidate, _) in found.iter().filter(|(_, why)| *why == longest) {
+        for (candidate, _) in found.iter().filter(|(_, admitted)| *admitted == longest) {
             match candidate {
                 Candidate::Gateway(gateway) if matches!(longest, Admitted::Network(_)) => {
                     return Some(Identified::Gateway {
@@ -448,7 +466,7 @@ impl Resources {
                 }
                 Candidate::Trunk(trunk) if trunk.access.takes(AuthMethod::Address) => {
                     // An account header that is wrong or missing refuses the call, unless a tie is broken by it.
-                    match self.proven(trunk, 0, asked) {
+                    match self.accept_trunk(trunk, 0, origin) {
                         Identified::Refuse(reject) => refusal = refusal.or(Some(reject)),
                         identified => return Some(identified),
                     }
@@ -460,8 +478,13 @@ impl Resources {
     }
 
     /// Accepts an authenticated trunk, unless the request names an account that does not match it.
-    fn proven(&self, trunk: &Arc<Trunk>, strip: usize, asked: &RequestOrigin<'_>) -> Identified {
-        match self.agrees(trunk, asked) {
+    fn accept_trunk(
+        &self,
+        trunk: &Arc<Trunk>,
+        strip: usize,
+        origin: &RequestOrigin<'_>,
+    ) -> Identified {
+        match self.check_request(trunk, origin) {
             Ok(()) => Identified::Trunk {
                 trunk: Arc::clone(trunk),
                 strip,
@@ -470,18 +493,18 @@ impl Resources {
         }
     }
 
-    fn agrees(&self, trunk: &Trunk, asked: &RequestOrigin<'_>) -> Result<(), Reject> {
-        trunk.tls.check(asked)?;
-        self.account_header_agrees(trunk, asked)?;
+    fn check_request(&self, trunk: &Trunk, origin: &RequestOrigin<'_>) -> Result<(), Reject> {
+        trunk.tls.check(origin)?;
+        self.check_account_header(trunk, origin)?;
         if let Some(pattern) = &trunk.access.from_domain {
             let expected =
                 pattern.replace("{account_sid}", self.account_sid(trunk).unwrap_or_default());
-            if !asked.from_host.eq_ignore_ascii_case(&expected) {
+            if !origin.from_host.eq_ignore_ascii_case(&expected) {
                 return Err(Reject::FromDomain { expected });
             }
         }
         if let Some(label) = &trunk.access.from_account
-            && let mut labels = asked.from_host.split('.')
+            && let mut labels = origin.from_host.split('.')
             && let (Some(account), Some(second)) = (labels.next(), labels.next())
             && second.eq_ignore_ascii_case(label)
             && !self
@@ -490,23 +513,23 @@ impl Resources {
         {
             return Err(Reject::FromAccount);
         }
-        match self.index.tenant_of_domain(asked.request_host) {
+        match self.index.tenant_of_domain(origin.request_host) {
             Some(tenant) if trunk.tenant.as_ref() != Some(tenant) => Err(Reject::ForeignTenant {
-                domain: asked.request_host.to_owned(),
+                domain: origin.request_host.to_owned(),
             }),
             _ => Ok(()),
         }
     }
 
-    fn account_header_agrees(
+    fn check_account_header(
         &self,
         trunk: &Trunk,
-        asked: &RequestOrigin<'_>,
+        origin: &RequestOrigin<'_>,
     ) -> Result<(), Reject> {
         let Some(header) = &trunk.access.account_header else {
             return Ok(());
         };
-        match (asked.header)(header) {
+        match (origin.header)(header) {
             None => Err(Reject::AccountHeaderMissing {
                 header: header.clone(),
             }),
@@ -527,17 +550,17 @@ impl Resources {
 
 impl Tls {
     /// Checks the certificate and the Request-URI of a new request.
-    fn check(&self, asked: &RequestOrigin<'_>) -> Result<(), Reject> {
+    fn check(&self, origin: &RequestOrigin<'_>) -> Result<(), Reject> {
         if !self.peer_names.is_empty()
             && !self
                 .peer_names
                 .iter()
-                .any(|name| (asked.is_certified_as)(name))
+                .any(|name| (origin.is_certified_as)(name))
         {
             return Err(Reject::Certificate);
         }
         let is_called =
-            |name: &String| name.eq_ignore_ascii_case(asked.request_host.trim_end_matches('.'));
+            |name: &String| name.eq_ignore_ascii_case(origin.request_host.trim_end_matches('.'));
         if self.requires_contact_name && !self.contact_name.as_ref().is_some_and(is_called) {
             return Err(Reject::ContactName);
         }
@@ -548,7 +571,7 @@ impl Tls {
 /// Rule 2: the trunk with this tech prefix. The prefix counts only from a network of the trunk's own.
 fn by_prefix<'a>(found: &Found<'a>, digits: &str) -> Option<&'a Arc<Trunk>> {
     trunks(found)
-        .filter(|(_, why)| *why != Admitted::Open)
+        .filter(|(_, admitted)| *admitted != Admitted::Open)
         .map(|(trunk, _)| trunk)
         .find(|trunk| {
             trunk.access.takes(AuthMethod::Prefix)
@@ -558,15 +581,15 @@ fn by_prefix<'a>(found: &Found<'a>, digits: &str) -> Option<&'a Arc<Trunk>> {
 
 /// Rules 7 and 8: challenges if a trunk could authenticate, else rejects.
 fn challenge(found: &Found<'_>) -> Identified {
-    let wants_prefix = |trunk: &Trunk, why: Admitted| {
-        why != Admitted::Open
+    let wants_prefix = |trunk: &Trunk, admitted: Admitted| {
+        admitted != Admitted::Open
             && trunk.access.takes(AuthMethod::Prefix)
             && trunk.access.tech_prefix.is_some()
     };
     let mut candidates = Vec::new();
     let mut bad_prefix = false;
-    for (trunk, why) in trunks(found) {
-        let challenged = if wants_prefix(trunk, why) {
+    for (trunk, admitted) in trunks(found) {
+        let challenged = if wants_prefix(trunk, admitted) {
             bad_prefix = true;
             trunk.access.on_bad_prefix == OnBadPrefix::Challenge
         } else {
@@ -583,15 +606,17 @@ fn challenge(found: &Found<'_>) -> Identified {
     }
 }
 
-fn by_address(trunk: &Trunk, why: Admitted) -> bool {
-    why != Admitted::Open && trunk.access.takes(AuthMethod::Address)
+fn by_address(trunk: &Trunk, admitted: Admitted) -> bool {
+    admitted != Admitted::Open && trunk.access.takes(AuthMethod::Address)
 }
 
 fn trunks<'a, 'f>(
     found: &'f Found<'a>,
 ) -> impl Iterator<Item = (&'a Arc<Trunk>, Admitted)> + use<'a, 'f> {
-    found.iter().filter_map(|(candidate, why)| match candidate {
-        Candidate::Trunk(trunk) => Some((trunk, *why)),
-        Candidate::Gateway(_) => None,
-    })
+    found
+        .iter()
+        .filter_map(|(candidate, admitted)| match candidate {
+            Candidate::Trunk(trunk) => Some((trunk, *admitted)),
+            Candidate::Gateway(_) => None,
+        })
 }

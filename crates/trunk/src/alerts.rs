@@ -3,7 +3,7 @@
 use crate::resource::{Money, Tenant};
 
 impl Tenant {
-    /// The cost of an hour above which its spending is unusual, given its usual dearest hour of a day.
+    /// The hourly cost above which spending is unusual, given the usual cost of a day's most expensive hour.
     pub fn spending_threshold(&self, usual: Money) -> Option<Money> {
         Some(
             self.spending_alert?

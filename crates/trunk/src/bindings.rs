@@ -21,9 +21,10 @@ pub struct Registered {
     pub port: Option<u16>,
     /// The next hop's transport.
     pub transport: Transport,
-    /// The Route that leads to it (RFC 3327 §5.2): its Path, next hop first.
+    /// The Route set (RFC 3327 §5.2): its Path, next hop first.
     pub route: Vec<String>,
-    /// Whether host and port are where its REGISTER came from: nothing listens there once that mapping or connection is gone.
+    /// Whether host and port are the source of its REGISTER. They are unreachable once that NAT mapping or connection
+    /// is gone.
     pub is_source: bool,
 }
 
@@ -58,7 +59,7 @@ pub trait Bindings: Debug + Send + Sync {
         false
     }
 
-    /// Whether a TCP connection to an address may succeed; not, where one has just failed.
+    /// Whether a TCP connection to an address may succeed: false if one has just failed.
     fn takes_tcp(&self, _address: SocketAddr) -> bool {
         true
     }
@@ -259,7 +260,7 @@ mod tests {
 
     /// RFC 3608 §6.1. The twin registers nowhere.
     #[test]
-    fn calls_go_where_we_are_registered_and_by_its_route() {
+    fn calls_prefer_registered_targets_and_use_their_service_route() {
         let targets = |register: bool| {
             let mut carrier = gateway("carrier", "sip:192.0.2.11", &[]);
             carrier
@@ -281,20 +282,18 @@ mod tests {
                     crate::Routing::new(7, &Second, machine::WallTime(0)),
                 )
                 .unwrap();
-            let route = |it: &Registration| it.route.concat();
+            let route = |registration: &Registration| registration.route.concat();
             plan.targets
                 .iter()
-                .map(|it| (it.uri.clone(), it.registered.as_ref().map(route)))
+                .map(|target| (target.uri.clone(), target.registered.as_ref().map(route)))
                 .collect::<Vec<_>>()
         };
-        let (first, second) = (
-            "sip:+4930555@192.0.2.11".to_owned(),
-            "sip:+4930555@192.0.2.12".to_owned(),
-        );
-        let led = Some("<sip:edge.example;lr>".to_owned());
+        let first = "sip:+4930555@192.0.2.11".to_owned();
+        let second = "sip:+4930555@192.0.2.12".to_owned();
+        let edge = Some("<sip:edge.example;lr>".to_owned());
         assert_eq!(
             targets(true),
-            [(second.clone(), led), (first.clone(), None)]
+            [(second.clone(), edge), (first.clone(), None)]
         );
         assert_eq!(targets(false), [(first, None), (second, None)]);
     }

@@ -20,23 +20,26 @@ fn check(
     set: &[Resource],
     [trunks, numbers, rates]: [usize; 3],
 ) -> Result<(), ApplyError> {
-    let within =
-        |what: &str, before: usize, after: usize, limit: usize| match after > limit.max(before) {
-            true => Err(ApplyError::TooMany {
+    let within = |what: &str, before: usize, after: usize, limit: usize| {
+        // A cluster that is already above a limit may keep its size.
+        if after > limit.max(before) {
+            return Err(ApplyError::TooMany {
                 what: what.to_owned(),
                 count: after,
                 limit,
-            }),
-            false => Ok(()),
-        };
+            });
+        }
+        Ok(())
+    };
     for (kind, limit) in [(Kind::Trunk, trunks), (Kind::Number, numbers)] {
         let new = set
             .iter()
-            .filter(|it| it.kind() == kind && !all.contains(kind, it.name()))
+            .filter(|resource| resource.kind() == kind && !all.contains(kind, resource.name()))
             .count();
         within(kind.plural(), all.count(kind), all.count(kind) + new, limit)?;
     }
-    let (mut added, mut replaced) = (0, 0);
+    let mut added = 0;
+    let mut replaced = 0;
     for resource in set {
         if let Resource::Tariff(tariff) = resource {
             added += tariff.rates.len();
@@ -49,7 +52,7 @@ fn check(
     if added <= replaced {
         return Ok(());
     }
-    let before = all.tariffs.values().map(|it| it.rates.len()).sum();
+    let before = all.tariffs.values().map(|tariff| tariff.rates.len()).sum();
     within("rates", before, before + added - replaced, rates)
 }
 
@@ -70,7 +73,8 @@ mod tests {
             setup: Money(0).into(),
             ..Default::default()
         };
-        let (name, rates) = (Name::new(name).unwrap(), (0..rates).map(rate).collect());
+        let name = Name::new(name).unwrap();
+        let rates = (0..rates).map(rate).collect();
         Resource::Tariff(Tariff {
             name,
             currency: "EUR".into(),
@@ -85,8 +89,11 @@ mod tests {
         let mut all = Resources::default();
         all.apply(vec![trunk("a"), trunk("b"), tariff("t", 8)])
             .unwrap();
-        let refusal =
-            |set: &[Resource], limits| check(&all, set, limits).err().map(|it| it.to_string());
+        let refusal = |set: &[Resource], limits| {
+            check(&all, set, limits)
+                .err()
+                .map(|error| error.to_string())
+        };
         assert_eq!(
             refusal(&[trunk("a"), trunk("c"), tariff("t", 10)], [3, 0, 10]),
             None

@@ -24,7 +24,7 @@ pub struct Carried<'a> {
     pub gateway: &'a Arc<Gateway>,
     /// The route that names it; absent: its own `prefixes` do.
     pub route: Option<&'a Arc<Route>>,
-    /// The prefix that fits the number; empty, where it carries all.
+    /// The prefix that matches the number; empty if the gateway carries all numbers.
     pub prefix: &'a str,
     /// The carrier's price for a call of [`COMPARED_MS`]; absent if unknown.
     pub price: Option<Money>,
@@ -129,7 +129,7 @@ impl Carriers {
     pub(crate) fn add_route(&mut self, route: &Arc<Route>) {
         self.lookups += usize::from(route.portability.is_on());
         let routes = &mut self.ways(route.tenant.as_ref()).routes;
-        for prefix in route.beginnings() {
+        for prefix in route.table_prefixes() {
             routes.insert(prefix, route, |route| {
                 (!route.is_scheduled(), route.name.clone())
             });
@@ -139,7 +139,7 @@ impl Carriers {
     pub(crate) fn remove_route(&mut self, route: &Route) {
         self.lookups -= usize::from(route.portability.is_on());
         let routes = &mut self.ways(route.tenant.as_ref()).routes;
-        for prefix in route.beginnings() {
+        for prefix in route.table_prefixes() {
             routes.remove(prefix, |other| other.name == route.name);
         }
         self.drop_if_empty(route.tenant.as_ref());
@@ -188,13 +188,13 @@ impl Carriers {
 
     /// Whether another route has one of this route's prefixes for the same calls.
     pub(crate) fn shares_prefix(&self, route: &Route) -> bool {
-        let ways = match &route.tenant {
+        let pstn = match &route.tenant {
             Some(tenant) => self.own.get(tenant),
             None => Some(&self.open),
         };
         let mut others = route
-            .beginnings()
-            .filter_map(|prefix| ways?.routes.table.get(prefix))
+            .table_prefixes()
+            .filter_map(|prefix| pstn?.routes.table.get(prefix))
             .flatten();
         others.any(|other| other.name != route.name && other.scope() == route.scope())
     }
@@ -301,7 +301,7 @@ impl PstnRoutes {
                 };
                 if found
                     .iter()
-                    .any(|(_, it)| it.gateway.name == carried.gateway.name)
+                    .any(|(_, known)| known.gateway.name == carried.gateway.name)
                 {
                     continue;
                 }
@@ -345,7 +345,7 @@ fn in_order<'a>(mut waiting: Candidates<'a>, draws: &mut Draws) -> Vec<Carried<'
     waiting.sort_by(|(a, one), (b, other)| (a, &one.gateway.name).cmp(&(b, &other.gateway.name)));
     while let Some((first, _)) = waiting.first().copied() {
         let equal = waiting.iter().take_while(|(rank, _)| *rank == first);
-        let at = draws.weighted(equal.map(|(_, it)| it.gateway.weight));
+        let at = draws.weighted(equal.map(|(_, carried)| carried.gateway.weight));
         order.push(waiting.remove(at).1);
     }
     order
@@ -358,7 +358,7 @@ impl<'a> Carried<'a> {
         tariff: Option<&Tariff>,
         call: Rated<'_>,
     ) -> Option<Carried<'a>> {
-        let price = match tariff.map(|it| it.rate(call)) {
+        let price = match tariff.map(|tariff| tariff.rate(call)) {
             Some(Charged::Blocked(_)) => return None,
             Some(Charged::By(quote)) => quote.charge(COMPARED_MS),
             _ => None,

@@ -27,18 +27,18 @@ impl Chosen<'_> {
         let is_given = || {
             let own = resources
                 .number(called)
-                .filter(|it| it.is_of(&owner.name))
+                .filter(|number| number.is_of(&owner.name))
                 .into_iter()
                 .flat_map(|number| number.forward.iter().chain(&number.delivery));
             own.chain(&owner.delivery.targets)
                 .chain(&owner.delivery.failover)
-                .any(|it| it.plain() == self.spec.plain())
+                .any(|given| given.plain() == self.spec.plain())
         };
         match self.spec.plain() {
-            TargetSpec::Sip(it) => !gate.names_gateway(
+            TargetSpec::Sip(target) => !gate.names_gateway(
                 owner,
-                &it.host,
-                it.port.unwrap_or(it.transport().default_port()),
+                &target.host,
+                target.port.unwrap_or(target.transport().default_port()),
             ),
             TargetSpec::Srv(domain) => !gate.names_gateway(owner, &Host::Name(domain.clone()), 0),
             TargetSpec::Trunk { name, .. } => {
@@ -65,9 +65,9 @@ impl Chosen<'_> {
             return Vec::new();
         }
         let mut spec = self.spec.clone();
-        spec.url_mut()
-            .into_iter()
-            .for_each(|url| url.is_restricted = self.is_restricted);
+        if let Some(url) = spec.url_mut() {
+            url.is_restricted = self.is_restricted;
+        }
         let mut targets = call.connected(resources, &[spec]);
         if self.is_restricted
             && self.spec.sip_target().is_some()
@@ -99,9 +99,10 @@ impl Chosen<'_> {
             .and_then(|name| resources.trunks.get(name))
             .ok_or(Reject::NotIdentified)?;
         resources.suspensions().check(owner)?;
-        let called =
-            Some(resources.default_caller_id(owner).into_owned()).filter(|it| !it.is_empty());
-        let called = called.unwrap_or_else(|| owner.name.to_string());
+        let mut called = resources.default_caller_id(owner).into_owned();
+        if called.is_empty() {
+            called = owner.name.to_string();
+        }
         let call = InFlow {
             ingress: None,
             owner: &owner.name,
@@ -114,11 +115,9 @@ impl Chosen<'_> {
         if targets.is_empty() {
             return Err(Reject::NoTarget { called });
         }
-        let (tenant, max_duration, windows) = (
-            owner.tenant.clone(),
-            owner.delivery.max_duration,
-            vec![owner.name.clone()],
-        );
+        let tenant = owner.tenant.clone();
+        let max_duration = owner.delivery.max_duration;
+        let windows = vec![owner.name.clone()];
         Ok(Plan {
             called,
             direction: Direction::In,

@@ -30,7 +30,7 @@ impl Claims {
         let all = self
             .0
             .range((ip, Name::least(), 0)..)
-            .take_while(move |((it, ..), _)| *it == ip);
+            .take_while(move |((claimed, ..), _)| *claimed == ip);
         all.map(|((_, trunk, port), _)| (trunk, *port))
     }
 }

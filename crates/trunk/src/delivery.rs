@@ -34,10 +34,10 @@ pub(crate) struct Expansion<'a> {
     routing: Routing<'a>,
     targets: Order,
     /// The trunks and numbers being expanded; a repeated one is a loop.
-    way: Vec<Step>,
-    met_circle: bool,
+    path: Vec<Step>,
+    has_loop: bool,
     /// Whether flow targets are skipped, because a flow has just handed the call back.
-    passes_flows: bool,
+    skips_flows: bool,
     /// The forwardings that lead to the list being expanded.
     forwards: Vec<Forward>,
     /// The number that a flow forwards.
@@ -83,9 +83,9 @@ impl<'a> Expansion<'a> {
             is_before_queue: false,
             routing,
             targets: Order::default(),
-            way: Vec::new(),
-            met_circle: false,
-            passes_flows: false,
+            path: Vec::new(),
+            has_loop: false,
+            skips_flows: false,
             forwards: Vec::new(),
             in_flow: None,
             restricted: &[],
@@ -94,7 +94,7 @@ impl<'a> Expansion<'a> {
 
     /// The targets, in order, or why there are none.
     pub(crate) fn finish(self, called: &str) -> Result<Vec<Target>, Reject> {
-        match (self.targets.is_empty(), self.met_circle) {
+        match (self.targets.is_empty(), self.has_loop) {
             (false, _) => Ok(self.targets.into_targets(TARGETS_MAX)),
             (true, true) => Err(Reject::DeliveryLoop {
                 called: called.to_owned(),
@@ -131,7 +131,7 @@ impl<'a> Expansion<'a> {
         user: &str,
         is_failover: bool,
     ) {
-        let is_again = self.is_within(owner);
+        let has_failover = self.is_within(owner);
         if self.resources.suspensions().check(owner).is_err()
             || !self.enter(Step::Number(e164.clone()))
         {
@@ -150,7 +150,12 @@ impl<'a> Expansion<'a> {
             );
         }
         // A trunk's failover targets are added once, after those of the first number called.
-        for spec in owner.delivery.failover.iter().filter(|_| !is_again) {
+        let failover: &[TargetSpec] = if has_failover {
+            &[]
+        } else {
+            &owner.delivery.failover
+        };
+        for spec in failover {
             // That number uses the trunk's targets, which have already failed.
             if number.delivery.is_empty() && self.leads_back(spec, owner) {
                 continue;
@@ -165,7 +170,7 @@ impl<'a> Expansion<'a> {
                 user,
             );
         }
-        self.way.pop();
+        self.path.pop();
     }
 
     fn add(&mut self, spec: &TargetSpec, place: Place<'_>, user: &str) {
@@ -179,18 +184,18 @@ impl<'a> Expansion<'a> {
             TargetSpec::Trunk { name, user } => self.add_trunk(name, user, is_failover),
             TargetSpec::Account(account) => self.add_account(*account, owner, user, is_failover),
             // If flows may not run, the target is skipped.
-            TargetSpec::Flow(name) if !self.passes_flows && self.routing.bindings.runs_flows() => {
+            TargetSpec::Flow(name) if !self.skips_flows && self.routing.bindings.runs_flows() => {
                 self.add_flow(name, place);
             }
-            TargetSpec::Scheduled(it)
+            TargetSpec::Scheduled(scheduled)
                 if crate::Schedule::holds(
                     self.resources,
-                    &it.schedule,
-                    it.is_during,
+                    &scheduled.schedule,
+                    scheduled.is_during,
                     self.routing.now,
                 ) =>
             {
-                self.add(&it.target, place, user);
+                self.add(&scheduled.target, place, user);
             }
             // A tenant can't free its bots of its limit by adding a queue to a flow.
             TargetSpec::Stream(url) => self.add_service(
@@ -207,11 +212,11 @@ impl<'a> Expansion<'a> {
 
     /// Whether a number of this trunk led here.
     fn is_within(&self, owner: &Trunk) -> bool {
-        self.way.iter().any(|step| match step {
+        self.path.iter().any(|step| match step {
             Step::Number(name) => self
                 .resources
                 .number(name)
-                .is_some_and(|it| it.is_of(&owner.name)),
+                .is_some_and(|number| number.is_of(&owner.name)),
             Step::Trunk(..) => false,
         })
     }
@@ -263,17 +268,17 @@ impl<'a> Expansion<'a> {
                 .forwarded(place.owner, called, via, &slots, self.routing);
         let own = self
             .forwarder(place)
-            .map(|it| it.to_carrier(self.resources, place.owner));
+            .map(|forward| forward.to_carrier(self.resources, place.owner));
         let forwards = Forward::chain([self.forwards.clone(), own.unwrap_or_default()].concat());
-        targets
-            .iter_mut()
-            .for_each(|target| target.forwards.clone_from(&forwards));
+        for target in targets.iter_mut() {
+            target.forwards.clone_from(&forwards);
+        }
         self.targets.append(targets, place.is_failover);
     }
 
     /// The forwarding by the number whose list is being expanded, if every node can store it.
     fn forwarder(&self, place: Place<'_>) -> Option<Forward> {
-        let number = self.way.iter().rev().find_map(|step| match step {
+        let number = self.path.iter().rev().find_map(|step| match step {
             Step::Number(number) => Some(number.as_str()),
             Step::Trunk(..) => None,
         });
@@ -282,9 +287,10 @@ impl<'a> Expansion<'a> {
             Some(_) if place.is_failover || !self.targets.is_empty() => "unavailable",
             Some(_) => "unconditional",
         };
-        let number = number
-            .or(self.in_flow)
-            .filter(|_| self.routing.bindings.has_numbered_fields())?;
+        let number = number.or(self.in_flow)?;
+        if !self.routing.bindings.has_numbered_fields() {
+            return None;
+        }
         Some(Forward::new(number, reason))
     }
 
@@ -310,7 +316,7 @@ impl<'a> Expansion<'a> {
                 user,
             );
         }
-        self.way.pop();
+        self.path.pop();
     }
 
     /// Adds the bindings of one of the trunk's accounts. An unregistered account is skipped.
@@ -443,7 +449,7 @@ impl<'a> Expansion<'a> {
             name: owner.name.clone(),
             account: None,
         };
-        // A call that fails over away from the trunk takes none of its slots: it may be full of them.
+        // A call that fails over to another host takes none of the trunk's slots, because the trunk may be full.
         let is_away = may_leave && !owner.is_at(&target.host);
         let slots = if is_away {
             Vec::new()
@@ -496,11 +502,11 @@ impl<'a> Expansion<'a> {
     }
 
     fn enter(&mut self, step: Step) -> bool {
-        if self.way.len() >= HOPS_MAX || self.way.contains(&step) {
-            self.met_circle = true;
+        if self.path.len() >= HOPS_MAX || self.path.contains(&step) {
+            self.has_loop = true;
             return false;
         }
-        self.way.push(step);
+        self.path.push(step);
         true
     }
 }
@@ -518,7 +524,7 @@ pub struct InFlow<'a> {
     pub called: &'a str,
     /// Whether the flow is the trunk's failover: what it calls elsewhere takes none of the trunk's slots.
     pub is_failover: bool,
-    /// What else decides.
+    /// The other inputs of routing.
     pub routing: Routing<'a>,
 }
 
@@ -561,7 +567,7 @@ impl InFlow<'_> {
             return Vec::new();
         };
         let mut expansion = self.expansion(resources);
-        expansion.passes_flows = true;
+        expansion.skips_flows = true;
         match &flow.fallout_via {
             FalloutVia::Trunk => expansion.add_trunk(self.owner, user, false),
             FalloutVia::Gateway(name) => {
@@ -686,12 +692,10 @@ mod tests {
 
     #[test]
     fn fl20_fl21_fl22_a_call_is_given_back_to_exactly_the_user_that_is_written() {
-        let (ingress, owner) = (
-            Party::Gateway {
-                name: name("carrier"),
-            },
-            name("desk"),
-        );
+        let ingress = Party::Gateway {
+            name: name("carrier"),
+        };
+        let owner = name("desk");
         let call = InFlow {
             ingress: Some(&ingress),
             is_before_queue: false,
@@ -717,13 +721,11 @@ mod tests {
     }
 
     #[test]
-    fn ex29_a_step_calls_whom_it_names() {
-        let (ingress, owner) = (
-            Party::Gateway {
-                name: name("carrier"),
-            },
-            name("desk"),
-        );
+    fn ex29_a_step_calls_its_targets() {
+        let ingress = Party::Gateway {
+            name: name("carrier"),
+        };
+        let owner = name("desk");
         let call = InFlow {
             ingress: Some(&ingress),
             is_before_queue: false,

@@ -215,7 +215,9 @@ mod tests {
             fallout: queue.clone(),
             ..rules()
         };
-        queue.iter().for_each(|number| check(&narrow, number, None));
+        for number in &queue {
+            check(&narrow, number, None);
+        }
         check(&narrow, "31207000001", None);
         check(&narrow, "+31207000003", Some(DestinationRule::Pstn));
         check(

@@ -1,4 +1,4 @@
-//! Changes that are too large for one step: rows go into a draft one by one, and the draft is checked when it is whole.
+//! Changes that are too large for one step. Rows are added to a draft one by one, and the complete draft is checked.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,11 +28,11 @@ impl Row {
         let mut history = None;
         if let Resource::Tariff(tariff) = &mut resource {
             let name = tariff.name.clone();
-            let pages = std::mem::take(&mut tariff.rates).pages(RATES_IN_A_ROW);
+            let pages = std::mem::take(&mut tariff.rates).pages(RATES_PER_ROW);
             rates = Some(pages.map(move |page| Row::Rates(name.clone(), page)));
             if let Some(imports) = &mut tariff.imports {
                 let name = tariff.name.clone();
-                let pages = imports.history.take_pages(RATES_IN_A_ROW);
+                let pages = imports.history.take_pages(RATES_PER_ROW);
                 history = Some(pages.map(move |page| Row::History(name.clone(), page)));
             }
         }
@@ -44,7 +44,7 @@ impl Row {
     }
 }
 
-/// Resources whose references may not all be met yet. No call is routed by them.
+/// Resources whose references may still dangle. Calls are never routed by a draft.
 #[derive(Debug, Clone, Default)]
 pub struct Draft(Resources);
 
@@ -73,12 +73,12 @@ impl Draft {
         Ok(())
     }
 
-    /// Removes a resource, unless others name it.
+    /// Removes a resource, unless others refer to it.
     pub fn delete(&mut self, kind: Kind, name: &str) -> Result<(), DeleteError> {
         self.0.remove_unless_named(kind, name)
     }
 
-    /// The resources of the whole draft, if they agree with each other.
+    /// The resources of the complete draft, if they are consistent.
     pub fn finish(&self) -> Result<Resources, ApplyError> {
         self.0.check()?;
         Ok(self.clone().into_unchecked())
@@ -91,4 +91,4 @@ impl Draft {
     }
 }
 
-const RATES_IN_A_ROW: usize = 500;
+const RATES_PER_ROW: usize = 500;

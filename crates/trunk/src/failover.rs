@@ -28,7 +28,7 @@ impl Delivery {
         match outcome {
             Outcome::NoAnswer | Outcome::Unreachable => true,
             Outcome::Status(status) => {
-                status < 600 && !self.stop_on.iter().any(|it| it.matches(status))
+                status < 600 && !self.stop_on.iter().any(|pattern| pattern.matches(status))
             }
         }
     }
@@ -52,7 +52,7 @@ impl Delivery {
             Outcome::NoAnswer | Outcome::Unreachable => return Next::NextTarget,
             Outcome::Status(status) => status,
         };
-        let listed = |list: &[StatusPattern]| list.iter().any(|one| one.matches(status));
+        let listed = |list: &[StatusPattern]| list.iter().any(|pattern| pattern.matches(status));
         let is_global = status >= 600 && !self.failover_on.contains(&StatusPattern::Code(status));
         if is_global || listed(&self.stop_on) || !listed(&self.failover_on) {
             return Next::Stop;

@@ -36,18 +36,23 @@ impl Forward {
     pub fn is_of(&self, resources: &Resources, trunk: &Trunk) -> bool {
         resources
             .number(&self.number)
-            .is_some_and(|it| resources.is_customers(trunk, it))
+            .is_some_and(|number| resources.is_customers(trunk, number))
             || resources.is_own(trunk, &self.number)
     }
 
     /// The entries for a leg to a carrier that `trunk` pays for. A carrier screens the last one, so the trunk's default
     /// caller ID follows a number that is not the trunk's.
     pub fn to_carrier(self, resources: &Resources, trunk: &Trunk) -> Vec<Forward> {
-        let own = (!self.is_of(resources, trunk)).then(|| resources.default_caller_id(trunk));
-        let own = own.filter(|it| !it.is_empty()).map(|it| Forward {
-            number: it.into_owned(),
-            ..self.clone()
-        });
+        let mut own = None;
+        if !self.is_of(resources, trunk) {
+            let number = resources.default_caller_id(trunk);
+            if !number.is_empty() {
+                own = Some(Forward {
+                    number: number.into_owned(),
+                    ..self.clone()
+                });
+            }
+        }
         std::iter::once(self).chain(own).collect()
     }
 

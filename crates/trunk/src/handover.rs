@@ -13,10 +13,11 @@ use crate::secret::Secret;
 use crate::settings::Delivery;
 use crate::target::{SipTarget, TargetSpec};
 
-/// Cleans the numbers and trunks of a set that leave tnew_owner tenant, and appends the numbers of such trunks that need it too.
+/// Cleans the numbers and trunks of a set that leave their tenant, and appends the numbers of such trunks that need it too.
 /// Returns what was removed and what stays, as warnings; `None` if nothing changes hands.
 pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<String>> {
-    let (before, after) = (Owners::after(stored, &[]), Owners::after(stored, set));
+    let before = Owners::after(stored, &[]);
+    let after = Owners::after(stored, set);
     let mut warnings = None;
     let mut moved_trunks = Vec::new();
     for new in set
@@ -83,13 +84,14 @@ fn kept_steps(new: &Resource, stored: &Resources) -> Option<String> {
         .tenant
         .as_ref()
         .filter(|former| Some(*former) != new.tenant.as_ref())?;
-    let (known, targets) = (old.outline().targets, new.outline().targets);
+    let known = old.outline().targets;
+    let targets = new.outline().targets;
     let is_known = |target: &&TargetSpec| is_among(target, known.iter().map(|(_, known)| known));
     let kept: Vec<String> = targets
         .iter()
         .map(|(_, target)| target)
         .filter(is_known)
-        .map(shown)
+        .map(redacted)
         .collect();
     (!kept.is_empty()).then(|| {
         format!(
@@ -120,7 +122,7 @@ fn kept_references(
         let Some(old) = stored.get(kind, &name) else {
             continue;
         };
-        let names_it = |resource: &Resource| match resource {
+        let targets_trunk = |resource: &Resource| match resource {
             Resource::Flow(flow) => flow
                 .outline()
                 .targets
@@ -128,14 +130,14 @@ fn kept_references(
                 .any(|(_, target)| is_target(target)),
             _ => resource.delivery_entries().into_iter().any(is_target),
         };
-        if !names_it(&old) {
+        if !targets_trunk(&old) {
             continue;
         }
         let new = set
             .iter()
             .find(|new| new.kind() == kind && new.name() == name)
             .unwrap_or(&old);
-        if after.of(new) == Some(former) && names_it(new) {
+        if after.of(new) == Some(former) && targets_trunk(new) {
             warnings.push(format!(
                 "{kind} {name} of tenant `{former}` still sends calls to trunk {trunk}: remove that target"
             ));
@@ -207,7 +209,8 @@ impl<'a> Handover<'a> {
             .forward
             .extract_if(.., |target| is_among(target, &old.forward))
         {
-            self.removed.push(format!("`forward` {}", shown(&target)));
+            self.removed
+                .push(format!("`forward` {}", redacted(&target)));
         }
         self.clean_list("delivery", &mut new.delivery, new_owner);
         let names = [
@@ -309,9 +312,9 @@ impl<'a> Handover<'a> {
             }
             let belongs_to_former = self.belongs_to_former(target, new_owner);
             if belongs_to_former {
-                self.removed.push(format!("`{key}` {}", shown(target)));
+                self.removed.push(format!("`{key}` {}", redacted(target)));
             } else if !matches!(target, TargetSpec::Account(_)) {
-                self.kept.push(format!("`{key}` {}", shown(target)));
+                self.kept.push(format!("`{key}` {}", redacted(target)));
             }
             !belongs_to_former
         });
@@ -351,7 +354,7 @@ fn is_among<'a>(target: &TargetSpec, list: impl IntoIterator<Item = &'a TargetSp
 }
 
 /// A target without the secrets that a URL may have.
-fn shown(target: &TargetSpec) -> String {
+fn redacted(target: &TargetSpec) -> String {
     match target.plain() {
         TargetSpec::Stream(url) => format!("stream:{}", url.shown()),
         TargetSpec::Lookup(url) => format!("lookup:{}", url.shown()),

@@ -1,5 +1,5 @@
-//! Which header fields pass from one leg to the other: one table for both directions, and for callers that withhold their
-//! number. What it does not name passes, unless a trunk drops it.
+//! Which header fields pass from one leg to the other. One table covers both directions, and callers that withhold
+//! their number. A field that is not listed passes, unless a trunk drops it.
 
 use machine::museum::planted;
 
@@ -11,7 +11,7 @@ impl Headers {
         !is_hidden(name) && self.lets(name)
     }
 
-    /// Whether these settings let a header field pass that passes by itself.
+    /// Whether these settings allow a header field that the table passes.
     pub fn lets(&self, name: &str) -> bool {
         let name = full_name(name);
         !self.drop.iter().any(|dropped| dropped.eq_ignore_ascii_case(name))
@@ -88,7 +88,7 @@ pub fn fate(name: &str, way: Way) -> Fate {
                 withheld: true,
             } => *withheld_customer,
         },
-        None if INSIDE_PREFIXES.iter().any(|it| starts(it)) => Fate::Dropped,
+        None if INTERNAL_PREFIXES.iter().any(|prefix| starts(prefix)) => Fate::Dropped,
         None => Fate::Passes,
     }
 }
@@ -121,8 +121,8 @@ pub const PLACEHOLDERS: &[&str] = &[
     "node.name",
 ];
 
-/// Header fields and their fates: to a carrier, to a customer, and the same for a sender that withholds its number. What
-/// stands nowhere passes.
+/// Header fields and their treatment: towards a carrier, towards a customer, and both again for a sender that withholds
+/// its number. Unlisted fields pass.
 type Row = (&'static [&'static str], [Fate; 4]);
 
 /// The table of all header fields.
@@ -230,10 +230,10 @@ const TABLE: &[Row] = {
     ]
 };
 
-/// Header fields of ours, and families that describe a network's inside.
-const INSIDE_PREFIXES: &[&str] = &["X-Banyan-", "P-Charging-"];
+/// Our own header fields, and families that reveal a network's topology.
+const INTERNAL_PREFIXES: &[&str] = &["X-Banyan-", "P-Charging-"];
 
-/// The long form of a name, without the blanks that may stand before its colon (RFC 3261 §7.3.1, §7.3.3).
+/// The long form of a name, without the whitespace that may precede its colon (RFC 3261 §7.3.1, §7.3.3).
 fn full_name(name: &str) -> &str {
     let name = name.trim_matches([' ', '\t']);
     match name.as_bytes() {

@@ -15,7 +15,7 @@ use crate::resource::Trunk;
 use crate::resources::Resources;
 use crate::settings::{DisplayName, HandBack, Identity, IdentityHeader, NumberFormat, OnForeign};
 
-/// One identity of a received request, already taken apart.
+/// One parsed identity of a received request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Given<'a> {
     /// The URI's user, as written, escapes and parameters included; empty where it has none.
@@ -180,7 +180,7 @@ impl Resources {
                 && self
                     .trunks
                     .get(other)
-                    .is_some_and(|it| it.tenant == trunk.tenant))
+                    .is_some_and(|other| other.tenant == trunk.tenant))
     }
 
     /// Whether a number belongs to this trunk, or to another of its tenant.
@@ -195,25 +195,27 @@ impl Resources {
     fn can_show(&self, trunk: &Name, number: &str) -> bool {
         self.trunks
             .get(trunk)
-            .is_some_and(|it| in_format(number, it.identity.number_format).is_some())
+            .is_some_and(|trunk| in_format(number, trunk.identity.number_format).is_some())
     }
 
     /// The number that a trunk names in P-Charge-Info, in canonical form, if it may be billed on it.
     pub fn charge_number(&self, trunk: &Trunk, number: &str) -> Option<String> {
         let own = self
             .number(number)
-            .filter(|it| self.is_customers(trunk, it))
-            .map(|it| it.as_called(number).to_string());
+            .filter(|hosted| self.is_customers(trunk, hosted))
+            .map(|hosted| hosted.as_called(number).to_string());
         let passed = || {
+            if trunk.identity.on_foreign != OnForeign::Pass {
+                return None;
+            }
             in_format(number, trunk.identity.number_format)
-                .filter(|_| trunk.identity.on_foreign == OnForeign::Pass)
         };
         own.or_else(|| self.own_form(trunk, number))
             .or_else(|| passed().map(Cow::into_owned))
     }
 
-    /// The number of the trunk's own that its P-Preferred-Identity chooses (RFC 3325 §9.2). It counts for more than From, and
-    /// for less than what the trunk asserts as far as it may.
+    /// The trunk's own number that its P-Preferred-Identity selects (RFC 3325 §9.2). It takes precedence over From, but
+    /// not over an identity that the trunk may assert.
     fn preferred<'a>(
         &self,
         trunk: &Trunk,
@@ -222,15 +224,15 @@ impl Resources {
         asserted: &str,
         is_own: bool,
     ) -> Option<(Given<'a>, String)> {
-        let is_settled = match is_own {
-            true => source != IdentityHeader::From,
-            false => !asserted.is_empty() && trunk.identity.on_foreign == OnForeign::Pass,
+        let is_settled = if is_own {
+            source != IdentityHeader::From
+        } else {
+            !asserted.is_empty() && trunk.identity.on_foreign == OnForeign::Pass
         };
-        let mut preferred = received
-            .preferred
-            .into_iter()
-            .flatten()
-            .filter(|_| !is_settled);
+        if is_settled {
+            return None;
+        }
+        let mut preferred = received.preferred.into_iter().flatten();
         preferred.find_map(|given| {
             Some((
                 given,
@@ -250,9 +252,9 @@ impl Resources {
             .accept
             .iter()
             .all(|header| received.user(*header).is_none());
-        match preferred.filter(|_| nothing_else) {
+        match preferred {
             // The emergency service may have to call back.
-            Some(given) => {
+            Some(given) if nothing_else => {
                 let number = identity.number(given.user).into_owned();
                 self.caller(
                     identity,
@@ -262,7 +264,7 @@ impl Resources {
                     number,
                 )
             }
-            None => self.caller_from_gateway(identity, received),
+            _ => self.caller_from_gateway(identity, received),
         }
     }
 
@@ -290,7 +292,7 @@ impl Resources {
     ) -> Option<Caller> {
         let hands_back = || {
             let owner = forwarded
-                .map(|it| &it.trunk)
+                .map(|leg| &leg.trunk)
                 .or_else(|| self.number(called)?.trunk.as_ref())?;
             self.trunks
                 .get(owner)
@@ -310,7 +312,7 @@ impl Resources {
             }
         };
         let number = trunk
-            .map(|it| self.default_caller_id(it).into_owned())
+            .map(|trunk| self.default_caller_id(trunk).into_owned())
             .unwrap_or_default();
         Some(Caller {
             number,
@@ -341,8 +343,8 @@ impl Resources {
         self.number(number)?.cnam.as_deref()
     }
 
-    /// The name that a call from a gateway shows at a number of ours: the one that was looked up, where that is wanted; else
-    /// the carrier's, where the trunk takes it.
+    /// The display name for a call from a gateway to one of our numbers: the CNAM result if look-ups are on, else the
+    /// carrier's name if the trunk passes it.
     pub fn name_shown(
         &self,
         called: &str,
@@ -352,13 +354,15 @@ impl Resources {
         let Some(number) = self.number(called) else {
             return given;
         };
-        let found = found
-            .filter(|_| self.looks_up_names(called))
-            .map(str::to_owned);
-        let takes_any = self
+        if let Some(found) = found
+            && self.looks_up_names(called)
+        {
+            return Some(found.to_owned());
+        }
+        let passes_name = self
             .trunk_of(number)
             .is_none_or(|trunk| trunk.identity.display_name == DisplayName::Pass);
-        found.or(given.filter(|_| takes_any))
+        if passes_name { given } else { None }
     }
 
     fn caller(
@@ -397,8 +401,8 @@ impl Resources {
         if trunk.caller_ids.is_empty() {
             return self
                 .number(number)
-                .filter(|it| it.is_of(&trunk.name))
-                .map(|it| it.as_called(number).to_string());
+                .filter(|hosted| hosted.is_of(&trunk.name))
+                .map(|hosted| hosted.as_called(number).to_string());
         }
         let mut listed = trunk
             .caller_ids
@@ -452,7 +456,7 @@ impl Identity {
         }
     }
 
-    /// Every header field with a number has it in the form demanded, where that form is strict.
+    /// If the format requires a plus, rejects a request with a number in another format in any header field.
     fn check_forms(&self, received: &Received<'_>) -> Result<(), Reject> {
         if self.number_format != NumberFormat::PlusE164 {
             return Ok(());

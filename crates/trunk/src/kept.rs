@@ -89,13 +89,10 @@ impl Resource {
     /// is remembered until the provider changes the targets, so that the tenant can go back to it.
     pub fn record_authors(&mut self, old: Option<&Resource>, is_by_tenant: bool) {
         if let Resource::Flow(flow) = self {
-            let old = old.and_then(|old| {
-                if let Resource::Flow(old) = old {
-                    Some(old)
-                } else {
-                    None
-                }
-            });
+            let old = match old {
+                Some(Resource::Flow(old)) => Some(old),
+                _ => None,
+            };
             return flow.record_authors(old, is_by_tenant);
         }
         let targets = self.sip_targets();
@@ -175,7 +172,10 @@ impl Resource {
             Resource::Number(number) => number.provider_targets.as_deref(),
             _ => None,
         };
-        stored.map_or_else(|| self.sip_targets(), |it| it.iter().cloned().collect())
+        stored.map_or_else(
+            || self.sip_targets(),
+            |targets| targets.iter().cloned().collect(),
+        )
     }
 
     pub(crate) fn tenant_targets(&self) -> BTreeSet<SipTarget> {

@@ -101,21 +101,21 @@ pub struct Hop {
 /// The maximum number of hosts tried per target, and of records used per response.
 pub const HOPS_MAX: usize = 16;
 
-/// The hosts of a target in the order in which they are tried, or what has to be asked first. `may` are the transports that
-/// we have; `draw` decides among weights: the same draw gives the same order.
+/// The hosts of a target in the order in which they are tried. `transports` are those that the node supports. `draw`
+/// decides among weights: the same draw gives the same order.
 ///
 /// # Errors
-/// Something is not known yet.
+/// The DNS queries that must be answered first.
 pub fn locate(
     wanted: &Wanted,
-    may: &[Transport],
+    transports: &[Transport],
     draw: u64,
     known: &BTreeMap<Question, Records>,
 ) -> Result<Vec<Hop>, Vec<Question>> {
     let mut search = Search {
         known,
         missing: Vec::new(),
-        may,
+        transports,
         draws: Draws::new(draw),
     };
     let found = search.servers(wanted);
@@ -134,13 +134,13 @@ pub fn locate(
 struct Search<'a> {
     known: &'a BTreeMap<Question, Records>,
     missing: Vec<Question>,
-    may: &'a [Transport],
+    transports: &'a [Transport],
     draws: Draws,
 }
 
 impl<'a> Search<'a> {
-    /// An answer; one that is missing counts as empty for now.
-    fn ask(&mut self, name: &str, kind: RecordKind) -> Option<&'a Records> {
+    /// The records for a query. If they are not known yet, the query is added to `missing`.
+    fn lookup(&mut self, name: &str, kind: RecordKind) -> Option<&'a Records> {
         let question = Question {
             name: name.to_owned(),
             kind,
@@ -178,7 +178,11 @@ impl<'a> Search<'a> {
             &[Transport::Udp, Transport::Tcp]
         };
         let mut found: Option<Vec<Hop>> = None;
-        for transport in all.iter().copied().filter(|it| self.may.contains(it)) {
+        for transport in all
+            .iter()
+            .copied()
+            .filter(|transport| self.transports.contains(transport))
+        {
             if let Some(hops) = self.service(&service_name(transport, host), transport) {
                 found.get_or_insert_default().extend(hops);
             }
@@ -191,24 +195,31 @@ impl<'a> Search<'a> {
 
     /// By NAPTR (§4.1): of the lowest order that leads anywhere, by preference.
     fn preferred(&mut self, host: &str, secure: bool) -> Vec<Hop> {
-        let Some(records) = self.ask(host, RecordKind::Naptr) else {
+        let Some(records) = self.lookup(host, RecordKind::Naptr) else {
             return Vec::new();
         };
-        let usable = |it: &&Naptr| it.flags.eq_ignore_ascii_case("s") && !it.replacement.is_empty();
-        let transports = records.naptr.iter().filter(usable).filter_map(|it| {
-            let transport = transport_of(&it.service)?;
-            let may = self.may.contains(&transport) && (!secure || transport == Transport::Tls);
-            may.then_some((it, transport))
+        let usable = |record: &&Naptr| {
+            record.flags.eq_ignore_ascii_case("s") && !record.replacement.is_empty()
+        };
+        let supported = records.naptr.iter().filter(usable).filter_map(|record| {
+            let transport = transport_of(&record.service)?;
+            let is_allowed =
+                self.transports.contains(&transport) && (!secure || transport == Transport::Tls);
+            is_allowed.then_some((record, transport))
         });
-        let mut usable: Vec<(&Naptr, Transport)> = transports.collect();
-        usable.sort_by_key(|(it, _)| (it.order, it.preference));
-        let (mut found, mut order) = (Vec::new(), None);
-        for (it, transport) in usable.into_iter().take(HOPS_MAX) {
-            if order.is_some_and(|order| order != it.order) && !found.is_empty() {
+        let mut usable: Vec<(&Naptr, Transport)> = supported.collect();
+        usable.sort_by_key(|(record, _)| (record.order, record.preference));
+        let mut found = Vec::new();
+        let mut order = None;
+        for (record, transport) in usable.into_iter().take(HOPS_MAX) {
+            if order.is_some_and(|order| order != record.order) && !found.is_empty() {
                 break;
             }
-            order = Some(it.order);
-            found.extend(self.service(&it.replacement, transport).unwrap_or_default());
+            order = Some(record.order);
+            found.extend(
+                self.service(&record.replacement, transport)
+                    .unwrap_or_default(),
+            );
             if !self.missing.is_empty() {
                 break;
             }
@@ -216,9 +227,9 @@ impl<'a> Search<'a> {
         found
     }
 
-    /// The hosts of a service; nothing where it has no SRV.
+    /// The hosts of a service; `None` if it has no SRV record.
     fn service(&mut self, name: &str, transport: Transport) -> Option<Vec<Hop>> {
-        let records = self.ask(name, RecordKind::Srv)?;
+        let records = self.lookup(name, RecordKind::Srv)?;
         if records.srv.is_empty() {
             return None;
         }
@@ -235,7 +246,7 @@ impl<'a> Search<'a> {
     }
 
     fn hosts(&mut self, host: &str, port: u16, transport: Transport) -> Vec<Hop> {
-        let Some(records) = self.ask(host, RecordKind::Address) else {
+        let Some(records) = self.lookup(host, RecordKind::Address) else {
             return Vec::new();
         };
         let hop = |ip: &IpAddr| Hop {
@@ -258,24 +269,27 @@ fn service_name(transport: Transport, host: &str) -> String {
 
 fn transport_of(service: &str) -> Option<Transport> {
     let is = |word: &str| service.eq_ignore_ascii_case(word);
-    match () {
-        () if is("SIP+D2U") => Some(Transport::Udp),
-        () if is("SIP+D2T") => Some(Transport::Tcp),
-        () if is("SIPS+D2T") => Some(Transport::Tls),
-        () => None,
+    if is("SIP+D2U") {
+        Some(Transport::Udp)
+    } else if is("SIP+D2T") {
+        Some(Transport::Tcp)
+    } else if is("SIPS+D2T") {
+        Some(Transport::Tls)
+    } else {
+        None
     }
 }
 
 /// RFC 2782: by priority; within one, drawn by weight, those of weight zero first in line.
 fn ordered<'a>(records: &'a [Srv], draws: &mut Draws) -> Vec<&'a Srv> {
     let mut waiting: Vec<&Srv> = records.iter().collect();
-    waiting.sort_by_key(|it| (it.priority, it.weight, &it.host, it.port));
+    waiting.sort_by_key(|srv| (srv.priority, srv.weight, &srv.host, srv.port));
     let mut order = Vec::with_capacity(waiting.len());
     while let Some(first) = waiting.first() {
         let peers: Vec<u16> = waiting
             .iter()
-            .take_while(|it| it.priority == first.priority)
-            .map(|it| it.weight)
+            .take_while(|srv| srv.priority == first.priority)
+            .map(|srv| srv.weight)
             .collect();
         let sum: u64 = peers.iter().copied().map(u64::from).sum();
         order.push(waiting.remove(pick(&peers, draws.next() % (sum + 1))));
@@ -308,12 +322,12 @@ impl Resources {
             .uri
             .get(..5)
             .is_some_and(|head| head.eq_ignore_ascii_case("sips:"));
-        let says = target.uri.to_ascii_lowercase().contains(";transport=");
+        let has_transport = target.uri.to_ascii_lowercase().contains(";transport=");
         // Of a target without a transport UDP is a guess, and so is TLS where `sips:` demanded it.
         let is_guess = match target.transport {
-            Transport::Udp => !says && !self.names_udp(target),
+            Transport::Udp => !has_transport && !self.names_udp(target),
             Transport::Tcp => false,
-            Transport::Tls => secure && !says,
+            Transport::Tls => secure && !has_transport,
         };
         let transport = (!is_guess).then_some(target.transport);
         Some(Wanted {
@@ -337,31 +351,34 @@ impl Resources {
         if let Some(proxy) = self.proxy_of(target) {
             return proxy.transport == Some(Transport::Udp);
         }
-        let is_it = |it: &SipTarget| {
-            it.transport == Some(Transport::Udp) && it.host == target.host && it.port == target.port
+        let is_same_udp = |configured: &SipTarget| {
+            configured.transport == Some(Transport::Udp)
+                && configured.host == target.host
+                && configured.port == target.port
         };
         let lists = |specs: &[TargetSpec]| {
             specs
                 .iter()
-                .any(|spec| matches!(spec.plain(), TargetSpec::Sip(it) if is_it(it)))
+                .any(|spec| matches!(spec.plain(), TargetSpec::Sip(configured) if is_same_udp(configured)))
         };
         match &target.party {
             Party::Gateway { name } => self
                 .gateways
                 .get(name)
-                .is_some_and(|gateway| gateway.targets.iter().any(is_it)),
+                .is_some_and(|gateway| gateway.targets.iter().any(is_same_udp)),
             Party::Trunk { name, .. } => {
                 let Some(trunk) = self.trunks.get(name) else {
                     return false;
                 };
-                let delivery = Some(&trunk.delivery);
+                let delivery = &trunk.delivery;
                 let user = target
                     .uri
                     .split_once(':')
                     .and_then(|(_, rest)| rest.split_once('@'));
                 let number =
                     user.and_then(|(user, _)| self.number(&trunk.identity.number(&unescape(user))));
-                delivery.is_some_and(|it| lists(&it.targets) || lists(&it.failover))
+                lists(&delivery.targets)
+                    || lists(&delivery.failover)
                     || number
                         .is_some_and(|number| lists(&number.forward) || lists(&number.delivery))
             }
@@ -474,8 +491,11 @@ mod tests {
                         return hops.iter().map(show).collect();
                     }
                     Err(missing) => {
-                        let answer = |it: Question| {
-                            (it.clone(), self.0.get(&it).cloned().unwrap_or_default())
+                        let answer = |question: Question| {
+                            (
+                                question.clone(),
+                                self.0.get(&question).cloned().unwrap_or_default(),
+                            )
                         };
                         known.extend(missing.into_iter().map(answer));
                     }
@@ -539,7 +559,7 @@ mod tests {
 
     /// §4.1, §4.2: with a transport no NAPTR, with a port no SRV either.
     #[test]
-    fn fr30_what_the_target_says_is_not_asked() {
+    fn fr30_an_explicit_port_or_transport_skips_its_query() {
         let udp = example().find("sip:example.com;transport=udp", &ALL, 7);
         assert_eq!(udp, ["udp 192.0.2.1:5070"]);
         assert_eq!(
@@ -585,7 +605,7 @@ mod tests {
 
     /// RFC 2782: lower priorities first, every host once, and the same draw, the same order.
     #[test]
-    fn fr30_priorities_come_one_after_the_other_and_a_host_with_two_addresses_twice() {
+    fn fr30_hosts_are_ordered_by_priority_with_every_address() {
         let zone = Zone::default()
             .srv(
                 "_sip._udp.p.example",
@@ -601,7 +621,7 @@ mod tests {
             assert_eq!(hops[3], "udp 192.0.2.3:5060");
             let at = hops
                 .iter()
-                .position(|it| it == "udp 192.0.2.1:5060")
+                .position(|hop| hop == "udp 192.0.2.1:5060")
                 .unwrap();
             assert_eq!(hops[at + 1], "udp 192.0.2.11:5060");
         }
@@ -632,7 +652,7 @@ mod tests {
 
     /// The number of hosts tried is bounded, even with ten thousand SRV records.
     #[test]
-    fn a_flood_of_records_is_cut() {
+    fn records_beyond_the_limit_are_ignored() {
         let lines: Vec<(u16, u16, u16, &str)> = (0..10_000).map(|port| (0, 0, port, "a")).collect();
         let zone = Zone::default()
             .srv("_sip._udp.p.example", &lines)
@@ -656,13 +676,11 @@ mod tests {
                 .number(own);
             let resources = set.number(number("+31207000001", "pbx")).build();
             let target = SipTarget::parse(uri).unwrap();
-            let (from, to) = (
-                Party::Gateway { name: name("g") },
-                Party::Trunk {
-                    name: name("pbx"),
-                    account: None,
-                },
-            );
+            let from = Party::Gateway { name: name("g") };
+            let to = Party::Trunk {
+                name: name("pbx"),
+                account: None,
+            };
             for (party, called) in [
                 (&to, "+4930555"),
                 (&from, "+31207000001"),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// The name of a resource. Cheap to clone: records and slots carry it by the thousand.
+/// The name of a resource. Cheap to clone, because every call record and slot has some.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Name(Arc<str>);
@@ -26,14 +26,14 @@ impl Name {
             return Err(NameError::TooLong { bytes: text.len() });
         }
         let body = text.strip_prefix('+').unwrap_or(text);
-        let starts_well = body
+        let is_first_valid = body
             .bytes()
             .next()
             .is_some_and(|b| b.is_ascii_alphanumeric());
-        let stays_well = body
+        let is_rest_valid = body
             .bytes()
             .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-'));
-        if starts_well && stays_well {
+        if is_first_valid && is_rest_valid {
             Ok(Name(Arc::from(text)))
         } else {
             Err(NameError::Character)
@@ -88,11 +88,11 @@ impl fmt::Debug for Name {
     }
 }
 
-/// Why a text is no name.
+/// Why a text is not a valid name.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum NameError {
-    /// Nothing at all.
+    /// The text is empty.
     #[error("a name can't be empty")]
     Empty,
     /// More than [`Name::BYTES_MAX`] bytes.

@@ -25,7 +25,7 @@ pub enum Cached {
     Expired(Records),
     /// A query is due, but one has failed recently: use these stale records without waiting for it.
     Failing(Records),
-    /// Only a query can tell.
+    /// Nothing is cached; a query is needed.
     Unknown,
 }
 
@@ -53,7 +53,7 @@ const TTL_MIN: Duration = Duration::from_secs(1);
 /// The upper bound on a TTL.
 const TTL_MAX: Duration = Duration::from_secs(86_400);
 /// The time between two queries for stale records, unless one succeeds.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// How long after a failure no look-up waits for a query: the failure recheck timer of RFC 8767 §5.
 const RECHECK: Duration = Duration::from_secs(30);
 
@@ -70,7 +70,7 @@ impl Names {
         let Some(stale) = known.records.clone() else {
             return Cached::Unknown;
         };
-        known.until = now + AGAIN;
+        known.until = now + RETRY_INTERVAL;
         if known.failed_at.is_some_and(|at| now.since(at) < RECHECK) {
             Cached::Failing(stale)
         } else {
@@ -92,7 +92,11 @@ impl Names {
                     .known
                     .get(question)
                     .and_then(|known| known.records.clone());
-                let pause = if records.is_some() { AGAIN } else { TTL_MIN };
+                let pause = if records.is_some() {
+                    RETRY_INTERVAL
+                } else {
+                    TTL_MIN
+                };
                 Known {
                     records,
                     until: now + pause,
@@ -122,8 +126,8 @@ impl Names {
         );
     }
 
-    fn make_room(&mut self, for_one: &Question) {
-        if self.known.len() < NAMES_MAX || self.known.contains_key(for_one) {
+    fn make_room(&mut self, new: &Question) {
+        if self.known.len() < NAMES_MAX || self.known.contains_key(new) {
             return;
         }
         let oldest = self
@@ -160,18 +164,19 @@ mod tests {
         Instant::ZERO + Duration::from_millis(ms)
     }
 
-    fn said(last: u8, seconds: u64) -> Answer {
+    fn response(last: u8, seconds: u64) -> Answer {
         Answer::Said(records(last), Duration::from_secs(seconds))
     }
 
     #[test]
-    fn an_answer_is_good_as_long_as_its_ttl_and_not_longer() {
-        let (mut names, a) = (Names::default(), question("a"));
+    fn a_response_is_cached_for_its_ttl() {
+        let mut names = Names::default();
+        let a = question("a");
         assert_eq!(names.look(at(0), &a), Cached::Unknown);
-        assert_eq!(names.insert(at(0), &a, said(1, 60)), records(1));
+        assert_eq!(names.insert(at(0), &a, response(1, 60)), records(1));
         assert_eq!(names.look(at(59_999), &a), Cached::Usable(records(1)));
         assert_eq!(names.look(at(60_000), &a), Cached::Expired(records(1)));
-        assert_eq!(names.insert(at(60_000), &a, said(2, 60)), records(2));
+        assert_eq!(names.insert(at(60_000), &a, response(2, 60)), records(2));
         // Negative responses are cached too (RFC 2308).
         let b = question("b");
         names.insert(
@@ -190,26 +195,28 @@ mod tests {
     }
 
     #[test]
-    fn a_ttl_of_zero_is_a_second_and_one_of_years_a_day() {
-        let (mut names, a) = (Names::default(), question("a"));
-        names.insert(at(0), &a, said(1, 0));
+    fn a_ttl_is_clamped_between_a_second_and_a_day() {
+        let mut names = Names::default();
+        let a = question("a");
+        names.insert(at(0), &a, response(1, 0));
         assert_eq!(names.look(at(999), &a), Cached::Usable(records(1)));
         assert_eq!(names.look(at(1_000), &a), Cached::Expired(records(1)));
-        names.insert(at(0), &a, said(1, 1_000_000));
+        names.insert(at(0), &a, response(1, 1_000_000));
         assert_eq!(names.look(at(86_400_000), &a), Cached::Expired(records(1)));
     }
 
     #[test]
-    fn the_last_answer_stays_while_no_server_answers() {
-        let (mut names, a) = (Names::default(), question("a"));
-        names.insert(at(0), &a, said(1, 1));
+    fn stale_records_are_served_while_no_server_responds() {
+        let mut names = Names::default();
+        let a = question("a");
+        names.insert(at(0), &a, response(1, 1));
         assert_eq!(names.look(at(1_000), &a), Cached::Expired(records(1)));
         // One lookup sends the query; concurrent lookups do not wait.
         assert_eq!(names.look(at(1_500), &a), Cached::Usable(records(1)));
         assert_eq!(names.insert(at(2_000), &a, Answer::Failed), records(1));
         assert_eq!(names.look(at(6_999), &a), Cached::Usable(records(1)));
         assert_eq!(names.look(at(7_000), &a), Cached::Failing(records(1)));
-        assert_eq!(names.insert(at(7_000), &a, said(2, 1)), records(2));
+        assert_eq!(names.insert(at(7_000), &a, response(2, 1)), records(2));
         // A name that never resolved has no records, and is queried again soon.
         let b = question("b");
         assert_eq!(names.insert(at(0), &b, Answer::Failed), Records::default());
@@ -219,18 +226,19 @@ mod tests {
     /// RFC 8767 §5.
     #[test]
     fn a_look_up_waits_again_30_s_after_a_failure() {
-        let (mut names, a) = (Names::default(), question("a"));
-        names.insert(at(0), &a, said(1, 1));
+        let mut names = Names::default();
+        let a = question("a");
+        names.insert(at(0), &a, response(1, 1));
         names.insert(at(3_000), &a, Answer::Failed);
         assert_eq!(names.look(at(32_999), &a), Cached::Failing(records(1)));
         assert_eq!(names.look(at(38_000), &a), Cached::Expired(records(1)));
     }
 
     #[test]
-    fn there_are_never_more_names_than_there_is_room_for() {
+    fn the_cache_is_bounded() {
         let mut names = Names::default();
         for n in 0..NAMES_MAX + 10 {
-            names.insert(at(n as u64), &question(&n.to_string()), said(1, 60));
+            names.insert(at(n as u64), &question(&n.to_string()), response(1, 60));
         }
         assert_eq!(names.known.len(), NAMES_MAX);
         assert_eq!(names.look(at(1), &question("5")), Cached::Unknown);

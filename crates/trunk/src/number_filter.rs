@@ -40,7 +40,7 @@ impl NumberFilter {
     pub fn covers(&self, number: &Number) -> bool {
         std::iter::once(&number.e164)
             .chain(&number.last)
-            .all(|it| it.starts_with(&self.prefix))
+            .all(|end| end.starts_with(&self.prefix))
     }
 
     fn page(&self, all: &Resources, after: &str) -> Vec<Arc<Number>> {
@@ -65,7 +65,7 @@ impl NumberFilter {
                 .links
                 .numbers_of(trunk)
                 .into_iter()
-                .flat_map(|it| it.range::<_, str>(range));
+                .flat_map(|names| names.range::<_, str>(range));
             own.take_while(|name| name.starts_with(prefix)).take(PAGE)
         };
         let rest: Box<dyn Iterator<Item = &Arc<Number>>> = match (&self.trunk, &self.tenant) {
@@ -74,17 +74,18 @@ impl NumberFilter {
                 let trunks = all
                     .trunks
                     .values()
-                    .filter(|it| it.tenant.as_deref() == Some(tenant));
-                let mut names: Vec<&Name> = trunks.flat_map(|it| of_trunk(&it.name)).collect();
+                    .filter(|trunk| trunk.tenant.as_deref() == Some(tenant));
+                let mut names: Vec<&Name> =
+                    trunks.flat_map(|trunk| of_trunk(&trunk.name)).collect();
                 names.sort_unstable();
                 Box::new(names.into_iter().filter_map(|name| all.numbers.get(name)))
             }
             (None, None) => Box::new(all.numbers.range::<_, str>(range).map(|(_, number)| number)),
         };
         let before = before.into_iter().filter_map(|name| all.numbers.get(name));
-        let found = before.chain(rest.take_while(|it| it.e164.starts_with(prefix)));
+        let found = before.chain(rest.take_while(|number| number.e164.starts_with(prefix)));
         found
-            .filter(|it| self.has_owner(all, it))
+            .filter(|number| self.has_owner(all, number))
             .take(PAGE)
             .cloned()
             .collect()

@@ -4,7 +4,7 @@ use machine::museum::planted;
 
 use crate::plan::Target;
 
-/// Targets in the making.
+/// A target list under construction.
 #[derive(Debug, Default)]
 pub(crate) struct Order {
     live: Vec<Target>,
@@ -24,7 +24,7 @@ impl Order {
         }
     }
 
-    /// Takes in another's, which stand in a failover list or not.
+    /// Appends another list, and sets `is_failover` on its targets.
     pub(crate) fn append(&mut self, other: Order, is_failover: bool) {
         let as_listed = |target: Target| Target {
             is_failover,
@@ -46,7 +46,7 @@ impl Order {
         self.live.len() + self.down.len()
     }
 
-    /// The first of them, at most so many.
+    /// The first `at_most` targets.
     pub(crate) fn into_targets(self, at_most: usize) -> Vec<Target> {
         let mut targets = self.live;
         targets.extend(self.down);

@@ -40,10 +40,13 @@ impl Outbound {
     /// A target of the party, with its Request-URI and next hop.
     pub(crate) fn address(&self, mut target: Target) -> Target {
         self.send_to_proxy(&mut target);
-        if let Some(registered) = target.registered.as_ref().filter(|_| target.is_account()) {
-            let Some((scheme, _, host)) =
-                split_uri(&target.uri).filter(|_| self.request_user == RequestUser::Number)
-            else {
+        if let Some(registered) = &target.registered
+            && target.is_account()
+        {
+            if self.request_user != RequestUser::Number {
+                return target;
+            }
+            let Some((scheme, _, host)) = split_uri(&target.uri) else {
                 return target;
             };
             target.uri = format!("{scheme}{}@{host}", registered.user);
@@ -57,22 +60,28 @@ impl Outbound {
 
     /// Makes the proxy, if there is one, the next hop of a target.
     pub fn send_to_proxy(&self, target: &mut Target) {
-        if let Some(proxy) = self.proxy.as_ref().filter(|_| !target.is_account()) {
-            (target.host, target.port, target.transport) =
-                (proxy.host.clone(), proxy.port, proxy.transport());
+        if let Some(proxy) = &self.proxy
+            && !target.is_account()
+        {
+            target.host = proxy.host.clone();
+            target.port = proxy.port;
+            target.transport = proxy.transport();
         }
     }
 
     /// The proxy, if it is the next hop of a target.
     pub fn proxy_of(&self, target: &Target) -> Option<&SipTarget> {
-        self.proxy
-            .as_ref()
-            .filter(|it| !target.is_account() && it.host == target.host && it.port == target.port)
+        self.proxy.as_ref().filter(|proxy| {
+            !target.is_account() && proxy.host == target.host && proxy.port == target.port
+        })
     }
 
     /// `tgrp` and `trunk-context`, each behind its semicolon, if they belong in this URI.
     pub fn trunk_group(&self, place: TrunkGroupIn) -> Option<String> {
-        let group = self.tgrp.as_ref().filter(|_| self.tgrp_in == place)?;
+        if self.tgrp_in != place {
+            return None;
+        }
+        let group = self.tgrp.as_ref()?;
         Some(format!(
             ";tgrp={group};trunk-context={}",
             self.trunk_context.as_ref()?
@@ -89,7 +98,7 @@ impl Outbound {
     ) -> String {
         let mut passed = String::new();
         for (name, kind) in kinds {
-            let lists = |it: &Outbound| it.number_parameters.contains(kind);
+            let lists = |settings: &Outbound| settings.number_parameters.contains(kind);
             if !lists(self)
                 || !sender.is_none_or(lists)
                 || (*kind == NumberParameter::Tgrp && self.names_group())
@@ -99,7 +108,7 @@ impl Outbound {
             let mut given = written
                 .split(';')
                 .skip(1)
-                .map(|it| it.split_once('=').unwrap_or((it, "")));
+                .map(|parameter| parameter.split_once('=').unwrap_or((parameter, "")));
             match given.find(|(given, _)| given.eq_ignore_ascii_case(name)) {
                 Some(_) if *kind == NumberParameter::Npdi => passed += ";npdi",
                 Some((_, value)) if is_parameter(value) => passed += &format!(";{name}={value}"),
@@ -135,18 +144,24 @@ impl Outbound {
     /// A Request-URI as To has it: without the parameters that route the call.
     pub fn to_uri<'a>(&self, uri: &'a str) -> Cow<'a, str> {
         let has_any = self.tgrp.is_some() || !self.number_parameters.is_empty();
-        let Some((scheme, user, host)) = has_any.then(|| split_uri(uri)).flatten() else {
+        if !has_any {
+            return uri.into();
+        }
+        let Some((scheme, user, host)) = split_uri(uri) else {
             return uri.into();
         };
         if !user.contains(';') {
             return uri.into();
         }
-        let is_routing = |it: &str| {
+        let is_routing = |parameter: &str| {
             OF_CALLED
                 .iter()
-                .any(|(name, _)| it.split('=').next() == Some(name))
+                .any(|(name, _)| parameter.split('=').next() == Some(name))
         };
-        let kept: Vec<&str> = user.split(';').filter(|it| !is_routing(it)).collect();
+        let kept: Vec<&str> = user
+            .split(';')
+            .filter(|parameter| !is_routing(parameter))
+            .collect();
         format!("{scheme}{}@{host}", kept.join(";")).into()
     }
 }
@@ -165,7 +180,7 @@ impl SipTarget {
             let at = uri.and_then(|(_, _, rest)| {
                 SipTarget::parse(&format!("sip:{}", rest.split(';').next()?)).ok()
             });
-            let port = |it: &SipTarget| it.port.unwrap_or(self.transport().default_port());
+            let port = |target: &SipTarget| target.port.unwrap_or(self.transport().default_port());
             at.is_some_and(|at| at.host == self.host && port(&at) == port(self))
         };
         let own = (!later.first().is_some_and(is_own)).then(|| self.route());
@@ -179,7 +194,7 @@ pub fn split_uri(uri: &str) -> Option<(&str, &str, &str)> {
     let (user, host) = rest.split_once('@').unwrap_or(("", rest));
     ["sip:", "sips:"]
         .iter()
-        .any(|it| it.eq_ignore_ascii_case(scheme))
+        .any(|known| known.eq_ignore_ascii_case(scheme))
         .then_some((scheme, user, host))
 }
 

@@ -66,8 +66,9 @@ impl<'a> Gate<'a> {
         };
         self.check_prices(trunk, called, routing, &mut carriers)?;
         // The sort is stable: demoted gateways go last, in their order.
-        carriers.sort_by_key(|it| {
-            it.gateway.quality.is_on() && routing.bindings.demotion(&it.gateway.name).is_some()
+        carriers.sort_by_key(|carried| {
+            carried.gateway.quality.is_on()
+                && routing.bindings.demotion(&carried.gateway.name).is_some()
         });
         let mut targets = Order::default();
         for Carried { gateway, .. } in carriers {
@@ -93,9 +94,9 @@ impl<'a> Gate<'a> {
             ..
         }) = routing.lookups.of(&called.number)
         {
-            targets
-                .iter_mut()
-                .for_each(|target| listing.pass_to(self.0, target));
+            for target in targets.iter_mut() {
+                listing.pass_to(self.0, target);
+            }
         }
         Ok(targets)
     }
@@ -296,34 +297,34 @@ impl<'a> Gate<'a> {
 
     /// The gateway through which a SIP target dials a number: it has a target at that host and port, which is not `trunk`'s.
     pub(crate) fn gateway_at(self, target: &SipTarget, trunk: &Trunk) -> Option<&'a Gateway> {
-        matches!(
-            Dialled::read(target.user.as_deref()?),
-            Dialled::Number { .. }
-        )
-        .then_some(())?;
+        let dialled = Dialled::read(target.user.as_deref()?);
+        if !matches!(dialled, Dialled::Number { .. }) {
+            return None;
+        }
         let Some(ip) = target.host.ip() else {
-            let mut gateways = self.0.gateways.values().map(|it| &**it);
-            return gateways.find(|it| {
-                it.targets
+            let mut gateways = self.0.gateways.values().map(|gateway| &**gateway);
+            return gateways.find(|gateway| {
+                gateway
+                    .targets
                     .iter()
-                    .chain(&it.outbound.proxy)
+                    .chain(&gateway.outbound.proxy)
                     .any(|own| own.host == target.host)
             });
         };
         let port = target
             .port
             .unwrap_or_else(|| target.transport().default_port());
-        self.0
-            .index
-            .sources
-            .gateway_at(SocketAddr::new(ip, port))
-            .filter(|_| claim(trunk, ip) < IpNet::from(ip).prefix_len())
+        if claim(trunk, ip) >= IpNet::from(ip).prefix_len() {
+            return None;
+        }
+        self.0.index.sources.gateway_at(SocketAddr::new(ip, port))
     }
 
     /// Whether an address belongs to a gateway of the provider or of another tenant, and not to `trunk`. A carrier trusts what
     /// comes from our addresses, so a trunk's calls are not delivered there.
     pub fn is_carrier_address(self, trunk: &Trunk, ip: IpAddr) -> bool {
-        let is_foreign = |it: &Gateway| it.tenant.is_none() || it.tenant != trunk.tenant;
+        let is_foreign =
+            |gateway: &Gateway| gateway.tenant.is_none() || gateway.tenant != trunk.tenant;
         self.0
             .index
             .sources
@@ -342,7 +343,7 @@ impl<'a> Gate<'a> {
             .sources
             .gateways_at(ip)
             .filter(|(_, length)| *length > own)
-            .map(|(it, _)| it.tenant.as_ref())
+            .map(|(gateway, _)| gateway.tenant.as_ref())
             .collect()
     }
 

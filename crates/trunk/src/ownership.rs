@@ -80,13 +80,14 @@ impl<'a> Ownership<'a> {
         party: &'a Party,
     ) -> Ownership<'a> {
         let tenant = match party {
-            Party::Trunk { name, .. } => {
-                resources.trunks.get(name).and_then(|it| it.tenant.as_ref())
-            }
+            Party::Trunk { name, .. } => resources
+                .trunks
+                .get(name)
+                .and_then(|trunk| trunk.tenant.as_ref()),
             Party::Gateway { name } => resources
                 .gateways
                 .get(name)
-                .and_then(|it| it.tenant.as_ref()),
+                .and_then(|gateway| gateway.tenant.as_ref()),
         };
         Ownership {
             resources,
@@ -160,7 +161,7 @@ impl<'a> Ownership<'a> {
 
     /// Whether a user is the number of another customer, at a PBX that serves other customers.
     pub fn is_foreign_user(self, user: &str, at: SocketAddr) -> bool {
-        let Some(trunk) = self.trunk.and_then(|it| self.resources.trunks.get(it)) else {
+        let Some(trunk) = self.trunk.and_then(|name| self.resources.trunks.get(name)) else {
             return false;
         };
         let called = DialPlan::new(self.resources, trunk).target(user);
@@ -180,9 +181,9 @@ impl<'a> Ownership<'a> {
     }
 
     fn source_ranks(self, at: SocketAddr) -> Ranks {
-        let trusted = self.trusted.filter(|it| it.contains(&at.ip()));
+        let trusted = self.trusted.filter(|network| network.contains(&at.ip()));
         let mut ranks = Ranks {
-            own: trusted.map(|it| it.prefix_len()),
+            own: trusted.map(|network| network.prefix_len()),
             foreign: None,
         };
         for (trunk, length) in self.resources.index.sources.trunks_at(at.ip()) {
@@ -196,7 +197,8 @@ impl<'a> Ownership<'a> {
     /// calls from it.
     fn with_targets(self, mut ranks: Ranks, at: SocketAddr) -> Ranks {
         let host = Some(IpNet::from(at.ip()).prefix_len());
-        let (is_own_host, is_foreign_host) = (ranks.own >= host, ranks.foreign >= host);
+        let is_own_host = ranks.own >= host;
+        let is_foreign_host = ranks.foreign >= host;
         self.add_claims(&mut ranks, &self.resources.index.targets.addresses, at);
         self.add_claims(&mut ranks, &self.bindings.resolved_targets(), at);
         match (is_own_host, is_foreign_host) {
@@ -234,7 +236,8 @@ impl<'a> Ownership<'a> {
 
     fn is_carrier(self, at: SocketAddr, own: Option<u8>) -> bool {
         let sources = &self.resources.index.sources;
-        let is_foreign = |it: &Gateway| it.tenant.is_none() || it.tenant.as_ref() != self.tenant;
+        let is_foreign =
+            |gateway: &Gateway| gateway.tenant.is_none() || gateway.tenant.as_ref() != self.tenant;
         sources.gateways_at(at.ip()).any(|(gateway, length)| {
             is_foreign(gateway)
                 && (Some(length) > own || sources.is_target(gateway, at.ip(), Some(at.port())))

@@ -66,7 +66,7 @@ pub struct Target {
     /// Slots held from this attempt on, instead of those of the one before.
     #[serde(index = 6, skip_serializing_if = "Vec::is_empty")]
     pub slots: Vec<Slot>,
-    /// Whether it stands in a failover list.
+    /// Whether it comes from a failover list.
     #[serde(index = 7)]
     pub is_failover: bool,
     /// The route and user, if the target comes from a registration.
@@ -100,9 +100,9 @@ impl Target {
 
     /// The called user, escaped.
     pub fn user(&self) -> &str {
-        match self.registered.as_ref().filter(|_| self.is_account()) {
-            Some(registered) => &registered.user,
-            None => crate::split_uri(&self.uri).map_or("", |(_, user, _)| user),
+        match &self.registered {
+            Some(registered) if self.is_account() => &registered.user,
+            _ => crate::split_uri(&self.uri).map_or("", |(_, user, _)| user),
         }
     }
 
@@ -135,16 +135,20 @@ impl Target {
 
     /// The voice bot that takes the call, if this is one.
     pub fn stream(&self) -> Option<&ServiceUrl> {
-        self.service
-            .as_deref()
-            .filter(|_| self.uri.starts_with("stream:"))
+        if self.uri.starts_with("stream:") {
+            self.service.as_deref()
+        } else {
+            None
+        }
     }
 
     /// The web service that is asked, if this is a look-up.
     pub fn lookup(&self) -> Option<&ServiceUrl> {
-        self.service
-            .as_deref()
-            .filter(|_| self.uri.starts_with("lookup:"))
+        if self.uri.starts_with("lookup:") {
+            self.service.as_deref()
+        } else {
+            None
+        }
     }
 
     /// Whether it is a flow, a voice bot or a look-up, and so is sent no INVITE.
@@ -161,7 +165,7 @@ impl Target {
 /// The URI scheme of a flow target.
 pub(crate) const FLOW: &str = "flow:";
 
-/// A target that is where an account of a trunk is registered, or with which one of ours is.
+/// The registration behind a target: that of a trunk's account with us, or ours with a carrier.
 #[derive(Debug, Clone, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
 pub struct Registration {
     /// The Route, next hop first: the account's Path (RFC 3327 §5.2), or our Service-Route (RFC 3608 §6.1).

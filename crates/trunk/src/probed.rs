@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn each_target_is_asked_once_as_the_most_eager_of_its_owners_says() {
+    fn a_shared_target_is_probed_once_at_the_shortest_interval() {
         let mut pbx = trunk("pbx", "10.0.0.0/8");
         pbx.settings.delivery.targets = vec![
             spec("sip:desk@192.0.2.1"),

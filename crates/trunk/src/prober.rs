@@ -15,7 +15,7 @@ pub struct Prober {
     is_down: bool,
     /// Consecutive successes while down, or consecutive failures while up.
     streak: u32,
-    is_asking: bool,
+    is_pending: bool,
     /// Whether each success is followed by the next OPTIONS at once, until the target is up or fails.
     is_hurried: bool,
     due: Instant,
@@ -45,8 +45,8 @@ pub enum Output {
 }
 
 impl Prober {
-    /// A watch over a target that is known to be down, or not. Its first OPTIONS comes within an interval, so that those of
-    /// many targets, and of a node that died, do not come at once.
+    /// Starts to probe a target. The first OPTIONS is sent at a random time within one interval, which spreads the
+    /// probes of many targets, such as those taken over from a dead node.
     pub fn start(now: Instant, probe: Probe, is_down: bool, mut rng: Rng) -> Prober {
         let interval = u64::try_from(probe.interval.as_millis()).unwrap_or(u64::MAX);
         let due = now + Duration::from_millis(rng.below(interval.max(1)));
@@ -54,7 +54,7 @@ impl Prober {
             probe,
             is_down,
             streak: 0,
-            is_asking: false,
+            is_pending: false,
             is_hurried: false,
             due,
             outputs: VecDeque::new(),
@@ -69,7 +69,7 @@ impl Prober {
         }
     }
 
-    fn came_to(&mut self, status: u16) {
+    fn record_result(&mut self, status: u16) {
         let is_alive = is_alive(status);
         self.is_hurried &= is_alive;
         if is_alive != self.is_down {
@@ -77,13 +77,14 @@ impl Prober {
             return;
         }
         self.streak = self.streak.saturating_add(1);
-        let enough = if self.is_down {
+        let threshold = if self.is_down {
             self.probe.up_after
         } else {
             self.probe.down_after
         };
-        if self.streak >= enough {
-            (self.streak, self.is_down) = (0, !is_alive);
+        if self.streak >= threshold {
+            self.streak = 0;
+            self.is_down = !is_alive;
             self.outputs.push_back(if is_alive {
                 Output::Up
             } else {
@@ -103,14 +104,14 @@ impl Machine for Prober {
     type Output = Output;
 
     fn handle(&mut self, now: Instant, input: Input) {
-        match (self.is_asking, input) {
-            (true, Input::Answered(status)) => self.came_to(status),
-            (true, Input::Silent) => self.came_to(408),
-            // An answer to nothing, or nothing to answer.
+        match (self.is_pending, input) {
+            (true, Input::Answered(status)) => self.record_result(status),
+            (true, Input::Silent) => self.record_result(408),
+            // No probe was sent, or none is pending.
             (true, Input::Unsaid) | (false, Input::Answered(_) | Input::Silent | Input::Unsaid) => {
             }
         }
-        self.is_asking = false;
+        self.is_pending = false;
         if std::mem::take(&mut self.is_hurried) && matches!(input, Input::Answered(_)) {
             self.hurry(now);
         }
@@ -120,10 +121,10 @@ impl Machine for Prober {
         if now < self.due {
             return;
         }
-        if std::mem::replace(&mut self.is_asking, true) {
-            self.came_to(408);
+        if std::mem::replace(&mut self.is_pending, true) {
+            self.record_result(408);
         }
-        // From when it was due, unless that is long ago: a node that stood still asks once.
+        // Keep the schedule, unless a whole interval was missed: after a stall, probe only once.
         let next = self.due + self.probe.interval;
         self.due = if next > now {
             next
@@ -178,14 +179,14 @@ mod tests {
 
     /// KW27: without a 200 the target is down after its trunk's `down_after` failures; the twin uses other thresholds.
     #[test]
-    fn kw27_kw30_failures_in_a_row_make_it_down_and_answers_in_a_row_up() {
+    fn kw27_kw30_consecutive_results_mark_a_target_down_and_up() {
         for (down_after, up_after) in [(3, 2), (1, 4)] {
             let mut prober = start(probe(down_after, up_after), false);
             for _ in 1..down_after {
                 assert_eq!(round(&mut prober, Input::Silent), []);
             }
             assert_eq!(round(&mut prober, Input::Silent), [Output::Down(408)]);
-            assert_eq!(round(&mut prober, Input::Silent), [], "it is said once");
+            assert_eq!(round(&mut prober, Input::Silent), [], "it is reported once");
             for _ in 1..up_after {
                 assert_eq!(round(&mut prober, OK), []);
             }
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_in_a_row_turns_nothing() {
+    fn alternating_results_change_nothing() {
         let mut up = start(probe(2, 2), false);
         let mut down = start(probe(2, 2), true);
         for _ in 0..10 {
@@ -219,7 +220,7 @@ mod tests {
 
     /// RFC 3261 §11.2: OPTIONS gets the same response as INVITE, so only a server error or a timeout is a failure.
     #[test]
-    fn who_refuses_is_there_and_who_is_ill_is_not() {
+    fn a_rejection_counts_as_up_and_a_server_error_as_down() {
         for status in [
             200, 202, 302, 401, 403, 404, 405, 407, 420, 481, 486, 501, 603,
         ] {
@@ -236,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interval_without_an_answer_is_silence_and_the_next_question_comes() {
+    fn an_unanswered_probe_fails_when_the_next_is_due() {
         let mut prober = start(probe(2, 2), false);
         let due = prober.poll_timeout().unwrap();
         prober.handle_timeout(due);
@@ -250,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_may_not_speak_learns_nothing_of_the_target() {
+    fn an_unsent_probe_does_not_count() {
         let mut prober = start(probe(1, 1), false);
         assert_eq!(round(&mut prober, Input::Unsaid), []);
         assert_eq!(round(&mut prober, Input::Silent), [Output::Down(408)]);
@@ -261,7 +262,7 @@ mod tests {
 
     /// A node that takes over keeps the state and resets the count, so a node failure never marks a target down.
     #[test]
-    fn a_successor_asks_within_an_interval_and_begins_to_count_anew() {
+    fn a_successor_probes_within_an_interval_and_resets_the_count() {
         let mut firsts: Vec<Instant> = (0..50)
             .map(|seed| Prober::start(Instant::ZERO, probe(2, 2), false, Rng::from_u64(seed)))
             .map(|prober| prober.poll_timeout().unwrap())

@@ -128,7 +128,9 @@ impl Samples {
             Evidence::Silence(_) => return None,
         };
         if matches!(evidence, Evidence::Delay(_) | Evidence::Silence(_)) {
-            self.delays.push(customer, mark, calls_min).then_some(())?;
+            if !self.delays.push(customer, mark, calls_min) {
+                return None;
+            }
             // A gateway's only customer has no other's calls to compare with.
             let is_shared = self.delays.0.iter().any(|(other, _)| other != customer);
             let (good, of) = self.delays.count(is_shared);
@@ -137,7 +139,9 @@ impl Samples {
                 of,
             });
         }
-        (limits.asr_min > 0 && self.results.push(customer, mark, calls_min)).then_some(())?;
+        if limits.asr_min == 0 || !self.results.push(customer, mark, calls_min) {
+            return None;
+        }
         let (answered, of) = self.results.count(true);
         let is_low = u32::from(answered) * 100 < u32::from(of) * u32::from(limits.asr_min);
         (of >= calls_min && is_low).then_some(Shortfall::Asr { answered, of })
@@ -159,7 +163,7 @@ impl Window {
     /// Returns whether a sample was added that can cause a demotion.
     fn push(&mut self, customer: &Name, mark: Mark, calls_min: u16) -> bool {
         if mark == Mark::Suspect
-            && self.suspects().filter(|it| *it == customer).count() >= calls_min.into()
+            && self.suspects().filter(|other| *other == customer).count() >= calls_min.into()
         {
             return false;
         }
@@ -179,7 +183,11 @@ impl Window {
 
     /// The number of good samples, and of all that count.
     fn count(&self, ignores_worst: bool) -> (u16, u16) {
-        let mut suspects: Vec<&Name> = self.suspects().filter(|_| ignores_worst).collect();
+        let mut suspects: Vec<&Name> = if ignores_worst {
+            self.suspects().collect()
+        } else {
+            Vec::new()
+        };
         suspects.sort_unstable();
         let ignored = suspects
             .chunk_by(|a, b| a == b)
@@ -215,11 +223,11 @@ mod tests {
             ..Quality::default()
         };
         let mut samples = Samples::default();
-        let calls = calls
-            .iter()
-            .flat_map(|(times, customer, it)| std::iter::repeat_n((name(customer), *it), *times));
-        calls.zip(1..).find_map(|((customer, it), number)| {
-            Some((number, samples.add(&limits, &customer, it)?))
+        let calls = calls.iter().flat_map(|(times, customer, evidence)| {
+            std::iter::repeat_n((name(customer), *evidence), *times)
+        });
+        calls.zip(1..).find_map(|((customer, evidence), number)| {
+            Some((number, samples.add(&limits, &customer, evidence)?))
         })
     }
 

@@ -12,7 +12,7 @@ use crate::rating::Rating;
 use crate::settings::{AfterProgress, EmbeddedHeaders, HostPattern, Redirect, Untrusted};
 use crate::target::Host;
 
-/// One Contact of a 3xx, as far as policy looks at it.
+/// The parts of a 3xx Contact that policy checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Offered {
     /// The Request-URI that it asks for: without header fields (RFC 3261 §19.1.1).
@@ -25,7 +25,7 @@ pub struct Offered {
     pub uri_host: Host,
     /// The port, where it names one.
     pub port: Option<u16>,
-    /// By which transport.
+    /// The transport.
     pub transport: Transport,
     /// Its preference in thousandths (RFC 3261 §20.10); 1,000 where it names none.
     pub q: u16,
@@ -163,8 +163,7 @@ impl Redirect {
         // Stable: Contacts of the same preference keep their order.
         offered.sort_by_key(|contact| std::cmp::Reverse(contact.q));
         let forwarder = self.forwarder(&from.party);
-        let mut leads_nowhere =
-            forwarder.map_or(Unfollowed::Untrusted, |_| Unfollowed::Unauthorized);
+        let mut error = forwarder.map_or(Unfollowed::Untrusted, |_| Unfollowed::Unauthorized);
         let mut allowed = Vec::new();
         for contact in offered {
             match (self.rule(&contact.host), forwarder) {
@@ -172,16 +171,16 @@ impl Redirect {
                     || self.denies(&contact.host)
                     || self.denies(&contact.uri_host) => {}
                 (Some(rule), _) => {
-                    allowed.push(self.sent_on(from, contact, rule.to_string(), hops))
+                    allowed.push(self.target_for(from, contact, rule.to_string(), hops))
                 }
                 (None, Some(_)) if planted("stranger-forwarded-to") => {
-                    allowed.push(self.sent_on(from, contact, String::new(), hops));
+                    allowed.push(self.target_for(from, contact, String::new(), hops));
                 }
                 // Ignore a private address in a redirect from a public server.
                 (None, Some(_)) if is_private(&contact.host) && !is_private(&from.host) => {}
                 (None, Some(trunk)) => {
                     if let Some(plan) = forwards(trunk, &contact.user) {
-                        leads_nowhere = Unfollowed::Loop;
+                        error = Unfollowed::Loop;
                         allowed.extend(forwarded(from, trunk, plan, hops));
                     }
                 }
@@ -189,11 +188,11 @@ impl Redirect {
             }
         }
         if allowed.is_empty() {
-            return Err(leads_nowhere);
+            return Err(error);
         }
         let mut targets: Vec<Target> = Vec::new();
         for target in allowed.into_iter().take(TARGETS_MAX) {
-            // RFC 3261 §8.1.3.4: no URI comes into the target set more than once.
+            // RFC 3261 §8.1.3.4: a URI is added to the target set only once.
             let known =
                 |uri: &str| tried.contains(&uri) || targets.iter().any(|target| target.uri == uri);
             if planted("redirect-contact-twice") && !tried.contains(&target.uri.as_str()) {
@@ -238,11 +237,13 @@ impl Redirect {
 
     /// The trunk that forwards calls to Contacts that are not trusted; a gateway forwards nothing by itself.
     fn forwarder<'a>(&'a self, from: &'a Party) -> Option<&'a Name> {
-        let named = self.reauthorize_as.as_ref().or(from.trunk());
-        named.filter(|_| self.untrusted == Untrusted::Reauthorize)
+        if self.untrusted != Untrusted::Reauthorize {
+            return None;
+        }
+        self.reauthorize_as.as_ref().or(from.trunk())
     }
 
-    fn sent_on(&self, from: &Target, contact: Offered, rule: String, hops: u8) -> Target {
+    fn target_for(&self, from: &Target, contact: Offered, rule: String, hops: u8) -> Target {
         let mut slots = from.slots.clone();
         if planted("redirect-sheds-its-slots") {
             slots.clear();
@@ -289,8 +290,8 @@ fn is_private(host: &Host) -> bool {
     }
 }
 
-/// The targets of a call that `trunk` forwards. The call that was redirected keeps what it holds, and each holds besides
-/// what a call of that trunk to there would.
+/// The targets of a call that `trunk` forwards. Each keeps the slots of the redirected call, and adds those that a call
+/// of that trunk to the same number would take.
 fn forwarded(from: &Target, trunk: &Name, plan: Plan, hops: u8) -> Vec<Target> {
     let Plan {
         called,
@@ -332,7 +333,8 @@ fn forwarded(from: &Target, trunk: &Name, plan: Plan, hops: u8) -> Vec<Target> {
         let forwarded = target
             .forwarded
             .unwrap_or_else(|| Box::new(forwarded.clone()));
-        let (server, rule) = (from.uri.clone(), forwarded.trunk.to_string());
+        let server = from.uri.clone();
+        let rule = forwarded.trunk.to_string();
         let redirected = Redirected {
             server,
             rule,
@@ -351,7 +353,7 @@ fn forwarded(from: &Target, trunk: &Name, plan: Plan, hops: u8) -> Vec<Target> {
     onward.collect()
 }
 
-/// Most targets to which one 3xx leads.
+/// The most targets that one 3xx adds.
 const TARGETS_MAX: usize = 8;
 
 #[cfg(test)]
@@ -427,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn ps3_ps8_a_trusted_address_is_followed_with_the_user_that_the_server_says() {
+    fn ps3_ps8_a_trusted_contact_is_followed_with_its_user() {
         let policy = policy(&["193.148.210.22", "195.111.134.0/24"], &[]);
         let followed = policy.follow(
             302,
@@ -474,10 +476,8 @@ mod tests {
     #[test]
     fn ps14_what_is_denied_is_not_followed_though_it_is_trusted() {
         let offered = || vec![contact("193.148.210.22", 1000)];
-        let (open, closed) = (
-            policy(&["0.0.0.0/0"], &[]),
-            policy(&["0.0.0.0/0"], &["193.148.0.0/16"]),
-        );
+        let open = policy(&["0.0.0.0/0"], &[]);
+        let closed = policy(&["0.0.0.0/0"], &["193.148.0.0/16"]);
         assert!(
             open.follow(302, false, &server(), offered(), &[], NOBODY)
                 .is_ok()
@@ -491,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn ps13_a_chain_ends_at_max_hops_and_a_circle_at_once() {
+    fn ps13_a_chain_ends_at_max_hops_and_a_loop_at_once() {
         let policy = Redirect {
             max_hops: 2,
             ..policy(&["192.0.2.0/24"], &[])
@@ -541,7 +541,7 @@ mod tests {
     }
 
     #[test]
-    fn ps6_ps17_ps18_what_is_not_followed_at_all() {
+    fn ps6_ps17_ps18_unwanted_and_late_redirects_are_not_followed() {
         let on = policy(&["192.0.2.1"], &[]);
         let follow = |policy: &Redirect, status, progressed| {
             hosts(policy.follow(
@@ -614,7 +614,7 @@ mod tests {
     }
 
     #[test]
-    fn ps5_ps20_a_stranger_is_not_called_and_its_number_is_as_a_call_of_the_forwarding_trunk() {
+    fn ps5_ps20_an_untrusted_contact_is_reauthorized_as_the_forwarding_trunks_call() {
         let policy = reauthorizes(policy(&["193.148.210.22"], &["203.0.113.66"]));
         let forwards = |trunk: &Name, user: &str| (trunk.as_str() == "mobile").then(|| plan(user));
         let offered = vec![
@@ -712,7 +712,7 @@ mod tests {
     }
 
     #[test]
-    fn ps15_header_fields_of_a_contact_are_honoured_where_the_trunk_says_so() {
+    fn ps15_embedded_headers_are_honoured_if_configured() {
         for (embedded_headers, expected) in
             [(EmbeddedHeaders::Honour, 1), (EmbeddedHeaders::Drop, 0)]
         {

@@ -39,19 +39,19 @@ impl Resource {
         let mut found = Vec::new();
         match self {
             Resource::Trunk(trunk) => {
-                one(&mut found, Kind::Tenant, trunk.tenant.as_ref(), &["tenant"]);
-                one(&mut found, Kind::Region, trunk.region.as_ref(), &["region"]);
-                one(&mut found, Kind::Tariff, trunk.tariff.as_ref(), &["tariff"]);
+                add_reference(&mut found, Kind::Tenant, trunk.tenant.as_ref(), &["tenant"]);
+                add_reference(&mut found, Kind::Region, trunk.region.as_ref(), &["region"]);
+                add_reference(&mut found, Kind::Tariff, trunk.tariff.as_ref(), &["tariff"]);
                 settings(&mut found, &trunk.settings);
             }
             Resource::Gateway(gateway) => {
-                one(
+                add_reference(
                     &mut found,
                     Kind::Tenant,
                     gateway.tenant.as_ref(),
                     &["tenant"],
                 );
-                one(
+                add_reference(
                     &mut found,
                     Kind::Tariff,
                     gateway.tariff.as_ref(),
@@ -60,34 +60,34 @@ impl Resource {
                 settings(&mut found, &gateway.settings);
             }
             Resource::Number(number) => {
-                one(&mut found, Kind::Trunk, number.trunk.as_ref(), &["trunk"]);
+                add_reference(&mut found, Kind::Trunk, number.trunk.as_ref(), &["trunk"]);
                 targets(&mut found, &number.delivery, &["delivery"]);
                 targets(&mut found, &number.forward, &["forward"]);
             }
             Resource::Flow(flow) => {
-                one(&mut found, Kind::Tenant, flow.tenant.as_ref(), &["tenant"]);
+                add_reference(&mut found, Kind::Tenant, flow.tenant.as_ref(), &["tenant"]);
                 if let FalloutVia::Gateway(name) = &flow.fallout_via {
-                    one(&mut found, Kind::Gateway, Some(name), &["fallout_via"]);
+                    add_reference(&mut found, Kind::Gateway, Some(name), &["fallout_via"]);
                 }
             }
             Resource::Emergency(emergency) => gateways(&mut found, &emergency.gateways),
             Resource::Route(route) => {
-                one(&mut found, Kind::Tenant, route.tenant.as_ref(), &["tenant"]);
+                add_reference(&mut found, Kind::Tenant, route.tenant.as_ref(), &["tenant"]);
                 gateways(&mut found, &route.gateways);
-                one(
+                add_reference(
                     &mut found,
                     Kind::Schedule,
                     route.during.as_ref(),
                     &["during"],
                 );
-                one(
+                add_reference(
                     &mut found,
                     Kind::Schedule,
                     route.outside.as_ref(),
                     &["outside"],
                 );
             }
-            Resource::Schedule(schedule) => one(
+            Resource::Schedule(schedule) => add_reference(
                 &mut found,
                 Kind::Tenant,
                 schedule.tenant.as_ref(),
@@ -111,7 +111,7 @@ fn settings(found: &mut Vec<Reference>, settings: &crate::settings::Settings) {
         &settings.delivery.failover,
         &["delivery", "failover"],
     );
-    one(
+    add_reference(
         found,
         Kind::Trunk,
         settings.redirect.reauthorize_as.as_ref(),
@@ -121,17 +121,21 @@ fn settings(found: &mut Vec<Reference>, settings: &crate::settings::Settings) {
 
 fn gateways(found: &mut Vec<Reference>, gateways: &[Name]) {
     for (item, name) in gateways.iter().enumerate() {
-        let (kind, name) = (Kind::Gateway, name.clone());
         found.push(Reference {
-            kind,
-            name,
+            kind: Kind::Gateway,
+            name: name.clone(),
             path: vec!["gateways"],
             item: Some(item),
         });
     }
 }
 
-fn one(found: &mut Vec<Reference>, kind: Kind, name: Option<&Name>, path: &[&'static str]) {
+fn add_reference(
+    found: &mut Vec<Reference>,
+    kind: Kind,
+    name: Option<&Name>,
+    path: &[&'static str],
+) {
     if let Some(name) = name {
         found.push(Reference {
             kind,
@@ -214,14 +218,14 @@ impl Resources {
         self.index.check_usernames()?;
         self.index.ranges.check()?;
         if self.index.routing_changes.has_conflict(self) {
-            self.check_ways()
+            self.check_routes()
         } else {
             Ok(())
         }
     }
 
-    /// Whether routes and prices leave no doubt where a call goes. It reads all routes, so that the error names the first conflict.
-    pub(crate) fn check_ways(&self) -> Result<(), ApplyError> {
+    /// Checks that routes and prices are unambiguous. It reads all routes, so that the error names the first conflict.
+    pub(crate) fn check_routes(&self) -> Result<(), ApplyError> {
         let mut owners = BTreeMap::new();
         for route in self.routes.values() {
             for gateway in route
@@ -232,25 +236,22 @@ impl Resources {
                 if let Some(tenant) = gateway
                     .tenant
                     .as_ref()
-                    .filter(|it| route.tenant.as_ref() != Some(it))
+                    .filter(|tenant| route.tenant.as_ref() != Some(tenant))
                 {
-                    let (route, gateway) = (route.name.clone(), gateway.name.clone());
                     return Err(ApplyError::ForeignGateway {
-                        route,
-                        gateway,
+                        route: route.name.clone(),
+                        gateway: gateway.name.clone(),
                         tenant: tenant.clone(),
                     });
                 }
             }
-            for prefix in route.beginnings() {
+            for prefix in route.table_prefixes() {
                 let first = owners.insert((route.scope(), prefix), &route.name);
                 if let Some(first) = first.filter(|first| **first != route.name) {
-                    let (prefix, first, second) =
-                        (prefix.to_owned(), first.clone(), route.name.clone());
                     return Err(ApplyError::SharedPrefix {
-                        prefix,
-                        first,
-                        second,
+                        prefix: prefix.to_owned(),
+                        first: first.clone(),
+                        second: route.name.clone(),
                     });
                 }
             }
@@ -260,10 +261,12 @@ impl Resources {
 
     /// Whether the prices of all gateways can be compared.
     fn check_currencies(&self) -> Result<(), ApplyError> {
-        let mut priced = self
-            .gateways
-            .values()
-            .filter_map(|it| Some((&it.name, &self.tariffs.get(it.tariff.as_ref()?)?.currency)));
+        let mut priced = self.gateways.values().filter_map(|gateway| {
+            Some((
+                &gateway.name,
+                &self.tariffs.get(gateway.tariff.as_ref()?)?.currency,
+            ))
+        });
         let Some((first, currency)) = priced.next() else {
             return Ok(());
         };
@@ -281,7 +284,8 @@ impl Resources {
         &self,
         mut resource: Resource,
     ) -> Result<Resource, ApplyError> {
-        let (kind, name) = (resource.kind(), resource.name().to_owned());
+        let kind = resource.kind();
+        let name = resource.name().to_owned();
         let (accounts, stored): (&mut Vec<Account>, &[Account]) = match &mut resource {
             Resource::Trunk(trunk) => {
                 let stored = self

@@ -10,7 +10,7 @@ use machine::{Instant, Machine, Rng};
 /// One outbound registration, on the node that maintains it.
 #[derive(Debug)]
 pub struct RegistrationClient {
-    stage: Stage,
+    state: State,
     /// The expiry that the next REGISTER requests, in seconds.
     expires_s: u32,
     /// The number of consecutive failures.
@@ -23,29 +23,29 @@ pub struct RegistrationClient {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum State {
     /// No request is pending.
     Waiting,
     /// A REGISTER is pending.
-    Asking {
+    Registering {
         /// The number of challenges answered.
         answers: u8,
         /// Whether the expiry was raised at the registrar's request.
         raised: bool,
     },
     /// A REGISTER that removes the binding is pending.
-    Leaving {
+    Unregistering {
         /// Whether it has answered a challenge.
         answered: bool,
     },
-    /// It is over.
+    /// The client has stopped.
     Gone,
 }
 
 /// The result of a REGISTER, or another event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// It is registered, for so many seconds.
+    /// Registered, for this many seconds.
     Granted(u32),
     /// It was challenged, and can answer. `stale`: only the nonce was too old.
     Challenged {
@@ -76,14 +76,14 @@ pub enum Input {
 /// An action for the client's owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Send a REGISTER for so many seconds; 0 takes the binding away. `answers`: with an answer to the last challenge.
+    /// Send a REGISTER. An expiry of 0 removes the binding.
     Ask {
-        /// For how long.
+        /// The requested expiry, in seconds.
         expires_s: u32,
         /// Whether it answers the last challenge.
         answers: bool,
     },
-    /// It is registered, for so many seconds.
+    /// Registered, for this many seconds.
     Bound(u32),
     /// Registration failed with this status, 408 for a timeout. It will be retried.
     Failed(u16),
@@ -94,23 +94,24 @@ pub enum Output {
 /// One challenge is answered, plus one for a stale nonce.
 const ANSWERS_MAX: u8 = 2;
 /// The initial and maximum backoff after a timeout or a transient failure.
-const PASSING: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(300));
+const TRANSIENT_BACKOFF: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(300));
 /// The same after a permanent failure: repeating a wrong password locks accounts.
-const LASTING: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(1_800));
+const PERMANENT_BACKOFF: (Duration, Duration) =
+    (Duration::from_secs(60), Duration::from_secs(1_800));
 /// The longest Retry-After that is honoured.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
 /// The highest Min-Expires that is accepted.
 const MIN_EXPIRES_MAX: u32 = 86_400;
-/// A registration up to so many seconds is a brief one: carriers grant these to keep the way through a NAT open.
+/// The longest expiry that counts as brief. Carriers grant brief ones to keep NAT mappings open.
 const BRIEF_S: u32 = 120;
 /// No registration is refreshed sooner, whatever its registrar grants.
 const REFRESH_MIN: Duration = Duration::from_secs(1);
 
 impl RegistrationClient {
-    /// One that asks at once, for so many seconds.
+    /// Starts a client that registers at once, and requests this expiry.
     pub fn start(now: Instant, expires_s: u32, rng: Rng) -> RegistrationClient {
         RegistrationClient {
-            stage: Stage::Waiting,
+            state: State::Waiting,
             expires_s: expires_s.max(1),
             failures: 0,
             disconnected: (0, now),
@@ -120,18 +121,18 @@ impl RegistrationClient {
         }
     }
 
-    fn ask(&mut self, stage: Stage, expires_s: u32, answers: bool) {
-        self.stage = stage;
+    fn send_register(&mut self, state: State, expires_s: u32, answers: bool) {
+        self.state = state;
         self.due = None;
         self.outputs.push_back(Output::Ask { expires_s, answers });
     }
 
     fn granted(&mut self, now: Instant, seconds: u32) {
         self.failures = 0;
-        self.stage = Stage::Waiting;
+        self.state = State::Waiting;
         self.outputs.push_back(Output::Bound(seconds));
-        // Between three quarters and nine tenths of it: time for some attempts, and never all accounts at once. A tenth of a
-        // minute would be time for one: there it is between a half and two thirds.
+        // Refresh at a random time from 75% to 90% of the expiry, which leaves time for retries and spreads the
+        // accounts. A brief expiry would leave time for only one attempt, so it is refreshed from 50% to 67%.
         let granted = u64::from(seconds) * 1_000;
         let (least, spread) = if seconds <= BRIEF_S {
             (granted / 2, granted / 6)
@@ -143,13 +144,17 @@ impl RegistrationClient {
     }
 
     fn failed(&mut self, now: Instant, status: u16, retry_after: Duration) {
-        let (base, longest) = if is_passing(status) { PASSING } else { LASTING };
+        let (base, longest) = if is_transient(status) {
+            TRANSIENT_BACKOFF
+        } else {
+            PERMANENT_BACKOFF
+        };
         let wait = base.saturating_mul(1 << self.failures.min(16)).min(longest);
         self.failures = self.failures.saturating_add(1);
-        // From half of it to all of it: those that failed together do not come back together (RFC 5626 §4.5).
+        // Wait from 50% to 100% of the backoff, so that clients that failed together retry apart (RFC 5626 §4.5).
         let half = u64::try_from(wait.as_millis() / 2).unwrap_or(u64::MAX);
         let wait = Duration::from_millis(half + self.rng.below(half));
-        self.stage = Stage::Waiting;
+        self.state = State::Waiting;
         self.outputs.push_back(Output::Failed(status));
         self.due = Some(now + wait.max(retry_after.min(RETRY_AFTER_MAX)));
         if planted("register-without-backoff") {
@@ -157,9 +162,10 @@ impl RegistrationClient {
         }
     }
 
-    /// It registers again soon; later and later with a carrier that closes each connection (RFC 5626 §4.5).
+    /// Registers again soon, with backoff if the carrier keeps closing the connection (RFC 5626 §4.5).
     fn disconnected(&mut self, now: Instant) {
-        let ((base, longest), (count, at)) = (PASSING, self.disconnected);
+        let (base, longest) = TRANSIENT_BACKOFF;
+        let (count, at) = self.disconnected;
         let count = if now.since(at) > longest * 2 {
             0
         } else {
@@ -175,14 +181,14 @@ impl RegistrationClient {
     }
 
     fn gone(&mut self) {
-        self.stage = Stage::Gone;
+        self.state = State::Gone;
         self.due = None;
         self.outputs.push_back(Output::Gone);
     }
 }
 
 /// Whether a failure is transient: a timeout, overload, or a registrar that is failing or not ready.
-fn is_passing(status: u16) -> bool {
+fn is_transient(status: u16) -> bool {
     matches!(status, 408 | 429 | 480 | 500..=599)
 }
 
@@ -191,24 +197,28 @@ impl Machine for RegistrationClient {
     type Output = Output;
 
     fn handle(&mut self, now: Instant, input: Input) {
-        match (self.stage, input) {
-            (Stage::Asking { .. }, Input::Granted(0)) => self.failed(now, 500, Duration::ZERO),
-            (Stage::Asking { .. }, Input::Granted(seconds)) => self.granted(now, seconds),
-            (Stage::Asking { answers, raised }, Input::Challenged { stale }) => {
+        match (self.state, input) {
+            (State::Registering { .. }, Input::Granted(0)) => self.failed(now, 500, Duration::ZERO),
+            (State::Registering { .. }, Input::Granted(seconds)) => self.granted(now, seconds),
+            (State::Registering { answers, raised }, Input::Challenged { stale }) => {
                 if answers == 0 || stale && answers < ANSWERS_MAX {
                     let answers = answers + 1;
-                    self.ask(Stage::Asking { answers, raised }, self.expires_s, true);
+                    self.send_register(
+                        State::Registering { answers, raised },
+                        self.expires_s,
+                        true,
+                    );
                 } else {
                     self.failed(now, 401, Duration::ZERO);
                 }
             }
-            // §10.2.8: once more, for as long as it wants.
-            (Stage::Asking { raised: false, .. }, Input::TooBrief(least))
+            // RFC 3261 §10.2.8: retry once, with the registrar's Min-Expires.
+            (State::Registering { raised: false, .. }, Input::TooBrief(least))
                 if least > self.expires_s && least <= MIN_EXPIRES_MAX =>
             {
                 self.expires_s = least;
-                self.ask(
-                    Stage::Asking {
+                self.send_register(
+                    State::Registering {
                         answers: 0,
                         raised: true,
                     },
@@ -216,9 +226,11 @@ impl Machine for RegistrationClient {
                     false,
                 );
             }
-            (Stage::Asking { .. }, Input::TooBrief(_)) => self.failed(now, 423, Duration::ZERO),
+            (State::Registering { .. }, Input::TooBrief(_)) => {
+                self.failed(now, 423, Duration::ZERO)
+            }
             (
-                Stage::Asking { .. },
+                State::Registering { .. },
                 Input::Refused {
                     status,
                     retry_after_s,
@@ -230,28 +242,28 @@ impl Machine for RegistrationClient {
                     Duration::from_secs(retry_after_s.unwrap_or(0).into()),
                 );
             }
-            (Stage::Asking { .. }, Input::Silent) => self.failed(now, 408, Duration::ZERO),
-            (Stage::Waiting, Input::Leave) => {
-                self.ask(Stage::Leaving { answered: false }, 0, false)
+            (State::Registering { .. }, Input::Silent) => self.failed(now, 408, Duration::ZERO),
+            (State::Waiting, Input::Leave) => {
+                self.send_register(State::Unregistering { answered: false }, 0, false)
             }
-            (Stage::Leaving { answered: false }, Input::Challenged { .. }) => {
-                self.ask(Stage::Leaving { answered: true }, 0, true);
+            (State::Unregistering { answered: false }, Input::Challenged { .. }) => {
+                self.send_register(State::Unregistering { answered: true }, 0, true);
             }
             (
-                Stage::Leaving { .. },
+                State::Unregistering { .. },
                 Input::Granted(_)
                 | Input::Challenged { .. }
                 | Input::TooBrief(_)
                 | Input::Refused { .. }
                 | Input::Silent,
             ) => self.gone(),
-            (Stage::Waiting, Input::Disconnected) => self.disconnected(now),
-            (Stage::Waiting, Input::Refresh(within)) => {
+            (State::Waiting, Input::Disconnected) => self.disconnected(now),
+            (State::Waiting, Input::Refresh(within)) => {
                 self.due = self.due.map(|due| due.min(now + within))
             }
-            (Stage::Asking { .. }, Input::Restart) => {
-                self.ask(
-                    Stage::Asking {
+            (State::Registering { .. }, Input::Restart) => {
+                self.send_register(
+                    State::Registering {
                         answers: 0,
                         raised: false,
                     },
@@ -261,11 +273,11 @@ impl Machine for RegistrationClient {
             }
             (_, Input::Disconnected | Input::Refresh(_) | Input::Restart) => {}
             // Its owner waits for the answer first.
-            (Stage::Asking { .. }, Input::Leave) => self.gone(),
-            (Stage::Leaving { .. } | Stage::Gone, Input::Leave) => {}
-            // An answer to nothing.
+            (State::Registering { .. }, Input::Leave) => self.gone(),
+            (State::Unregistering { .. } | State::Gone, Input::Leave) => {}
+            // No request is pending, so the response is stale.
             (
-                Stage::Waiting | Stage::Gone,
+                State::Waiting | State::Gone,
                 Input::Granted(_)
                 | Input::Challenged { .. }
                 | Input::TooBrief(_)
@@ -276,9 +288,9 @@ impl Machine for RegistrationClient {
     }
 
     fn handle_timeout(&mut self, now: Instant) {
-        if self.stage == Stage::Waiting && self.due.is_some_and(|due| due <= now) {
-            self.ask(
-                Stage::Asking {
+        if self.state == State::Waiting && self.due.is_some_and(|due| due <= now) {
+            self.send_register(
+                State::Registering {
                     answers: 0,
                     raised: false,
                 },
@@ -350,7 +362,7 @@ mod tests {
 
     /// An unanswered REGISTER is retransmitted after 0.5, 1.5, 3.5, 7.5 and 15.5 s over UDP (RFC 3261 §17.1.2.2).
     #[test]
-    fn a_brief_one_is_refreshed_while_there_is_time_to_repeat_it() {
+    fn a_brief_registration_is_refreshed_early_enough_to_retry() {
         let waits = refreshed(60);
         assert!(
             waits[0] >= Duration::from_secs(30) && waits[49] <= Duration::from_secs(40),
@@ -360,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_refreshed_between_three_quarters_and_nine_tenths_of_its_time() {
+    fn a_registration_is_refreshed_at_75_to_90_percent_of_its_expiry() {
         let waits = refreshed(600);
         assert!(
             waits[0] >= Duration::from_secs(450) && waits[49] <= Duration::from_secs(540),
@@ -399,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registrar_that_wants_longer_gets_it_once() {
+    fn a_423_raises_the_expiry_once() {
         let mut registrar = RegistrationClient {
             expires_s: 60,
             ..asking()
@@ -422,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_answered_later_and_later_and_never_by_all_at_once() {
+    fn timeouts_back_off_with_jitter() {
         let mut registrar = asking();
         let mut now = 0;
         // Half of 2, 4, 8, … seconds at least, and never more than five minutes.
@@ -469,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn retry_after_is_heeded_up_to_an_hour() {
+    fn retry_after_is_honoured_up_to_an_hour() {
         let refused = |seconds| Input::Refused {
             status: 503,
             retry_after_s: Some(seconds),
@@ -485,7 +497,7 @@ mod tests {
     }
 
     #[test]
-    fn it_takes_its_leave_with_a_digest_if_need_be() {
+    fn unregistering_answers_a_challenge() {
         let mut registrar = asking();
         after(&mut registrar, 0, Input::Granted(60));
         assert_eq!(
@@ -509,7 +521,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registration_for_no_time_is_none() {
+    fn a_granted_expiry_of_zero_is_a_failure() {
         let (outputs, wait) = after(&mut asking(), 0, Input::Granted(0));
         assert_eq!(outputs, [Output::Failed(500)]);
         assert!(wait.is_some());

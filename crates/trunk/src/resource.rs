@@ -144,8 +144,7 @@ impl Resource {
         }
     }
 
-    /// Keeps no more of its passwords than is needed: hashes over `realm` of a trunk's, a carrier's and a
-    /// sink's encrypted.
+    /// Protects its passwords for storage: a trunk's are hashed with `realm`, a gateway's and a sink's are encrypted.
     pub fn with_passwords_kept(mut self, realm: &str, seal: &auth::Seal) -> Resource {
         match &mut self {
             Resource::Trunk(trunk) => {
@@ -172,14 +171,14 @@ impl Resource {
             && let Some(reference) = self
                 .references()
                 .iter()
-                .find(|it| it.kind == Kind::Schedule)
+                .find(|reference| reference.kind == Kind::Schedule)
         {
             return Some(reference.path.join("."));
         }
         if version < 14 {
             let has_service = |list: &[TargetSpec]| list.iter().any(TargetSpec::is_service);
-            let in_delivery = |it: &Settings| {
-                has_service(&it.delivery.targets) || has_service(&it.delivery.failover)
+            let in_delivery = |settings: &Settings| {
+                has_service(&settings.delivery.targets) || has_service(&settings.delivery.failover)
             };
             let is_new = |step: &Step| {
                 matches!(step, Step::Queue(_))
@@ -189,10 +188,10 @@ impl Resource {
                         .any(|connect| has_service(&connect.targets))
             };
             let is_new = match self {
-                Resource::Trunk(it) => in_delivery(&it.settings),
-                Resource::Gateway(it) => in_delivery(&it.settings),
-                Resource::Number(it) => has_service(&it.delivery),
-                Resource::Flow(it) => it.typed_steps().iter().any(is_new),
+                Resource::Trunk(trunk) => in_delivery(&trunk.settings),
+                Resource::Gateway(gateway) => in_delivery(&gateway.settings),
+                Resource::Number(number) => has_service(&number.delivery),
+                Resource::Flow(flow) => flow.typed_steps().iter().any(is_new),
                 _ => false,
             };
             if is_new {
@@ -200,30 +199,35 @@ impl Resource {
             }
         }
         match self {
-            Resource::Region(it) => it.key_newer_than(version),
-            Resource::Tenant(it) => it.key_newer_than(version),
-            Resource::Gateway(it)
-                if version < 14 && it.accounts.iter().any(|it| it.auth_username.is_some()) =>
+            Resource::Region(region) => region.key_newer_than(version),
+            Resource::Tenant(tenant) => tenant.key_newer_than(version),
+            Resource::Gateway(gateway)
+                if version < 14
+                    && gateway
+                        .accounts
+                        .iter()
+                        .any(|account| account.auth_username.is_some()) =>
             {
                 Some("account.auth_username".to_owned())
             }
-            Resource::Gateway(it) => it
+            Resource::Gateway(gateway) => gateway
                 .key_newer_than(version)
-                .or_else(|| it.settings.key_newer_than(version)),
-            Resource::Trunk(it) => it.key_newer_than(version).or_else(|| {
+                .or_else(|| gateway.settings.key_newer_than(version)),
+            Resource::Trunk(trunk) => trunk.key_newer_than(version).or_else(|| {
                 if version < 14 {
-                    it.clone()
+                    trunk
+                        .clone()
                         .with_implied_exchanged()
                         .settings
                         .key_newer_than(version)
                 } else {
-                    it.settings.key_newer_than(version)
+                    trunk.settings.key_newer_than(version)
                 }
             }),
-            Resource::Number(it) if version < 14 && it.trunk.is_none() => {
+            Resource::Number(number) if version < 14 && number.trunk.is_none() => {
                 Some("no trunk".to_owned())
             }
-            Resource::Number(it) => it.key_newer_than(version),
+            Resource::Number(number) => number.key_newer_than(version),
             Resource::Flow(flow)
                 if version < 15
                     && (0..flow.steps.len())
@@ -231,34 +235,36 @@ impl Resource {
             {
                 Some("queue.max_length".to_owned())
             }
-            Resource::Flow(it) => it.key_newer_than(version),
-            Resource::Tariff(it) => it
+            Resource::Flow(flow) => flow.key_newer_than(version),
+            Resource::Tariff(tariff) => tariff
                 .key_newer_than(version)
                 .or_else(|| {
-                    let is_too_fine = version < 14 && it.rates.iter().any(Rate::is_fine);
+                    let is_too_fine =
+                        version < 14 && tariff.rates.iter().any(Rate::has_extra_decimals);
                     is_too_fine.then(|| "a price with more than six decimals".to_owned())
                 })
                 .or_else(|| {
-                    it.rates
+                    tariff
+                        .rates
                         .iter()
                         .find_map(|rate| rate.key_newer_than(version))
                 }),
-            Resource::Emergency(it) => it.key_newer_than(version),
-            Resource::Cnam(it) => it.key_newer_than(version),
-            Resource::Stir(it) => it.key_newer_than(version),
-            Resource::Route(it) => it.key_newer_than(version),
-            Resource::Schedule(it) => it.key_newer_than(version),
-            Resource::Sink(it) => it.key_newer_than(version),
+            Resource::Emergency(emergency) => emergency.key_newer_than(version),
+            Resource::Cnam(cnam) => cnam.key_newer_than(version),
+            Resource::Stir(stir) => stir.key_newer_than(version),
+            Resource::Route(route) => route.key_newer_than(version),
+            Resource::Schedule(schedule) => schedule.key_newer_than(version),
+            Resource::Sink(sink) => sink.key_newer_than(version),
         }
     }
 
     /// The provider's note, if its kind has one.
     pub fn note_mut(&mut self) -> Option<&mut Option<String>> {
         match self {
-            Resource::Tenant(it) => Some(&mut it.note),
-            Resource::Trunk(it) => Some(&mut it.note),
-            Resource::Gateway(it) => Some(&mut it.note),
-            Resource::Number(it) => Some(&mut it.note),
+            Resource::Tenant(tenant) => Some(&mut tenant.note),
+            Resource::Trunk(trunk) => Some(&mut trunk.note),
+            Resource::Gateway(gateway) => Some(&mut gateway.note),
+            Resource::Number(number) => Some(&mut number.note),
             _ => None,
         }
     }
@@ -266,10 +272,10 @@ impl Resource {
     /// The texts by which people search for it: its name, display name and reference.
     pub fn labels(&self) -> impl Iterator<Item = &str> {
         let more = match self {
-            Resource::Tenant(it) => [&it.display_name, &it.reference],
-            Resource::Trunk(it) => [&it.display_name, &it.reference],
-            Resource::Gateway(it) => [&it.display_name, &it.reference],
-            Resource::Number(it) => [&it.display_name, &it.reference],
+            Resource::Tenant(tenant) => [&tenant.display_name, &tenant.reference],
+            Resource::Trunk(trunk) => [&trunk.display_name, &trunk.reference],
+            Resource::Gateway(gateway) => [&gateway.display_name, &gateway.reference],
+            Resource::Number(number) => [&number.display_name, &number.reference],
             _ => [&None; 2],
         };
         std::iter::once(self.name()).chain(more.into_iter().filter_map(Option::as_deref))
@@ -432,13 +438,12 @@ impl Gateway {
 
     /// Whether an account of this name, as a URI's user part writes it, is registered with it.
     pub fn registers(&self, user: &str) -> bool {
-        // Each byte of a name is written with three at most.
+        if !self.register {
+            return false;
+        }
+        // Escaping turns a byte into at most three.
         let may_be = |account: &&Account| user.len() <= account.username.len() * 3;
-        let mut accounts = self
-            .accounts
-            .iter()
-            .filter(|_| self.register)
-            .filter(may_be);
+        let mut accounts = self.accounts.iter().filter(may_be);
         accounts.any(|account| account.username == *unescape(user))
     }
 }
@@ -536,7 +541,7 @@ impl Trunk {
                 media.srtp_with_tls ^= true;
                 access.from_account = match access.from_account.take() {
                     None => Some("pstn".to_owned()),
-                    other => other.filter(|it| it != "pstn"),
+                    other => other.filter(|label| label != "pstn"),
                 };
             }
             _ => {}
@@ -640,8 +645,10 @@ impl Number {
 
     /// Why it can't have the stored name that it has: its trunk shows stored names, and its kind has none.
     pub fn refuses_name(&self, trunk: &Trunk) -> Option<&'static str> {
-        let shows_it = self.cnam.is_some() && trunk.identity.display_name == DisplayName::Cnam;
-        has_no_name(&self.e164).filter(|_| shows_it)
+        if self.cnam.is_none() || trunk.identity.display_name != DisplayName::Cnam {
+            return None;
+        }
+        has_no_name(&self.e164)
     }
 }
 

@@ -101,16 +101,16 @@ pub struct Applied {
     pub change: Change,
 }
 
-/// One resource, as another names it.
+/// A resource that refers to another.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ResourceRef {
-    /// The kind of the one that names.
+    /// Its kind.
     pub kind: Kind,
     /// Its name.
     pub name: String,
 }
 
-/// Why resources can't be applied. Nothing is then.
+/// Why resources can't be applied. After an error, nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ApplyError {
@@ -278,7 +278,7 @@ fn list(mentions: &[ResourceRef]) -> String {
         }
 }
 
-/// A refusal lists so many of the resources that name one.
+/// The most referring resources that an error lists.
 const MENTIONS_MAX: usize = 20;
 
 impl Resources {
@@ -287,18 +287,22 @@ impl Resources {
         self.tenants.len() > 1
     }
 
-    /// Puts a set of resources in place, all or nothing. Each replaces the one of its name whole.
+    /// Applies a set of resources atomically. Each replaces the stored resource of its name.
     pub fn apply(&mut self, set: Vec<Resource>) -> Result<Vec<Applied>, ApplyError> {
         let mut next = self.clone();
         let mut applied = Vec::with_capacity(set.len());
         for resource in set {
             let resource = next.keep_stored(resource)?;
-            let (kind, name) = (resource.kind(), resource.name().to_owned());
+            let kind = resource.kind();
+            let name = resource.name().to_owned();
             let change = next.insert(resource);
             applied.push(Applied { kind, name, change });
         }
         next.check()?;
-        if applied.iter().any(|one| one.change != Change::Unchanged) {
+        if applied
+            .iter()
+            .any(|applied| applied.change != Change::Unchanged)
+        {
             next.version += 1;
             next.settle();
             *self = next;
@@ -309,7 +313,9 @@ impl Resources {
     /// Puts one resource in place.
     pub fn put(&mut self, resource: Resource) -> Result<Change, ApplyError> {
         let applied = self.apply(vec![resource])?;
-        Ok(applied.first().map_or(Change::Unchanged, |one| one.change))
+        Ok(applied
+            .first()
+            .map_or(Change::Unchanged, |applied| applied.change))
     }
 
     /// Removes a resource, unless others name it.
@@ -323,9 +329,9 @@ impl Resources {
     /// Removes numbers, all or none.
     pub fn delete_numbers(&mut self, numbers: &[Name]) -> Result<(), DeleteError> {
         let mut next = self.clone();
-        numbers
-            .iter()
-            .try_for_each(|number| next.remove_unless_named(Kind::Number, number))?;
+        for number in numbers {
+            next.remove_unless_named(Kind::Number, number)?;
+        }
         next.version += 1;
         next.settle();
         *self = next;
@@ -349,49 +355,55 @@ impl Resources {
             Kind::Region => self
                 .regions
                 .get(name)
-                .map(|it| Resource::Region((**it).clone())),
+                .map(|region| Resource::Region((**region).clone())),
             Kind::Tenant => self
                 .tenants
                 .get(name)
-                .map(|it| Resource::Tenant((**it).clone())),
+                .map(|tenant| Resource::Tenant((**tenant).clone())),
             Kind::Gateway => self
                 .gateways
                 .get(name)
-                .map(|it| Resource::Gateway(Box::new((**it).clone()))),
+                .map(|gateway| Resource::Gateway(Box::new((**gateway).clone()))),
             Kind::Trunk => self
                 .trunks
                 .get(name)
-                .map(|it| Resource::Trunk(Box::new((**it).clone()))),
+                .map(|trunk| Resource::Trunk(Box::new((**trunk).clone()))),
             Kind::Number => self
                 .numbers
                 .get(name)
-                .map(|it| Resource::Number((**it).clone())),
+                .map(|number| Resource::Number((**number).clone())),
             Kind::Flow => self
                 .flows
                 .get(name)
-                .map(|it| Resource::Flow((**it).clone())),
+                .map(|flow| Resource::Flow((**flow).clone())),
             Kind::Tariff => self
                 .tariffs
                 .get(name)
-                .map(|it| Resource::Tariff((**it).clone())),
+                .map(|tariff| Resource::Tariff((**tariff).clone())),
             Kind::Emergency => self
                 .emergency
                 .as_ref()
-                .map(|it| Resource::Emergency((**it).clone())),
-            Kind::Cnam => self.cnam.as_ref().map(|it| Resource::Cnam((**it).clone())),
-            Kind::Stir => self.stir.as_ref().map(|it| Resource::Stir((**it).clone())),
+                .map(|emergency| Resource::Emergency((**emergency).clone())),
+            Kind::Cnam => self
+                .cnam
+                .as_ref()
+                .map(|cnam| Resource::Cnam((**cnam).clone())),
+            Kind::Stir => self
+                .stir
+                .as_ref()
+                .map(|stir| Resource::Stir((**stir).clone())),
             Kind::Sink => self
                 .sinks
                 .get(name)
-                .map(|it| Resource::Sink(Box::new((**it).clone()))),
+                .map(|sink| Resource::Sink(Box::new((**sink).clone()))),
             Kind::Route => self
                 .routes
                 .get(name)
-                .map(|it| Resource::Route((**it).clone())),
+                .map(|route| Resource::Route((**route).clone())),
             Kind::Schedule => self
                 .schedules
                 .get(name)
-                .map(|it| Resource::Schedule(Box::new((**it).clone()))),
+                .map(|schedule| Resource::Schedule(Box::new((**schedule).clone()))),
         }
     }
 
@@ -400,7 +412,7 @@ impl Resources {
         self.page(kind, "", usize::MAX)
     }
 
-    /// The resources of a kind that follow a name, copied as they are asked for.
+    /// The resources of a kind that follow a name, copied lazily.
     pub fn each(
         self: Arc<Self>,
         kind: Kind,
@@ -502,8 +514,8 @@ impl Resources {
 
     /// The count of a trunk's numbers, with each number of its blocks.
     pub fn count_numbers_of(&self, trunk: &str) -> usize {
-        let within = self.trunks.get(trunk).map_or(0, |it| {
-            self.index.ranges.count_within(&self.numbers, &it.name)
+        let within = self.trunks.get(trunk).map_or(0, |trunk| {
+            self.index.ranges.count_within(&self.numbers, &trunk.name)
         });
         within
             + self
@@ -566,10 +578,12 @@ impl Resources {
         Reject::Full {
             scope: scope.clone(),
             limit: settings
-                .and_then(|it| it.limits.concurrent)
+                .and_then(|settings| settings.limits.concurrent)
                 .unwrap_or_default(),
             side,
-            answers: settings.map(|it| it.answers.clone()).unwrap_or_default(),
+            answers: settings
+                .map(|settings| settings.answers.clone())
+                .unwrap_or_default(),
         }
     }
 
@@ -621,29 +635,33 @@ impl Resources {
             of: fn(T) -> Resource,
         ) -> Vec<Resource> {
             let rest = table.range::<_, str>((Bound::Excluded(after), Bound::Unbounded));
-            rest.take(limit).map(|(_, it)| of(T::clone(it))).collect()
+            rest.take(limit)
+                .map(|(_, resource)| of(T::clone(resource)))
+                .collect()
         }
         match kind {
             Kind::Region => page(&self.regions, after, limit, Resource::Region),
             Kind::Tenant => page(&self.tenants, after, limit, Resource::Tenant),
-            Kind::Gateway => page(&self.gateways, after, limit, |it| {
-                Resource::Gateway(Box::new(it))
+            Kind::Gateway => page(&self.gateways, after, limit, |gateway| {
+                Resource::Gateway(Box::new(gateway))
             }),
-            Kind::Trunk => page(&self.trunks, after, limit, |it| {
-                Resource::Trunk(Box::new(it))
+            Kind::Trunk => page(&self.trunks, after, limit, |trunk| {
+                Resource::Trunk(Box::new(trunk))
             }),
             Kind::Number => page(&self.numbers, after, limit, Resource::Number),
             Kind::Flow => page(&self.flows, after, limit, Resource::Flow),
             Kind::Tariff => page(&self.tariffs, after, limit, Resource::Tariff),
-            Kind::Sink => page(&self.sinks, after, limit, |it| Resource::Sink(Box::new(it))),
+            Kind::Sink => page(&self.sinks, after, limit, |sink| {
+                Resource::Sink(Box::new(sink))
+            }),
             Kind::Route => page(&self.routes, after, limit, Resource::Route),
-            Kind::Schedule => page(&self.schedules, after, limit, |it| {
-                Resource::Schedule(Box::new(it))
+            Kind::Schedule => page(&self.schedules, after, limit, |schedule| {
+                Resource::Schedule(Box::new(schedule))
             }),
             Kind::Emergency | Kind::Cnam | Kind::Stir => self
                 .get(kind, "")
                 .into_iter()
-                .filter(|it| it.name() > after)
+                .filter(|resource| resource.name() > after)
                 .collect(),
         }
     }
@@ -763,43 +781,83 @@ impl Resources {
 
     fn store(&mut self, resource: Resource) {
         match resource {
-            Resource::Region(it) => drop(self.regions.insert(it.name.clone(), Arc::new(it))),
-            Resource::Tenant(it) => drop(self.tenants.insert(it.name.clone(), Arc::new(it))),
-            Resource::Gateway(it) => drop(self.gateways.insert(it.name.clone(), Arc::from(it))),
-            Resource::Trunk(it) => drop(self.trunks.insert(it.name.clone(), Arc::from(it))),
-            Resource::Number(it) => drop(self.numbers.insert(it.e164.clone(), Arc::new(it))),
-            Resource::Flow(it) => drop(self.flows.insert(it.name.clone(), Arc::new(it))),
-            Resource::Tariff(it) => drop(self.tariffs.insert(it.name.clone(), Arc::new(it))),
-            Resource::Emergency(it) => self.emergency = Some(Arc::new(it)),
-            Resource::Cnam(it) => self.cnam = Some(Arc::new(it)),
-            Resource::Stir(it) => self.stir = Some(Arc::new(it)),
-            Resource::Sink(it) => drop(self.sinks.insert(it.name.clone(), Arc::from(it))),
-            Resource::Route(it) => drop(self.routes.insert(it.name.clone(), Arc::new(it))),
-            Resource::Schedule(it) => drop(self.schedules.insert(it.name.clone(), Arc::from(it))),
+            Resource::Region(region) => {
+                self.regions.insert(region.name.clone(), Arc::new(region));
+            }
+            Resource::Tenant(tenant) => {
+                self.tenants.insert(tenant.name.clone(), Arc::new(tenant));
+            }
+            Resource::Gateway(gateway) => {
+                self.gateways
+                    .insert(gateway.name.clone(), Arc::from(gateway));
+            }
+            Resource::Trunk(trunk) => {
+                self.trunks.insert(trunk.name.clone(), Arc::from(trunk));
+            }
+            Resource::Number(number) => {
+                self.numbers.insert(number.e164.clone(), Arc::new(number));
+            }
+            Resource::Flow(flow) => {
+                self.flows.insert(flow.name.clone(), Arc::new(flow));
+            }
+            Resource::Tariff(tariff) => {
+                self.tariffs.insert(tariff.name.clone(), Arc::new(tariff));
+            }
+            Resource::Emergency(emergency) => self.emergency = Some(Arc::new(emergency)),
+            Resource::Cnam(cnam) => self.cnam = Some(Arc::new(cnam)),
+            Resource::Stir(stir) => self.stir = Some(Arc::new(stir)),
+            Resource::Sink(sink) => {
+                self.sinks.insert(sink.name.clone(), Arc::from(sink));
+            }
+            Resource::Route(route) => {
+                self.routes.insert(route.name.clone(), Arc::new(route));
+            }
+            Resource::Schedule(schedule) => {
+                self.schedules
+                    .insert(schedule.name.clone(), Arc::from(schedule));
+            }
         }
     }
 
     fn remove(&mut self, kind: Kind, name: &str) {
         match kind {
-            Kind::Region => drop(self.regions.remove(name)),
+            Kind::Region => {
+                self.regions.remove(name);
+            }
             Kind::Tenant => {
                 self.tenants.remove(name);
                 self.blocklists.forget(name);
             }
-            Kind::Gateway => drop(self.gateways.remove(name)),
-            Kind::Trunk => drop(self.trunks.remove(name)),
-            Kind::Number => drop(self.numbers.remove(name)),
-            Kind::Flow => drop(self.flows.remove(name)),
-            Kind::Tariff => drop(self.tariffs.remove(name)),
+            Kind::Gateway => {
+                self.gateways.remove(name);
+            }
+            Kind::Trunk => {
+                self.trunks.remove(name);
+            }
+            Kind::Number => {
+                self.numbers.remove(name);
+            }
+            Kind::Flow => {
+                self.flows.remove(name);
+            }
+            Kind::Tariff => {
+                self.tariffs.remove(name);
+            }
             Kind::Emergency => self.emergency = None,
             Kind::Cnam => self.cnam = None,
             Kind::Stir => self.stir = None,
-            Kind::Sink => drop(self.sinks.remove(name)),
-            Kind::Route => drop(self.routes.remove(name)),
-            Kind::Schedule => drop(self.schedules.remove(name)),
+            Kind::Sink => {
+                self.sinks.remove(name);
+            }
+            Kind::Route => {
+                self.routes.remove(name);
+            }
+            Kind::Schedule => {
+                self.schedules.remove(name);
+            }
         }
     }
 }
 
-/// [`Resources::each`] copies so many at a time.
+/// The number of resources that [`Resources::each`] copies at a time.
 const PAGE: usize = 256;

@@ -63,15 +63,15 @@ impl Route {
     pub(crate) fn applies(&self, resources: &Resources, now: WallTime) -> bool {
         self.during
             .iter()
-            .all(|it| crate::Schedule::holds(resources, it, true, now))
+            .all(|schedule| crate::Schedule::holds(resources, schedule, true, now))
             && self
                 .outside
                 .iter()
-                .all(|it| crate::Schedule::holds(resources, it, false, now))
+                .all(|schedule| crate::Schedule::holds(resources, schedule, false, now))
     }
 
     /// The route's prefixes. An empty prefix matches all numbers.
-    pub fn beginnings(&self) -> impl Iterator<Item = &str> {
+    pub fn table_prefixes(&self) -> impl Iterator<Item = &str> {
         let all = self.prefixes.is_empty().then_some("");
         self.prefixes.iter().map(String::as_str).chain(all)
     }

@@ -104,7 +104,7 @@ impl Resources {
             Scope::Trunk(name) | Scope::PaidLegs(name) => &self.trunks.get(name)?.tariff,
             Scope::Gateway(name) => &self.gateways.get(name)?.tariff,
         };
-        self.tariffs.get(name.as_ref()?).map(|it| &**it)
+        self.tariffs.get(name.as_ref()?).map(|tariff| &**tariff)
     }
 
     /// Whether the price of any call depends on its caller ID.
@@ -169,9 +169,12 @@ impl Resources {
                 unmatched: gateway.delivery.unmatched,
             });
         };
-        // A tenant's carrier knows no other tenant's numbers.
+        // A tenant's gateway may call only that tenant's numbers.
         if gateway.tenant.is_some()
-            && gateway.tenant.as_ref() != self.trunk_of(number).and_then(|it| it.tenant.as_ref())
+            && gateway.tenant.as_ref()
+                != self
+                    .trunk_of(number)
+                    .and_then(|trunk| trunk.tenant.as_ref())
         {
             return Err(Reject::UnknownNumber {
                 called: value,
@@ -257,8 +260,9 @@ impl Resources {
             };
             trunk.destinations.check(&called)?;
             self.gate().check_hosted(trunk, owner, &called)?;
-            plan.windows
-                .extend(owner.limits.count_incoming.then(|| owner.name.clone()));
+            if owner.limits.count_incoming {
+                plan.windows.push(owner.name.clone());
+            }
         }
         let mut expansion = Expansion::new(self, party, routing);
         if hosted.is_some() {
@@ -427,7 +431,7 @@ impl<'a> Routing<'a> {
 pub(crate) fn number_called(written: &str, identity: &Identity) -> Result<String, Reject> {
     let dialled = Dialled::read(written);
     match dialled {
-        Dialled::Nonsense => {
+        Dialled::Invalid => {
             return Err(Reject::NoNumber {
                 written: clipped(written),
             });
@@ -460,36 +464,39 @@ pub(crate) fn push_gateway(
         scope: Scope::Gateway(gateway.name.clone()),
         side: Side::Egress,
     };
-    let led = |target| {
-        gateway
-            .register
-            .then(|| routing.bindings.led(&gateway.name, target))
-            .flatten()
+    let registration = |target| {
+        if gateway.register {
+            routing.bindings.led(&gateway.name, target)
+        } else {
+            None
+        }
     };
-    let mut ways: SmallVec<[_; 2]> = gateway
+    let mut attempts: SmallVec<[_; 2]> = gateway
         .targets
         .iter()
-        .map(|target| (target, led(target)))
+        .map(|target| (target, registration(target)))
         .collect();
     // Prefer targets at which we are registered; the others are fallbacks.
-    ways.sort_by_key(|(_, registered)| registered.is_none());
-    for (target, registered) in ways {
+    attempts.sort_by_key(|(_, registered)| registered.is_none());
+    for (target, registered) in attempts {
         if !gateway.access.ipv6 && matches!(target.host, Host::Ip(std::net::IpAddr::V6(_))) {
             continue;
         }
         let party = Party::Gateway {
             name: gateway.name.clone(),
         };
-        let mut one = gateway.outbound.address(Target {
+        let mut attempt = gateway.outbound.address(Target {
             registered,
             ..at(target, party, user, vec![slot.clone()], false)
         });
         if let Some(urn) = urn {
-            urn.clone_into(&mut one.uri);
+            urn.clone_into(&mut attempt.uri);
         }
         let is_down = routing.bindings.is_down(target);
         let tries = usize::from(gateway.delivery.tries.max(1));
-        std::iter::repeat_n(one, tries).for_each(|one| targets.push(one, is_down));
+        for attempt in std::iter::repeat_n(attempt, tries) {
+            targets.push(attempt, is_down);
+        }
     }
 }
 
@@ -535,7 +542,7 @@ impl Draws {
         mixed ^ (mixed >> 31)
     }
 
-    /// A place among these weights, each as likely as its share; the first, where none has any.
+    /// Draws an index in proportion to its weight; 0 if all weights are zero.
     pub(crate) fn weighted(&mut self, weights: impl Iterator<Item = u32> + Clone) -> usize {
         let total: u64 = weights.clone().map(u64::from).sum();
         let draw = self.next();

@@ -1,4 +1,4 @@
-//! Passwords: never printed, never logged (I-39), and kept only as what is needed of them.
+//! Passwords. They are never printed or logged (I-39), and are stored only hashed or encrypted.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use auth::{Ha1, Seal};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-/// A password, or what is kept of it. `Debug` and `Display` print `***`, whatever it holds.
+/// A password, or its stored form. `Debug` and `Display` always print `***`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Secret {
     /// The password itself, on its way from an operator to the cluster.
@@ -25,8 +25,8 @@ impl Secret {
         Secret::Given(Zeroizing::new(text.into()))
     }
 
-    /// The password, as long as it is one: for the way from `banyan apply` to the cluster, and for the one place that
-    /// makes of it what is kept.
+    /// The clear password, if it is not hashed or encrypted yet. Only `banyan apply` and the code that stores it need
+    /// this.
     pub fn reveal(&self) -> Option<&str> {
         match self {
             Secret::Given(text) => Some(text),
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_reveals_no_password() {
+    fn a_stored_secret_reveals_no_password() {
         let given = Secret::given("canary-7f3a");
         assert_eq!(given.reveal(), Some("canary-7f3a"));
         let hashed = given.clone().hashed("u", "r");

@@ -32,7 +32,7 @@ impl ServiceUrl {
     fn parse(text: &str, plain: &str) -> Option<ServiceUrl> {
         let (scheme, rest) = text.split_once("://")?;
         let scheme = Some(scheme.to_ascii_lowercase())
-            .filter(|it| it.strip_suffix('s') == Some(plain) || it == plain)?;
+            .filter(|scheme| scheme.strip_suffix('s') == Some(plain) || scheme == plain)?;
         let url = ServiceUrl {
             text: format!("{scheme}://{rest}"),
             is_restricted: false,
@@ -143,16 +143,19 @@ impl ServiceAddress<'_> {
             _ => return Vec::new(),
         };
         let urls = lists.into_iter().flatten().filter_map(TargetSpec::url_mut);
-        let urls = urls.map(|it| ServiceAddress {
-            text: it.text.clone(),
-            host: it.host(),
-            is_restricted: &mut it.is_restricted,
+        let urls = urls.map(|url| ServiceAddress {
+            text: url.text.clone(),
+            host: url.host(),
+            is_restricted: &mut url.is_restricted,
         });
-        let recorders = recorders.into_iter().flatten().map(|it| ServiceAddress {
-            text: it.target.to_string(),
-            host: Some(it.target.host.clone()),
-            is_restricted: &mut it.is_restricted,
-        });
+        let recorders = recorders
+            .into_iter()
+            .flatten()
+            .map(|recorder| ServiceAddress {
+                text: recorder.target.to_string(),
+                host: Some(recorder.target.host.clone()),
+                is_restricted: &mut recorder.is_restricted,
+            });
         urls.chain(recorders).collect()
     }
 

@@ -130,7 +130,10 @@ impl Sink {
         if version < 14 && self.alerts.is_some() {
             return Some("alerts".to_owned());
         }
-        let files = self.tls_files.as_ref().filter(|_| version < 14)?;
+        if version >= 14 {
+            return None;
+        }
+        let files = self.tls_files.as_ref()?;
         Some(
             if files.ca.is_some() {
                 "ca"
@@ -181,9 +184,9 @@ impl Sink {
             Destination::Files { .. } => (None, None),
         };
         password
-            .map(|it| (PASSWORD, it))
+            .map(|secret| (PASSWORD, secret))
             .into_iter()
-            .chain(secret.map(|it| (SECRET, it)))
+            .chain(secret.map(|secret| (SECRET, secret)))
     }
 
     /// The same, to be replaced.
@@ -198,9 +201,9 @@ impl Sink {
             Destination::Files { .. } => (None, None),
         };
         password
-            .map(|it| (PASSWORD, it))
+            .map(|secret| (PASSWORD, secret))
             .into_iter()
-            .chain(secret.map(|it| (SECRET, it)))
+            .chain(secret.map(|secret| (SECRET, secret)))
     }
 
     /// Encrypts its passwords.
@@ -223,7 +226,7 @@ impl Sink {
     }
 }
 
-/// Keeps what a sink's passwords are encrypted for apart from accounts of a gateway with the same name.
+/// The label under which a sink's password is encrypted. It differs from those of a gateway with the same name.
 fn label(key: &str) -> String {
     format!("sink {key}")
 }
@@ -236,7 +239,8 @@ mod tests {
     use super::*;
 
     fn hook(password: &str, secret: &str) -> Sink {
-        let (password, secret) = (Some(Secret::given(password)), Some(Secret::given(secret)));
+        let password = Some(Secret::given(password));
+        let secret = Some(Secret::given(secret));
         let to = Destination::Http {
             url: "http://u@h/".to_owned(),
             format: BodyFormat::Lines,
@@ -253,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_are_sealed_each_for_itself_and_opened_by_their_cluster_alone() {
+    fn passwords_are_encrypted_separately_and_only_their_cluster_decrypts_them() {
         let seal = Seal::new(b"the cluster's key");
         let mut sink = hook("same", "same");
         sink.seal(&seal);

@@ -29,7 +29,7 @@ impl<'a> Suspensions<'a> {
             .tenant
             .as_ref()
             .and_then(|name| self.0.tenants.get(name))
-            .filter(|it| it.suspended)
+            .filter(|tenant| tenant.suspended)
         {
             Some(tenant) => Err(Reject::Suspended {
                 kind: Kind::Tenant,
@@ -88,8 +88,8 @@ impl Suspended {
 
 fn flags(resource: &Resource) -> (bool, bool) {
     match resource {
-        Resource::Trunk(it) => (it.suspended, it.hang_up),
-        Resource::Tenant(it) => (it.suspended, it.hang_up),
+        Resource::Trunk(trunk) => (trunk.suspended, trunk.hang_up),
+        Resource::Tenant(tenant) => (tenant.suspended, tenant.hang_up),
         _ => (false, false),
     }
 }

@@ -136,7 +136,7 @@ impl SipTarget {
 
     /// A target without a user part at this host.
     pub fn at(host: Host, port: Option<u16>, transport: Transport) -> SipTarget {
-        let transport = Some(transport).filter(|it| *it != Transport::Udp);
+        let transport = Some(transport).filter(|transport| *transport != Transport::Udp);
         SipTarget {
             user: None,
             host,
@@ -255,7 +255,8 @@ impl TargetSpec {
     pub fn parse(text: &str) -> Result<TargetSpec, TargetError> {
         match text.split_whitespace().collect::<Vec<_>>()[..] {
             [target, word @ ("during" | "outside"), schedule] => {
-                let (target, schedule) = (TargetSpec::parse_plain(target)?, Name::new(schedule)?);
+                let target = TargetSpec::parse_plain(target)?;
+                let schedule = Name::new(schedule)?;
                 Ok(TargetSpec::Scheduled(Box::new(Scheduled {
                     target,
                     schedule,
@@ -275,7 +276,7 @@ impl TargetSpec {
     /// The entry without its schedule.
     pub fn plain(&self) -> &TargetSpec {
         match self {
-            TargetSpec::Scheduled(it) => it.target.plain(),
+            TargetSpec::Scheduled(scheduled) => scheduled.target.plain(),
             plain => plain,
         }
     }
@@ -297,7 +298,7 @@ impl TargetSpec {
     /// The URL of a voice bot or a look-up.
     pub fn url_mut(&mut self) -> Option<&mut ServiceUrl> {
         match self {
-            TargetSpec::Scheduled(it) => it.target.url_mut(),
+            TargetSpec::Scheduled(scheduled) => scheduled.target.url_mut(),
             TargetSpec::Stream(url) | TargetSpec::Lookup(url) => Some(url),
             _ => None,
         }
@@ -305,8 +306,8 @@ impl TargetSpec {
 
     /// The schedule on which it depends.
     pub fn schedule(&self) -> Option<&Name> {
-        if let TargetSpec::Scheduled(it) = self {
-            Some(&it.schedule)
+        if let TargetSpec::Scheduled(scheduled) = self {
+            Some(&scheduled.schedule)
         } else {
             None
         }
@@ -367,13 +368,17 @@ impl fmt::Display for TargetSpec {
             TargetSpec::Lookup(url) => write!(f, "lookup:{url}"),
             TargetSpec::Number(number) => write!(f, "number:{number}"),
             TargetSpec::Trunk { name, user } => write!(f, "trunk:{name}:{user}"),
-            TargetSpec::Scheduled(it) => {
+            TargetSpec::Scheduled(scheduled) => {
                 write!(
                     f,
                     "{} {} {}",
-                    it.target,
-                    if it.is_during { "during" } else { "outside" },
-                    it.schedule
+                    scheduled.target,
+                    if scheduled.is_during {
+                        "during"
+                    } else {
+                        "outside"
+                    },
+                    scheduled.schedule
                 )
             }
         }

@@ -38,11 +38,11 @@ words! {
 pub struct ListId {
     /// The tenant whose list it is; `None` for the global one.
     pub tenant: Option<Name>,
-    /// Which of the two.
+    /// Whether it lists callers or destinations.
     pub kind: ListKind,
 }
 
-/// Adds entries to a list and removes others. Making it twice changes nothing more.
+/// Adds entries to a list and removes others. Idempotent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListChange {
     /// The list.
@@ -72,7 +72,7 @@ impl Blocklists {
         self.0.values().map(Blocklist::count).sum()
     }
 
-    /// Makes a change.
+    /// Applies a change.
     pub fn change(&mut self, change: &ListChange) {
         let Blocklist(entries) = self.0.entry(change.list.clone()).or_default();
         entries.extend(change.add.iter().copied());
@@ -90,7 +90,7 @@ impl Blocklists {
             let known = base.list(&list);
             let mut new = entries
                 .page("", None)
-                .filter(move |it| !known.contains(*it));
+                .filter(move |entry| !known.contains(*entry));
             std::iter::from_fn(move || {
                 let add: Vec<Pattern> = new.by_ref().take(ListChange::ENTRIES_MAX).collect();
                 (!add.is_empty()).then(|| ListChange {
@@ -114,22 +114,23 @@ impl Blocklists {
         }
         let called = all
             .number(&plan.called)
-            .and_then(|it| all.trunk_of(it)?.tenant.as_ref());
+            .and_then(|number| all.trunk_of(number)?.tenant.as_ref());
+        // A tenant's list does not block calls from its own trunks.
         let tenant =
-            called.filter(|it| from.trunk().is_none() || plan.tenant.as_ref() != Some(*it));
+            called.filter(|tenant| from.trunk().is_none() || plan.tenant.as_ref() != Some(*tenant));
         let is_blocked =
             |number: &&String| all.blocklists.blocks(ListKind::Callers, tenant, number);
-        match [&caller.number, &caller.asserted].iter().any(is_blocked) {
-            true => Err(Reject::BlockedCaller),
-            false => Ok(()),
+        if [&caller.number, &caller.asserted].iter().any(is_blocked) {
+            return Err(Reject::BlockedCaller);
         }
+        Ok(())
     }
 
     /// Whether a caller is on the global list, or on that of a tenant.
     pub fn blocks_caller(&self, tenant: &Name, caller: &Caller) -> bool {
         [&caller.number, &caller.asserted]
             .iter()
-            .any(|it| self.blocks(ListKind::Callers, Some(tenant), it))
+            .any(|number| self.blocks(ListKind::Callers, Some(tenant), number))
     }
 
     /// Rejects a destination that is on the global list, or on that of the tenant that calls it.
@@ -141,14 +142,13 @@ impl Blocklists {
         // Many networks ignore surplus digits, so an entry for one number also blocks its longer forms.
         let shortened = called.readings().filter_map(without_surplus_digits);
         let mut forms = called.readings().chain(shortened);
-        match !self.0.is_empty()
-            && forms.any(|form| self.blocks(ListKind::Destinations, tenant, form))
+        if !self.0.is_empty() && forms.any(|form| self.blocks(ListKind::Destinations, tenant, form))
         {
-            true => Err(Reject::BlockedDestination {
+            return Err(Reject::BlockedDestination {
                 called: called.number.clone(),
-            }),
-            false => Ok(()),
+            });
         }
+        Ok(())
     }
 
     /// Removes the lists of a tenant.
@@ -196,10 +196,13 @@ impl Blocklist {
     ) -> impl Iterator<Item = Pattern> + Send + use<> {
         let (low, high) = Pattern::bounds(prefix.trim_start_matches('+'));
         let pages = std::iter::from_fn(move || {
-            let rest = self.0.range(after.map_or(low, |it| it.max(low))..).copied();
+            let rest = self
+                .0
+                .range(after.map_or(low, |after| after.max(low))..)
+                .copied();
             let page: Vec<Pattern> = rest
-                .skip_while(|it| Some(*it) == after)
-                .take_while(|it| *it <= high)
+                .skip_while(|entry| Some(*entry) == after)
+                .take_while(|entry| *entry <= high)
                 .take(PAGE)
                 .collect();
             after = Some(*page.last()?);
@@ -213,12 +216,12 @@ impl Blocklist {
     pub fn matches<'a>(&'a self, number: &'a str) -> impl Iterator<Item = Pattern> + 'a {
         let parts = number.split(['*', '#']).filter(|part| !is_extension(part));
         let readings = parts.flat_map(international_readings);
-        let readings = readings.flat_map(|it| {
-            std::iter::once(Cow::Borrowed(it)).chain(without_trunk_zero(it).map(Cow::Owned))
+        let readings = readings.flat_map(|digits| {
+            std::iter::once(Cow::Borrowed(digits)).chain(without_trunk_zero(digits).map(Cow::Owned))
         });
-        readings.flat_map(|it| {
-            Pattern::matching(&it)
-                .filter(|it| self.contains(*it))
+        readings.flat_map(|digits| {
+            Pattern::matching(&digits)
+                .filter(|entry| self.contains(*entry))
                 .collect::<Vec<_>>()
         })
     }

@@ -31,7 +31,10 @@ impl Pattern {
         if given.is_empty() || !given.bytes().all(|b| b.is_ascii_digit()) {
             return wrong("is no number or prefix: write +31612345678, or +882* for a prefix");
         }
-        let number = match (global, country_code.map(|it| it.trim_start_matches('+'))) {
+        let number = match (
+            global,
+            country_code.map(|code| code.trim_start_matches('+')),
+        ) {
             (Some(_), _) | (None, Some("")) => given.to_owned(),
             (None, Some(code)) => match NationalPlan::of_code(code) {
                 Some(plan) if is_prefix => plan.with_code(text),
@@ -53,7 +56,7 @@ impl Pattern {
                 wrong("is too short for a number: end a prefix with *")
             }
             _ => Ok(Pattern(
-                beginnings(number.bytes()).last().unwrap_or_default() | u64::from(is_prefix),
+                packed_prefixes(number.bytes()).last().unwrap_or_default() | u64::from(is_prefix),
             )),
         }
     }
@@ -61,19 +64,23 @@ impl Pattern {
     /// The entries that would match a number of these digits: each of its prefixes, and itself.
     pub(super) fn matching(digits: &str) -> impl Iterator<Item = Pattern> {
         let is_whole = digits.len() <= DIGITS_MAX && digits.bytes().all(|b| b.is_ascii_digit());
-        let own = beginnings(digits.bytes()).last().filter(|_| is_whole);
-        beginnings(digits.bytes())
-            .map(|it| it | 1)
+        let own = if is_whole {
+            packed_prefixes(digits.bytes()).last()
+        } else {
+            None
+        };
+        packed_prefixes(digits.bytes())
+            .map(|packed| packed | 1)
             .chain(own)
             .map(Pattern)
     }
 
     /// The lowest and the highest entry that begin with these digits.
     pub(super) fn bounds(digits: &str) -> (Pattern, Pattern) {
-        let (count, low) = beginnings(digits.bytes())
+        let (count, low) = packed_prefixes(digits.bytes())
             .enumerate()
             .last()
-            .map_or((0, 0), |(at, it)| (at + 1, it));
+            .map_or((0, 0), |(at, packed)| (at + 1, packed));
         (Pattern(low), Pattern(low | (u64::MAX >> (4 * count))))
     }
 }
@@ -81,15 +88,17 @@ impl Pattern {
 impl fmt::Display for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("+")?;
-        let mut digits =
+        let digits =
             (0..DIGITS_MAX).map_while(|at| ((self.0 >> (60 - 4 * at)) & 15).checked_sub(1));
-        digits.try_for_each(|digit| write!(f, "{digit}"))?;
+        for digit in digits {
+            write!(f, "{digit}")?;
+        }
         f.write_str(if self.0 & 1 == 1 { "*" } else { "" })
     }
 }
 
 /// The packed form of the first digit, of the first two, and so on.
-fn beginnings(text: impl Iterator<Item = u8>) -> impl Iterator<Item = u64> {
+fn packed_prefixes(text: impl Iterator<Item = u8>) -> impl Iterator<Item = u64> {
     text.take_while(u8::is_ascii_digit)
         .take(DIGITS_MAX)
         .enumerate()

@@ -1,4 +1,4 @@
-//! IVR flows: their typed steps, and what is wrong with the values that they are stored as.
+//! IVR flows: their typed steps, and the validation of their stored values.
 //!
 //! The stored values stay as they were written, so that a flow of any release can be opened, printed and corrected.
 
@@ -17,7 +17,7 @@ use crate::target::TargetSpec;
 use reader::Reader;
 pub use step::{Choice, Connect, Gather, Queue, Step};
 
-/// What the steps of a flow name, and what can't be read of them.
+/// The targets and prompts that a flow's steps refer to, and their invalid values.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Outline {
     /// The values that can't be read.
@@ -142,7 +142,7 @@ impl fmt::Display for Mistake {
     }
 }
 
-/// Whether a name is that of a file below the folder of prompts, and leads nowhere else.
+/// Whether a name is a relative path that stays inside the prompts folder.
 pub fn is_prompt_name(file: &str) -> bool {
     let is_part = |part: &str| !part.is_empty() && part != "." && part != "..";
     file.split('/').all(is_part) && !file.contains(['\\', '\0'])

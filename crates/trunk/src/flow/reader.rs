@@ -1,4 +1,4 @@
-//! Reads the stored values of a flow as steps. It goes on after a mistake, so that one hides no other.
+//! Parses the stored values of a flow into steps. It continues after a mistake, so that all are reported.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::resource::FlowValue;
 use crate::span;
 use crate::target::TargetSpec;
 
-/// Reads steps, and collects their outline. A method that finds a mistake records it and returns a stand-in.
+/// Parses steps and collects their outline. A method that finds a mistake records it and returns a placeholder.
 pub(super) struct Reader<'a> {
     /// The addresses that a tenant has written.
     restricted: &'a [TargetSpec],
@@ -33,7 +33,7 @@ impl<'a> Reader<'a> {
     pub(super) fn step(&mut self, position: usize, step: &FlowValue) -> Option<Step> {
         let at = FieldPath::of(&["steps"]).item(position);
         let FlowValue::Table(entries) = step else {
-            self.wrong(
+            self.report(
                 &at,
                 "a step is a table",
                 "such as { play = \"welcome.wav\" }",
@@ -50,7 +50,7 @@ impl<'a> Reader<'a> {
             } else {
                 names.join(" and ")
             };
-            self.wrong(
+            self.report(
                 &at,
                 &format!("a step has one name, and this has {found}"),
                 STEPS,
@@ -62,7 +62,7 @@ impl<'a> Reader<'a> {
         let step = match name.as_str() {
             "answer" | "fallout" => {
                 if !is_empty_table(value) && *value != FlowValue::Truth(true) {
-                    self.wrong(
+                    self.report(
                         &at,
                         &format!("`{name}` takes nothing"),
                         &format!("write {{ {name} = {{}} }}"),
@@ -80,7 +80,7 @@ impl<'a> Reader<'a> {
             "queue" => Step::Queue(Box::new(self.queue(&at, value)?)),
             "gather" => Step::Gather(Box::new(self.gather(&at, value)?)),
             _ => {
-                self.wrong(&at, &format!("there is no step `{}`", clip(name)), STEPS);
+                self.report(&at, &format!("there is no step `{}`", clip(name)), STEPS);
                 return None;
             }
         };
@@ -95,9 +95,9 @@ impl<'a> Reader<'a> {
                 return Some(file.clone());
             }
             FlowValue::Text(file) if !file.is_empty() => {
-                self.wrong(at, &format!("`{}` is no file's name", clip(file)), hint);
+                self.report(at, &format!("`{}` is no file's name", clip(file)), hint);
             }
-            _ => self.wrong(at, &format!("`{key}` takes the name of a prompt"), hint),
+            _ => self.report(at, &format!("`{key}` takes the name of a prompt"), hint),
         }
         None
     }
@@ -116,7 +116,7 @@ impl<'a> Reader<'a> {
         let status = status.filter(|status| STATUSES.contains(status));
         if status.is_none() {
             let hint = "a number from 400 to 699, such as { hangup = 486 }, or { hangup = {} }";
-            self.wrong(at, "`hangup` takes a status", hint);
+            self.report(at, "`hangup` takes a status", hint);
         }
         status
     }
@@ -124,7 +124,7 @@ impl<'a> Reader<'a> {
     fn queue(&mut self, at: &FieldPath, value: &FlowValue) -> Option<Queue> {
         let hint = "such as { queue = { targets = [\"account:1\"], music = \"hold.wav\", max_wait = \"5m\" } }";
         let FlowValue::Table(entries) = value else {
-            self.wrong(at, "`queue` takes a table", hint);
+            self.report(at, "`queue` takes a table", hint);
             return None;
         };
         let mut queue = Queue::default();
@@ -147,7 +147,7 @@ impl<'a> Reader<'a> {
                     FlowValue::Number(length @ 1..) => {
                         queue.max_length = Some(u32::try_from(*length).unwrap_or(u32::MAX));
                     }
-                    _ => self.wrong(&at, "`max_length` takes a number of callers", "1 or more"),
+                    _ => self.report(&at, "`max_length` takes a number of callers", "1 or more"),
                 },
                 "overflow" => queue.overflow = Some(self.connect(&at, value)),
                 _ => self.unknown(
@@ -158,7 +158,7 @@ impl<'a> Reader<'a> {
             }
         }
         if !entries.iter().any(|(key, _)| key == "targets") {
-            self.wrong(at, "a queue needs `targets`", hint);
+            self.report(at, "a queue needs `targets`", hint);
         }
         Some(queue)
     }
@@ -166,7 +166,7 @@ impl<'a> Reader<'a> {
     fn gather(&mut self, at: &FieldPath, value: &FlowValue) -> Option<Gather> {
         let FlowValue::Table(entries) = value else {
             let hint = "such as { gather = { digits = 1, \"1\" = \"account:1\" } }";
-            self.wrong(at, "`gather` takes a table", hint);
+            self.report(at, "`gather` takes a table", hint);
             return None;
         };
         let mut gather = Gather::default();
@@ -177,14 +177,14 @@ impl<'a> Reader<'a> {
                 ("digits", FlowValue::Number(count)) if DIGIT_COUNTS.contains(count) => {
                     digits = usize::try_from(*count).ok();
                 }
-                ("digits", _) => self.wrong(&at, "`digits` takes a number", "from 1 to 32"),
-                ("terminator", FlowValue::Text(one))
-                    if one.is_empty() || is_digits(one) && one.len() == 1 =>
+                ("digits", _) => self.report(&at, "`digits` takes a number", "from 1 to 32"),
+                ("terminator", FlowValue::Text(digit))
+                    if digit.is_empty() || is_digits(digit) && digit.len() == 1 =>
                 {
-                    gather.terminator = one.chars().next();
+                    gather.terminator = digit.chars().next();
                 }
                 ("terminator", _) => {
-                    self.wrong(
+                    self.report(
                         &at,
                         "`terminator` takes a digit",
                         "\"#\" or \"*\"; \"\" for none",
@@ -193,7 +193,7 @@ impl<'a> Reader<'a> {
                 ("timeout", _) => gather.timeout = self.time(&at, value),
                 ("between", _) => gather.between = self.time(&at, value),
                 ("default", _) => gather.default = self.choice(&at, value),
-                (typed, _) if is_digits(typed) => {
+                (input, _) if is_digits(input) => {
                     gather.choices.push((key.clone(), self.choice(&at, value)))
                 }
                 _ => self.unknown(
@@ -206,7 +206,7 @@ impl<'a> Reader<'a> {
         let longest = gather
             .choices
             .iter()
-            .map(|(typed, _)| typed.len())
+            .map(|(input, _)| input.len())
             .max()
             .unwrap_or_default();
         gather.digits = digits.unwrap_or(longest.max(1));
@@ -215,7 +215,7 @@ impl<'a> Reader<'a> {
                 "{} digit(s) are gathered, and a choice has {longest}",
                 gather.digits
             );
-            self.wrong(&at.key("digits"), &message, &format!("digits = {longest}"));
+            self.report(&at.key("digits"), &message, &format!("digits = {longest}"));
         }
         Some(gather)
     }
@@ -261,7 +261,7 @@ impl<'a> Reader<'a> {
             }
         }
         if !entries.iter().any(|(key, _)| key == "targets") {
-            self.wrong(at, NOBODY, CONNECT_HINT);
+            self.report(at, NO_TARGET, CONNECT_HINT);
         }
         connect
     }
@@ -270,24 +270,24 @@ impl<'a> Reader<'a> {
         let mut connect = Connect::default();
         match value {
             FlowValue::Text(_) => self.add_target(&mut connect, at, value),
-            FlowValue::List(all) if !all.is_empty() => {
-                for (position, one) in all.iter().enumerate() {
-                    self.add_target(&mut connect, &at.item(position), one);
+            FlowValue::List(targets) if !targets.is_empty() => {
+                for (position, target) in targets.iter().enumerate() {
+                    self.add_target(&mut connect, &at.item(position), target);
                 }
             }
-            _ => self.wrong(at, NOBODY, CONNECT_HINT),
+            _ => self.report(at, NO_TARGET, CONNECT_HINT),
         }
         connect
     }
 
     fn add_target(&mut self, connect: &mut Connect, at: &FieldPath, value: &FlowValue) {
         let FlowValue::Text(text) = value else {
-            return self.wrong(at, "a target is text", CONNECT_HINT);
+            return self.report(at, "a target is text", CONNECT_HINT);
         };
         let mut target = match TargetSpec::parse(text) {
             Ok(target) => target,
             Err(error) => {
-                return self.wrong(
+                return self.report(
                     at,
                     &format!("`{}` is no target", clip(text)),
                     &error.to_string(),
@@ -310,20 +310,20 @@ impl<'a> Reader<'a> {
             _ => Duration::ZERO,
         };
         if time.is_zero() {
-            self.wrong(at, "this is no time span", "such as \"5s\" or \"500ms\"");
+            self.report(at, "this is no time span", "such as \"5s\" or \"500ms\"");
         }
         time
     }
 
     fn unknown(&mut self, at: &FieldPath, key: &str, known: &str) {
-        self.wrong(
+        self.report(
             at,
             &format!("unknown key `{}`", clip(key)),
             &format!("known are {known}"),
         );
     }
 
-    fn wrong(&mut self, at: &FieldPath, message: &str, hint: &str) {
+    fn report(&mut self, at: &FieldPath, message: &str, hint: &str) {
         let mistake = Mistake {
             field: at.clone(),
             message: message.to_owned(),
@@ -349,10 +349,10 @@ fn clip(text: &str) -> String {
 }
 
 const STEPS: &str = "one of answer, play, gather, connect, queue, fallout, hangup";
-const NOBODY: &str = "nobody is named to call";
+const NO_TARGET: &str = "nobody is named to call";
 const CONNECT_HINT: &str =
     "such as \"account:1\", or { targets = [\"account:1\"], ring = \"20s\" }";
 /// Statuses that an unanswered call may end with.
 const STATUSES: RangeInclusive<u16> = 400..=699;
-/// Up to more digits than any number has.
+/// The upper bound exceeds the length of any telephone number.
 const DIGIT_COUNTS: RangeInclusive<i64> = 1..=32;

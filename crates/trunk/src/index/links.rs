@@ -17,13 +17,13 @@ pub(crate) struct Links {
     /// All others: what is named, and what names it.
     others: OrdSet<(Key, Key)>,
     /// Names that did not exist when they were named, since the last check.
-    unmet: OrdSet<Key>,
+    unresolved: OrdSet<Key>,
 }
 
 impl Links {
     pub(super) fn add(&mut self, resource: &Resource) {
-        if !self.unmet.is_empty() {
-            self.unmet.remove(&(resource.kind(), resource.key()));
+        if !self.unresolved.is_empty() {
+            self.unresolved.remove(&(resource.kind(), resource.key()));
         }
         if let Resource::Number(Number {
             e164,
@@ -59,18 +59,18 @@ impl Links {
 
     /// Notes a reference to a resource that does not exist yet.
     pub(crate) fn expect(&mut self, reference: Reference) {
-        self.unmet.insert((reference.kind, reference.name));
+        self.unresolved.insert((reference.kind, reference.name));
     }
 
     /// A reference to a resource that does not exist.
     pub(crate) fn dangling(&self) -> Option<(ResourceRef, Kind, &Name)> {
-        self.unmet
+        self.unresolved
             .iter()
             .find_map(|(kind, name)| Some((self.mentions(*kind, name).next()?, *kind, name)))
     }
 
     pub(super) fn checked(&mut self) {
-        self.unmet.clear();
+        self.unresolved.clear();
     }
 
     /// The resources that name one, other than itself.
@@ -82,15 +82,16 @@ impl Links {
         let from = self
             .others
             .range(((kind, name.clone()), (Kind::Region, Name::least()))..);
-        let others = from.take_while(move |((of, it), _)| (*of, it) == (kind, name));
+        let others = from.take_while(move |((of, named), _)| (*of, named) == (kind, name));
         let others = others
             .filter(|(named, by)| named != by)
             .map(|(_, (kind, name))| (*kind, name));
-        let numbers = self
-            .numbers_of(name)
-            .filter(|_| kind == Kind::Trunk)
-            .into_iter()
-            .flatten();
+        let numbers = if kind == Kind::Trunk {
+            self.numbers_of(name)
+        } else {
+            None
+        };
+        let numbers = numbers.into_iter().flatten();
         let all = others.chain(numbers.map(|number| (Kind::Number, number)));
         all.map(|(kind, name)| ResourceRef {
             kind,
@@ -113,6 +114,11 @@ fn others(resource: &Resource) -> impl Iterator<Item = (Key, Key)> {
     let references = resource
         .references()
         .into_iter()
-        .filter(move |it| own != Some((it.kind, &it.name)));
-    references.map(|it| ((it.kind, it.name), (resource.kind(), resource.key())))
+        .filter(move |reference| own != Some((reference.kind, &reference.name)));
+    references.map(|reference| {
+        (
+            (reference.kind, reference.name),
+            (resource.kind(), resource.key()),
+        )
+    })
 }

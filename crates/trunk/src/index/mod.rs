@@ -53,7 +53,7 @@ pub(crate) struct Index {
     countries: OrdMap<String, usize>,
 }
 
-/// The tables in which an indexed resource stands.
+/// The tables that hold the indexed resources.
 #[derive(Clone, Copy)]
 pub(crate) struct Parties<'a> {
     pub(crate) trunks: &'a Table<Trunk>,
@@ -64,8 +64,12 @@ pub(crate) struct Parties<'a> {
 impl Parties<'_> {
     fn candidate(self, resource: &Resource) -> Option<Candidate> {
         match resource {
-            Resource::Trunk(it) => self.trunks.get(&it.name).cloned().map(Candidate::Trunk),
-            Resource::Gateway(it) => self.gateways.get(&it.name).cloned().map(Candidate::Gateway),
+            Resource::Trunk(trunk) => self.trunks.get(&trunk.name).cloned().map(Candidate::Trunk),
+            Resource::Gateway(gateway) => self
+                .gateways
+                .get(&gateway.name)
+                .cloned()
+                .map(Candidate::Gateway),
             _ => None,
         }
     }
@@ -101,12 +105,10 @@ impl Index {
                 }
             }
             Resource::Tenant(tenant) => {
-                self.domains.extend(
-                    tenant
-                        .domain
-                        .iter()
-                        .map(|it| (it.to_ascii_lowercase(), tenant.name.clone())),
-                );
+                if let Some(domain) = &tenant.domain {
+                    self.domains
+                        .insert((domain.to_ascii_lowercase(), tenant.name.clone()));
+                }
             }
             Resource::Number(number) => self.ranges.add(number),
             Resource::Gateway(gateway) => {
@@ -114,12 +116,16 @@ impl Index {
                     parties
                         .gateways
                         .get(&gateway.name)
-                        .expect("it is in its table"),
+                        .expect("a resource is stored before it is indexed"),
                 );
             }
             Resource::Route(route) => {
-                self.carriers
-                    .add_route(parties.routes.get(&route.name).expect("it is in its table"));
+                self.carriers.add_route(
+                    parties
+                        .routes
+                        .get(&route.name)
+                        .expect("a resource is stored before it is indexed"),
+                );
             }
             Resource::Tariff(tariff) => self.carriers.add_tariff(tariff),
             _ => {}
@@ -187,7 +193,7 @@ impl Index {
         Ok(())
     }
 
-    /// Forgets what was still to be checked.
+    /// Clears the pending checks.
     pub(crate) fn checked(&mut self) {
         self.contested.clear();
         self.links.checked();
@@ -208,7 +214,7 @@ impl Index {
         let found = self
             .domains
             .range(first..)
-            .take_while(|(it, _)| it.eq_ignore_ascii_case(domain));
+            .take_while(|(known, _)| known.eq_ignore_ascii_case(domain));
         found.last().map(|(_, tenant)| tenant)
     }
 
@@ -219,7 +225,7 @@ impl Index {
 
     fn owners<'a>(&'a self, username: &str) -> impl Iterator<Item = (&'a Name, u8)> {
         let from = self.accounts.range((username.to_owned(), Name::least())..);
-        from.take_while(move |((it, _), _)| it == username)
+        from.take_while(move |((known, _), _)| known == username)
             .map(|((_, trunk), number)| (trunk, *number))
     }
 }

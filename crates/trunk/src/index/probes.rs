@@ -82,14 +82,18 @@ impl Probes {
                         .chain(&trunk.delivery.failover)
                         .filter_map(peer)
                 };
-                for target in own().filter(|_| adds) {
-                    self.count(&trunk.name, &target, true);
+                if adds {
+                    for target in own() {
+                        self.count(&trunk.name, &target, true);
+                    }
                 }
                 for (target, _) in self.named.get(&trunk.name).cloned().unwrap_or_default() {
                     self.claim(target, (Kind::Trunk, &trunk.name), &trunk.settings, adds);
                 }
-                for target in own().filter(|_| !adds) {
-                    self.count(&trunk.name, &target, false);
+                if !adds {
+                    for target in own() {
+                        self.count(&trunk.name, &target, false);
+                    }
                 }
             }
             Resource::Number(number) if !number.delivery.is_empty() => {
@@ -111,7 +115,7 @@ impl Probes {
         self.changes += 1;
     }
 
-    /// Counts one mention of a target more or less. Gives whether any is left.
+    /// Raises or lowers a target's reference count. Returns whether it is still referenced.
     fn count(&mut self, trunk: &Name, target: &SipTarget, adds: bool) -> bool {
         let targets = self.named.entry(trunk.clone()).or_default();
         let count = targets.entry(target.clone()).or_default();
@@ -159,7 +163,7 @@ impl Probes {
             .claims
             .range((target.clone(), Duration::ZERO, kind, Name::least())..)
             .next();
-        let Some((_, probe)) = first.filter(|((it, ..), _)| *it == target) else {
+        let Some((_, probe)) = first.filter(|((claimed, ..), _)| *claimed == target) else {
             self.probed.remove(&target);
             return;
         };
@@ -168,7 +172,7 @@ impl Probes {
             .range((target.clone(), Name::least())..)
             .next();
         let registrar = registrar
-            .filter(|(it, _)| *it == target)
+            .filter(|(registered_at, _)| *registered_at == target)
             .map(|(_, gateway)| gateway.clone());
         self.probed.insert(
             target,
@@ -184,7 +188,7 @@ fn peer(spec: &TargetSpec) -> Option<SipTarget> {
     match spec {
         TargetSpec::Sip(target) => Some(target.peer()),
         TargetSpec::Srv(domain) => Some(SipTarget::of_domain(domain).peer()),
-        TargetSpec::Scheduled(it) => peer(&it.target),
+        TargetSpec::Scheduled(scheduled) => peer(&scheduled.target),
         TargetSpec::Stream(_)
         | TargetSpec::Lookup(_)
         | TargetSpec::Account(_)

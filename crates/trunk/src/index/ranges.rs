@@ -8,12 +8,12 @@ use crate::name::Name;
 use crate::resource::Number;
 use crate::resources::{ApplyError, Table};
 
-/// The index of blocks. No E.164 number begins with 0, so its value also tells its length.
+/// The index of blocks. No E.164 number begins with 0, so its value also determines its length.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ranges {
     /// The last value and the name of each block, by its first value.
     blocks: OrdMap<u64, (u64, Name)>,
-    /// The names of blocks, behind that of their trunk.
+    /// The names of blocks, by trunk.
     of_trunks: OrdSet<(Name, Name)>,
     /// Blocks that were added since the last check.
     unchecked: OrdSet<u64>,
@@ -50,11 +50,10 @@ impl Ranges {
     /// Refuses blocks that overlap.
     pub(crate) fn check(&self) -> Result<(), ApplyError> {
         for first in &self.unchecked {
-            let (before, mut from) = (
-                self.blocks.range(..*first).next_back(),
-                self.blocks.range(*first..),
-            );
-            let (own, after) = (from.next(), from.next());
+            let before = self.blocks.range(..*first).next_back();
+            let mut from = self.blocks.range(*first..);
+            let own = from.next();
+            let after = from.next();
             for ((_, (last, low)), (next, (_, high))) in
                 [before.zip(own), own.zip(after)].into_iter().flatten()
             {
@@ -94,7 +93,7 @@ impl Ranges {
             numbers
                 .get(base)
                 .or_else(block)
-                .filter(|it| it.extension_digits >= extension)
+                .filter(|number| number.extension_digits >= extension)
         })
     }
 
@@ -103,12 +102,12 @@ impl Ranges {
         let own = self
             .of_trunks
             .range((trunk.clone(), Name::least())..)
-            .take_while(|(it, _)| it == trunk);
+            .take_while(|(owner, _)| owner == trunk);
         let within = |block: &Arc<Number>| {
             let last = block.last.as_ref().filter(|last| **last >= block.e164)?;
             let entries = numbers
                 .range(block.e164.clone()..=last.clone())
-                .filter(|(it, _)| it.len() == last.len());
+                .filter(|(e164, _)| e164.len() == last.len());
             usize::try_from(block.count())
                 .ok()?
                 .checked_sub(entries.count())
@@ -119,8 +118,8 @@ impl Ranges {
 
     /// The blocks that have the lowest number of some length with this prefix.
     pub(crate) fn reaching_into(&self, prefix: &str) -> impl Iterator<Item = &Name> {
-        let lowest = std::iter::successors(value(prefix), |it| it.checked_mul(10));
-        lowest.filter_map(|it| self.block(it))
+        let lowest = std::iter::successors(value(prefix), |low| low.checked_mul(10));
+        lowest.filter_map(|low| self.block(low))
     }
 
     fn block(&self, value: u64) -> Option<&Name> {
@@ -138,6 +137,6 @@ pub(crate) fn span(number: &Number) -> Option<(u64, u64)> {
 fn value(e164: &str) -> Option<u64> {
     let digits = e164
         .strip_prefix('+')
-        .filter(|it| it.len() <= 15 && !it.starts_with(['0', '+']))?;
+        .filter(|digits| digits.len() <= 15 && !digits.starts_with(['0', '+']))?;
     digits.parse().ok()
 }

@@ -27,7 +27,7 @@ pub(crate) struct Sources {
     /// The number of listed networks by family (IPv6: true) and prefix length, longest first.
     lengths: BTreeMap<(bool, Reverse<u8>), usize>,
     /// All trunks that differ only by user name.
-    alike: OrdMap<(Place, Arc<Likeness>, Name), Arc<Trunk>>,
+    alike: OrdMap<(Place, Arc<AccessKey>, Name), Arc<Trunk>>,
     /// The same by name, with their places.
     by_username: OrdMap<Name, (Candidate, Arc<[Place]>)>,
     /// Gateways by the addresses of their targets, with the port; by name.
@@ -42,7 +42,7 @@ type Place = Option<IpNet>;
 
 /// The settings that determine which requests a trunk admits, rejects or challenges before the user name is known.
 #[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Likeness {
+struct AccessKey {
     ipv6: bool,
     transports: Vec<Transport>,
     ports: Vec<u16>,
@@ -53,10 +53,10 @@ struct Likeness {
     demands_certificate: bool,
 }
 
-impl Likeness {
-    fn of(trunk: &Trunk) -> Arc<Likeness> {
+impl AccessKey {
+    fn of(trunk: &Trunk) -> Arc<AccessKey> {
         let access = &trunk.access;
-        Arc::new(Likeness {
+        Arc::new(AccessKey {
             ipv6: access.ipv6,
             transports: access.transports.clone(),
             ports: access.ports.clone(),
@@ -116,15 +116,20 @@ impl Candidate {
         let Candidate::Trunk(trunk) = self else {
             return None;
         };
-        (self.has_no_networks() || trunk.access.auth.iter().all(|it| *it == AuthMethod::Digest))
-            .then_some(trunk)
+        (self.has_no_networks()
+            || trunk
+                .access
+                .auth
+                .iter()
+                .all(|method| *method == AuthMethod::Digest))
+        .then_some(trunk)
     }
 
     /// A gateway's targets and its outbound proxy.
     fn peers(&self) -> impl Iterator<Item = &SipTarget> {
         self.gateway()
             .into_iter()
-            .flat_map(|it| it.targets.iter().chain(&it.outbound.proxy))
+            .flat_map(|gateway| gateway.targets.iter().chain(&gateway.outbound.proxy))
     }
 
     fn host_names(&self) -> impl Iterator<Item = String> {
@@ -134,7 +139,7 @@ impl Candidate {
             .hosts
             .iter()
             .filter_map(|host| Host::parse(host));
-        let targets = self.peers().map(|it| it.host.clone());
+        let targets = self.peers().map(|peer| peer.host.clone());
         admitted.chain(targets).filter_map(|host| match host {
             Host::Name(name) => Some(name),
             Host::Ip(_) => None,
@@ -163,7 +168,7 @@ impl Candidate {
     }
 }
 
-/// Why a candidate is one.
+/// Why a candidate admits a source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Admitted {
     /// It has no networks: any source may try to authenticate.
@@ -174,7 +179,7 @@ pub(crate) enum Admitted {
     Network(u8),
 }
 
-/// One candidate and why.
+/// The candidates for a source, each with the reason.
 pub(crate) type Found<'a> = SmallVec<[(&'a Candidate, Admitted); 4]>;
 
 impl Sources {
@@ -189,22 +194,25 @@ impl Sources {
         let source = source.to_canonical();
         let networks = self
             .networks_of(source)
-            .map(|(it, length)| (it, Admitted::Network(length)));
+            .map(|(candidate, length)| (candidate, Admitted::Network(length)));
         // With networks of its own, a gateway is admitted by those alone.
         let targets = self
             .targets_at(source)
-            .map(|(it, _)| it)
-            .filter(|it| it.has_no_networks());
+            .map(|(candidate, _)| candidate)
+            .filter(|candidate| candidate.has_no_networks());
         let open = self
             .listed
             .get(&None)
             .into_iter()
             .flat_map(|all| all.iter());
         let all = networks
-            .chain(targets.map(|it| (it, Admitted::Target)))
-            .chain(open.map(|it| (it, Admitted::Open)));
-        let (mut found, mut earlier) = (Found::new(), 0);
-        for (candidate, why) in all.filter(|(it, _)| it.serves(source, transport, local_port)) {
+            .chain(targets.map(|candidate| (candidate, Admitted::Target)))
+            .chain(open.map(|candidate| (candidate, Admitted::Open)));
+        let mut found = Found::new();
+        let mut earlier = 0;
+        for (candidate, why) in
+            all.filter(|(candidate, _)| candidate.serves(source, transport, local_port))
+        {
             // One list has no candidate twice, so only those of earlier lists are compared.
             if found.last().is_some_and(|(_, last)| *last != why) {
                 earlier = found.len();
@@ -256,15 +264,15 @@ impl Sources {
         let networks =
             lengths.filter_map(move |(_, length)| Some(IpNet::new(ip, length.0).ok()?.trunc()));
         networks
-            .filter_map(|it| Some((it, self.listed.get(&Some(it))?)))
+            .filter_map(|network| Some((network, self.listed.get(&Some(network))?)))
             .flat_map(|(network, listed)| {
-                let listed = listed.iter().filter_map(|it| match it {
+                let listed = listed.iter().filter_map(|candidate| match candidate {
                     Candidate::Trunk(trunk) => Some(trunk),
                     Candidate::Gateway(_) => None,
                 });
                 let alike = self
                     .alike
-                    .range((Some(network), Arc::<Likeness>::default(), Name::least())..);
+                    .range((Some(network), Arc::<AccessKey>::default(), Name::least())..);
                 let alike = alike.take_while(move |((place, ..), _)| *place == Some(network));
                 listed
                     .chain(alike.map(|(_, trunk)| trunk))
@@ -317,9 +325,9 @@ impl Sources {
 
     /// The length of the longest network with this address that a trunk of a tenant has; 0 without one.
     pub(crate) fn claim_of(&self, tenant: &Name, ip: IpAddr) -> u8 {
-        let is_its = |it: &Candidate| matches!(it, Candidate::Trunk(trunk) if trunk.tenant.as_ref() == Some(tenant));
+        let is_tenants = |candidate: &Candidate| matches!(candidate, Candidate::Trunk(trunk) if trunk.tenant.as_ref() == Some(tenant));
         self.at(ip)
-            .filter(|(candidate, _)| is_its(candidate))
+            .filter(|(candidate, _)| is_tenants(candidate))
             .map(|(_, length)| length)
             .max()
             .unwrap_or(0)
@@ -335,8 +343,9 @@ impl Sources {
 
     /// Whether a gateway has a target at this address and port.
     pub(crate) fn is_target(&self, gateway: &Gateway, source: IpAddr, port: Option<u16>) -> bool {
-        self.targets_at(source)
-            .any(|(it, at)| *it.key().1 == gateway.name && port.is_none_or(|port| port == *at))
+        self.targets_at(source).any(|(candidate, at)| {
+            *candidate.key().1 == gateway.name && port.is_none_or(|port| port == *at)
+        })
     }
 
     /// The host names that trunks and gateways admit, and those of gateways' targets.
@@ -347,12 +356,16 @@ impl Sources {
             .collect()
     }
 
-    /// Host names have these addresses from now on.
+    /// Replaces the resolved addresses of host names.
     pub(crate) fn set_hosts(&mut self, hosts: Hosts) {
         let affected = self.with_names.clone();
-        affected.values().for_each(|it| self.remove(it));
+        for candidate in affected.values() {
+            self.remove(candidate);
+        }
         self.hosts = Arc::new(hosts);
-        affected.values().for_each(|it| self.add(it));
+        for candidate in affected.values() {
+            self.add(candidate);
+        }
     }
 
     pub(super) fn add(&mut self, candidate: &Candidate) {
@@ -364,27 +377,30 @@ impl Sources {
         for (ip, port) in self.addresses_of_targets(candidate) {
             let all = Arc::make_mut(self.targets.entry(ip).or_default());
             all.insert(
-                all.partition_point(|(it, _)| it.key() <= candidate.key()),
+                all.partition_point(|(listed, _)| listed.key() <= candidate.key()),
                 (candidate.clone(), port),
             );
         }
         let places = self.places(candidate);
         let Some(trunk) = candidate.by_username() else {
-            return places
-                .iter()
-                .for_each(|place| self.list(*place, candidate.clone()));
+            for place in places.iter() {
+                self.list(*place, candidate.clone());
+            }
+            return;
         };
-        let likeness = Likeness::of(trunk);
+        let access_key = AccessKey::of(trunk);
         for place in places.iter().copied() {
-            let first = self.first_alike(place, &likeness);
+            let first = self.first_alike(place, &access_key);
             self.alike
-                .insert((place, likeness.clone(), name.clone()), trunk.clone());
+                .insert((place, access_key.clone(), name.clone()), trunk.clone());
             if first
                 .as_ref()
                 .is_none_or(|first| first.key() > candidate.key())
             {
                 self.list(place, candidate.clone());
-                first.inspect(|first| self.unlist(place, first));
+                if let Some(first) = &first {
+                    self.unlist(place, first);
+                }
             }
         }
         self.by_username
@@ -396,22 +412,23 @@ impl Sources {
         self.with_names.remove(&(is_gateway, name.clone()));
         for (ip, _) in self.addresses_of_targets(candidate) {
             let all = Arc::make_mut(self.targets.entry(ip).or_default());
-            all.retain(|(it, _)| it.key() != candidate.key());
+            all.retain(|(listed, _)| listed.key() != candidate.key());
             if all.is_empty() {
                 self.targets.remove(&ip);
             }
         }
         let places = self.places(candidate);
-        places
-            .iter()
-            .for_each(|place| self.unlist(*place, candidate));
+        for place in places.iter() {
+            self.unlist(*place, candidate);
+        }
         let Some(trunk) = candidate.by_username() else {
             return;
         };
-        let likeness = Likeness::of(trunk);
+        let access_key = AccessKey::of(trunk);
         for place in places.iter().copied() {
-            self.alike.remove(&(place, likeness.clone(), name.clone()));
-            if let Some(first) = self.first_alike(place, &likeness) {
+            self.alike
+                .remove(&(place, access_key.clone(), name.clone()));
+            if let Some(first) = self.first_alike(place, &access_key) {
                 self.list(place, first);
             }
         }
@@ -420,10 +437,12 @@ impl Sources {
 
     fn list(&mut self, place: Place, candidate: Candidate) {
         let all = Arc::make_mut(self.listed.entry(place).or_default());
-        if let Some(network) = place.filter(|_| all.is_empty()) {
+        if let Some(network) = place
+            && all.is_empty()
+        {
             *self.lengths.entry(length_of(network)).or_default() += 1;
         }
-        if let Err(at) = all.binary_search_by(|it| it.key().cmp(&candidate.key())) {
+        if let Err(at) = all.binary_search_by(|listed| listed.key().cmp(&candidate.key())) {
             all.insert(at, candidate);
         }
     }
@@ -432,7 +451,7 @@ impl Sources {
         let Some(all) = self.listed.get_mut(&place) else {
             return;
         };
-        if let Ok(at) = all.binary_search_by(|it| it.key().cmp(&candidate.key())) {
+        if let Ok(at) = all.binary_search_by(|listed| listed.key().cmp(&candidate.key())) {
             Arc::make_mut(all).remove(at);
         }
         if all.is_empty() {
@@ -445,17 +464,17 @@ impl Sources {
         }
     }
 
-    fn first_alike(&self, place: Place, likeness: &Arc<Likeness>) -> Option<Candidate> {
+    fn first_alike(&self, place: Place, access_key: &Arc<AccessKey>) -> Option<Candidate> {
         let ((at, like, _), trunk) = self
             .alike
-            .range((place, likeness.clone(), Name::least())..)
+            .range((place, access_key.clone(), Name::least())..)
             .next()?;
-        (*at == place && like == likeness).then(|| Candidate::Trunk(trunk.clone()))
+        (*at == place && like == access_key).then(|| Candidate::Trunk(trunk.clone()))
     }
 
     fn places(&self, candidate: &Candidate) -> Arc<[Place]> {
         // A trunk without an account can't authenticate an unknown source, so challenging one is pointless.
-        if matches!(candidate, Candidate::Trunk(it) if candidate.has_no_networks() && !it.accounts.is_empty())
+        if matches!(candidate, Candidate::Trunk(trunk) if candidate.has_no_networks() && !trunk.accounts.is_empty())
         {
             return Arc::new([None]);
         }
@@ -501,7 +520,7 @@ impl Sources {
         lengths.flat_map(move |(_, Reverse(length))| {
             let listed = IpNet::new(ip, *length)
                 .ok()
-                .and_then(|it| self.listed.get(&Some(it.trunc())));
+                .and_then(|network| self.listed.get(&Some(network.trunc())));
             listed
                 .into_iter()
                 .flat_map(|all| all.iter())
@@ -520,7 +539,7 @@ impl Sources {
         let ip = ip.to_canonical();
         let targets = self
             .targets_at(ip)
-            .map(move |(it, _)| (it, IpNet::from(ip).prefix_len()));
+            .map(move |(candidate, _)| (candidate, IpNet::from(ip).prefix_len()));
         self.networks_of(ip)
             .filter(|(_, length)| *length > 0)
             .chain(targets)

@@ -50,14 +50,20 @@ impl TlsIdentities {
 
     /// The settings of the first party at a host that has this Contact name, or none.
     fn named(&self, host: &str, name: Option<&str>) -> Option<&Tls> {
-        let first = (plain(host), name.map(plain), false, false, Name::least());
+        let first = (
+            normalized(host),
+            name.map(normalized),
+            false,
+            false,
+            Name::least(),
+        );
         let (key, candidate) = self.0.range(first.clone()..).next()?;
         (key.0 == first.0 && key.1 == first.1).then(|| &candidate.settings().tls)
     }
 
     /// The settings of the first party at a host, whatever its Contact name: for OPTIONS and responses.
     pub fn first(&self, host: &str) -> Option<&Tls> {
-        let host = plain(host);
+        let host = normalized(host);
         let all = self
             .0
             .range((host.clone(), None, false, false, Name::least())..)
@@ -73,35 +79,39 @@ fn keys(candidate: &Candidate) -> Vec<Key> {
         return Vec::new();
     }
     let (hosts, tenant, is_trunk, name): (Vec<Host>, _, _, _) = match candidate {
-        Candidate::Gateway(it) => (
-            it.targets.iter().map(|it| it.host.clone()).collect(),
-            &it.tenant,
+        Candidate::Gateway(gateway) => (
+            gateway
+                .targets
+                .iter()
+                .map(|target| target.host.clone())
+                .collect(),
+            &gateway.tenant,
             false,
-            &it.name,
+            &gateway.name,
         ),
-        Candidate::Trunk(it) => {
-            let hosts = it
+        Candidate::Trunk(trunk) => {
+            let hosts = trunk
                 .delivery
                 .targets
                 .iter()
-                .chain(&it.delivery.failover)
+                .chain(&trunk.delivery.failover)
                 .filter_map(|spec| match spec.plain() {
                     TargetSpec::Sip(target) => Some(target.host.clone()),
                     TargetSpec::Srv(domain) => Some(Host::Name(domain.clone())),
                     _ => None,
                 });
-            (hosts.collect(), &it.tenant, true, &it.name)
+            (hosts.collect(), &trunk.tenant, true, &trunk.name)
         }
     };
     let hosts = hosts
         .iter()
         .map(ToString::to_string)
         .chain(tls.peer_names.iter().cloned());
-    let ours = tls.contact_name.as_deref().map(plain);
+    let ours = tls.contact_name.as_deref().map(normalized);
     hosts
         .map(|host| {
             (
-                plain(&host),
+                normalized(&host),
                 ours.clone(),
                 tenant.is_some(),
                 is_trunk,
@@ -111,7 +121,7 @@ fn keys(candidate: &Candidate) -> Vec<Key> {
         .collect()
 }
 
-fn plain(host: &str) -> String {
+fn normalized(host: &str) -> String {
     host.trim_start_matches('[')
         .trim_end_matches([']', '.'])
         .to_ascii_lowercase()

@@ -21,13 +21,13 @@ pub fn is_country(iso: &str) -> bool {
     iso == "AQ" || CODES.iter().any(|(_, countries)| countries.contains(&iso))
 }
 
-/// The calling code that a text is: nothing, where it is none, or more than one.
+/// The calling code that equals `digits`, if there is one.
 pub(crate) fn calling_code(digits: &str) -> Option<&'static str> {
     let at = CODES
         .binary_search_by(|(code, _)| (*code).cmp(digits))
         .ok()?;
     let (code, _) = CODES.get(at)?;
-    // Below 1 and 7 are areas that have a code together.
+    // Longer entries under 1 and 7 are area codes within a shared calling code.
     let is_area = code.len() > 1 && code.starts_with(['1', '7']);
     (!is_area).then_some(code)
 }
@@ -41,7 +41,11 @@ pub fn has_possible_length(digits: &str, had_plus: bool) -> bool {
         let (code, national) = digits.split_at_checked(length)?;
         Some((
             LENGTHS
-                .get(LENGTHS.binary_search_by(|(it, _)| (*it).cmp(code)).ok()?)?
+                .get(
+                    LENGTHS
+                        .binary_search_by(|(known, _)| (*known).cmp(code))
+                        .ok()?,
+                )?
                 .1,
             national,
         ))
@@ -106,7 +110,7 @@ mod tests {
 
     /// ITU-T E.164: +31, +1 and +7 are countries' codes; +1 204 is Manitoba, +7 7 Kazakhstan, +800 no country.
     #[test]
-    fn a_calling_code_is_that_of_a_country_alone() {
+    fn an_area_code_is_not_a_calling_code() {
         assert_eq!(
             ["31", "1", "7", "353"].map(calling_code),
             [Some("31"), Some("1"), Some("7"), Some("353")]
@@ -119,7 +123,7 @@ mod tests {
 
     /// ISO 3166: NL is the Netherlands, CA shares +1, XX is unassigned.
     #[test]
-    fn a_country_is_one_that_some_code_is_of() {
+    fn a_country_needs_a_calling_code() {
         assert!(is_country("NL") && is_country("CA"));
         assert!(!is_country("XX") && !is_country("nl") && !is_country(""));
     }

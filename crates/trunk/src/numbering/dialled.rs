@@ -30,14 +30,14 @@ pub(crate) enum Dialled<'a> {
     /// Any other text, as it is: an extension's name, a queue, `anonymous`.
     Name(Cow<'a, str>),
     /// Not callable: empty, malformed or too long.
-    Nonsense,
+    Invalid,
 }
 
 impl<'a> Dialled<'a> {
     /// Reads the user part of a sip URI, what follows `tel:`, or a whole URN, escapes included.
     pub(crate) fn read(written: &'a str) -> Dialled<'a> {
         if written.len() > WRITTEN_MAX {
-            return Dialled::Nonsense;
+            return Dialled::Invalid;
         }
         let digits = written.strip_prefix('+').unwrap_or(written);
         if digits.bytes().all(|b| b.is_ascii_digit()) && is_dialled(written) {
@@ -48,7 +48,7 @@ impl<'a> Dialled<'a> {
         }
         match unescape(written) {
             // Escapes that make no text.
-            Cow::Borrowed(text) if text.contains('%') => Dialled::Nonsense,
+            Cow::Borrowed(text) if text.contains('%') => Dialled::Invalid,
             Cow::Borrowed(text) => read_text(text),
             Cow::Owned(text) => read_text(&text).into_owned(),
         }
@@ -68,7 +68,7 @@ impl<'a> Dialled<'a> {
             }
             Dialled::Service(urn) => Cow::Owned(urn),
             Dialled::Name(name) => name,
-            Dialled::Nonsense => Cow::Borrowed(""),
+            Dialled::Invalid => Cow::Borrowed(""),
         }
     }
 
@@ -81,7 +81,7 @@ impl<'a> Dialled<'a> {
             },
             Dialled::Service(urn) => Dialled::Service(urn),
             Dialled::Name(name) => Dialled::Name(owned(name)),
-            Dialled::Nonsense => Dialled::Nonsense,
+            Dialled::Invalid => Dialled::Invalid,
         }
     }
 }
@@ -145,8 +145,8 @@ fn global(
     (is_long_enough && is_global(&global)).then_some(global)
 }
 
-/// A number as it is dialled in a country. A context need not make a number of what it is the context of (RFC 3966 §5.1.5:
-/// 911 in `+1` is not +1 911), so that extensions and short codes stay what they are.
+/// The international form of a number as it is dialled in a country. A context does not make every local number global
+/// (RFC 3966 §5.1.5: 911 in `+1` is not +1 911), so extensions and short codes stay unchanged.
 fn in_country(code: &str, digits: &str) -> Option<String> {
     let plan = NationalPlan::of_code(code)?;
     let read = plan.read_written(digits);
@@ -199,16 +199,16 @@ fn read_text(text: &str) -> Dialled<'_> {
             digits,
             context: context_of(parameters),
         },
-        Some(_) => Dialled::Nonsense,
+        Some(_) => Dialled::Invalid,
         // A plus begins numbers only, and no name has control characters.
         None if text.is_empty() || text.starts_with('+') || text.contains(char::is_control) => {
-            Dialled::Nonsense
+            Dialled::Invalid
         }
         None => Dialled::Name(Cow::Borrowed(text)),
     }
 }
 
-/// Whether so many digits can be a number.
+/// Whether the length is possible for a number.
 fn is_dialled(digits: &str) -> bool {
     match digits.strip_prefix('+') {
         Some(global) => {
@@ -218,7 +218,7 @@ fn is_dialled(digits: &str) -> bool {
     }
 }
 
-/// A text that has digits, `*`, `#` and a leading plus alone, separators left out; nothing, where it has anything else.
+/// The text without separators, if it has only digits, `*`, `#` and a leading plus.
 fn digits_of(text: &str) -> Option<Cow<'_, str>> {
     let is_digit = |c: char| c.is_ascii_digit() || matches!(c, '*' | '#');
     let mut digits = String::new();
@@ -239,14 +239,14 @@ fn digits_of(text: &str) -> Option<Cow<'_, str>> {
         return (!digits.is_empty()).then_some(Cow::Borrowed(text));
     }
     // `+31 (0)20`: the zero is for those who dial without the country's code.
-    let keeps_it = |global: &str| {
+    let keeps_zero = |global: &str| {
         let national = calling_code_of(global).and_then(|code| global.strip_prefix(code));
         national.is_some_and(|national| national.starts_with('0'))
             && without_trunk_zero(global).is_none()
     };
     if digits
         .strip_prefix('+')
-        .is_some_and(|global| !keeps_it(global))
+        .is_some_and(|global| !keeps_zero(global))
         && let Some((code, rest)) = text.split_once("(0)")
     {
         digits = [code, rest].concat();
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_stays_what_it_is() {
+    fn a_name_is_left_unchanged() {
         for (written, expected) in [
             ("101", "101"),
             ("101;phone-context=+31", "101"),
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_be_neither_number_nor_name_is_nothing() {
+    fn a_malformed_user_has_an_empty_value() {
         let long = "3".repeat(65_000);
         let digits = "1".repeat(41);
         for written in [
@@ -388,18 +388,18 @@ mod tests {
             &digits,
             &long,
         ] {
-            assert_eq!(Dialled::read(written), Dialled::Nonsense, "{:.20}", written);
+            assert_eq!(Dialled::read(written), Dialled::Invalid, "{:.20}", written);
         }
         assert_eq!(
             Dialled::read("+312012345678901234567"),
-            Dialled::Nonsense,
+            Dialled::Invalid,
             "21 digits"
         );
     }
 
     /// ITU-T E.164, national plans: 00 and 0 in the Netherlands, 011 and 1 in the United States.
     #[test]
-    fn dial_prefixes_say_what_a_number_without_a_plus_stands_for() {
+    fn dial_prefixes_expand_numbers_without_a_plus() {
         let dutch = [("00", "+"), ("0", "+31")];
         assert_eq!(with(&dutch, "0201234567"), "+31201234567");
         assert_eq!(with(&dutch, "020-123 45 67"), "+31201234567");

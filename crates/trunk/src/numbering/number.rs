@@ -58,15 +58,15 @@ pub fn escape(text: &str) -> Cow<'_, str> {
 /// Truncates a text for a CDR or a reason, and replaces control characters.
 pub fn clipped(text: &str) -> String {
     text.chars()
-        .take(CLIPPED)
+        .take(CLIPPED_CHARS_MAX)
         .map(|c| if c.is_control() { '\u{fffd}' } else { c })
         .collect()
 }
 
 /// Most characters of a text from outside that are kept.
-const CLIPPED: usize = 128;
+const CLIPPED_CHARS_MAX: usize = 128;
 
-/// Whether a call to this number is free in North America: who shows it as a caller ID is billed by another number.
+/// Whether a number is toll-free in North America. A caller that presents one is billed on another number.
 pub fn is_toll_free(number: &str) -> bool {
     let area = number
         .trim_start_matches('+')
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn escapes_go_both_ways() {
+    fn escaping_round_trips() {
         assert_eq!(unescape("a%23b"), "a#b");
         assert_eq!(unescape("a%2"), "a%2");
         assert_eq!(unescape("%zz%41"), "%zzA");

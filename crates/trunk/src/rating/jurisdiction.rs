@@ -23,7 +23,7 @@ fn state(number: &str) -> Option<&'static str> {
     let national = number
         .trim_start_matches('+')
         .strip_prefix('1')
-        .filter(|it| it.len() == 10)?;
+        .filter(|national| national.len() == 10)?;
     let area: u16 = national.get(..3)?.parse().ok()?;
     AREA_CODES
         .iter()

@@ -40,7 +40,7 @@ pub struct Price {
 /// A call as a tariff sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rated<'a> {
-    /// Which way it went.
+    /// Its direction.
     pub direction: Direction,
     /// The number that was called.
     pub to: &'a str,
@@ -61,7 +61,7 @@ pub struct Rated<'a> {
 pub enum Matching {
     /// Up to format version 15: the more specific prefix counts, and one without a plus matches any number.
     Specific,
-    /// A prefix in dialled form comes first, and short numbers are told from long ones.
+    /// A prefix in dialled form comes first, and short numbers are distinguished from long ones.
     #[default]
     ByForm,
 }
@@ -81,7 +81,7 @@ impl<'a> Rated<'a> {
     }
 }
 
-/// How a leg is rated, if its called number alone does not say so. Decided once, when the leg is planned.
+/// How a leg is rated, if its called number alone does not determine that. Decided once, when the leg is planned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Rating {
     /// By this canonical number too.
@@ -148,14 +148,15 @@ impl Tariff {
             (Some(ms), Charged::By(quote)) => (quote.charge(ms), quote.billed_s(ms)),
             (Some(_), _) => (None, None),
         };
-        let destination = rate.map(|it| {
-            if it.destination.is_empty() {
-                &it.prefix
+        let destination = rate.map(|rate| {
+            if rate.destination.is_empty() {
+                &rate.prefix
             } else {
-                &it.destination
+                &rate.destination
             }
         });
-        let (tariff, currency) = (self.name.clone(), self.currency.clone());
+        let tariff = self.name.clone();
+        let currency = self.currency.clone();
         Some(Price {
             tariff,
             currency,
@@ -171,13 +172,15 @@ impl Tariff {
         match self.best(call, incoming) {
             Some(rate) if rate.blocked => Charged::Blocked(rate),
             Some(rate) => {
-                let by_state = rate.intrastate.or(rate.indeterminate).and_then(|_| {
+                let by_state = if rate.intrastate.is_some() || rate.indeterminate.is_some() {
                     match Jurisdiction::of(call.caller, call.canonical.unwrap_or(call.to)) {
                         Jurisdiction::Interstate => None,
                         Jurisdiction::Intrastate => rate.intrastate,
                         Jurisdiction::Indeterminate => rate.indeterminate,
                     }
-                });
+                } else {
+                    None
+                };
                 let increments = rate.increments.unwrap_or(self.increments);
                 Charged::By(Quote {
                     rate,
@@ -253,7 +256,8 @@ impl Quote<'_> {
             (cost <= money).then_some(Covered { seconds, cost })
         };
         // Cost never decreases with time, so a binary search finds the last affordable second.
-        let (mut paid, mut unpaid) = (cost(1)?, seconds_max.saturating_add(1));
+        let mut paid = cost(1)?;
+        let mut unpaid = seconds_max.saturating_add(1);
         while unpaid - paid.seconds > 1 {
             let middle = paid.seconds + (unpaid - paid.seconds) / 2;
             match cost(middle) {
@@ -309,7 +313,7 @@ mod tests {
 
     /// Twenty calls, charged by hand: seconds up to the increment, by the price of a minute, plus the call's own.
     #[test]
-    fn twenty_calls_cost_what_a_table_made_by_hand_says() {
+    fn twenty_calls_match_prices_calculated_by_hand() {
         let second = tariff(
             [1, 1],
             &[
@@ -371,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn ps7_a_call_that_comes_in_costs_only_where_a_rate_says_so() {
+    fn ps7_an_incoming_call_is_free_without_an_incoming_rate() {
         let tariff = tariff([1, 1], &[("+31", "0.012", "0"), ("in +31800", "0.06", "0")]);
         let price = |direction, to| {
             let price = tariff.price(Rated {
@@ -398,7 +402,7 @@ mod tests {
 
     /// For how long money lasts, counted by hand.
     #[test]
-    fn a_call_lasts_as_long_as_its_money() {
+    fn a_balance_limits_the_call_duration() {
         let second = tariff([1, 1], &[("+31", "0.06", "0.05")]);
         let minute = tariff([60, 60], &[("+31", "0.06", "0")]);
         for (tariff, seconds_max, paid, expected) in [
@@ -415,7 +419,7 @@ mod tests {
                 panic!("there is a rate")
             };
             let covered = rate.covers(seconds_max, money(paid));
-            let covered = covered.map(|it| (it.seconds, it.cost.to_string()));
+            let covered = covered.map(|paid| (paid.seconds, paid.cost.to_string()));
             assert_eq!(
                 covered,
                 expected.map(|(seconds, cost)| (seconds, cost.to_owned())),
@@ -437,7 +441,7 @@ mod tests {
         assert!(
             quote
                 .covers(u64::MAX, Money(u64::MAX))
-                .is_some_and(|it| it.seconds < 60_000)
+                .is_some_and(|paid| paid.seconds < 60_000)
         );
     }
 }

@@ -15,7 +15,8 @@ impl Money {
 
 impl std::fmt::Display for Money {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (units, millionths) = (self.0 / 1_000_000, self.0 % 1_000_000);
+        let units = self.0 / 1_000_000;
+        let millionths = self.0 % 1_000_000;
         if millionths == 0 {
             return write!(f, "{units}");
         }
@@ -93,7 +94,9 @@ fn scaled(text: &str, places: u8) -> Option<u64> {
     let all_digits = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
     let significant = decimals.trim_end_matches('0');
     let zeros = usize::from(places).checked_sub(significant.len())?;
-    (all_digits(units) && all_digits(decimals)).then_some(())?;
+    if !all_digits(units) || !all_digits(decimals) {
+        return None;
+    }
     let mut digits = units
         .bytes()
         .chain(significant.bytes())

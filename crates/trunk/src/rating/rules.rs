@@ -17,7 +17,7 @@ impl<'a> Gate<'a> {
             .and_then(|name| self.0.tariffs.get(name));
         Carried::of(
             self.0.gateways.get(&gateway.name)?,
-            tariff.map(|it| &**it),
+            tariff.map(|tariff| &**tariff),
             call,
         )
     }
@@ -78,7 +78,8 @@ impl<'a> Gate<'a> {
                 return blocked;
             }
         }
-        let (call, billed) = (routing.leg(called), routing.billed_leg(called));
+        let call = routing.leg(called);
+        let billed = routing.billed_leg(called);
         self.check_price(trunk, call)?;
         if billed != call {
             self.check_price(trunk, billed)?;
@@ -126,18 +127,21 @@ impl<'a> Gate<'a> {
     /// Removes the gateways that may charge more for a call than a trunk with `refuse_loss` pays for it.
     ///
     /// # Errors
-    /// That has removed the last one.
+    /// No gateway is left.
     fn keep_profitable(
         self,
         trunk: &Trunk,
         call: Rated<'_>,
         carriers: &mut Vec<Carried<'_>>,
     ) -> Result<(), Reject> {
-        let tariff = trunk
+        if !trunk.refuse_loss || carriers.is_empty() {
+            return Ok(());
+        }
+        let Some(tariff) = trunk
             .tariff
             .as_ref()
-            .filter(|_| trunk.refuse_loss && !carriers.is_empty());
-        let Some(tariff) = tariff.and_then(|name| self.0.tariffs.get(name)) else {
+            .and_then(|name| self.0.tariffs.get(name))
+        else {
             return Ok(());
         };
         let price = tariff
@@ -145,19 +149,17 @@ impl<'a> Gate<'a> {
                 lasted_ms: Some(COMPARED_MS),
                 ..call
             })
-            .and_then(|it| it.amount);
-        carriers.retain(|it| {
-            it.gateway
-                .tariff
-                .as_ref()
-                .and_then(|name| self.0.tariffs.get(name))
-                .is_none_or(|own| {
-                    own.currency == tariff.currency
-                        && it
-                            .price
-                            .zip(price)
-                            .is_some_and(|(cost, price)| cost <= price)
-                })
+            .and_then(|price| price.amount);
+        carriers.retain(|carried| {
+            let name = carried.gateway.tariff.as_ref();
+            let Some(own) = name.and_then(|name| self.0.tariffs.get(name)) else {
+                return true;
+            };
+            let is_covered = carried
+                .price
+                .zip(price)
+                .is_some_and(|(cost, price)| cost <= price);
+            own.currency == tariff.currency && is_covered
         });
         if carriers.is_empty() {
             Err(Reject::Loss {

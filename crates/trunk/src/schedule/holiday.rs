@@ -39,7 +39,7 @@ impl Holiday {
                 match words.concat().get("easter".len()..) {
                     Some("") => Some(Rule::Easter(0)),
                     days => days
-                        .filter(|it| it.starts_with(['+', '-']))
+                        .filter(|days| days.starts_with(['+', '-']))
                         .and_then(read_offset)
                         .map(Rule::Easter),
                 }
@@ -55,14 +55,15 @@ impl Holiday {
 
     /// Whether a local date is this holiday.
     pub(super) fn has(self, date: Date) -> bool {
-        let (this_month, this_day) = (date.month().unsigned_abs() - 1, date.day().unsigned_abs());
+        let this_month = date.month().unsigned_abs() - 1;
+        let this_day = date.day().unsigned_abs();
         match self.0 {
             Rule::Dates(first, last) => {
                 (first..=last).contains(&(date.year(), date.month(), date.day()))
             }
             Rule::Yearly { month, day } => (month, day) == (this_month, this_day),
             Rule::Easter(days) => easter(date.year())
-                .is_some_and(|it| date.day_of_year() - it.day_of_year() == i16::from(days)),
+                .is_some_and(|sunday| date.day_of_year() - sunday.day_of_year() == i16::from(days)),
             Rule::Nth {
                 nth,
                 weekday: day,
@@ -132,7 +133,8 @@ fn read_yearly(day: &str, month: &str) -> Result<Rule, ScheduleError> {
 
 fn read_dates(text: &str) -> Result<Rule, ScheduleError> {
     let (first, last) = text.split_once("..").unwrap_or((text, text));
-    let (first, last) = (read_date(first)?, read_date(last)?);
+    let first = read_date(first)?;
+    let last = read_date(last)?;
     if last < first {
         Err(ScheduleError::Backwards)
     } else {
@@ -154,7 +156,9 @@ fn read_date(text: &str) -> Result<Day, ScheduleError> {
 
 /// Easter Sunday of the western churches, by the anonymous Gregorian algorithm.
 fn easter(year: i16) -> Option<Date> {
-    let (golden, century, rest) = (year % 19, year / 100, year % 100);
+    let golden = year % 19;
+    let century = year / 100;
+    let rest = year % 100;
     let lunar = (century - (century + 8) / 25 + 1) / 3;
     let full_moon = (19 * golden + century - century / 4 - lunar + 15) % 30;
     let to_sunday = (32 + 2 * (century % 4) + 2 * (rest / 4) - full_moon - rest % 4) % 7;

@@ -98,7 +98,8 @@ impl fmt::Display for Hours {
 /// The bits of `mon` or `fri-mon`.
 fn read_days(range: &str) -> Option<u8> {
     let (first, last) = range.split_once('-').unwrap_or((range, range));
-    let (first, last) = (index_of(&WEEKDAYS, first)?, index_of(&WEEKDAYS, last)?);
+    let first = index_of(&WEEKDAYS, first)?;
+    let last = index_of(&WEEKDAYS, last)?;
     Some((0..=(last + 7 - first) % 7).fold(0, |days, step| days | (1 << ((first + step) % 7))))
 }
 
@@ -107,10 +108,8 @@ fn read_times(range: &str) -> Option<(u16, u16)> {
         let (hour, minute) = time
             .split_once(':')
             .filter(|(_, minute)| minute.len() == 2)?;
-        let (hour, minute) = (
-            u16::from(hour.parse::<u8>().ok()?),
-            minute.parse::<u16>().ok()?,
-        );
+        let hour = u16::from(hour.parse::<u8>().ok()?);
+        let minute = minute.parse::<u16>().ok()?;
         Some(hour * 60 + minute).filter(|sum| minute < 60 && *sum <= DAY)
     };
     let (from, until) = range.split_once('-')?;

@@ -54,10 +54,14 @@ impl Schedule {
     /// Its state at a time.
     pub fn at(&self, now: WallTime) -> Opening {
         let local = self.time_zone.local(now);
-        if let Some(holiday) = self.holidays.iter().find(|it| it.has(local.date())) {
+        if let Some(holiday) = self
+            .holidays
+            .iter()
+            .find(|holiday| holiday.has(local.date()))
+        {
             return Opening::Holiday(*holiday);
         }
-        let is_open = self.hours.is_empty() || self.hours.iter().any(|it| it.has(local));
+        let is_open = self.hours.is_empty() || self.hours.iter().any(|hours| hours.has(local));
         if is_open {
             Opening::Open
         } else {
@@ -128,7 +132,7 @@ impl Schedule {
         resources
             .schedules
             .get(schedule)
-            .is_some_and(|it| (it.at(now) == Opening::Open) == is_during)
+            .is_some_and(|schedule| (schedule.at(now) == Opening::Open) == is_during)
     }
 
     /// The schedules on which a trunk's call to a number depends: those of its delivery, else those of its routes.
@@ -137,25 +141,29 @@ impl Schedule {
         trunk: &Trunk,
         called: Called,
     ) -> Vec<&'a Arc<Schedule>> {
-        let (mut names, mut seen) = (BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         let mut waiting = vec![(trunk.tenant.as_ref(), called)];
-        while let Some((tenant, called)) = waiting.pop().filter(|_| seen.len() < FORWARDS_MAX) {
+        while let Some((tenant, called)) = waiting.pop()
+            && seen.len() < FORWARDS_MAX
+        {
             if called.kind == NumberKind::Emergency || !seen.insert(called.number.clone()) {
                 continue;
             }
             let Some((number, owner)) = called
                 .hosted(resources)
-                .and_then(|(it, _)| Some((it, resources.trunk_of(it)?)))
+                .and_then(|(number, _)| Some((number, resources.trunk_of(number)?)))
             else {
                 let routes = resources
                     .routes
                     .values()
-                    .filter(|it| it.tenant.is_none() || it.tenant.as_ref() == tenant);
-                let routes = routes.filter(|it| {
-                    it.beginnings()
+                    .filter(|route| route.tenant.is_none() || route.tenant.as_ref() == tenant);
+                let routes = routes.filter(|route| {
+                    route
+                        .table_prefixes()
                         .any(|prefix| called.forms().any(|form| form.starts_with(prefix)))
                 });
-                names.extend(routes.flat_map(|it| it.during.iter().chain(&it.outside)));
+                names.extend(routes.flat_map(|route| route.during.iter().chain(&route.outside)));
                 continue;
             };
             for spec in number.targets(owner).chain(&owner.delivery.failover) {
@@ -172,7 +180,7 @@ impl Schedule {
                             .trunks
                             .get(name)
                             .into_iter()
-                            .flat_map(|it| &it.delivery.targets);
+                            .flat_map(|trunk| &trunk.delivery.targets);
                         names.extend(targets.filter_map(TargetSpec::schedule));
                     }
                     _ => {}

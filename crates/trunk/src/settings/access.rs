@@ -1,4 +1,4 @@
-//! Which sources are a trunk's, and how they prove it.
+//! The sources of a trunk, and how they authenticate.
 
 use ipnet::IpNet;
 
@@ -72,7 +72,7 @@ impl Access {
         matches!(method, "ACK" | "CANCEL") || self.methods.iter().any(|served| served == method)
     }
 
-    /// Whether this proof is taken.
+    /// Whether this authentication method is allowed.
     pub fn takes(&self, method: AuthMethod) -> bool {
         self.auth.contains(&method)
     }

@@ -30,9 +30,13 @@ settings! {
 impl HeaderRule {
     /// Whether the value of a line matches.
     pub fn selects(&self, read: &str) -> bool {
-        self.matches
+        let Some(pattern) = &self.matches else {
+            return true;
+        };
+        pattern
+            .compiled
             .as_ref()
-            .is_none_or(|it| it.compiled.as_ref().is_some_and(|it| it.is_match(read)))
+            .is_some_and(|regex| regex.is_match(read))
     }
 
     /// The new value for one that was read. `None` if that does not match, or a placeholder has no value.
@@ -49,9 +53,12 @@ impl HeaderRule {
             return Some(read.to_owned());
         };
         fill(value, &|key| match (key.parse::<usize>(), &groups) {
-            (Ok(group), Some(groups)) => {
-                Some(groups.get(group).map_or("", |it| it.as_str()).to_owned())
-            }
+            (Ok(group), Some(groups)) => Some(
+                groups
+                    .get(group)
+                    .map_or("", |group| group.as_str())
+                    .to_owned(),
+            ),
             (Ok(_), None) => Some(read.to_owned()),
             (Err(_), _) => placeholder(key),
         })
@@ -59,16 +66,18 @@ impl HeaderRule {
 
     /// Why no rule may change a field, if that is so.
     pub fn protection(name: &str) -> Option<&'static str> {
-        let row = PROTECTED
-            .iter()
-            .find(|(names, _)| names.split(' ').any(|it| is_same_header(it, name)));
+        let row = PROTECTED.iter().find(|(names, _)| {
+            names
+                .split(' ')
+                .any(|protected| is_same_header(protected, name))
+        });
         row.map(|(_, why)| *why)
             .or_else(|| HeaderRule::is_secret(name).then_some("holds credentials"))
     }
 
     /// Whether no rule may read a field.
     pub fn is_secret(name: &str) -> bool {
-        SECRET.split(' ').any(|it| is_same_header(it, name))
+        SECRET.split(' ').any(|secret| is_same_header(secret, name))
     }
 }
 
@@ -152,7 +161,7 @@ impl Pattern {
     pub fn groups(&self) -> usize {
         self.compiled
             .as_ref()
-            .map_or(0, |it| it.captures_len().saturating_sub(1))
+            .map_or(0, |regex| regex.captures_len().saturating_sub(1))
     }
 }
 

@@ -20,7 +20,8 @@ impl PortRange {
     /// Reads `10000-20000`.
     pub fn parse(text: &str) -> Option<PortRange> {
         let (first, last) = text.split_once('-')?;
-        let (first, last) = (first.trim().parse().ok()?, last.trim().parse().ok()?);
+        let first = first.trim().parse().ok()?;
+        let last = last.trim().parse().ok()?;
         (first > 0 && first <= last).then_some(PortRange { first, last })
     }
 

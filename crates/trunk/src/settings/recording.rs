@@ -39,14 +39,14 @@ impl Recording {
         let providers: Vec<_> = self
             .siprec
             .iter()
-            .filter(|it| !it.is_restricted)
-            .map(|it| &it.target)
+            .filter(|recorder| !recorder.is_restricted)
+            .map(|recorder| &recorder.target)
             .collect();
         let kept: Vec<_> = new
             .siprec
             .iter()
-            .map(|it| &it.target)
-            .filter(|it| providers.contains(it))
+            .map(|recorder| &recorder.target)
+            .filter(|target| providers.contains(target))
             .collect();
         !new.is_on()
             || kept != providers

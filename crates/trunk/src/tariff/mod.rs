@@ -93,7 +93,7 @@ impl Rate {
     }
 
     /// Whether a price has more than the six decimals that versions before 14 store.
-    pub(crate) fn is_fine(&self) -> bool {
+    pub(crate) fn has_extra_decimals(&self) -> bool {
         self.per_minute
             .exactly()
             .and(self.setup.exactly())
@@ -119,18 +119,19 @@ impl Rate {
     pub(crate) fn fit(&self, caller: &str, at: WallTime) -> Option<(usize, Option<WallTime>)> {
         let is_in_force = self.effective_from.is_none_or(|from| from <= at)
             && self.effective_until.is_none_or(|end| at < end);
+        if !is_in_force {
+            return None;
+        }
         let digits = caller.trim_start_matches('+');
         let origins = self
             .origins
             .iter()
-            .filter(|it| caller.starts_with(*it) || digits.starts_with(*it));
-        let origin = origins.map(|it| it.trim_start_matches('+').len()).max();
-        Some((
-            origin
-                .or(self.origins.is_empty().then_some(0))
-                .filter(|_| is_in_force)?,
-            self.effective_from,
-        ))
+            .filter(|origin| caller.starts_with(*origin) || digits.starts_with(*origin));
+        let origin = origins
+            .map(|origin| origin.trim_start_matches('+').len())
+            .max();
+        let origin = origin.or(self.origins.is_empty().then_some(0))?;
+        Some((origin, self.effective_from))
     }
 }
 
@@ -144,5 +145,5 @@ pub fn parse_time(text: &str) -> Option<WallTime> {
     text.parse::<jiff::Timestamp>()
         .ok()
         .or_else(in_utc)
-        .map(|it| WallTime(it.as_millisecond()))
+        .map(|time| WallTime(time.as_millisecond()))
 }

@@ -75,13 +75,15 @@ impl Rates {
     /// The rate that counts for the same calls from the same time on.
     pub fn same(&self, rate: &Rate) -> Option<&Rate> {
         self.of_prefix(&rate.prefix, rate.incoming)
-            .rfind(|it| it.is_same(rate))
+            .rfind(|other| other.is_same(rate))
     }
 
     /// Those that no later one replaces. Only a tariff that an earlier release has stored has others.
     pub fn counted(&self) -> impl Iterator<Item = &Rate> {
-        self.iter()
-            .filter(|rate| self.same(rate).is_some_and(|it| std::ptr::eq(it, *rate)))
+        self.iter().filter(|rate| {
+            self.same(rate)
+                .is_some_and(|other| std::ptr::eq(other, *rate))
+        })
     }
 
     /// Whether any price depends on the caller ID.
@@ -93,14 +95,15 @@ impl Rates {
     pub fn pages(&self, rows: usize) -> impl Iterator<Item = Vec<Rate>> + Send + use<> {
         let mut rest = self.0.rows.clone().into_iter();
         std::iter::from_fn(move || {
-            let (mut page, mut size) = (Vec::new(), 0);
+            let mut page = Vec::new();
+            let mut size = 0;
             while size < rows
                 && let Some(rate) = rest.next()
             {
                 size += 1 + rate.origins.len() / 2;
                 page.push(rate);
             }
-            Some(page).filter(|it| !it.is_empty())
+            Some(page).filter(|page| !page.is_empty())
         })
     }
 
@@ -134,9 +137,10 @@ impl Rates {
         number: &'a str,
         matching: Matching,
     ) -> impl Iterator<Item = &'a Rate> {
-        let rates = self
-            .prefixes(number)
-            .flat_map(|it| self.of_prefix(it, false).chain(self.of_prefix(it, true)));
+        let rates = self.prefixes(number).flat_map(|prefix| {
+            self.of_prefix(prefix, false)
+                .chain(self.of_prefix(prefix, true))
+        });
         rates.filter(move |rate| self.is_meant_for(&rate.prefix, number, matching))
     }
 
@@ -146,7 +150,7 @@ impl Rates {
         self.prefixes(number).find_map(|prefix| {
             let fitting = self
                 .of_prefix(prefix, incoming)
-                .filter_map(|it| Some((it.fit(call.caller, call.at)?, it)));
+                .filter_map(|rate| Some((rate.fit(call.caller, call.at)?, rate)));
             let (_, rate) = fitting.max_by_key(|(fit, _)| *fit)?;
             self.is_meant_for(prefix, number, call.matching)
                 .then_some(rate)

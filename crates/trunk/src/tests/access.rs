@@ -32,7 +32,13 @@ const CALL: Call<'static> = Call {
 };
 
 fn identify(resources: &Resources, call: &Call<'_>) -> Identified {
-    let header = |wanted: &str| call.account.filter(|_| wanted == "X-Account");
+    let header = |wanted: &str| {
+        if wanted == "X-Account" {
+            call.account
+        } else {
+            None
+        }
+    };
     resources.identify(&RequestOrigin {
         is_certified_as: &|_| false,
         source: call.source.parse().unwrap(),
@@ -265,7 +271,8 @@ fn fr8_a_bad_prefix_is_challenged_or_refused_by_profile() {
             ))
             .build()
     };
-    let (challenge, reject) = (set(OnBadPrefix::Challenge), set(OnBadPrefix::Reject));
+    let challenge = set(OnBadPrefix::Challenge);
+    let reject = set(OnBadPrefix::Reject);
     for user in [
         "+12066418000",
         "87654321*+12066418000",
@@ -381,7 +388,7 @@ fn ex2_ex3_the_account_header_must_agree() {
 }
 
 #[test]
-fn the_account_header_tells_trunks_at_one_address_apart() {
+fn the_account_header_distinguishes_trunks_at_one_address() {
     let one = |text: &str, tenant: &str| {
         let mut one = with_auth(trunk(text, "10.0.0.5"), ADDRESS);
         one.tenant = Some(name(tenant));
@@ -773,7 +780,7 @@ fn kw11_credentials_from_elsewhere_are_not_even_claims() {
 }
 
 #[test]
-fn a_source_that_proves_nothing_is_refused() {
+fn an_unauthenticated_source_is_refused() {
     let mut silent = trunk("a", "10.0.0.0/24");
     silent.settings.access.auth = Vec::new();
     assert_eq!(
@@ -804,7 +811,7 @@ fn fl24_an_added_source_is_accepted_at_once() {
 
 /// EX14, EX15: a host name admits the addresses that DNS gives for it, and no others.
 #[test]
-fn ex15_a_host_name_admits_what_dns_says() {
+fn ex15_a_host_name_admits_its_resolved_addresses() {
     let mut named = with_auth(Trunk::new(name("a")), ADDRESS);
     named.settings.access.hosts = vec!["sbc.example.com".into()];
     let carrier = gateway("g", "sip:carrier.example.com", &[]);
@@ -870,7 +877,7 @@ fn a_dialog_admits_its_own_party_from_any_port() {
 
 /// Two gateways at one carrier: the registered account that is called identifies the gateway.
 #[test]
-fn of_two_gateways_at_one_address_the_one_whose_account_is_called_calls() {
+fn the_called_account_selects_among_gateways_at_one_address() {
     let with = |text: &str, username: &str, register| {
         let mut gateway = gateway(text, "sip:10.0.0.5:5060", &[]);
         gateway.register = register;
@@ -906,27 +913,28 @@ fn of_two_gateways_at_one_address_the_one_whose_account_is_called_calls() {
 }
 
 #[test]
-fn a_thousand_trunks_that_only_a_user_name_tells_apart_are_one_candidate() {
+fn trunks_that_differ_only_by_username_are_one_candidate() {
     for network in [None, Some("0.0.0.0/0"), Some("10.0.0.5/32")] {
         let customer = |n: u32| {
-            let mut it = with_auth(
+            let mut customer = with_auth(
                 trunk(&format!("t{n:04}"), network.unwrap_or("0.0.0.0/0")),
                 &[AuthMethod::Digest],
             );
-            it.settings
+            customer
+                .settings
                 .access
                 .networks
                 .truncate(usize::from(network.is_some()));
-            it.accounts = vec![Account {
+            customer.accounts = vec![Account {
                 username: format!("user{n}"),
                 password: Secret::given("secret"),
                 auth_username: None,
             }];
             // The last one differs.
             if n == 999 {
-                it.settings.access.transports = vec![Transport::Tcp];
+                customer.settings.access.transports = vec![Transport::Tcp];
             }
-            it
+            customer
         };
         let resources = (0..1_000)
             .map(customer)

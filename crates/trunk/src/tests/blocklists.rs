@@ -27,7 +27,7 @@ fn blocked(all: &mut Resources, tenant: Option<&str>, entries: &str) {
 fn texts(entries: impl IntoIterator<Item = Pattern>) -> String {
     entries
         .into_iter()
-        .map(|it| it.to_string())
+        .map(|entry| entry.to_string())
         .collect::<Vec<_>>()
         .join(" ")
 }
@@ -61,7 +61,7 @@ fn a_destination_is_blocked_in_every_form_and_on_every_leg_but_an_emergency_call
             called,
             7,
         )
-        .map_or_else(|it| it.rule(), |_| "")
+        .map_or_else(|reject| reject.rule(), |_| "")
     };
     for called in [
         "+88212345678",
@@ -125,11 +125,10 @@ fn entries_are_listed_in_the_order_of_their_digits() {
         "+4930123* +31612345678* +999999999999999* +31* +31612345678 +310000000 +32*",
     );
     let page = |prefix, after: Option<&str>| {
-        texts(
-            all.blocklists
-                .list(&list(None))
-                .page(prefix, after.map(|it| Pattern::parse(it, None).unwrap())),
-        )
+        texts(all.blocklists.list(&list(None)).page(
+            prefix,
+            after.map(|after| Pattern::parse(after, None).unwrap()),
+        ))
     };
     assert_eq!(
         page("", None),

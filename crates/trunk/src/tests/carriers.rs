@@ -16,7 +16,8 @@ fn tariff(text: &str, currency: &str, rates: &[(&str, &str)]) -> Resource {
         setup: Money::default().into(),
         ..Default::default()
     };
-    let (name, rates) = (name(text), rates.iter().map(rate).collect());
+    let name = name(text);
+    let rates = rates.iter().map(rate).collect();
     Resource::Tariff(Tariff {
         name,
         currency: currency.to_owned(),
@@ -36,10 +37,10 @@ fn priced(text: &str, last: u8, tariff: Option<&str>) -> Gateway {
 }
 
 fn route(text: &str, prefixes: &[&str], gateways: &[&str]) -> Route {
-    let prefixes = prefixes.iter().map(|it| (*it).to_owned()).collect();
+    let prefixes = prefixes.iter().map(|prefix| (*prefix).to_owned()).collect();
     Route {
         prefixes,
-        gateways: gateways.iter().map(|it| name(it)).collect(),
+        gateways: gateways.iter().map(|gateway| name(gateway)).collect(),
         ..Route::new(name(text))
     }
 }
@@ -48,7 +49,7 @@ fn with(gateways: Vec<Gateway>, more: Vec<Resource>) -> Result<Resources, ApplyE
     let mut resources = Resources::clone(&Set::new().trunk(trunk("pbx", "10.0.0.0/8")).build());
     let gateways = gateways
         .into_iter()
-        .map(|it| Resource::Gateway(Box::new(it)));
+        .map(|gateway| Resource::Gateway(Box::new(gateway)));
     resources.apply(more.into_iter().chain(gateways).collect())?;
     Ok(resources)
 }
@@ -73,7 +74,7 @@ fn order(resources: &Resources, tenant: Option<&str>, called: &str) -> Vec<Strin
     let carried = carriers(resources, tenant, called, 1);
     carried
         .iter()
-        .map(|it| it.gateway.name.to_string())
+        .map(|carried| carried.gateway.name.to_string())
         .collect()
 }
 
@@ -111,7 +112,7 @@ fn the_cheapest_carrier_is_tried_first_and_the_next_when_it_fails() {
     assert!(
         carriers(&resources, None, "+33123456789", 1)
             .iter()
-            .all(|it| it.price.is_none())
+            .all(|carried| carried.price.is_none())
     );
     let party = Party::Trunk {
         name: name("pbx"),
@@ -123,13 +124,13 @@ fn the_cheapest_carrier_is_tried_first_and_the_next_when_it_fails() {
         plan.targets
             .iter()
             .take(2)
-            .map(|it| it.uri.as_str())
+            .map(|target| target.uri.as_str())
             .collect::<Vec<_>>(),
         first
     );
     let prices: Vec<_> = carriers(&resources, None, "+31201234567", 1)
         .iter()
-        .map(|it| it.price)
+        .map(|carried| carried.price)
         .collect();
     assert_eq!(
         prices,
@@ -142,10 +143,10 @@ fn the_cheapest_carrier_is_tried_first_and_the_next_when_it_fails() {
 #[test]
 fn prices_are_those_of_a_whole_call() {
     let mut setup = tariff("setup", "EUR", &[("+31", "0.01")]);
-    let Resource::Tariff(it) = &mut setup else {
+    let Resource::Tariff(deck) = &mut setup else {
         panic!("a tariff")
     };
-    it.rates = it
+    deck.rates = deck
         .rates
         .iter()
         .map(|rate| Rate {
@@ -210,7 +211,7 @@ fn equal_prices_share_by_weight_and_priority_comes_before_price() {
 
 /// The price by the table is the price by the tariff, whichever way its prefixes are written.
 #[test]
-fn a_carriers_price_is_what_its_tariff_says() {
+fn a_carriers_price_comes_from_its_tariff() {
     let rates = [
         ("+31", "0.1"),
         ("31", "0.2"),
@@ -236,7 +237,7 @@ fn a_carriers_price_is_what_its_tariff_says() {
     ] {
         let carried = carriers(&resources, None, called, 1);
         assert_eq!(
-            carried[0].price.map(|it| it.to_string()).as_deref(),
+            carried[0].price.map(|price| price.to_string()).as_deref(),
             expected,
             "{called}"
         );
@@ -289,7 +290,7 @@ fn the_route_with_the_longest_prefix_decides_alone() {
     let carried = carriers(&resources, None, "+31612345678", 1);
     let Carried { route, prefix, .. } = carried[0];
     assert_eq!(
-        (route.map(|it| it.name.as_str()), prefix),
+        (route.map(|route| route.name.as_str()), prefix),
         (Some("mobile"), "+316")
     );
     // A number that no gateway carries is unknown.
@@ -361,7 +362,7 @@ fn fl9_a_tenants_route_is_for_its_calls_alone() {
 }
 
 #[test]
-fn what_leaves_in_doubt_where_a_call_goes_is_refused() {
+fn ambiguous_routing_is_refused() {
     let house = || Resource::Tenant(tenant("house", "1"));
     let own = || Gateway {
         tenant: Some(name("house")),
@@ -371,7 +372,9 @@ fn what_leaves_in_doubt_where_a_call_goes_is_refused() {
         vec![own()],
         vec![house(), Resource::Route(route("r", &[], &["own"]))],
     );
-    let (route_name, gateway, tenant): (Name, Name, Name) = (name("r"), name("own"), name("house"));
+    let route_name: Name = name("r");
+    let gateway = name("own");
+    let tenant = name("house");
     assert_eq!(
         foreign.unwrap_err(),
         ApplyError::ForeignGateway {
@@ -450,7 +453,7 @@ fn called_numbers_are_sent_as_each_side_wants_them() {
         let plan = resources.plan(&party, called, 1).unwrap();
         plan.targets
             .into_iter()
-            .map(|it| it.uri)
+            .map(|target| target.uri)
             .collect::<Vec<_>>()
     };
     assert_eq!(

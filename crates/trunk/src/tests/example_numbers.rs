@@ -85,7 +85,8 @@ fn in_country(country: &str) -> Trunk {
 
 #[test]
 fn each_example_is_read_in_each_form_and_by_each_reader() {
-    let (resources, examples) = (Resources::default(), examples());
+    let resources = Resources::default();
+    let examples = examples();
     let mut wrong = Vec::new();
     for (
         Example {
@@ -153,10 +154,8 @@ struct Carrier {
 impl Carrier {
     fn draw(rng: &mut Rng, country: &'static str) -> Carrier {
         let code = format!("+{}", metadata(country).country_code());
-        let (national, abroad) = (
-            metadata(country).national_prefix().unwrap_or_default(),
-            international_prefix(country),
-        );
+        let national = metadata(country).national_prefix().unwrap_or_default();
+        let abroad = international_prefix(country);
         let (tech_prefix, omits_plus, rules) = match rng.below(5) {
             0 => ("", false, vec![(code.as_str(), national), ("+", abroad)]),
             1 => ("", false, vec![(code.as_str(), national)]),
@@ -198,7 +197,8 @@ impl Carrier {
 fn a_carrier_reads_the_number_that_was_priced_or_the_call_is_refused() {
     let examples = examples();
     let mut rng = Rng::from_u64(75);
-    let (mut sent, mut wrong) = (0, Vec::new());
+    let mut sent = 0;
+    let mut wrong = Vec::new();
     for _ in 0..TRIALS {
         let [home, other, far] =
             [(); 3].map(|()| &examples[rng.below(examples.len() as u64) as usize]);

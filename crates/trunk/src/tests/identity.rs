@@ -289,7 +289,7 @@ fn kw26_privacy_hides_the_number_outside_the_trust_domain() {
 
 /// FR11: the number is in both From and PAI where both are sent; the twin sends From alone.
 #[test]
-fn fr11_the_number_is_sent_where_the_profile_says() {
+fn fr11_the_profile_selects_the_headers_with_the_number() {
     let caller = caller(|_| {}, &all()).unwrap();
     let both = Identity::default().present(&caller, false);
     assert_eq!(
@@ -312,7 +312,7 @@ fn fr11_the_number_is_sent_where_the_profile_says() {
 
 /// FR14: a display name comes from the store, from the caller, or not at all.
 #[test]
-fn fr14_the_display_name_comes_from_where_the_profile_says() {
+fn fr14_the_profile_selects_the_source_of_the_display_name() {
     let shown = |display_name| {
         let mut own = trunk("a", "10.0.0.0/24");
         own.settings.identity.display_name = display_name;
@@ -329,7 +329,7 @@ fn fr14_the_display_name_comes_from_where_the_profile_says() {
 /// FR13: a call to a number with lookups shows the name that was found; without them none is added. What the carrier gives
 /// passes where the trunk takes it.
 #[test]
-fn fr13_a_name_is_looked_up_for_those_who_want_it() {
+fn fr13_cnam_is_looked_up_only_where_enabled() {
     let shown = |of_number, of_trunk, display_name, found| {
         let mut own = trunk("a", "10.0.0.0/24");
         (
@@ -449,7 +449,7 @@ fn a_diverted_callers_number_passes_where_foreign_ones_may() {
 }
 
 #[test]
-fn a_callers_number_is_one_value_too() {
+fn a_callers_number_is_normalized() {
     let received = Received {
         pai: None,
         rpid: None,

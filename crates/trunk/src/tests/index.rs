@@ -32,22 +32,22 @@ impl Dice {
     }
 
     fn settings(&mut self) -> Settings {
-        let mut it = Settings::default();
+        let mut settings = Settings::default();
         let networks = ["10.0.0.0/24", "10.0.0.1/32", "10.0.0.2/31"];
-        it.access.networks = networks
-            .iter()
-            .filter(|_| self.below(3) == 0)
-            .map(|it| it.parse().unwrap())
-            .collect();
-        it.access.auth = vec![if self.below(2) == 0 {
+        for network in networks {
+            if self.below(3) == 0 {
+                settings.access.networks.push(network.parse().unwrap());
+            }
+        }
+        settings.access.auth = vec![if self.below(2) == 0 {
             AuthMethod::Digest
         } else {
             AuthMethod::Address
         }];
-        it.probe.interval = Duration::from_secs(self.below(3));
-        it.delivery.targets = self.specs();
-        it.redirect.reauthorize_as = (self.below(8) == 0).then(|| self.name("t"));
-        it
+        settings.probe.interval = Duration::from_secs(self.below(3));
+        settings.delivery.targets = self.specs();
+        settings.redirect.reauthorize_as = (self.below(8) == 0).then(|| self.name("t"));
+        settings
     }
 
     fn resource(&mut self) -> Resource {
@@ -80,7 +80,9 @@ impl Dice {
                 }))
             }
             _ => {
-                let (e164, trunk, delivery) = (self.name("+31"), self.name("t"), self.specs());
+                let e164 = self.name("+31");
+                let trunk = self.name("t");
+                let delivery = self.specs();
                 Resource::Number(Number {
                     delivery,
                     ..Number::new(e164, trunk)
@@ -98,47 +100,55 @@ fn all(resources: &Resources) -> Vec<Resource> {
 }
 
 /// Whether every reference is met and no user name is in two trunks.
-fn is_whole(all: &[Resource]) -> bool {
-    let has = |it: &Reference| {
+fn is_consistent(all: &[Resource]) -> bool {
+    let has = |reference: &Reference| {
         all.iter()
-            .any(|other| other.kind() == it.kind && other.name() == &*it.name)
+            .any(|other| other.kind() == reference.kind && other.name() == &*reference.name)
     };
-    let accounts = all.iter().filter_map(|it| {
-        if let Resource::Trunk(it) = it {
-            it.accounts.first()
-        } else {
-            None
-        }
+    let accounts = all.iter().filter_map(|resource| match resource {
+        Resource::Trunk(trunk) => trunk.accounts.first(),
+        _ => None,
     });
-    let mut users: Vec<&str> = accounts.map(|it| it.username.as_str()).collect();
+    let mut users: Vec<&str> = accounts.map(|account| account.username.as_str()).collect();
     users.sort_unstable();
-    all.iter().flat_map(Resource::references).all(|it| has(&it))
+    all.iter()
+        .flat_map(Resource::references)
+        .all(|reference| has(&reference))
         && users.windows(2).all(|pair| pair[0] != pair[1])
 }
 
 /// The shortest interval at which any owner of a target probes it.
 fn interval(resources: &Resources, target: &SipTarget) -> Option<Duration> {
     let spec = TargetSpec::Sip(target.clone());
-    let owners = all(resources).into_iter().filter_map(|it| match it {
-        Resource::Gateway(it) if it.targets.contains(target) => Some(it.probe.interval),
-        Resource::Trunk(it) if it.delivery.targets.contains(&spec) => Some(it.probe.interval),
-        Resource::Number(it) if it.delivery.contains(&spec) => {
-            Some(resources.trunk_of(&it)?.probe.interval)
-        }
-        _ => None,
-    });
-    owners.filter(|it| !it.is_zero()).min()
+    let owners = all(resources)
+        .into_iter()
+        .filter_map(|resource| match resource {
+            Resource::Gateway(gateway) if gateway.targets.contains(target) => {
+                Some(gateway.probe.interval)
+            }
+            Resource::Trunk(trunk) if trunk.delivery.targets.contains(&spec) => {
+                Some(trunk.probe.interval)
+            }
+            Resource::Number(number) if number.delivery.contains(&spec) => {
+                Some(resources.trunk_of(&number)?.probe.interval)
+            }
+            _ => None,
+        });
+    owners.filter(|interval| !interval.is_zero()).min()
 }
 
 #[test]
 fn indexes_after_many_changes_are_those_of_the_resources_alone() {
-    let (mut dice, mut resources, mut made) = (Dice(38), Resources::default(), 0);
+    let mut dice = Dice(38);
+    let mut resources = Resources::default();
+    let mut made = 0;
     for _ in 0..1_500 {
         let set: Vec<Resource> = (0..=dice.below(2)).map(|_| dice.resource()).collect();
         let deletes = dice.below(3) == 0;
         let mut wanted = all(&resources);
         for new in &set[..if deletes { 1 } else { set.len() }] {
-            wanted.retain(|it| (it.kind(), it.name()) != (new.kind(), new.name()));
+            wanted
+                .retain(|resource| (resource.kind(), resource.name()) != (new.kind(), new.name()));
             wanted.extend((!deletes).then(|| new.clone()));
         }
         let is_done = match deletes {
@@ -148,7 +158,7 @@ fn indexes_after_many_changes_are_those_of_the_resources_alone() {
             ),
             false => resources.apply(set).is_ok(),
         };
-        assert_eq!(is_done, is_whole(&wanted), "{wanted:?}");
+        assert_eq!(is_done, is_consistent(&wanted), "{wanted:?}");
         made += u32::from(is_done);
         let mut anew = Resources::default();
         anew.apply(all(&resources).into_iter().rev().collect())
@@ -156,10 +166,10 @@ fn indexes_after_many_changes_are_those_of_the_resources_alone() {
         assert_eq!(resources.probed(), anew.probed());
         for host in 0..5 {
             let ip = IpAddr::from([10, 0, 0, host]);
-            let found = |it: &Resources| {
+            let found = |resources: &Resources| {
                 format!(
                     "{:?}",
-                    it.index.sources.candidates(ip, Transport::Udp, 5060)
+                    resources.index.sources.candidates(ip, Transport::Udp, 5060)
                 )
             };
             assert_eq!(found(&resources), found(&anew));
@@ -168,14 +178,15 @@ fn indexes_after_many_changes_are_those_of_the_resources_alone() {
                 resources
                     .probed()
                     .get(&target.peer())
-                    .map(|it| it.probe.interval),
+                    .map(|probed| probed.probe.interval),
                 interval(&resources, &target)
             );
             let trunk = format!("t{host}");
             assert!(
-                resources
-                    .numbers_of(&trunk)
-                    .eq(resources.numbers.values().filter(|it| it.is_of(&trunk)))
+                resources.numbers_of(&trunk).eq(resources
+                    .numbers
+                    .values()
+                    .filter(|number| number.is_of(&trunk)))
             );
         }
     }
@@ -225,7 +236,8 @@ fn routing_resource(dice: &mut Dice) -> Resource {
 fn a_change_of_routing_has_the_conflicts_and_the_carriers_that_a_full_search_finds() {
     let mut dice = Dice(7);
     let mut resources = Resources::default();
-    let (mut conflicts, mut clean) = (0, 0);
+    let mut conflicts = 0;
+    let mut clean = 0;
     for _ in 0..3_000 {
         let mut next = resources.clone();
         let resource = routing_resource(&mut dice);
@@ -239,7 +251,7 @@ fn a_change_of_routing_has_the_conflicts_and_the_carriers_that_a_full_search_fin
         } else if next.insert(resource) == Change::Unchanged {
             continue;
         }
-        let has_conflict = next.check_ways().is_err();
+        let has_conflict = next.check_routes().is_err();
         assert_eq!(next.index.routing_changes.has_conflict(&next), has_conflict);
         conflicts += usize::from(has_conflict);
         clean += usize::from(!has_conflict);
@@ -256,7 +268,8 @@ fn a_change_of_routing_has_the_conflicts_and_the_carriers_that_a_full_search_fin
         {
             rebuilt.insert(resource);
         }
-        let (tenant, number) = (dice.name("c"), format!("+3{}1234567", dice.below(9)));
+        let tenant = dice.name("c");
+        let number = format!("+3{}1234567", dice.below(9));
         let routed = crate::carriers::Routed {
             call: Rated::outgoing(&number, "", machine::WallTime(0)),
             country: None,

@@ -139,7 +139,7 @@ fn filters_select_by_owner_and_prefix_over_many_pages() {
     let found = |filter: NumberFilter, after| {
         filter
             .select(all.clone(), after)
-            .map(|it| it.e164.to_string())
+            .map(|number| number.e164.to_string())
             .collect::<Vec<_>>()
     };
     let prefix = |prefix: &str| NumberFilter {

@@ -98,7 +98,7 @@ fn a_number_of_ours_is_ours_in_every_spelling() {
 
 /// RFC 3966 §5.1.5 (local numbers have a context), RFC 5031 §4.2 (services), I-27.
 #[test]
-fn help_comes_to_every_spelling() {
+fn emergency_numbers_are_recognised_in_every_spelling() {
     let strict = resources(|trunk| {
         trunk.settings.destinations.allow_countries = vec!["NL".into()];
         trunk.settings.identity.dial_prefixes = [("1".to_owned(), "+1".to_owned())].into();

@@ -119,7 +119,8 @@ fn a_target_of_another_customer_does_not_take_a_pbx_from_its_owner() {
     )))
     .unwrap();
     assert_eq!(barred(&all, "bank", "10.9.0.1:5060"), None);
-    let (shop, at) = (party("shop"), "10.9.0.1:5060".parse().unwrap());
+    let shop = party("shop");
+    let at = "10.9.0.1:5060".parse().unwrap();
     let shop = Ownership::of(&all, &NoBindings, &shop);
     assert!(!shop.is_exclusive(at));
     assert!(shop.is_foreign_user("+31202220001", at) && shop.is_foreign_user("0031202220001", at));
@@ -145,7 +146,8 @@ impl Bindings for RegisteredFrom {
 
 #[test]
 fn only_a_registration_from_a_private_address_leads_to_another() {
-    let (all, a) = (customers(&[("a", "0.0.0.0/0", "account:1")]), party("a"));
+    let all = customers(&[("a", "0.0.0.0/0", "account:1")]);
+    let a = party("a");
     for (source, named, expected) in [
         ("10.1.0.1", "10.2.0.1", true),
         ("192.168.0.1", "fd00::1", true),

@@ -18,10 +18,13 @@ fn account(password: Secret) -> Account {
 }
 
 #[test]
-fn an_apply_says_what_it_did_and_repeating_it_changes_nothing() {
+fn an_apply_reports_its_changes_and_is_idempotent() {
     let mut resources = Resources::default();
     let changes = |applied: Vec<crate::resources::Applied>| {
-        applied.iter().map(|it| it.change).collect::<Vec<_>>()
+        applied
+            .iter()
+            .map(|applied| applied.change)
+            .collect::<Vec<_>>()
     };
     let set = || {
         vec![
@@ -117,7 +120,7 @@ fn a_resource_that_others_name_is_not_deleted() {
 }
 
 #[test]
-fn a_stored_password_is_kept_where_the_apply_says_so() {
+fn password_stored_keeps_the_stored_password() {
     let with = |password: Secret| {
         let mut one = trunk("a", "10.0.0.0/24");
         one.accounts = vec![account(password)];

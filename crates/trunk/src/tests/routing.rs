@@ -422,10 +422,8 @@ fn fr41_another_number_of_the_same_trunk_is_no_failover() {
             .number(other);
         set.gateway(gateway("g", "sip:192.0.2.1", &[])).build()
     };
-    let (first, rest) = (
-        "sip:+31201234567@127.0.0.2:5080",
-        ["sip:desk@127.0.0.7", "sip:+4930123456@192.0.2.1"],
-    );
+    let first = "sip:+31201234567@127.0.0.2:5080";
+    let rest = ["sip:desk@127.0.0.7", "sip:+4930123456@192.0.2.1"];
     let called = |resources: &Resources| {
         let plan = plan(resources, &carrier("g"), "+31201234567");
         plan.targets
@@ -452,14 +450,14 @@ fn a_number_is_not_forwarded_to_a_destination_that_its_trunk_may_not_dial() {
     assert_eq!(
         plan.targets
             .iter()
-            .map(|it| it.uri.as_str())
+            .map(|target| target.uri.as_str())
             .collect::<Vec<_>>(),
         ["sip:+4930123456@192.0.2.1"]
     );
 }
 
 #[test]
-fn a_number_without_a_reachable_target_says_so() {
+fn a_number_without_a_reachable_target_is_rejected() {
     let mut silent = trunk("a", "10.0.0.0/24");
     silent.settings.delivery.targets = vec![spec("account:1"), spec("account:2")];
     let resources = Set::new()
@@ -474,7 +472,7 @@ fn a_number_without_a_reachable_target_says_so() {
 }
 
 #[test]
-fn numbers_that_lead_in_a_circle_end() {
+fn a_delivery_loop_is_rejected() {
     let lead = |text: &str, to: &str| {
         let mut one = trunk(text, "10.0.0.0/24");
         one.settings.delivery.targets = vec![spec(to)];
@@ -494,7 +492,7 @@ fn numbers_that_lead_in_a_circle_end() {
 }
 
 #[test]
-fn a_circle_adds_no_target_twice() {
+fn a_delivery_loop_adds_no_target_twice() {
     let mut pbx = trunk("a", "10.0.0.0/24");
     pbx.settings.delivery.targets = vec![spec("sip:127.0.0.2:5080"), spec("number:+31201234567")];
     let resources = Set::new()
@@ -524,7 +522,7 @@ fn a_number_may_have_a_delivery_of_its_own() {
 }
 
 #[test]
-fn each_target_is_tried_as_often_as_the_trunk_says() {
+fn each_target_gets_the_configured_number_of_tries() {
     let mut twice = trunk("a", "10.0.0.0/24");
     twice.settings.delivery.tries = 2;
     let resources = Set::new()
@@ -566,7 +564,7 @@ fn emergency_calls_bypass_every_rule() {
 
 /// KW5, PS23: malfunction goes on to the next target; busy, declined and unlisted answers stop.
 #[test]
-fn kw5_ps23_malfunction_goes_on_and_busy_stops() {
+fn kw5_ps23_a_server_error_fails_over_and_busy_stops() {
     let delivery = Delivery::default();
     let after = |status| delivery.after(Outcome::Status(status), false);
     for status in [408, 500, 503, 504] {
@@ -597,7 +595,7 @@ fn kw5_ps23_malfunction_goes_on_and_busy_stops() {
         ..eager.clone()
     };
     assert_eq!(
-        [603, 604].map(|it| named.after(Outcome::Status(it), false)),
+        [603, 604].map(|status| named.after(Outcome::Status(status), false)),
         [Next::NextTarget, Next::Stop]
     );
     // A code in both lists stops: the hunt-stop list is the narrower rule.
@@ -696,7 +694,8 @@ fn i24_kw30_targets_that_are_down_are_tried_when_no_other_is_left() {
             .map(|target| last(&target.host))
             .collect()
     };
-    let (pbx, gateway) = (from("pbx"), carrier("first"));
+    let pbx = from("pbx");
+    let gateway = carrier("first");
     let inbound = |down: &Down| hosts(&gateway, "+31207000001", down);
     assert_eq!(inbound(&Down(&[])), [1, 2, 11, 12, 13]);
     assert_eq!(
@@ -721,7 +720,7 @@ fn i24_kw30_targets_that_are_down_are_tried_when_no_other_is_left() {
 
 /// FR31: calls go out over IPv6 only where it is on, and over IPv4 either way.
 #[test]
-fn fr31_a_target_over_ipv6_is_passed_over_where_it_is_off() {
+fn fr31_an_ipv6_target_is_skipped_where_ipv6_is_off() {
     let hosts = |ipv6: bool| {
         let mut owner = trunk("pbx", "10.0.0.0/8");
         owner.settings.access.ipv6 = ipv6;
@@ -744,7 +743,7 @@ fn fr31_a_target_over_ipv6_is_passed_over_where_it_is_off() {
                 .unwrap();
             plan.targets
                 .iter()
-                .filter_map(|it| it.host.ip())
+                .filter_map(|target| target.host.ip())
                 .map(|ip| ip.to_string())
                 .collect::<Vec<_>>()
         };
@@ -774,13 +773,13 @@ fn at_desk(last: u8, route: &[&str]) -> Registered {
         host: Host::Ip([203, 0, 113, last].into()),
         port: Some(40_000),
         transport: Transport::Udp,
-        route: route.iter().map(|it| (*it).to_owned()).collect(),
+        route: route.iter().map(|hop| (*hop).to_owned()).collect(),
     }
 }
 
 /// KW2, KW3, KW4: the first account that is registered, then the second, then the failover targets.
 #[test]
-fn kw2_kw3_kw4_registered_accounts_are_tried_in_order_and_others_are_passed_over() {
+fn kw2_kw3_kw4_registered_accounts_are_tried_in_order_and_others_are_skipped() {
     let mut owner = trunk("pbx", "10.0.0.0/8");
     owner.settings.delivery.targets = vec![spec("account:1"), spec("account:2")];
     owner.settings.delivery.failover = vec![spec("sip:192.0.2.9")];

@@ -13,11 +13,11 @@ fn schedule(zone: &str, hours: &[&str], holidays: &[&str]) -> Schedule {
         time_zone: Zone::parse(zone).expect("a zone"),
         hours: hours
             .iter()
-            .map(|it| Hours::parse(it).expect("hours"))
+            .map(|text| Hours::parse(text).expect("hours"))
             .collect(),
         holidays: holidays
             .iter()
-            .map(|it| Holiday::parse(it).expect("a holiday"))
+            .map(|text| Holiday::parse(text).expect("a holiday"))
             .collect(),
     }
 }
@@ -180,7 +180,7 @@ fn texts_are_printed_so_that_they_are_read_again_and_ambiguous_ones_are_refused(
     assert!(
         ["Amsterdam", "+01:00", "", "Etc/Unknown"]
             .iter()
-            .all(|it| Zone::parse(it).is_err())
+            .all(|text| Zone::parse(text).is_err())
     );
     assert_eq!(
         spec("account:1  outside office").to_string(),
@@ -201,9 +201,10 @@ fn route(text: &str, prefix: &str, gateway: &str) -> Route {
 }
 
 fn resources() -> Resources {
-    let gateways = (1..=3).map(|it| gateway(&format!("g{it}"), &format!("sip:192.0.2.{it}"), &[]));
+    let gateways = (1..=3).map(|n| gateway(&format!("g{n}"), &format!("sip:192.0.2.{n}"), &[]));
     let set = gateways.fold(Set::new().trunk(trunk("pbx", "10.0.0.0/8")), Set::gateway);
-    let (mut resources, office) = (Resources::clone(&set.build()), Some(name("office")));
+    let mut resources = Resources::clone(&set.build());
+    let office = Some(name("office"));
     let mut desk = number("+31201110001", "pbx");
     desk.delivery = vec![
         spec("sip:10.0.0.1 during office"),
@@ -241,7 +242,7 @@ fn hosts(called: &str) -> [String; 2] {
             .expect("a plan");
         plan.targets
             .iter()
-            .map(|it| it.host.to_string())
+            .map(|target| target.host.to_string())
             .collect::<Vec<_>>()
             .join(" ")
     })
@@ -277,9 +278,9 @@ fn a_scheduled_target_is_tried_at_its_times_and_keeps_its_schedule_from_deletion
         (desk.key_newer_than(13).as_deref(), desk.key_newer_than(14)),
         (Some("delivery"), None)
     );
-    ["peak", "mobile"]
-        .iter()
-        .for_each(|it| resources.delete(Kind::Route, it).unwrap());
+    for route in ["peak", "mobile"] {
+        resources.delete(Kind::Route, route).unwrap();
+    }
     assert!(matches!(
         resources.delete(Kind::Schedule, "office"),
         Err(DeleteError::Named { .. })

@@ -53,9 +53,10 @@ pub(super) fn read(number: &str, plan: Option<&NationalPlan>) -> Option<Reading>
         return Some(reading);
     }
     // A prefix such as Finland's 990 can also begin a local number.
-    let own = plan
-        .filter(|_| number.starts_with('0'))
-        .and_then(|plan| plan.behind_international_prefixes(number).next());
+    let own = match plan {
+        Some(plan) if number.starts_with('0') => plan.behind_international_prefixes(number).next(),
+        _ => None,
+    };
     if let Some(digits) = own.or_else(|| {
         USUAL_PREFIXES
             .iter()
@@ -83,12 +84,14 @@ pub(super) fn suspected(number: &str, plan: Option<&NationalPlan>) -> Vec<String
     if let Some(plan) = plan {
         if plan.code == "1" {
             // North America calls through the operator by 01 abroad, and by 0 at home, also behind a carrier's code.
-            let rest = number
-                .get(CODE_DIGITS_MAX..)
-                .filter(|_| number.starts_with("101"))
-                .unwrap_or(number);
+            let rest = match number.get(CODE_DIGITS_MAX..) {
+                Some(rest) if number.starts_with("101") => rest,
+                _ => number,
+            };
             readings.extend(rest.strip_prefix("01").map(str::to_owned));
-            readings.extend(rest.strip_prefix('0').map(|_| plan.with_code(rest)));
+            if rest.starts_with('0') {
+                readings.push(plan.with_code(rest));
+            }
         }
         readings.extend(
             plan.behind_international_prefixes(number)

@@ -52,7 +52,7 @@ impl<'a> DialPlan<'a> {
                 Dialled::Service(urn) => listed(resources)
                     .chain([SOS])
                     .any(|service| is_service(&urn, service)),
-                Dialled::Name(_) | Dialled::Nonsense => false,
+                Dialled::Name(_) | Dialled::Invalid => false,
             })
     }
 
@@ -96,7 +96,7 @@ impl<'a> DialPlan<'a> {
             }
             // If the list has numbers only, assume that the carriers accept numbers only.
             Dialled::Service(urn) if is_service(urn, SOS) => self.service_number(service_of(urn)),
-            Dialled::Service(_) | Dialled::Name(_) | Dialled::Nonsense => return None,
+            Dialled::Service(_) | Dialled::Name(_) | Dialled::Invalid => return None,
         };
         Some(number.to_owned())
     }
@@ -108,10 +108,13 @@ impl<'a> DialPlan<'a> {
             "JP" => ["184", "186"],
             _ => return None,
         };
-        codes
+        let number = codes
             .into_iter()
-            .find_map(|code| digits.strip_prefix(code))
-            .filter(|_| !self.has_extension(digits))
+            .find_map(|code| digits.strip_prefix(code))?;
+        if self.has_extension(digits) {
+            return None;
+        }
+        Some(number)
     }
 
     /// An emergency number that `[emergency]` does not list: one of the trunk's country, or 112 or 911, which always count
@@ -243,10 +246,10 @@ impl<'a> DialPlan<'a> {
         };
         let tenant = self.trunk.tenant.as_ref();
         let is_own = |gateway: &&Gateway| gateway.tenant.is_some();
-        let made_for_it = find(tenant, Prefixes::Exact)
+        let dedicated = find(tenant, Prefixes::Exact)
             .into_iter()
             .chain(find(tenant, Prefixes::Dedicated));
-        let (own_specific, specific): (Vec<_>, Vec<_>) = made_for_it.partition(is_own);
+        let (own_specific, specific): (Vec<_>, Vec<_>) = dedicated.partition(is_own);
         let (own_general, general): (Vec<_>, Vec<_>) =
             find(tenant, Prefixes::Short).into_iter().partition(is_own);
         let mut gateways: Vec<&Gateway> = Vec::new();

@@ -202,7 +202,10 @@ impl<'a> DialPlan<'a> {
 
     /// A whole national number of the trunk's `country` that is as short as an extension, as all are in Greenland.
     fn read_short_national(self, digits: &str) -> Option<Reading> {
-        let plan = self.country().filter(|_| !self.has_extension(digits))?;
+        let plan = self.country()?;
+        if self.has_extension(digits) {
+            return None;
+        }
         plan.read_national(digits, Numbering::is_valid)
             .map(Reading::National)
     }

@@ -139,11 +139,10 @@ impl NationalPlan {
             .national_prefix
             .and_then(|prefix| digits.strip_prefix(prefix));
         // In Russia 8 is the prefix, and also the first digit of numbers.
-        let national = national.filter(|_| digits.starts_with('0') || !self.has_valid(digits));
         let national = match (national, digits.strip_prefix('0')) {
-            (Some(national), _) => national,
-            (None, Some(national)) if !self.has_first_digits("0") => national,
-            (None, _) => digits,
+            (Some(national), _) if digits.starts_with('0') || !self.has_valid(digits) => national,
+            (_, Some(national)) if !self.has_first_digits("0") => national,
+            (_, _) => digits,
         };
         format!("{}{national}", self.code)
     }
@@ -201,10 +200,13 @@ impl NationalPlan {
     ) -> Option<String> {
         let own = Numbering::of(self.code)?;
         let complete = |national: &str| {
-            let overseas = FRENCH_CODES
-                .iter()
-                .filter(|_| FRENCH_CODES.contains(&self.code));
+            let overseas: &[&str] = if FRENCH_CODES.contains(&self.code) {
+                &FRENCH_CODES
+            } else {
+                &[]
+            };
             let mut others = overseas
+                .iter()
                 .filter_map(|code| Numbering::of(code))
                 .filter(|other| other.is_valid(national));
             let numbering = if own.is_valid(national) {

@@ -12,10 +12,10 @@ use crate::settings::Identity;
 impl DialPlan<'_> {
     /// The number to send to a carrier with these settings; `None` if it would read each form as another number.
     ///
-    /// The dialled form stays where the carrier reads it rightly. Otherwise its `sent_prefixes` apply to the canonical one.
+    /// The dialled form stays where the carrier reads it correctly. Otherwise its `sent_prefixes` apply to the canonical one.
     pub fn sent<'c>(self, called: &'c Called, carrier: &Identity) -> Option<Cow<'c, str>> {
         let dialled = carrier.sent(&called.number);
-        if self.is_read_rightly(&dialled, called, Carrier(carrier)) {
+        if self.is_read_correctly(&dialled, called, Carrier(carrier)) {
             return Some(dialled);
         }
         let canonical = called.international()?;
@@ -36,7 +36,7 @@ impl DialPlan<'_> {
         carrier: &Identity,
     ) -> Option<Cow<'c, str>> {
         let reading = Carrier(carrier).read(without_service_codes(&called.number));
-        if reading.is_none() || self.is_read_rightly(&called.number, called, Carrier(carrier)) {
+        if reading.is_none() || self.is_read_correctly(&called.number, called, Carrier(carrier)) {
             return Some(Cow::Borrowed(user));
         }
         Some(Cow::Owned(
@@ -44,7 +44,7 @@ impl DialPlan<'_> {
         ))
     }
 
-    fn is_read_rightly(self, sent: &str, called: &Called, carrier: Carrier<'_>) -> bool {
+    fn is_read_correctly(self, sent: &str, called: &Called, carrier: Carrier<'_>) -> bool {
         if called.kind != NumberKind::Public {
             // Without its calling code, +1 411 would be a service that has a price of its own.
             return !carrier.omits_code_of(&called.number);
@@ -128,11 +128,12 @@ impl<'a> Carrier<'a> {
             format!("{prefix}{}", sent.get(form.len()..).unwrap_or_default())
         });
         let is_national = rule.is_none_or(|rule| national_plan(rule).is_some());
-        let Some(plan) = rule
-            .and_then(national_plan)
-            .or(self.plan())
-            .filter(|_| is_national)
-        else {
+        let plan = if is_national {
+            rule.and_then(national_plan).or(self.plan())
+        } else {
+            None
+        };
+        let Some(plan) = plan else {
             let by_own_prefixes =
                 || Some(self.0.number(sent).into_owned()).filter(|number| number.starts_with('+'));
             return by_rule

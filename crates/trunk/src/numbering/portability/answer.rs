@@ -197,12 +197,12 @@ impl RoutingNumber {
         let bare = digits.strip_prefix('+').unwrap_or(&digits);
         let is_valid =
             (1..=DIGITS_MAX).contains(&bare.len()) && bare.bytes().all(|b| b.is_ascii_hexdigit());
-        if !is_valid || context.is_some_and(|it| !crate::outbound::is_parameter(it)) {
+        if !is_valid || context.is_some_and(|context| !crate::outbound::is_parameter(context)) {
             return None;
         }
         let country = country(e164)?;
         let is_global = bare.len() < digits.len();
-        let global = match context.filter(|it| it.starts_with('+')) {
+        let global = match context.filter(|context| context.starts_with('+')) {
             _ if is_global => digits.clone(),
             Some(context) => plain(context) + bare,
             // US services send ten or eleven digits without a context. No area code begins with 1.
@@ -265,7 +265,7 @@ fn substituted(expression: &str, number: &str) -> Option<String> {
                 digit @ '1'..='9' => {
                     uri += groups
                         .get(digit.to_digit(10)? as usize)
-                        .map_or("", |it| it.as_str())
+                        .map_or("", |group| group.as_str())
                 }
                 escaped => uri.push(escaped),
             },

@@ -27,7 +27,7 @@ pub struct NumberQuery {
     pub called: String,
     /// With its plus.
     pub e164: String,
-    /// Whom to ask.
+    /// The service to query.
     pub service: Portability,
 }
 
@@ -58,7 +58,7 @@ impl<'a> Lookups<'a> {
     /// The look-up of a number.
     pub fn of(self, called: &str) -> Option<&'a LookedUp> {
         match self {
-            Lookups::Done(all) => all.iter().find(|it| it.called == called),
+            Lookups::Done(all) => all.iter().find(|lookup| lookup.called == called),
             Lookups::Wanted(_) => None,
         }
     }
@@ -142,14 +142,12 @@ impl NumberQuery {
         routing: Routing<'_>,
     ) -> Vec<NumberQuery> {
         let wanted = RefCell::default();
-        drop(resources.plan_with(
-            party,
-            called,
-            Routing {
-                lookups: Lookups::Wanted(&wanted),
-                ..routing
-            },
-        ));
+        let routing = Routing {
+            lookups: Lookups::Wanted(&wanted),
+            ..routing
+        };
+        // Only the queries that planning collects are needed, not its result.
+        let _ = resources.plan_with(party, called, routing);
         wanted.into_inner()
     }
 
@@ -162,14 +160,17 @@ impl NumberQuery {
         wanted: &mut Vec<NumberQuery>,
     ) {
         let is_new =
-            wanted.len() < QUERIES_MAX && wanted.iter().all(|it| it.called != called.number);
-        let Some(e164) = international(called.canonical()).filter(|_| is_new) else {
+            wanted.len() < QUERIES_MAX && wanted.iter().all(|query| query.called != called.number);
+        if !is_new {
+            return;
+        }
+        let Some(e164) = international(called.canonical()) else {
             return;
         };
-        let covers = |it: &&Portability| {
-            it.is_on()
-                && (it.prefixes.is_empty()
-                    || it
+        let covers = |service: &&Portability| {
+            service.is_on()
+                && (service.prefixes.is_empty()
+                    || service
                         .prefixes
                         .iter()
                         .any(|prefix| e164.starts_with(prefix.as_str())))
@@ -178,19 +179,19 @@ impl NumberQuery {
             Via::Gateway(gateway, _) => Some(&*gateway.portability).filter(covers),
             Via::Routes => {
                 let mut carriers = resources.gate().carriers(trunk, called, routing);
-                carriers.sort_by_key(|it| (it.gateway.priority, &it.gateway.name));
+                carriers.sort_by_key(|carried| (carried.gateway.priority, &carried.gateway.name));
                 let routes = carriers
                     .iter()
-                    .filter_map(|it| Some(&*it.route?.portability));
+                    .filter_map(|carried| Some(&*carried.route?.portability));
                 routes
-                    .chain(carriers.iter().map(|it| &*it.gateway.portability))
+                    .chain(carriers.iter().map(|carried| &*carried.gateway.portability))
                     .find(covers)
             }
         };
-        let query = |it: &Portability| NumberQuery {
+        let query = |service: &Portability| NumberQuery {
             called: called.number.clone(),
             e164: e164.to_string(),
-            service: it.clone(),
+            service: service.clone(),
         };
         wanted.extend(service.map(query));
     }
@@ -202,7 +203,7 @@ impl Listing {
         let Some(outbound) = resources
             .gateways
             .get(target.party.name())
-            .map(|it| &it.outbound)
+            .map(|gateway| &gateway.outbound)
         else {
             return;
         };
@@ -225,7 +226,7 @@ pub fn without_portability(written: &str) -> String {
         let name = part.split('=').next().unwrap_or_default();
         ["npdi", "rn", "rn-context"]
             .iter()
-            .any(|it| it.eq_ignore_ascii_case(name))
+            .any(|known| known.eq_ignore_ascii_case(name))
     };
     written
         .split(';')
