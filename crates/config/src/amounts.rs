@@ -27,13 +27,14 @@ fn read<T>(
             return None;
         }
     };
-    parse(&text).or_else(|| {
+    let value = parse(&text);
+    if value.is_none() {
         sink.error(
             &node.span,
             Complaint::new(format!("`{}` is no {noun}", clip(&text)), hint),
         );
-        None
-    })
+    }
+    value
 }
 
 impl Field for Money {

@@ -17,16 +17,16 @@ use crate::node::NodeFile;
 use crate::problem::{Problems, Severity};
 use crate::tree::Node;
 
-/// A reference that the set itself does not meet.
+/// A reference to a resource that the set does not contain.
 #[derive(Debug, Clone)]
-pub(crate) struct Unmet {
+pub(crate) struct Unresolved {
     pub(crate) file: usize,
     pub(crate) span: Range<usize>,
     pub(crate) kind: Kind,
     pub(crate) name: String,
 }
 
-/// Names used twice, and user names.
+/// Reports duplicate resource names and usernames.
 pub(crate) fn duplicates(loaded: &Loaded, problems: &mut Problems<'_>) {
     let mut names: BTreeMap<(Kind, &str), &Item> = BTreeMap::new();
     let mut users: BTreeMap<&str, (&Item, Range<usize>)> = BTreeMap::new();
@@ -34,7 +34,8 @@ pub(crate) fn duplicates(loaded: &Loaded, problems: &mut Problems<'_>) {
         if problems.is_full(Severity::Error) {
             return;
         }
-        let (kind, name) = (item.resource.kind(), item.resource.name());
+        let kind = item.resource.kind();
+        let name = item.resource.name();
         if let Some(first) = names.insert((kind, name), item) {
             let what = if kind.is_single() {
                 format!("[{kind}]")
@@ -69,14 +70,14 @@ fn account_span(node: &Node, at: usize) -> Range<usize> {
     node.span_at(&["account"], Some(at))
 }
 
-/// References that no resource of the set meets.
-pub(crate) fn unmet(loaded: &Loaded) -> Vec<Unmet> {
-    let mut there: BTreeSet<(Kind, &str)> = loaded
+/// The references that the set itself does not resolve.
+pub(crate) fn unresolved(loaded: &Loaded) -> Vec<Unresolved> {
+    let mut known: BTreeSet<(Kind, &str)> = loaded
         .items
         .iter()
         .map(|item| (item.resource.kind(), item.resource.name()))
         .collect();
-    there.extend(
+    known.extend(
         loaded
             .broken
             .iter()
@@ -85,9 +86,9 @@ pub(crate) fn unmet(loaded: &Loaded) -> Vec<Unmet> {
     let mut found = Vec::new();
     for item in &loaded.items {
         for reference in item.resource.references() {
-            if !there.contains(&(reference.kind, reference.name.as_str())) {
+            if !known.contains(&(reference.kind, reference.name.as_str())) {
                 let span = item.node.span_at(&reference.path, reference.item);
-                found.push(Unmet {
+                found.push(Unresolved {
                     file: item.file,
                     span,
                     kind: reference.kind,
@@ -100,31 +101,33 @@ pub(crate) fn unmet(loaded: &Loaded) -> Vec<Unmet> {
 }
 
 /// Reports references that must be met by the set.
-pub(crate) fn report_unmet<'a>(
-    unmet: impl Iterator<Item = &'a Unmet>,
+pub(crate) fn report_unresolved<'a>(
+    unresolved: impl Iterator<Item = &'a Unresolved>,
     set: &[Resource],
     problems: &mut Problems<'_>,
 ) {
     let mut names: BTreeMap<Kind, Vec<&str>> = BTreeMap::new();
-    for one in unmet {
+    for reference in unresolved {
         if problems.is_full(Severity::Error) {
             return;
         }
         let of_kind = || {
             set.iter()
-                .filter(|it| it.kind() == one.kind)
+                .filter(|resource| resource.kind() == reference.kind)
                 .map(Resource::name)
                 .collect()
         };
-        let hint = match nearest::nearest(&one.name, names.entry(one.kind).or_insert_with(of_kind))
-        {
+        let hint = match nearest::nearest(
+            &reference.name,
+            names.entry(reference.kind).or_insert_with(of_kind),
+        ) {
             Some((best, true)) => format!("did you mean `{best}`?"),
-            _ => format!("add a [[{}]] of this name", one.kind),
+            _ => format!("add a [[{}]] of this name", reference.kind),
         };
         problems.error(
-            one.file,
-            &one.span,
-            format!("there is no {} `{}`", one.kind, one.name),
+            reference.file,
+            &reference.span,
+            format!("there is no {} `{}`", reference.kind, reference.name),
             Some(hint),
         );
     }
@@ -154,9 +157,9 @@ pub(crate) fn resources(loaded: &Loaded, problems: &mut Problems<'_>) {
     for item in &loaded.items {
         match &item.resource {
             Resource::Trunk(trunk) => {
-                peak(item, problems);
+                check_peak(item, problems);
                 crate::paid_legs::advise(item, trunk, problems);
-                proofs(
+                check_auth_methods(
                     item,
                     &trunk.settings.access,
                     !trunk.accounts.is_empty(),
@@ -165,40 +168,40 @@ pub(crate) fn resources(loaded: &Loaded, problems: &mut Problems<'_>) {
                 if undelivered
                     .range((trunk.name.as_str(), "")..)
                     .next()
-                    .is_some_and(|(it, _)| *it == trunk.name.as_str())
+                    .is_some_and(|(owner, _)| *owner == trunk.name.as_str())
                 {
-                    deliveries(
+                    check_has_targets(
                         item,
                         &trunk.settings.delivery.targets,
                         trunk.accounts.len(),
                         problems,
                     );
                 }
-                leading_back(item, trunk, &undelivered, problems);
-                media_ports(item, trunk.settings.media.ports, loaded, problems);
-                stays_put(item, trunk.settings.media.reinvite, loaded, problems);
-                within_region(item, trunk.region.as_ref(), loaded, problems);
-                secured(
+                check_failover_loop(item, trunk, &undelivered, problems);
+                check_media_ports(item, trunk.settings.media.ports, loaded, problems);
+                check_can_fail_over(item, trunk.settings.media.reinvite, loaded, problems);
+                check_region(item, trunk.region.as_ref(), loaded, problems);
+                check_required_srtp(
                     item,
                     &trunk.settings,
                     trunk.settings.delivery.targets.iter().map(sip_of),
                     problems,
                 );
-                uninformed(item, &trunk.settings, problems);
-                direct_without_reinvite(item, &trunk.settings, problems);
+                check_info_dtmf(item, &trunk.settings, problems);
+                check_direct_reinvite(item, &trunk.settings, problems);
             }
             Resource::Gateway(gateway) => {
-                peak(item, problems);
-                media_ports(item, gateway.settings.media.ports, loaded, problems);
-                stays_put(item, gateway.settings.media.reinvite, loaded, problems);
-                secured(
+                check_peak(item, problems);
+                check_media_ports(item, gateway.settings.media.ports, loaded, problems);
+                check_can_fail_over(item, gateway.settings.media.reinvite, loaded, problems);
+                check_required_srtp(
                     item,
                     &gateway.settings,
                     gateway.targets.iter().map(Some),
                     problems,
                 );
-                unpaid(item, &gateway.settings.redirect, problems);
-                uninformed(item, &gateway.settings, problems);
+                check_redirect_payer(item, &gateway.settings.redirect, problems);
+                check_info_dtmf(item, &gateway.settings, problems);
                 if gateway.targets.is_empty() && item.node.key_span_at(&["targets"]).is_some() {
                     let span = item.node.span_at(&["targets"], None);
                     problems.error(
@@ -219,24 +222,29 @@ pub(crate) fn resources(loaded: &Loaded, problems: &mut Problems<'_>) {
                 );
             }
             Resource::Tariff(tariff) => crate::rate_checks::check(item, tariff, problems),
-            Resource::Stir(stir) => unfetched(item, &stir.certificate_url, problems),
-            Resource::Number(number) => stored_name(
+            Resource::Stir(stir) => check_certificate_url(item, &stir.certificate_url, problems),
+            Resource::Number(number) => check_stored_name(
                 item,
                 number,
-                number.trunk.as_ref().and_then(|it| trunks.get(it)),
+                number.trunk.as_ref().and_then(|name| trunks.get(name)),
                 problems,
             ),
             _ => {}
         }
     }
     crate::fallout::check(loaded, &trunks, problems);
-    ties(loaded, problems);
-    shadowed(loaded, problems);
-    free_of_charge(loaded, problems);
+    check_ambiguous_networks(loaded, problems);
+    check_shadowed_trunks(loaded, problems);
+    check_unrated_credit(loaded, problems);
 }
 
-/// FR15: registers of names have none for some kinds of numbers.
-fn stored_name(item: &Item, number: &Number, owner: Option<&&Trunk>, problems: &mut Problems<'_>) {
+/// FR15: CNAM databases have no names for some kinds of numbers.
+fn check_stored_name(
+    item: &Item,
+    number: &Number,
+    owner: Option<&&Trunk>,
+    problems: &mut Problems<'_>,
+) {
     if let Some((trunk, kind)) = owner.and_then(|trunk| Some((trunk, number.refuses_name(trunk)?)))
     {
         let hint = format!(
@@ -254,7 +262,7 @@ fn stored_name(item: &Item, number: &Number, owner: Option<&&Trunk>, problems: &
 }
 
 /// FL4: a channel limit below twice the expected peak.
-fn peak(item: &Item, problems: &mut Problems<'_>) {
+fn check_peak(item: &Item, problems: &mut Problems<'_>) {
     let limits = match &item.resource {
         Resource::Trunk(trunk) => &trunk.settings.limits,
         Resource::Gateway(gateway) => &gateway.settings.limits,
@@ -282,8 +290,8 @@ fn peak(item: &Item, problems: &mut Problems<'_>) {
     }
 }
 
-/// Trunks whose tenant is limited by money, and whose calls cost none.
-fn free_of_charge(loaded: &Loaded, problems: &mut Problems<'_>) {
+/// Warns of a trunk without a tariff whose tenant has a credit limit.
+fn check_unrated_credit(loaded: &Loaded, problems: &mut Problems<'_>) {
     let limited = loaded.items.iter().filter_map(|item| match &item.resource {
         Resource::Tenant(tenant) if tenant.credit.is_some() => Some(&tenant.name),
         _ => None,
@@ -308,7 +316,12 @@ fn free_of_charge(loaded: &Loaded, problems: &mut Problems<'_>) {
 }
 
 /// Warns if none of the listed authentication methods can succeed.
-fn proofs(item: &Item, access: &Access, has_accounts: bool, problems: &mut Problems<'_>) {
+fn check_auth_methods(
+    item: &Item,
+    access: &Access,
+    has_accounts: bool,
+    problems: &mut Problems<'_>,
+) {
     if item.node.key_span_at(&["access", "auth"]).is_none() {
         return;
     }
@@ -330,8 +343,13 @@ fn proofs(item: &Item, access: &Access, has_accounts: bool, problems: &mut Probl
     }
 }
 
-/// Numbers whose calls can't arrive.
-fn deliveries(item: &Item, targets: &[TargetSpec], accounts: usize, problems: &mut Problems<'_>) {
+/// Warns if calls to a trunk's numbers have no target.
+fn check_has_targets(
+    item: &Item,
+    targets: &[TargetSpec],
+    accounts: usize,
+    problems: &mut Problems<'_>,
+) {
     let is_missing = |target: &TargetSpec| match target.plain() {
         TargetSpec::Account(number) => usize::from(*number) > accounts,
         _ => false,
@@ -344,7 +362,7 @@ fn deliveries(item: &Item, targets: &[TargetSpec], accounts: usize, problems: &m
 }
 
 /// FR41: a failover target that is another number of the same trunk, whose calls have failed.
-fn leading_back(
+fn check_failover_loop(
     item: &Item,
     trunk: &Trunk,
     undelivered: &BTreeSet<(&str, &str)>,
@@ -364,7 +382,7 @@ fn leading_back(
 }
 
 /// FL12, EX12: a trunk's RTP ports lie within every node's, and within those of every home.
-fn media_ports(
+fn check_media_ports(
     item: &Item,
     ports: Option<PortRange>,
     loaded: &Loaded,
@@ -378,10 +396,10 @@ fn media_ports(
             format!("node {}", node.node.id),
             "[media] ports",
         );
-        let homes = node.homes.iter().map(|it| {
+        let homes = node.homes.iter().map(|home| {
             (
-                it.media_ports,
-                format!("home `{}`", it.name),
+                home.media_ports,
+                format!("home `{}`", home.name),
                 "its media_ports",
             )
         });
@@ -400,7 +418,12 @@ fn media_ports(
 }
 
 /// Warns if a party forbids re-INVITEs and a node has no floating home to move its calls with.
-fn stays_put(item: &Item, reinvite: Reinvite, loaded: &Loaded, problems: &mut Problems<'_>) {
+fn check_can_fail_over(
+    item: &Item,
+    reinvite: Reinvite,
+    loaded: &Loaded,
+    problems: &mut Problems<'_>,
+) {
     let fixed = loaded
         .nodes
         .iter()
@@ -423,17 +446,18 @@ fn stays_put(item: &Item, reinvite: Reinvite, loaded: &Loaded, problems: &mut Pr
 }
 
 /// FL17: a trunk is served from the published addresses of its region, and some node has to hold them.
-fn within_region(item: &Item, region: Option<&Name>, loaded: &Loaded, problems: &mut Problems<'_>) {
-    let Some(name) = region.filter(|_| !loaded.nodes.is_empty()) else {
+fn check_region(item: &Item, region: Option<&Name>, loaded: &Loaded, problems: &mut Problems<'_>) {
+    let Some(name) = region else { return };
+    if loaded.nodes.is_empty() {
         return;
-    };
+    }
     let region = loaded.items.iter().find_map(|other| match &other.resource {
-        Resource::Region(it) if it.name == *name => Some(it),
+        Resource::Region(region) if region.name == *name => Some(region),
         _ => None,
     });
     let Some(region) = region else { return };
     // The signalling addresses and the media address of each node and home.
-    let shown = loaded.nodes.iter().flat_map(|(_, node, _)| {
+    let addresses = loaded.nodes.iter().flat_map(|(_, node, _)| {
         let listens = node.sip.listen.iter().map(|listen| listen.address.ip());
         let advertised = node
             .sip
@@ -448,10 +472,11 @@ fn within_region(item: &Item, region: Option<&Name>, loaded: &Loaded, problems: 
             .homes
             .iter()
             .map(|home| (home.address.addr(), None, &home.advertised));
-        let more = node.interfaces.iter().flat_map(|it| {
-            it.listen
+        let more = node.interfaces.iter().flat_map(|interface| {
+            interface
+                .listen
                 .iter()
-                .map(move |at| (at.address.ip(), it.media, &it.advertised))
+                .map(move |at| (at.address.ip(), interface.media, &interface.advertised))
         });
         std::iter::once(own).chain(homes.chain(more).map(|(bound, media, advertised)| {
             let public = advertised.host.as_ref().and_then(trunk::Host::ip);
@@ -461,12 +486,18 @@ fn within_region(item: &Item, region: Option<&Name>, loaded: &Loaded, problems: 
             )
         }))
     });
-    let shown: Vec<(Vec<IpAddr>, IpAddr)> = shown
+    let addresses: Vec<(Vec<IpAddr>, IpAddr)> = addresses
         .filter(|(signalling, _)| signalling.iter().any(|at| region.signalling.contains(at)))
         .collect();
-    let list = match &shown[..] {
+    let list = match &addresses[..] {
         [] => "signalling",
-        shown if shown.iter().any(|(_, media)| region.media.contains(media)) => return,
+        addresses
+            if addresses
+                .iter()
+                .any(|(_, media)| region.media.contains(media)) =>
+        {
+            return;
+        }
         _ => "media",
     };
     // Only a node with a region of its own refuses them.
@@ -494,7 +525,7 @@ fn within_region(item: &Item, region: Option<&Name>, loaded: &Loaded, problems: 
 }
 
 /// EX11: SRTP keys are sent over TLS only, so required SRTP needs TLS on every path.
-fn secured<'a>(
+fn check_required_srtp<'a>(
     item: &Item,
     settings: &Settings,
     targets: impl Iterator<Item = Option<&'a SipTarget>>,
@@ -503,7 +534,7 @@ fn secured<'a>(
     if settings.media.srtp != Srtp::Required {
         return;
     }
-    recorded_in_clear(item, settings, problems);
+    check_recorder_srtp(item, settings, problems);
     let path = ["media", "srtp"];
     let given = item.node.key_span_at(&path).is_some();
     let here = if given {
@@ -529,7 +560,7 @@ fn secured<'a>(
             Some("add \"tls\" to it, or say `optional`".to_owned()),
         );
     }
-    let is_bare = |target: &SipTarget| {
+    let lacks_tls = |target: &SipTarget| {
         settings
             .outbound
             .proxy
@@ -540,7 +571,7 @@ fn secured<'a>(
     };
     for (at, _) in targets
         .enumerate()
-        .filter(|(_, target)| target.is_some_and(is_bare))
+        .filter(|(_, target)| target.is_some_and(lacks_tls))
     {
         let path: &[&str] = if matches!(item.resource, Resource::Gateway(_)) {
             &["targets"]
@@ -554,7 +585,7 @@ fn secured<'a>(
 }
 
 /// RFC 7866 §12: a recording should be at least as secure as its call.
-fn recorded_in_clear(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
+fn check_recorder_srtp(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
     for (at, recorder) in settings.recording.siprec.iter().enumerate() {
         if recorder.target.transport() != Transport::Tls || !settings.recording.siprec_srtp {
             let message = "media.srtp is `required`, but this recorder gets the audio as plain RTP"
@@ -572,7 +603,7 @@ fn recorded_in_clear(item: &Item, settings: &Settings, problems: &mut Problems<'
 }
 
 /// EX25: with direct media, a far side that moves its media sends a re-INVITE.
-fn direct_without_reinvite(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
+fn check_direct_reinvite(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
     let message = match (settings.media.mode, settings.media.reinvite) {
         (MediaMode::Anchored, _) | (_, Reinvite::Yes) => return,
         (_, Reinvite::Failover) => {
@@ -592,7 +623,7 @@ fn direct_without_reinvite(item: &Item, settings: &Settings, problems: &mut Prob
 }
 
 /// Gateways whose target is the address and port from which a trunk sends: its calls would be taken for the gateway's.
-fn shadowed(loaded: &Loaded, problems: &mut Problems<'_>) {
+fn check_shadowed_trunks(loaded: &Loaded, problems: &mut Problems<'_>) {
     let mut targets = BTreeMap::new();
     for item in &loaded.items {
         let Resource::Gateway(gateway) = &item.resource else {
@@ -603,7 +634,7 @@ fn shadowed(loaded: &Loaded, problems: &mut Problems<'_>) {
                 .targets
                 .iter()
                 .enumerate()
-                .filter_map(|(at, it)| Some((address(it)?, (item, at)))),
+                .filter_map(|(at, target)| Some((address(target)?, (item, at)))),
         );
     }
     for item in &loaded.items {
@@ -614,7 +645,7 @@ fn shadowed(loaded: &Loaded, problems: &mut Problems<'_>) {
             .access
             .networks
             .iter()
-            .filter(|it| it.prefix_len() == it.max_prefix_len());
+            .filter(|network| network.prefix_len() == network.max_prefix_len());
         let own = || {
             trunk
                 .delivery
@@ -623,10 +654,10 @@ fn shadowed(loaded: &Loaded, problems: &mut Problems<'_>) {
                 .filter_map(sip_of)
                 .filter_map(address)
         };
-        let sources = hosts.map(|it| {
+        let sources = hosts.map(|network| {
             own()
-                .find(|(ip, _)| *ip == it.addr())
-                .unwrap_or((it.addr(), 5060))
+                .find(|(ip, _)| *ip == network.addr())
+                .unwrap_or((network.addr(), 5060))
         });
         for (gateway, at) in sources.filter_map(|source| targets.get(&source)) {
             let message = format!(
@@ -652,7 +683,7 @@ fn address(target: &SipTarget) -> Option<(IpAddr, u16)> {
 }
 
 /// Warns of DTMF by INFO for a party whose INFO requests are rejected.
-fn uninformed(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
+fn check_info_dtmf(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
     if settings.media.dtmf == Dtmf::Info && !settings.access.serves("INFO") {
         let message = "digits come by INFO, which access.methods does not name".to_owned();
         let hint = Some("add \"INFO\" to it".to_owned());
@@ -666,19 +697,19 @@ fn uninformed(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
 }
 
 /// Verifiers fetch a certificate only from a URL that SHAKEN allows.
-fn unfetched(item: &Item, url: &str, problems: &mut Problems<'_>) {
-    if let (Err(why), false) = (passport::check_url(url), url.is_empty()) {
-        let (span, hint) = (
-            item.node.span_at(&["certificate_url"], None),
-            "such as https://certs.example.net/sti.pem",
-        );
+fn check_certificate_url(item: &Item, url: &str, problems: &mut Problems<'_>) {
+    if let Err(why) = passport::check_url(url)
+        && !url.is_empty()
+    {
+        let span = item.node.span_at(&["certificate_url"], None);
+        let hint = "such as https://certs.example.net/sti.pem";
         let message = format!("verifiers will not fetch this certificate: {why}");
         problems.warning(item.file, &span, message, Some(hint.to_owned()));
     }
 }
 
-/// PS20: a forwarded call is a trunk's, and a gateway is none.
-fn unpaid(item: &Item, redirect: &Redirect, problems: &mut Problems<'_>) {
+/// PS20: a forwarded call needs a trunk that pays for it, so a gateway must name one.
+fn check_redirect_payer(item: &Item, redirect: &Redirect, problems: &mut Problems<'_>) {
     if redirect.untrusted == Untrusted::Reauthorize && redirect.reauthorize_as.is_none() {
         let path = ["redirect", "untrusted"];
         let given = item.node.key_span_at(&path).is_some();
@@ -702,8 +733,8 @@ fn sip_of(target: &TargetSpec) -> Option<&SipTarget> {
     }
 }
 
-/// Trunks and gateways that one address identifies alike.
-fn ties(loaded: &Loaded, problems: &mut Problems<'_>) {
+/// Warns of trunks and gateways that the source address can't distinguish.
+fn check_ambiguous_networks(loaded: &Loaded, problems: &mut Problems<'_>) {
     let mut seen: BTreeMap<IpNet, Vec<(&Item, usize)>> = BTreeMap::new();
     for item in &loaded.items {
         if problems.is_full(Severity::Warning) {
@@ -716,10 +747,11 @@ fn ties(loaded: &Loaded, problems: &mut Problems<'_>) {
             let others = seen.entry(*network).or_default();
             let tied = others.iter().find(|(other, _)| {
                 other.resource.name() != item.resource.name()
-                    && by_address(&other.resource).is_some_and(|it| overlap(it, access))
+                    && by_address(&other.resource).is_some_and(|theirs| overlap(theirs, access))
             });
             if let Some((other, other_at)) = tied {
-                let (kind, name) = (other.resource.kind(), other.resource.name());
+                let kind = other.resource.kind();
+                let name = other.resource.name();
                 let place = problems.place(other.file, &network_span(other, *other_at));
                 let message = format!(
                     "{network} is also {kind} `{name}`: an address alone can't tell them apart"
@@ -801,8 +833,8 @@ pub(crate) fn node(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pro
             Some("add [sip.tls]".to_owned()),
         );
     }
-    certificate(file, node, tree, problems);
-    listens(file, node, tree, problems);
+    check_certificate(file, node, tree, problems);
+    check_listeners(file, node, tree, problems);
     if node.media.address.is_unspecified() && node.media.advertise.is_none() {
         let message = format!(
             "{} is no address that a peer can send to",
@@ -828,8 +860,8 @@ pub(crate) fn node(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pro
     crate::interface::check(file, node, tree, problems);
 }
 
-/// Files, or an authority that gives the certificate.
-fn certificate(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_>) {
+/// Checks that `[sip.tls]` has either certificate files or ACME.
+fn check_certificate(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_>) {
     let Some(tls) = &node.sip.tls else { return };
     let span = |path: &[&str]| tree.span_at(path, None);
     let Some(acme) = &tls.acme else {
@@ -858,7 +890,7 @@ fn certificate(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problem
         }
     }
     let above = span(&["sip", "tls", "acme"]);
-    // Names that are wrong were complained of.
+    // Invalid names have already been reported.
     if acme.names.is_empty() && span(&["sip", "tls", "acme", "names"]) == above {
         let hint = Some("the names by which peers and clients call the nodes".to_owned());
         let message = "[sip.tls.acme] needs `names`".to_owned();
@@ -878,9 +910,14 @@ fn certificate(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problem
     }
 }
 
-fn listens(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_>) {
+fn check_listeners(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_>) {
     let listen = &node.sip.listen;
-    if listen.is_empty() && node.interfaces.iter().all(|it| it.home.is_some()) {
+    if listen.is_empty()
+        && node
+            .interfaces
+            .iter()
+            .all(|interface| interface.home.is_some())
+    {
         let span = tree.span_at(&["sip", "listen"], None);
         problems.error(
             file,
@@ -889,37 +926,40 @@ fn listens(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_
             Some("udp://127.0.0.1:5060".to_owned()),
         );
     }
-    for (at, one) in listen.iter().enumerate() {
+    for (at, socket) in listen.iter().enumerate() {
         let span = tree.span_at(&["sip", "listen"], Some(at));
-        if listen.iter().take(at).any(|other| other == one) {
+        if listen.iter().take(at).any(|other| other == socket) {
             problems.error(
                 file,
                 &span,
-                format!("{}://{} is there twice", one.transport, one.address),
+                format!("{}://{} is there twice", socket.transport, socket.address),
                 None,
             );
         }
         // TCP and TLS share a port space; UDP has its own.
         let clash = listen.iter().take(at).any(|other| {
-            other.address == one.address
-                && other.transport != one.transport
+            other.address == socket.address
+                && other.transport != socket.transport
                 && other.transport != Transport::Udp
-                && one.transport != Transport::Udp
+                && socket.transport != Transport::Udp
         });
         if clash {
             problems.error(
                 file,
                 &span,
-                format!("tcp and tls can't share {}", one.address),
+                format!("tcp and tls can't share {}", socket.address),
                 None,
             );
         }
-        if one.transport == Transport::Tls && node.sip.tls.is_none() {
+        if socket.transport == Transport::Tls && node.sip.tls.is_none() {
             let hint = Some("add [sip.tls] with certificate and key".to_owned());
             problems.error(file, &span, "tls without a certificate".to_owned(), hint);
         }
-        if one.address.ip().is_unspecified() && node.sip.advertise.is_none() {
-            let message = format!("{} is no address that a peer can send to", one.address.ip());
+        if socket.address.ip().is_unspecified() && node.sip.advertise.is_none() {
+            let message = format!(
+                "{} is no address that a peer can send to",
+                socket.address.ip()
+            );
             problems.error(file, &span, message, Some("set advertise".to_owned()));
         }
     }

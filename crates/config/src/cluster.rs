@@ -132,11 +132,11 @@ fn identity(file: usize, cluster: &ClusterSection, tree: &Node, problems: &mut P
     ];
     let given = files
         .iter()
-        .find(|(_, it)| it.is_some())
+        .find(|(_, path)| path.is_some())
         .map(|(key, _)| *key);
     let missing: Vec<&str> = files
         .iter()
-        .filter(|(_, it)| it.is_none())
+        .filter(|(_, path)| path.is_none())
         .map(|(key, _)| *key)
         .collect();
     match given {
@@ -203,10 +203,8 @@ pub(crate) fn homes(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
             problems.error(file, &table.span, message, None);
         }
         if !(HOOK_TIMEOUT_MIN..=HOOK_TIMEOUT_MAX).contains(&home.hook_timeout) {
-            let (span, hint) = (
-                table.span_at(&["hook_timeout"], None),
-                "each shipped hook names its own",
-            );
+            let span = table.span_at(&["hook_timeout"], None);
+            let hint = "each shipped hook names its own";
             problems.error(
                 file,
                 &span,
@@ -241,7 +239,7 @@ fn holders(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &m
     let peers = node
         .cluster
         .as_ref()
-        .map(|it| it.peers.as_slice())
+        .map(|cluster| cluster.peers.as_slice())
         .unwrap_or_default();
     for (at, id) in home.nodes.iter().enumerate() {
         let span = table.span_at(&["nodes"], Some(at));
@@ -286,49 +284,50 @@ fn ports(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut
         let hint = Some("add \"tls:5061\" to its `sip`".to_owned());
         problems.warning(file, &table.span_at(&["sip"], None), message, hint);
     }
-    for (at, one) in home.sip.iter().enumerate() {
+    for (at, port) in home.sip.iter().enumerate() {
         let span = table.span_at(&["sip"], Some(at));
         let before = home.sip.get(..at).unwrap_or_default();
         // TCP and TLS share a port space; UDP has its own.
         let is_stream = |transport: Transport| transport != Transport::Udp;
         let clash = before.iter().find(|other| {
-            other.port == one.port && is_stream(other.transport) == is_stream(one.transport)
+            other.port == port.port && is_stream(other.transport) == is_stream(port.transport)
         });
         match clash {
-            Some(other) if other == one => {
+            Some(other) if other == port => {
                 problems.error(
                     file,
                     &span,
-                    format!("{}:{} is there twice", one.transport, one.port),
+                    format!("{}:{} is there twice", port.transport, port.port),
                     None,
                 );
             }
             Some(_) => problems.error(
                 file,
                 &span,
-                format!("tcp and tls can't share port {}", one.port),
+                format!("tcp and tls can't share port {}", port.port),
                 None,
             ),
             None => {}
         }
-        if one.transport == Transport::Tls && node.sip.tls.is_none() {
+        if port.transport == Transport::Tls && node.sip.tls.is_none() {
             let hint = Some("add [sip.tls] with certificate and key".to_owned());
             problems.error(file, &span, "tls without a certificate".to_owned(), hint);
         }
-        let address = SocketAddr::new(home.address.addr(), one.port);
-        let is_own =
-            |it: &crate::node::Listen| it.address == address && it.transport == one.transport;
+        let address = SocketAddr::new(home.address.addr(), port.port);
+        let is_own = |listen: &crate::node::Listen| {
+            listen.address == address && listen.transport == port.transport
+        };
         // A missing address has already been reported.
         let has_address = table.key_span_at(&["address"]).is_some();
         if has_address && node.sip.listen.iter().any(is_own) {
-            let message = format!("{}://{address} is also in [sip] listen", one.transport);
+            let message = format!("{}://{address} is also in [sip] listen", port.transport);
             let hint = "a home has its sockets where it is held; take it out of listen";
             problems.warning(file, &span, message, Some(hint.to_owned()));
         }
     }
 }
 
-/// Node files of one set are of one cluster: ids differ, and what must be the same is.
+/// Checks that the node files of a set have distinct ids, and agree on the cluster-wide settings.
 pub(crate) fn alike(loaded: &Loaded, problems: &mut Problems<'_>) {
     let mut ids: BTreeMap<u64, (usize, Range<usize>)> = BTreeMap::new();
     for (file, node, tree) in &loaded.nodes {
@@ -347,7 +346,7 @@ pub(crate) fn alike(loaded: &Loaded, problems: &mut Problems<'_>) {
         let floating = |node: &NodeFile| {
             node.interfaces
                 .iter()
-                .filter(|it| it.home.is_some())
+                .filter(|interface| interface.home.is_some())
                 .cloned()
                 .collect::<Vec<_>>()
         };

@@ -11,8 +11,9 @@ use crate::checks::{by_address, overlap, trunk_by_address};
 pub fn conflicts(set: &[Resource], all: &Resources) -> Vec<String> {
     let mut warnings = shared_sources(set, all);
     warnings.extend(
-        set.iter()
-            .filter_map(|it| resumed(it, all).or_else(|| block_replaced(it, all))),
+        set.iter().filter_map(|resource| {
+            resumed(resource, all).or_else(|| block_replaced(resource, all))
+        }),
     );
     warnings.extend(
         set.iter()
@@ -20,16 +21,19 @@ pub fn conflicts(set: &[Resource], all: &Resources) -> Vec<String> {
     );
     let in_set: BTreeMap<&Name, Option<&Name>> = set
         .iter()
-        .filter_map(|it| match it {
+        .filter_map(|resource| match resource {
             Resource::Trunk(trunk) => Some((&trunk.name, trunk.tenant.as_ref())),
             _ => None,
         })
         .collect();
-    let before = |trunk: &Name| all.trunks.get(trunk).map(|it| it.tenant.as_ref());
+    let before = |trunk: &Name| all.trunks.get(trunk).map(|trunk| trunk.tenant.as_ref());
     let whose = |tenant: Option<&Name>| {
-        tenant.map_or_else(|| "no tenant".to_owned(), |it| format!("tenant `{it}`"))
+        tenant.map_or_else(
+            || "no tenant".to_owned(),
+            |tenant| format!("tenant `{tenant}`"),
+        )
     };
-    let moved = set.iter().filter_map(|it| match it {
+    let moved = set.iter().filter_map(|resource| match resource {
         Resource::Number(new) => all
             .numbers
             .get(&new.e164)
@@ -81,13 +85,18 @@ pub fn stale_caller_ids(number: &Number, all: &Resources) -> Vec<String> {
     let default = trunk
         .default_caller_id
         .iter()
-        .map(|it| ("default_caller_id", it));
-    let listed = default.chain(trunk.caller_ids.iter().map(|it| ("caller_ids", it)));
-    let is_it = |written: &str| {
+        .map(|written| ("default_caller_id", written));
+    let listed = default.chain(
+        trunk
+            .caller_ids
+            .iter()
+            .map(|written| ("caller_ids", written)),
+    );
+    let is_this_number = |written: &str| {
         all.number(&trunk.identity.number(written))
-            .is_some_and(|it| it.e164 == number.e164)
+            .is_some_and(|found| found.e164 == number.e164)
     };
-    let stale = listed.filter(|(_, written)| is_it(written));
+    let stale = listed.filter(|(_, written)| is_this_number(written));
     stale
         .map(|(key, written)| {
             format!(
@@ -154,25 +163,30 @@ fn block_replaced(new: &Resource, all: &Resources) -> Option<String> {
 
 fn shared_sources(set: &[Resource], all: &Resources) -> Vec<String> {
     let mut claimed: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (new, access) in set.iter().filter_map(|it| Some((it, by_address(it)?))) {
-        access
-            .networks
-            .iter()
-            .for_each(|network| claimed.entry(*network).or_default().push((new, access)));
+    for (new, access) in set
+        .iter()
+        .filter_map(|resource| Some((resource, by_address(resource)?)))
+    {
+        for network in &access.networks {
+            claimed.entry(*network).or_default().push((new, access));
+        }
     }
     if claimed.is_empty() {
         return Vec::new();
     }
     // Those of the set were compared with each other when it was read.
-    let replaced: BTreeSet<(Kind, &str)> = set.iter().map(|it| (it.kind(), it.name())).collect();
+    let replaced: BTreeSet<(Kind, &str)> = set
+        .iter()
+        .map(|resource| (resource.kind(), resource.name()))
+        .collect();
     let trunks = all
         .trunks
         .values()
-        .map(|it| (Kind::Trunk, it.name.as_str(), trunk_by_address(it)));
+        .map(|trunk| (Kind::Trunk, trunk.name.as_str(), trunk_by_address(trunk)));
     let others = trunks.chain(
         all.gateways
             .values()
-            .map(|it| (Kind::Gateway, it.name.as_str(), Some(&it.access))),
+            .map(|gateway| (Kind::Gateway, gateway.name.as_str(), Some(&gateway.access))),
     );
     let mut warnings = Vec::new();
     for (kind, name, theirs) in others.filter(|(kind, name, _)| !replaced.contains(&(*kind, name)))

@@ -16,7 +16,7 @@ use crate::visit::{Complaint, Visit};
 /// A table of settings.
 pub(crate) trait Consistent {
     /// Reports what is wrong with its values.
-    fn complain(&self, _v: &mut impl Visit) {}
+    fn validate(&self, _v: &mut impl Visit) {}
 }
 
 impl Consistent for trunk::settings::Recording {}
@@ -42,7 +42,7 @@ impl Consistent for Tariff {}
 impl Consistent for Tenant {}
 
 impl Consistent for Trunk {
-    fn complain(&self, v: &mut impl Visit) {
+    fn validate(&self, v: &mut impl Visit) {
         let priced = [
             ("refuse_unrated", self.refuse_unrated),
             ("refuse_loss", self.refuse_loss),
@@ -52,7 +52,7 @@ impl Consistent for Trunk {
             .into_iter()
             .filter(|(_, is_set)| *is_set && self.tariff.is_none())
         {
-            v.complain(
+            v.report(
                 key,
                 Complaint::new(format!("`{key}` needs a tariff"), "add `tariff`"),
             );
@@ -61,14 +61,14 @@ impl Consistent for Trunk {
 }
 
 impl Consistent for Access {
-    fn complain(&self, v: &mut impl Visit) {
+    fn validate(&self, v: &mut impl Visit) {
         if self.ports.contains(&0) {
-            v.complain("ports", Complaint::new("port 0 is none", "1 to 65535"));
+            v.report("ports", Complaint::new("port 0 is none", "1 to 65535"));
         }
         // A file may lower the maximum alone. Its export, which has every key, must be valid too.
         if self.expires_min > self.expires_max && self.expires_min != Access::default().expires_min
         {
-            v.complain(
+            v.report(
                 "expires_min",
                 Complaint::new("expires_min is above expires_max", ""),
             );
@@ -77,15 +77,15 @@ impl Consistent for Access {
 }
 
 impl Consistent for Headers {
-    fn complain(&self, v: &mut impl Visit) {
+    fn validate(&self, v: &mut impl Visit) {
         if self.rule.len() > RULES_MAX {
-            v.complain(
+            v.report(
                 "rule",
                 Complaint::new(format!("more than {RULES_MAX} header rules"), ""),
             );
         }
         if let Some(name) = self.add.keys().find(|name| trunk::is_hidden(name)) {
-            v.complain(
+            v.report(
                 "add",
                 Complaint::new(format!("`{name}` is written by the node itself"), ""),
             );
@@ -94,9 +94,9 @@ impl Consistent for Headers {
 }
 
 impl Consistent for Media {
-    fn complain(&self, v: &mut impl Visit) {
+    fn validate(&self, v: &mut impl Visit) {
         if self.codecs.is_empty() {
-            v.complain(
+            v.report(
                 "codecs",
                 Complaint::new("without a codec no call can be made", ""),
             );
@@ -105,7 +105,7 @@ impl Consistent for Media {
 }
 
 impl Consistent for Timers {
-    fn complain(&self, v: &mut impl Visit) {
+    fn validate(&self, v: &mut impl Visit) {
         // As for `expires_min`.
         let is_inherited = || {
             profiles::names()
@@ -114,24 +114,24 @@ impl Consistent for Timers {
                 .any(|profile| profile.timers.min_se == self.min_se)
         };
         if self.min_se > self.session_expires && !is_inherited() {
-            v.complain(
+            v.report(
                 "min_se",
                 Complaint::new("min_se is above session_expires", ""),
             );
         }
         if self.ring.is_zero() {
-            v.complain("ring", Complaint::new("a target must be let ring", ""));
+            v.report("ring", Complaint::new("a target must be let ring", ""));
         }
     }
 }
 
 impl Consistent for Delivery {
-    fn complain(&self, v: &mut impl Visit) {
+    fn validate(&self, v: &mut impl Visit) {
         if self.max_duration.is_zero() {
-            v.complain("max_duration", Complaint::new("a call must last", ""));
+            v.report("max_duration", Complaint::new("a call must last", ""));
         }
         if self.stream_timeout.is_zero() || self.stream_timeout > Delivery::STREAM_TIMEOUT_MAX {
-            v.complain(
+            v.report(
                 "stream_timeout",
                 Complaint::new("the timeout is out of range", "1ms to 20s"),
             );
@@ -140,8 +140,8 @@ impl Consistent for Delivery {
 }
 
 impl Consistent for Number {
-    fn complain(&self, v: &mut impl Visit) {
-        crate::numbers::complain(self, v);
+    fn validate(&self, v: &mut impl Visit) {
+        crate::numbers::validate(self, v);
     }
 }
 
@@ -149,7 +149,7 @@ impl Consistent for Number {
 pub(crate) fn contact_name(tls: &Tls, v: &mut impl Visit) {
     if tls.requires_contact_name && tls.contact_name.is_none() {
         let hint = "the name by which the peer calls this cluster";
-        v.complain(
+        v.report(
             "name",
             Complaint::new("tls.requires_contact_name needs tls.contact_name", hint),
         );

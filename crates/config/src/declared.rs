@@ -23,7 +23,7 @@ pub(crate) struct Keys<const OF_GATEWAY: bool = false>;
 pub(crate) fn walk<W, T: Declared + Consistent + Walk<W, V>, V: Visit>(table: &mut T, v: &mut V) {
     v.describe("", T::MEANING);
     table.walk(v);
-    table.complain(v);
+    table.validate(v);
 }
 
 /// `impl Walker` for one type and check. The body has the visitor, the key's name, the value and the check.
@@ -52,7 +52,8 @@ walker!(
     Option<String>,
     Text,
     |v, key, value, Text(kind)| match kind {
-        TextKind::Note => *value = visited(v, key, value.take().map(numbers::Note)).map(|it| it.0),
+        TextKind::Note =>
+            *value = visited(v, key, value.take().map(numbers::Note)).map(|note| note.0),
         _ => v.text(key, value, rule(kind)),
     }
 );
@@ -90,7 +91,7 @@ walker!(Name, Telephone, |v, key, value, _| {
     *value = number.0;
 });
 walker!(Option<Name>, Telephone, |v, key, value, _| *value =
-    visited(v, key, value.take().map(E164)).map(|it| it.0));
+    visited(v, key, value.take().map(E164)).map(|number| number.0));
 walker!(Vec<FlowValue>, Steps, |v, key, value, _| v
     .steps(key, value));
 

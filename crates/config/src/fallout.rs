@@ -13,15 +13,20 @@ pub(crate) fn check(
     trunks: &BTreeMap<&Name, &Trunk>,
     problems: &mut Problems<'_>,
 ) {
-    if trunks.values().all(|it| it.destinations.fallout.is_empty()) {
+    if trunks
+        .values()
+        .all(|trunk| trunk.destinations.fallout.is_empty())
+    {
         return;
     }
     let mut numbers = BTreeMap::new();
-    let mut ways_out = Vec::new();
+    let mut exits = Vec::new();
     for item in &loaded.items {
         match &item.resource {
-            Resource::Number(number) => _ = numbers.insert(digits(&number.e164), number),
-            Resource::Gateway(_) | Resource::Route(_) => ways_out.push(&item.resource),
+            Resource::Number(number) => {
+                numbers.insert(digits(&number.e164), number);
+            }
+            Resource::Gateway(_) | Resource::Route(_) => exits.push(&item.resource),
             _ => {}
         }
     }
@@ -34,7 +39,7 @@ pub(crate) fn check(
             *owner == trunk.name
                 || trunks
                     .get(owner)
-                    .is_none_or(|it| it.tenant.is_some() && it.tenant == trunk.tenant)
+                    .is_none_or(|other| other.tenant.is_some() && other.tenant == trunk.tenant)
         };
         let is_queue = |entry: &String| match find(&numbers, entry) {
             Some(number) => number.trunk.as_ref().is_some_and(is_own),
@@ -45,7 +50,7 @@ pub(crate) fn check(
             continue;
         }
         for (at, entry) in entries.iter().enumerate() {
-            if trunk::is_extension(entry) && !ways_out.iter().any(|it| takes(it, trunk, entry)) {
+            if trunk::is_extension(entry) && !exits.iter().any(|exit| takes(exit, trunk, entry)) {
                 let span = item.node.span_at(&["destinations", "fallout"], Some(at));
                 let hint =
                     "add the queue's number, which a trunk of this tenant must have, to the list";
@@ -73,10 +78,12 @@ fn find<'a>(numbers: &BTreeMap<(usize, &str), &'a Number>, entry: &str) -> Optio
 }
 
 /// Whether a gateway or route carries a trunk's calls to an extension.
-fn takes(way_out: &Resource, trunk: &Trunk, extension: &str) -> bool {
-    let (tenant, prefixes, takes_extensions) = match way_out {
-        Resource::Gateway(it) => (&it.tenant, &it.prefixes, it.takes_extensions),
-        Resource::Route(it) => (&it.tenant, &it.prefixes, it.takes_extensions),
+fn takes(exit: &Resource, trunk: &Trunk, extension: &str) -> bool {
+    let (tenant, prefixes, takes_extensions) = match exit {
+        Resource::Gateway(gateway) => {
+            (&gateway.tenant, &gateway.prefixes, gateway.takes_extensions)
+        }
+        Resource::Route(route) => (&route.tenant, &route.prefixes, route.takes_extensions),
         _ => return false,
     };
     if tenant.is_some() && *tenant != trunk.tenant {
@@ -115,7 +122,7 @@ mod tests {
             assert_eq!(
                 problems
                     .iter()
-                    .any(|it| it.message.ends_with("leads nowhere")),
+                    .any(|route| route.message.ends_with("leads nowhere")),
                 warns,
                 "{list} {more}"
             );

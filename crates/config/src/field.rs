@@ -152,9 +152,13 @@ fn read_text<T: Textual>(node: &Node, sink: &mut Sink<'_, '_>) -> Option<T> {
         sink.wrong_type(node, T::WHAT, "in quotes");
         return None;
     };
-    T::parse(text)
-        .map_err(|complaint| sink.error(&node.span, complaint))
-        .ok()
+    match T::parse(text) {
+        Ok(value) => Some(value),
+        Err(complaint) => {
+            sink.error(&node.span, complaint);
+            None
+        }
+    }
 }
 
 macro_rules! textual {
@@ -800,7 +804,8 @@ impl Field for BTreeMap<String, String> {
 
 impl Field for StirPolicy {
     fn schema() -> serde_json::Value {
-        let (sign, verify) = (<StirSign as Field>::schema(), bool::schema());
+        let sign = <StirSign as Field>::schema();
+        let verify = bool::schema();
         json!({"type": "object", "properties": {"sign": sign, "verify": verify}})
     }
 
@@ -849,7 +854,7 @@ impl Field for StirPolicy {
     }
 }
 
-/// A text for a message: not longer than a line can bear, and without control characters.
+/// Truncates a text for a message, and replaces control characters.
 pub(crate) fn clip(text: &str) -> String {
     let mut clipped: String = text
         .chars()

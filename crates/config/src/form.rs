@@ -91,13 +91,14 @@ impl Collector<'_> {
 }
 
 fn described<T: Field>(value: &T) -> FormField {
-    let (input, takes) = (input(&T::schema()), T::what());
+    let input = input(&T::schema());
+    let takes = T::what();
     let words = takes.trim_start_matches("list: ").split(", ");
     let choices: Option<Vec<&str>> = words
-        .map(|it| {
-            it.strip_prefix('`')?
+        .map(|word| {
+            word.strip_prefix('`')?
                 .strip_suffix('`')
-                .filter(|it| !it.contains('`'))
+                .filter(|word| !word.contains('`'))
         })
         .collect();
     let choices = choices.into_iter().flatten().map(str::to_owned).collect();
@@ -233,7 +234,7 @@ impl Visit for Collector<'_> {
         );
     }
 
-    fn complain(&mut self, _key: &'static str, _complaint: Complaint) {}
+    fn report(&mut self, _key: &'static str, _complaint: Complaint) {}
 }
 
 #[cfg(test)]
@@ -245,7 +246,7 @@ mod tests {
             table
                 .fields
                 .into_iter()
-                .find(|it| it.key == key)
+                .find(|word| word.key == key)
                 .expect("the key is declared")
         })
     }
@@ -277,13 +278,12 @@ mod tests {
     fn every_field_has_help() {
         fn check(field: &FormField, path: &str) {
             assert!(!field.help.is_empty(), "{path}");
-            field
-                .fields
-                .iter()
-                .for_each(|it| check(it, &format!("{path}.{}", it.key)));
+            for child in &field.fields {
+                check(child, &format!("{path}.{}", child.key));
+            }
         }
-        Kind::ALL
-            .iter()
-            .for_each(|kind| check(&form(*kind), kind.word()));
+        for kind in Kind::ALL {
+            check(&form(*kind), kind.word());
+        }
     }
 }

@@ -39,13 +39,17 @@ impl Field for Pattern {
 }
 
 impl Consistent for HeaderRule {
-    fn complain(&self, v: &mut impl Visit) {
+    fn validate(&self, v: &mut impl Visit) {
         if let Some(why) = HeaderRule::protection(&self.header) {
             let message = format!("no rule may change `{}`: it {why}", self.header);
-            v.complain("header", Complaint::new(message, instead(&self.header)));
+            v.report("header", Complaint::new(message, instead(&self.header)));
         }
-        if let Some(from) = self.from.as_ref().filter(|it| HeaderRule::is_secret(it)) {
-            v.complain(
+        if let Some(from) = self
+            .from
+            .as_ref()
+            .filter(|from| HeaderRule::is_secret(from))
+        {
+            v.report(
                 "from",
                 Complaint::new(
                     format!("no rule may read `{from}`: it holds credentials"),
@@ -55,13 +59,13 @@ impl Consistent for HeaderRule {
         }
         match (self.action, &self.value) {
             (RuleAction::Set | RuleAction::Add, None) => {
-                v.complain(
+                v.report(
                     "header",
                     Complaint::new(format!("`{}` needs a `value`", self.action), ""),
                 );
             }
             (RuleAction::Remove, Some(_)) => {
-                v.complain(
+                v.report(
                     "value",
                     Complaint::new(
                         "`remove` takes no `value`",
@@ -70,24 +74,26 @@ impl Consistent for HeaderRule {
                 );
             }
             (RuleAction::Copy, _) if self.from.is_none() => {
-                v.complain(
+                v.report(
                     "action",
                     Complaint::new("`copy` needs `from`", "the field that is copied"),
                 );
             }
-            (_, value) => value
-                .iter()
-                .filter_map(|it| template(self, it))
-                .for_each(|it| v.complain("value", it)),
+            (_, Some(value)) => {
+                if let Some(complaint) = template(self, value) {
+                    v.report("value", complaint);
+                }
+            }
+            (_, None) => {}
         }
         if self.messages.is_empty() {
-            v.complain(
+            v.report(
                 "messages",
                 Complaint::new("the rule applies to no message", "such as [\"invite\"]"),
             );
         }
         if self.direction == RuleDirection::In && self.messages.contains(&RuleMessage::Register) {
-            v.complain(
+            v.report(
                 "messages",
                 Complaint::new("a received REGISTER is not passed on", "remove `register`"),
             );
@@ -120,7 +126,7 @@ fn template(rule: &HeaderRule, value: &str) -> Option<Complaint> {
     let known: Vec<&str> = PLACEHOLDERS
         .iter()
         .copied()
-        .filter(|it| *it != "node.name")
+        .filter(|placeholder| *placeholder != "node.name")
         .collect();
     let has_call =
         rule.direction == RuleDirection::Out && !rule.messages.contains(&RuleMessage::Register);

@@ -24,11 +24,11 @@ pub struct Interface {
     pub listen: Vec<Listen>,
     /// The address that RTP sockets bind to; absent: that of each SIP socket.
     pub media: Option<IpAddr>,
-    /// What peers are told.
+    /// The addresses that are advertised to peers.
     pub advertised: Advertised,
 }
 
-/// The addresses that peers are told in place of the bound ones.
+/// The addresses that are advertised in place of the bound ones.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Advertised {
     /// The host for Via and Contact.
@@ -37,7 +37,7 @@ pub struct Advertised {
     pub tls_name: Option<Host>,
     /// The address in SDP; absent: that of `host`.
     pub media: Option<IpAddr>,
-    /// Peers in these networks are told the bound addresses.
+    /// Peers in these networks get the bound addresses.
     pub local_networks: Vec<IpNet>,
 }
 
@@ -80,7 +80,7 @@ impl Interface {
     pub fn ips(&self) -> impl Iterator<Item = IpAddr> {
         self.listen
             .iter()
-            .map(|it| it.address.ip())
+            .map(|listen| listen.address.ip())
             .chain(self.media)
     }
 }
@@ -106,7 +106,7 @@ impl NodeFile {
                 .filter(|listen| listen.transport == Transport::Tls);
             secure.map(|listen| listen.address.ip()).collect()
         };
-        // Peers of a cluster with floating homes are not told the nodes' own addresses.
+        // A cluster with floating homes does not advertise the nodes' own addresses.
         if self.homes.is_empty() {
             add(
                 "[sip]".to_owned(),
@@ -142,13 +142,11 @@ pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
         .sip
         .listen
         .iter()
-        .any(|it| it.address.ip().is_unspecified())
+        .any(|listen| listen.address.ip().is_unspecified())
         || node.media.address.is_unspecified();
     if is_wildcard && !node.sip.local_networks.is_empty() {
-        let (span, hint) = (
-            tree.span_at(&["sip", "local_networks"], None),
-            "bind each socket to one address".to_owned(),
-        );
+        let span = tree.span_at(&["sip", "local_networks"], None);
+        let hint = "bind each socket to one address".to_owned();
         problems.error(
             file,
             &span,
@@ -159,7 +157,8 @@ pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
     for (at, interface) in node.interfaces.iter().enumerate() {
         let table = match &tree.value {
             Value::Table(top)
-                if let Some(Value::List(all)) = top.get("interface").map(|it| &it.node.value) =>
+                if let Some(Value::List(all)) =
+                    top.get("interface").map(|entry| &entry.node.value) =>
             {
                 all.get(at)
             }
@@ -184,45 +183,47 @@ pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
 fn faults(
     node: &NodeFile,
     before: &[Interface],
-    it: &Interface,
+    interface: &Interface,
 ) -> Vec<(&'static str, String, &'static str)> {
     let mut all = Vec::new();
     if before
         .iter()
-        .any(|other| (&other.name, &other.home) == (&it.name, &it.home))
+        .any(|other| (&other.name, &other.home) == (&interface.name, &interface.home))
     {
         all.push((
             "name",
-            format!("interface `{}` is there twice", it.name),
+            format!("interface `{}` is there twice", interface.name),
             "one for the node, and one for each home",
         ));
     }
-    let home = it
+    let home = interface
         .home
         .as_ref()
         .and_then(|name| node.homes.iter().find(|home| home.name == *name));
-    if let Some(name) = it.home.as_ref().filter(|_| home.is_none()) {
+    if let Some(name) = &interface.home
+        && home.is_none()
+    {
         all.push((
             "home",
             format!("there is no home `{name}`"),
             "name a [[home]], or leave home out",
         ));
     }
-    if it.device.is_some() && home.is_none_or(|home| home.interface.is_none()) {
+    if interface.device.is_some() && home.is_none_or(|home| home.interface.is_none()) {
         all.push((
             "device",
             "device is for a home that has an interface".to_owned(),
             "leave it out",
         ));
     }
-    if it.listen.is_empty() {
+    if interface.listen.is_empty() {
         all.push((
             "listen",
-            format!("interface `{}` has no socket", it.name),
+            format!("interface `{}` has no socket", interface.name),
             "udp://10.0.0.1:5060",
         ));
     }
-    if let Some(ip) = it
+    if let Some(ip) = interface
         .ips()
         .find(IpAddr::is_unspecified)
         .or(Some(node.media.address).filter(IpAddr::is_unspecified))
@@ -241,7 +242,12 @@ fn faults(
     let mut taken = own
         .chain(others)
         .chain(node.homes.iter().map(|home| home.address.addr()));
-    if let Some(ip) = taken.find(|ip| it.listen.iter().any(|listen| listen.address.ip() == *ip)) {
+    if let Some(ip) = taken.find(|ip| {
+        interface
+            .listen
+            .iter()
+            .any(|listen| listen.address.ip() == *ip)
+    }) {
         all.push((
             "listen",
             format!("{ip} belongs to another interface or home"),
@@ -251,8 +257,9 @@ fn faults(
     let port = |listen: &Listen| -> (SocketAddr, bool) {
         (listen.address, listen.transport == Transport::Udp)
     };
-    if let Some((_, twice)) = it.listen.iter().enumerate().find(|(at, one)| {
-        it.listen
+    if let Some((_, twice)) = interface.listen.iter().enumerate().find(|(at, one)| {
+        interface
+            .listen
             .iter()
             .take(*at)
             .any(|other| port(other) == port(one))
@@ -264,7 +271,7 @@ fn faults(
         ));
     }
     if node.sip.tls.is_none()
-        && it
+        && interface
             .listen
             .iter()
             .any(|listen| listen.transport == Transport::Tls)
@@ -291,7 +298,7 @@ mod tests {
             .err()
             .unwrap_or_default()
             .into_iter()
-            .map(|it| it.message)
+            .map(|interface| interface.message)
             .collect()
     }
 

@@ -25,7 +25,9 @@ pub(crate) fn at(text: &str, offset: usize) -> String {
             _ if start == offset => break,
             (b'{', _) => open.push(Open::Object(None)),
             (b'[', _) => open.push(Open::Array(0)),
-            (b'}' | b']', _) => drop(open.pop()),
+            (b'}' | b']', _) => {
+                open.pop();
+            }
             (b',', Some(Open::Object(key))) => *key = None,
             (b',', Some(Open::Array(position))) => *position += 1,
             _ => {}
@@ -48,7 +50,9 @@ fn closing_quote(bytes: &mut impl Iterator<Item = (usize, u8)>) -> Option<usize>
     loop {
         match bytes.next()? {
             (end, b'"') => return Some(end),
-            (_, b'\\') => drop(bytes.next()),
+            (_, b'\\') => {
+                bytes.next();
+            }
             _ => {}
         }
     }

@@ -115,17 +115,17 @@ impl Checked {
 pub fn check(sources: &[Source]) -> Checked {
     let mut problems = Problems::new(sources);
     let loaded = load(sources, Notation::Toml, &Passwords::Ignore, &mut problems);
-    let unmet = checks::unmet(&loaded);
-    judge(&loaded, &mut problems);
+    let unresolved = checks::unresolved(&loaded);
+    run_checks(&loaded, &mut problems);
     for finding in flows::findings(&loaded) {
         finding.report(Severity::Error, &mut problems);
     }
     flows::check_owners(&loaded, &mut problems);
-    if unmet.is_empty() && !problems.has_errors() {
+    if unresolved.is_empty() && !problems.has_errors() {
         emergency::check(&loaded, &mut problems);
     }
     let resources: Vec<Resource> = loaded.items.into_iter().map(|item| item.resource).collect();
-    checks::report_unmet(unmet.iter(), &resources, &mut problems);
+    checks::report_unresolved(unresolved.iter(), &resources, &mut problems);
     Checked {
         node: loaded.nodes.first().map(|(_, node, _)| node.clone()),
         resources,
@@ -141,7 +141,7 @@ pub struct ResourceSet {
     /// Warnings about likely mistakes.
     pub warnings: Vec<Problem>,
     /// References that the cluster has to meet.
-    external: Vec<checks::Unmet>,
+    external: Vec<checks::Unresolved>,
     /// Mistakes in the steps of flows. The stored flows decide whether they are errors.
     findings: Vec<flows::Finding>,
     /// The files, if there is any of either.
@@ -190,8 +190,11 @@ impl ResourceSet {
     /// The references that stay unresolved, given the cluster's resources for which `exists` is true.
     pub fn unresolved(&self, exists: impl Fn(Kind, &str) -> bool) -> Vec<Problem> {
         let mut problems = Problems::new(&self.sources);
-        let unmet = self.external.iter().filter(|it| !exists(it.kind, &it.name));
-        checks::report_unmet(unmet, &self.resources, &mut problems);
+        let unresolved = self
+            .external
+            .iter()
+            .filter(|unresolved| !exists(unresolved.kind, &unresolved.name));
+        checks::report_unresolved(unresolved, &self.resources, &mut problems);
         problems.finish()
     }
 
@@ -274,7 +277,7 @@ pub fn read_resources_within(
             Some("only resources can".to_owned()),
         );
     }
-    judge(&loaded, &mut problems);
+    run_checks(&loaded, &mut problems);
     let findings = flows::findings(&loaded);
     if problems.has_errors() {
         for finding in findings.iter().filter(|finding| finding.missing.is_none()) {
@@ -282,7 +285,7 @@ pub fn read_resources_within(
         }
         return Err(problems.finish());
     }
-    let external = checks::unmet(&loaded);
+    let external = checks::unresolved(&loaded);
     Ok(ResourceSet {
         omitted: Omitted::of(&loaded.items),
         sources: if external.is_empty() && findings.is_empty() {
@@ -312,7 +315,7 @@ pub fn read_node(source: &Source) -> Result<(NodeFile, Vec<Problem>), Vec<Proble
     let sources = std::slice::from_ref(source);
     let mut problems = Problems::new(sources);
     let loaded = load(sources, Notation::Toml, &Passwords::Ignore, &mut problems);
-    judge(&loaded, &mut problems);
+    run_checks(&loaded, &mut problems);
     if loaded.nodes.is_empty() {
         let hint = Some("a node file has [node] with an id".to_owned());
         problems.error(0, &(0..0), "this is no node file".to_owned(), hint);
@@ -381,7 +384,7 @@ pub fn fuzz(bytes: &[u8]) {
     }
 }
 
-fn judge(loaded: &Loaded, problems: &mut Problems<'_>) {
+fn run_checks(loaded: &Loaded, problems: &mut Problems<'_>) {
     checks::duplicates(loaded, problems);
     checks::resources(loaded, problems);
     routes::check(loaded, problems);

@@ -190,9 +190,11 @@ fn load_entry(
         return;
     }
     match entry.node.value {
-        Value::List(items) => items
-            .into_iter()
-            .for_each(|item| load_one(kind, item, sink, passwords, loaded)),
+        Value::List(items) => {
+            for item in items {
+                load_one(kind, item, sink, passwords, loaded);
+            }
+        }
         Value::Table(_) => {
             let message = format!("[{kind}] stands for one, and there may be many");
             sink.error(

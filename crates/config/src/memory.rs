@@ -15,7 +15,9 @@ pub(crate) fn of_json(text: &str) -> usize {
     while let Some(byte) = bytes.next() {
         match (byte, is_quoted) {
             (b'"', _) => is_quoted = !is_quoted,
-            (b'\\', true) => _ = bytes.next(),
+            (b'\\', true) => {
+                bytes.next();
+            }
             (b',' | b'[', false) => total += VALUE_BYTES,
             (b'{', false) => total += TABLE_BYTES,
             _ => {}

@@ -1,4 +1,4 @@
-//! The node file: what one process needs to know before it can ask the cluster anything.
+//! The node file: the settings that a process needs before it can reach the cluster.
 
 use crate::recording::RecordingSection;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -72,7 +72,7 @@ pub struct SipSection {
     pub advertise: Option<Host>,
     /// The host for Via and Contact over TLS; absent: `advertise`.
     pub tls_name: Option<Host>,
-    /// Peers in these networks are told the bound addresses.
+    /// Peers in these networks get the bound addresses.
     pub local_networks: Vec<IpNet>,
     /// Digest realm and the domain of our URIs.
     pub domain: String,
@@ -118,15 +118,14 @@ pub struct TlsSection {
 
 impl Default for TlsSection {
     fn default() -> TlsSection {
-        let (certificate, key, client_ca, ca, acme, clients) = Default::default();
         TlsSection {
-            certificate,
-            key,
-            client_ca,
+            certificate: None,
+            key: None,
+            client_ca: None,
             require_client_certificate: true,
-            clients,
-            ca,
-            acme,
+            clients: Vec::new(),
+            ca: None,
+            acme: None,
         }
     }
 }
@@ -244,7 +243,7 @@ pub struct Home {
     pub interface: Option<String>,
     /// Or a program moves it.
     pub hook: Option<PathBuf>,
-    /// What peers are told in place of the address.
+    /// The addresses that are advertised in place of `address`.
     pub advertised: Advertised,
     /// The time limit of one run of that program.
     pub hook_timeout: Duration,
@@ -270,7 +269,7 @@ pub struct HomePort {
 /// `[records]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct RecordsSection {
-    /// After how many days files go; 0: never.
+    /// The retention of CDR files in days; 0: forever.
     pub keep_days: u32,
     /// The total size limit of the files; 0: none.
     pub max_gib: u32,
@@ -304,7 +303,7 @@ pub struct TraceSection {
     pub otlp: Option<String>,
     /// The disk limit for the messages of selected trunks.
     pub disk_mib: u32,
-    /// After how many days they go; 0: never.
+    /// Their retention in days; 0: forever.
     pub disk_days: u32,
     /// The memory limit for the audio of recent calls.
     pub sound_bytes: u32,
@@ -464,7 +463,6 @@ impl NodeFile {
             .unwrap_or_else(|| self.node.data_dir.join("prompts"))
     }
 
-    #[expect(clippy::too_many_lines)]
     pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
         v.table("node", |v| {
             v.needed("id", &mut self.node.id);
@@ -476,43 +474,7 @@ impl NodeFile {
             v.number("weight", &mut self.node.weight, 1..=1_000);
             v.number("threads", &mut self.node.threads, 0..=64);
         });
-        v.table("sip", |v| {
-            v.field("listen", &mut self.sip.listen);
-            v.field("advertise", &mut self.sip.advertise);
-            v.field("tls_name", &mut self.sip.tls_name);
-            v.field("local_networks", &mut self.sip.local_networks);
-            v.checked("domain", &mut self.sip.domain, rules::domain);
-            v.field("unknown_sources", &mut self.sip.unknown_sources);
-            v.field("dns", &mut self.sip.dns);
-            v.field("dscp", &mut self.sip.dscp);
-            v.maybe_table("tls", &mut self.sip.tls, TlsSection::default, |tls, v| {
-                v.field("certificate", &mut tls.certificate);
-                v.field("key", &mut tls.key);
-                v.field("client_ca", &mut tls.client_ca);
-                v.field(
-                    "require_client_certificate",
-                    &mut tls.require_client_certificate,
-                );
-                v.field("ca", &mut tls.ca);
-                v.tables(
-                    "client",
-                    &mut tls.clients,
-                    ClientSection::default,
-                    ClientSection::visit,
-                );
-                v.maybe_table("acme", &mut tls.acme, AcmeSection::new, AcmeSection::visit);
-            });
-            v.maybe_table(
-                "stir",
-                &mut self.sip.stir,
-                StirSection::default,
-                |stir, v| {
-                    v.needed("authorities", &mut stir.authorities);
-                    v.field("crl_authorities", &mut stir.crl_authorities);
-                    v.texts("hosts", &mut stir.hosts, rules::domain);
-                },
-            );
-        });
+        v.table("sip", |v| self.sip.visit(v));
         v.table("media", |v| {
             v.field("address", &mut self.media.address);
             v.field("advertise", &mut self.media.advertise);
@@ -582,6 +544,54 @@ impl NodeFile {
     }
 }
 
+impl SipSection {
+    fn visit<V: Visit>(&mut self, v: &mut V) {
+        v.field("listen", &mut self.listen);
+        v.field("advertise", &mut self.advertise);
+        v.field("tls_name", &mut self.tls_name);
+        v.field("local_networks", &mut self.local_networks);
+        v.checked("domain", &mut self.domain, rules::domain);
+        v.field("unknown_sources", &mut self.unknown_sources);
+        v.field("dns", &mut self.dns);
+        v.field("dscp", &mut self.dscp);
+        v.maybe_table("tls", &mut self.tls, TlsSection::default, TlsSection::visit);
+        v.maybe_table(
+            "stir",
+            &mut self.stir,
+            StirSection::default,
+            StirSection::visit,
+        );
+    }
+}
+
+impl TlsSection {
+    fn visit<V: Visit>(&mut self, v: &mut V) {
+        v.field("certificate", &mut self.certificate);
+        v.field("key", &mut self.key);
+        v.field("client_ca", &mut self.client_ca);
+        v.field(
+            "require_client_certificate",
+            &mut self.require_client_certificate,
+        );
+        v.field("ca", &mut self.ca);
+        v.tables(
+            "client",
+            &mut self.clients,
+            ClientSection::default,
+            ClientSection::visit,
+        );
+        v.maybe_table("acme", &mut self.acme, AcmeSection::new, AcmeSection::visit);
+    }
+}
+
+impl StirSection {
+    fn visit<V: Visit>(&mut self, v: &mut V) {
+        v.needed("authorities", &mut self.authorities);
+        v.field("crl_authorities", &mut self.crl_authorities);
+        v.texts("hosts", &mut self.hosts, rules::domain);
+    }
+}
+
 impl AcmeSection {
     fn new() -> AcmeSection {
         AcmeSection {
@@ -613,7 +623,7 @@ impl AcmeSection {
             } else {
                 "eab_key_file"
             };
-            v.complain(
+            v.report(
                 key,
                 crate::visit::Complaint::new(
                     "an external account needs both eab_id and eab_key_file",
@@ -630,7 +640,7 @@ impl ClientSection {
         v.needed("certificate", &mut self.certificate);
         v.needed("key", &mut self.key);
         if ["auto", "node", "none"].contains(&self.name.as_str()) {
-            v.complain(
+            v.report(
                 "name",
                 crate::visit::Complaint::new(
                     "this word has a meaning in tls.client_certificate",

@@ -41,16 +41,14 @@ impl Field for E164 {
 }
 
 /// Reports the keys of a number that contradict each other.
-pub(crate) fn complain(number: &Number, v: &mut impl Visit) {
+pub(crate) fn validate(number: &Number, v: &mut impl Visit) {
     // A wrong `e164` has been reported already.
-    if let Some(last) = number
-        .last
-        .as_ref()
-        .filter(|_| number.e164.starts_with('+'))
+    if let Some(last) = &number.last
+        && number.e164.starts_with('+')
         && (last.len() != number.e164.len() || *last < number.e164)
     {
         let message = format!("a block that begins at {} can't end at {last}", number.e164);
-        v.complain(
+        v.report(
             "last",
             Complaint::new(
                 message,
@@ -60,7 +58,7 @@ pub(crate) fn complain(number: &Number, v: &mut impl Visit) {
     }
     for (key, targets) in [("delivery", &number.delivery), ("forward", &number.forward)] {
         if number.trunk.is_none() && !targets.is_empty() {
-            v.complain(
+            v.report(
                 key,
                 Complaint::new("a number without a trunk gets no calls", "add `trunk`"),
             );
@@ -96,7 +94,7 @@ impl Textual for Note {
 pub(crate) fn note(text: &str) -> Option<Complaint> {
     if text
         .chars()
-        .any(|it| it.is_control() && !matches!(it, '\n' | '\r' | '\t'))
+        .any(|c| c.is_control() && !matches!(c, '\n' | '\r' | '\t'))
     {
         return Some(Complaint::new(
             "a control character in text",

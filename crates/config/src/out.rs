@@ -129,9 +129,11 @@ pub(crate) fn to_toml(header: &str, shown: Shown, entries: &[(String, Out)], tex
         let header = format!("{header}.{}", quoted_key(key));
         match value {
             Out::Table(entries) => to_toml(&header, below, entries, text),
-            Out::Tables(tables) => tables
-                .iter()
-                .for_each(|it| to_toml(&header, Shown::Repeated, it, text)),
+            Out::Tables(tables) => {
+                for table in tables {
+                    to_toml(&header, Shown::Repeated, table, text);
+                }
+            }
             _ => {}
         }
     }
@@ -141,9 +143,9 @@ pub(crate) fn to_toml(header: &str, shown: Shown, entries: &[(String, Out)], tex
 pub(crate) fn inline(value: &Out, text: &mut String) {
     match value {
         Out::Absent => {}
-        Out::Text(it) => quote(it, text),
-        Out::Integer(it) => text.push_str(&it.to_string()),
-        Out::Truth(it) => text.push_str(if *it { "true" } else { "false" }),
+        Out::Text(string) => quote(string, text),
+        Out::Integer(number) => text.push_str(&number.to_string()),
+        Out::Truth(truth) => text.push_str(if *truth { "true" } else { "false" }),
         Out::List(items) => {
             text.push('[');
             for (place, item) in items.iter().enumerate() {
@@ -186,9 +188,9 @@ fn quoted_key(key: &str) -> String {
     text
 }
 
-fn quote(it: &str, text: &mut String) {
+fn quote(string: &str, text: &mut String) {
     text.push('"');
-    for c in it.chars() {
+    for c in string.chars() {
         match c {
             '"' => text.push_str("\\\""),
             '\\' => text.push_str("\\\\"),

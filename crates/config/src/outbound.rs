@@ -8,15 +8,15 @@ use crate::field::clip;
 use crate::visit::{Complaint, Visit};
 
 impl Consistent for Outbound {
-    fn complain(&self, v: &mut impl Visit) {
+    fn validate(&self, v: &mut impl Visit) {
         match (&self.tgrp, &self.trunk_context) {
             (Some(_), None) => {
-                v.complain(
+                v.report(
                     "tgrp",
                     Complaint::new("`tgrp` needs `trunk_context`", "the carrier's domain"),
                 );
             }
-            (None, Some(_)) => v.complain(
+            (None, Some(_)) => v.report(
                 "trunk_context",
                 Complaint::new("`trunk_context` needs `tgrp`", ""),
             ),
@@ -70,19 +70,26 @@ fn fits<'a>(
     has_account: bool,
     v: &mut impl Visit,
 ) {
-    let is_secure = |it: &SipTarget| it.transport() == Transport::Tls;
-    if outbound.proxy.as_ref().is_some_and(|it| !is_secure(it))
-        && let Some(target) = targets.find(|it| is_secure(it))
+    let is_secure = |target: &SipTarget| target.transport() == Transport::Tls;
+    if outbound
+        .proxy
+        .as_ref()
+        .is_some_and(|proxy| !is_secure(proxy))
+        && let Some(target) = targets.find(|target| is_secure(target))
     {
         let message = format!("`{target}` needs TLS, and the proxy is reached without it");
-        v.complain(
+        v.report(
             "outbound",
             Complaint::new(message, "add ;transport=tls to `proxy`"),
         );
     }
     let users = [&outbound.from_user, &outbound.pai_user, &outbound.ppi_user];
-    if !has_account && users.iter().any(|it| it.as_deref() == Some("{account}")) {
-        v.complain(
+    if !has_account
+        && users
+            .iter()
+            .any(|user| user.as_deref() == Some("{account}"))
+    {
+        v.report(
             "outbound",
             Complaint::new(
                 "`{account}` has no value",

@@ -58,7 +58,7 @@ fn visit_delay<V: Visit>(v: &mut V, key: &'static str, delay: &mut Duration) {
     v.field(key, delay);
     if !DELAYS.contains(delay) {
         let message = format!("`{key}` must be from 10ms to 1h");
-        v.complain(
+        v.report(
             key,
             Complaint::new(message, "leave it out to get the default"),
         );

@@ -6,9 +6,9 @@ use crate::consistent::Consistent;
 use crate::visit::{Complaint, Visit};
 
 impl Consistent for Box<Portability> {
-    fn complain(&self, v: &mut impl Visit) {
+    fn validate(&self, v: &mut impl Visit) {
         if !self.servers.is_empty() && self.enum_domain.is_some() {
-            v.complain(
+            v.report(
                 "enum_domain",
                 Complaint::new("both `servers` and `enum_domain` are set", "remove one"),
             );
@@ -21,7 +21,7 @@ impl Consistent for Box<Portability> {
                 "cache",
                 "on_failure",
             ] {
-                v.complain(
+                v.report(
                     key,
                     Complaint::new(
                         "there is no service to ask",
@@ -31,13 +31,13 @@ impl Consistent for Box<Portability> {
             }
         }
         if self.timeout.is_zero() || self.timeout > Portability::TIMEOUT_MAX {
-            v.complain(
+            v.report(
                 "timeout",
                 Complaint::new("the timeout is out of range", "1ms to 2s"),
             );
         }
-        if let Some(prefix) = self.prefixes.iter().find(|it| !it.starts_with('+')) {
-            v.complain(
+        if let Some(prefix) = self.prefixes.iter().find(|prefix| !prefix.starts_with('+')) {
+            v.report(
                 "prefixes",
                 Complaint::new(format!("`{prefix}` has no plus"), "such as +1"),
             );

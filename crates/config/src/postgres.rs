@@ -93,9 +93,9 @@ impl Connection {
             None => keyword_parameters(text)?,
         };
         parameters.retain(|key, value| key != "password" && !value.is_empty());
-        parameters
-            .iter()
-            .try_for_each(|(key, value)| check(key, value))?;
+        for (key, value) in &parameters {
+            check(key, value)?;
+        }
         let servers = take_servers(&mut parameters)?;
         let (ssl_mode, files) = take_tls(&mut parameters)?;
         Ok(Connection {
@@ -155,15 +155,18 @@ fn keyword_parameters(text: &str) -> Result<Parameters, Complaint> {
     // The message shows no part of the text, which could be the rest of a password with a space.
     let hint = "write key=value, and a value with spaces in single quotes";
     let malformed = || Complaint::new("the connection string is malformed", hint);
-    let (mut parameters, mut rest) = (Parameters::new(), text.trim_start());
+    let mut parameters = Parameters::new();
+    let mut rest = text.trim_start();
     while !rest.is_empty() {
         let (key, after) = rest.split_once('=').ok_or_else(malformed)?;
-        let (key, after) = (key.trim_end(), after.trim_start());
+        let key = key.trim_end();
+        let after = after.trim_start();
         if key.is_empty() || key.contains(char::is_whitespace) {
             return Err(malformed());
         }
         let quoted = after.strip_prefix('\'');
-        let (mut value, mut letters) = (String::new(), quoted.unwrap_or(after).chars());
+        let mut value = String::new();
+        let mut letters = quoted.unwrap_or(after).chars();
         loop {
             match (letters.next(), quoted) {
                 (None, Some(_)) => return Err(malformed()),
@@ -186,7 +189,8 @@ fn url_parameters(text: &str) -> Result<Parameters, Complaint> {
     let (before, query) = text.split_once('?').unwrap_or((text, ""));
     let (authority, dbname) = before.split_once('/').unwrap_or((before, ""));
     let (login, servers) = authority.rsplit_once('@').unwrap_or(("", authority));
-    let (mut hosts, mut ports) = (Vec::new(), Vec::new());
+    let mut hosts = Vec::new();
+    let mut ports = Vec::new();
     for server in servers.split(',') {
         let (host, port) = match server.strip_prefix('[') {
             Some(ipv6) => ipv6.split_once(']').ok_or_else(malformed)?,
@@ -200,7 +204,8 @@ fn url_parameters(text: &str) -> Result<Parameters, Complaint> {
         ports.push(port);
     }
     let user = login.split(':').next().unwrap_or_default();
-    let (hosts, ports) = (hosts.join(","), ports.join(","));
+    let hosts = hosts.join(",");
+    let ports = ports.join(",");
     let mut pairs = vec![
         ("user", user),
         ("host", &hosts),
@@ -259,18 +264,18 @@ fn take_servers(parameters: &mut Parameters) -> Result<Vec<Server>, Complaint> {
             list.get(at)
                 .or(list.first())
                 .copied()
-                .filter(|it| !it.is_empty())
+                .filter(|entry| !entry.is_empty())
         });
         let host = host
             .or(address)
             .ok_or_else(|| Complaint::new("the connection names no host", EXAMPLE))?;
-        let address = address.map(|it| {
-            it.parse()
-                .map_err(|_| no(it, "`hostaddr`", "an IP address"))
+        let address = address.map(|text| {
+            text.parse()
+                .map_err(|_| no(text, "`hostaddr`", "an IP address"))
         });
-        let port = port.map_or(Ok(PORT), |it| {
-            it.parse()
-                .map_err(|_| no(it, "`port`", "a number up to 65535"))
+        let port = port.map_or(Ok(PORT), |text| {
+            text.parse()
+                .map_err(|_| no(text, "`port`", "a number up to 65535"))
         });
         Ok(Server {
             host: host.to_owned(),
@@ -294,7 +299,7 @@ fn take_tls(parameters: &mut Parameters) -> Result<(SslMode, SinkTls), Complaint
         None if is_system => SslMode::VerifyFull,
         _ => SslMode::Prefer,
     };
-    let is = |key: &str, value: &str| parameters.get(key).is_some_and(|it| it == value);
+    let is = |key: &str, value: &str| parameters.get(key).is_some_and(|given| given == value);
     let conflicts = [
         (
             is_system && mode < SslMode::VerifyFull,
@@ -320,17 +325,17 @@ fn take_tls(parameters: &mut Parameters) -> Result<(SslMode, SinkTls), Complaint
         .into_iter()
         .flatten()
         .find_map(|path| rules::node_file(path));
-    relative.map_or(
-        Ok((
-            mode,
-            SinkTls {
-                ca,
-                certificate,
-                key,
-            },
-        )),
-        Err,
-    )
+    if let Some(complaint) = relative {
+        return Err(complaint);
+    }
+    Ok((
+        mode,
+        SinkTls {
+            ca,
+            certificate,
+            key,
+        },
+    ))
 }
 
 const PORT: u16 = 5432;
@@ -387,7 +392,7 @@ mod tests {
         let servers = Connection::parse(text).expect("it is valid").servers;
         servers
             .iter()
-            .map(|it| format!("{} {}", it.host, it.port))
+            .map(|given| format!("{} {}", given.host, given.port))
             .collect()
     }
 
@@ -438,7 +443,7 @@ mod tests {
             let has_warning = checked
                 .problems
                 .iter()
-                .any(|it| it.to_string().contains("verify-full"));
+                .any(|given| given.to_string().contains("verify-full"));
             assert_eq!(
                 (has_warning, checked.has_errors()),
                 (warns, false),
@@ -466,7 +471,8 @@ mod tests {
 
     #[test]
     fn the_default_mode_is_prefer_and_with_the_cas_of_the_system_verify_full() {
-        let mode = |text: &str| Connection::parse(text).map(|it| (it.ssl_mode, it.files.ca));
+        let mode =
+            |text: &str| Connection::parse(text).map(|given| (given.ssl_mode, given.files.ca));
         assert_eq!(mode("host=h"), Ok((SslMode::Prefer, None)));
         assert_eq!(
             mode("host=h sslrootcert=system"),

@@ -73,9 +73,12 @@ pub(crate) fn wire_json(resources: &[Resource], omitted: &Omitted) -> String {
             None => kinds.push((resource.kind(), text)),
         }
     }
-    let members = kinds.into_iter().map(|(kind, all)| match kind.is_single() {
-        true => format!("\"{kind}\":{all}"),
-        false => format!("\"{kind}\":[{all}]"),
+    let members = kinds.into_iter().map(|(kind, all)| {
+        if kind.is_single() {
+            format!("\"{kind}\":{all}")
+        } else {
+            format!("\"{kind}\":[{all}]")
+        }
     });
     format!("{{{}}}", members.collect::<Vec<_>>().join(","))
 }
@@ -93,10 +96,12 @@ pub struct Difference {
 
 /// The differences between `old` and `new`. A new password appears as a change, never as its value.
 pub fn diff(old: Option<&Resource>, new: &Resource) -> Vec<Difference> {
-    let (mut old, mut new) = (old.cloned(), new.clone());
+    let mut old = old.cloned();
+    let mut new = new.clone();
     let old_rates = old.as_mut().map(rates::take_rates).unwrap_or_default();
     let rates = rates::diff(&old_rates, &rates::take_rates(&mut new));
-    let (old, new) = (old.as_ref(), &new);
+    let old = old.as_ref();
+    let new = &new;
     let base = match old {
         Some(old) => whole(old, false),
         None => Out::Table(Vec::new()),
@@ -115,9 +120,10 @@ pub fn diff(old: Option<&Resource>, new: &Resource) -> Vec<Difference> {
     found
 }
 
-/// The keys under which another password stands than before; one that is kept is none.
+/// The keys whose password has changed. `password_stored = true` is no change.
 fn new_passwords(old: &Resource, new: &Resource) -> Vec<&'static str> {
-    let (old, new) = (passwords(old), passwords(new));
+    let old = passwords(old);
+    let new = passwords(new);
     let pairs = old
         .into_iter()
         .zip(new)
@@ -165,7 +171,8 @@ fn compare(path: &str, old: &Out, new: &Out, found: &mut Vec<Difference>) {
             .filter(|key| !after.iter().any(|(known, _)| known == *key)),
     );
     for key in keys {
-        let (was, is) = (value(before, key), value(after, key));
+        let was = value(before, key);
+        let is = value(after, key);
         if was == is {
             continue;
         }

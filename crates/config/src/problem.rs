@@ -57,7 +57,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// The problems of a set of files, in the making.
+/// Collects the problems of a set of files.
 pub(crate) struct Problems<'a> {
     sources: &'a [Source],
     found: Vec<(usize, usize, Problem)>,
@@ -126,7 +126,7 @@ impl<'a> Problems<'a> {
             && self
                 .found
                 .iter()
-                .filter(|(_, _, it)| it.severity == severity)
+                .filter(|(_, _, problem)| problem.severity == severity)
                 .count()
                 >= PROBLEMS_MAX
     }

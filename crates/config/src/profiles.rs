@@ -92,7 +92,7 @@ pub(crate) fn print_cleared(resource: &Resource, entries: &mut [(String, Out)]) 
         return;
     };
     if trunk.timers.progress.is_none()
-        && profile(&trunk.profile).is_some_and(|it| it.timers.progress.is_some())
+        && profile(&trunk.profile).is_some_and(|profile| profile.timers.progress.is_some())
         && let Some((_, Out::Table(timers))) = entries.iter_mut().find(|(key, _)| key == "timers")
         && let Some((_, progress)) = timers.iter_mut().find(|(key, _)| key == "progress")
     {

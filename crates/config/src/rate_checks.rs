@@ -23,15 +23,16 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
         if problems.is_full(Severity::Error) {
             return;
         }
-        let (prefix, span) = (rate.prefix.as_str(), row.span_at(&["prefix"], None));
+        let prefix = rate.prefix.as_str();
+        let span = row.span_at(&["prefix"], None);
         let origins = rate
             .origins
             .iter()
             .map(String::as_str)
             .chain(rate.origins.is_empty().then_some(""));
-        let firsts = origins.map(|it| {
+        let firsts = origins.map(|origin| {
             *seen
-                .entry((prefix, rate.incoming, rate.effective_from, it))
+                .entry((prefix, rate.incoming, rate.effective_from, origin))
                 .or_insert(at)
         });
         if let Some(first) = firsts
@@ -61,7 +62,13 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
         }
         // A misspelt price is reported as an unknown key.
         let is_price = |key: &str| key == "setup" || key.starts_with("per") || key == "price";
-        let has_price = matches!(&row.value, Value::Table(keys) if keys.entries.iter().any(|it| is_price(&it.key) && keys.get(&it.key).is_some()));
+        let has_price = match &row.value {
+            Value::Table(keys) => keys
+                .entries
+                .iter()
+                .any(|entry| is_price(&entry.key) && keys.get(&entry.key).is_some()),
+            _ => false,
+        };
         if let Some((message, hint)) = mistake(rate, has_price) {
             problems.error(
                 item.file,
@@ -73,7 +80,9 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
         let unmatched = std::iter::once(prefix)
             .chain(rate.origins.iter().map(String::as_str))
             .find_map(unmatched);
-        if let Some((message, hint)) = unmatched.filter(|_| !problems.is_full(Severity::Warning)) {
+        if let Some((message, hint)) = unmatched
+            && !problems.is_full(Severity::Warning)
+        {
             problems.warning(item.file, &span, message, Some(hint));
         }
     }
@@ -110,7 +119,7 @@ fn unmatched(prefix: &str) -> Option<(String, String)> {
     let international = digits
         .strip_prefix("00")
         .or(digits.strip_prefix("011"))
-        .filter(|it| !it.is_empty());
+        .filter(|rest| !rest.is_empty());
     let hint = match international {
         Some(rest) => format!("write +{rest}"),
         None if digits.starts_with('0') => {

@@ -67,7 +67,8 @@ pub(crate) fn take_rates(resource: &mut Resource) -> Rates {
 pub(crate) fn diff(old: &Rates, new: &Rates) -> Vec<Difference> {
     let removed = old.counted().filter(|rate| new.same(rate).is_none());
     let changed = new.counted().chain(removed).filter_map(|rate| {
-        let (old, new) = (old.same(rate), new.same(rate));
+        let old = old.same(rate);
+        let new = new.same(rate);
         (old != new).then(|| Difference {
             key: key(rate),
             old: old.map(prices),

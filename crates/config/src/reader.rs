@@ -89,15 +89,16 @@ impl<'t> Reader<'t, '_, '_, '_> {
             return;
         };
         let path = self.join(key);
-        let above = (
-            std::mem::replace(&mut self.table, table),
-            std::mem::replace(&mut self.span, node.span.clone()),
-            std::mem::replace(&mut self.path, path),
-            std::mem::take(&mut self.known),
-        );
+        let outer_table = std::mem::replace(&mut self.table, table);
+        let outer_span = std::mem::replace(&mut self.span, node.span.clone());
+        let outer_path = std::mem::replace(&mut self.path, path);
+        let outer_known = std::mem::take(&mut self.known);
         visit(self);
         self.report_unknown();
-        (self.table, self.span, self.path, self.known) = above;
+        self.table = outer_table;
+        self.span = outer_span;
+        self.path = outer_path;
+        self.known = outer_known;
     }
 
     fn join(&self, key: &str) -> String {
@@ -120,7 +121,11 @@ impl<'t> Reader<'t, '_, '_, '_> {
     }
 
     /// A password in one of its forms; `None` where none is written, or what is written is wrong.
-    fn hidden(&mut self, forms: &'static [&'static str; 4], is_needed: bool) -> Option<Secret> {
+    fn read_secret(
+        &mut self,
+        forms: &'static [&'static str; 4],
+        is_needed: bool,
+    ) -> Option<Secret> {
         let [clear, env, file, stored] = forms;
         let written: Vec<(&str, &Entry)> = forms
             .iter()
@@ -151,17 +156,22 @@ impl<'t> Reader<'t, '_, '_, '_> {
             }
             return Some(Secret::Keep);
         }
-        let text = self.ruled(&entry.node, crate::rules::something)?;
+        let text = self.read_checked(&entry.node, crate::rules::something)?;
         let read = match *form {
             _ if form == clear => Ok(Secret::given(text)),
             _ if form == env => self.passwords.read_env(form, &text),
             _ => self.passwords.read_file(form, &text),
         };
-        read.map_err(|complaint| self.sink.error(&entry.node.span, complaint))
-            .ok()
+        match read {
+            Ok(secret) => Some(secret),
+            Err(complaint) => {
+                self.sink.error(&entry.node.span, complaint);
+                None
+            }
+        }
     }
 
-    fn ruled(&mut self, node: &Node, rule: Rule) -> Option<String> {
+    fn read_checked(&mut self, node: &Node, rule: Rule) -> Option<String> {
         let text = String::read(node, self.sink)?;
         match rule(&text) {
             None => Some(text),
@@ -195,7 +205,7 @@ impl Visit for Reader<'_, '_, '_, '_> {
 
     fn text(&mut self, key: &'static str, value: &mut Option<String>, rule: Rule) {
         if let Some(entry) = self.entry(key)
-            && let Some(read) = self.ruled(&entry.node, rule)
+            && let Some(read) = self.read_checked(&entry.node, rule)
         {
             *value = Some(read);
         }
@@ -208,7 +218,10 @@ impl Visit for Reader<'_, '_, '_, '_> {
                 .wrong_type(&entry.node, "a list", "in square brackets");
             return;
         };
-        let read: Vec<Option<String>> = items.iter().map(|item| self.ruled(item, rule)).collect();
+        let read: Vec<Option<String>> = items
+            .iter()
+            .map(|item| self.read_checked(item, rule))
+            .collect();
         if let Some(read) = read.into_iter().collect() {
             *value = read;
         }
@@ -248,7 +261,7 @@ impl Visit for Reader<'_, '_, '_, '_> {
     fn checked(&mut self, key: &'static str, value: &mut String, rule: Rule) {
         match self.entry(key) {
             Some(entry) => {
-                if let Some(read) = self.ruled(&entry.node, rule) {
+                if let Some(read) = self.read_checked(&entry.node, rule) {
                     *value = read;
                 }
             }
@@ -301,13 +314,13 @@ impl Visit for Reader<'_, '_, '_, '_> {
     }
 
     fn password(&mut self, password: &mut Secret) {
-        if let Some(read) = self.hidden(&PASSWORD, true) {
+        if let Some(read) = self.read_secret(&PASSWORD, true) {
             *password = read;
         }
     }
 
     fn secret(&mut self, keys: &'static [&'static str; 4], secret: &mut Option<Secret>) {
-        if let Some(read) = self.hidden(keys, false) {
+        if let Some(read) = self.read_secret(keys, false) {
             *secret = Some(read);
         }
     }
@@ -335,7 +348,7 @@ impl Visit for Reader<'_, '_, '_, '_> {
         }
     }
 
-    fn complain(&mut self, key: &'static str, complaint: Complaint) {
+    fn report(&mut self, key: &'static str, complaint: Complaint) {
         // Only a value that is written here can be wrong here; a profile's are checked with the profile.
         if let Some(entry) = self.table.get(key) {
             self.sink.error(&entry.node.span, complaint);

@@ -46,7 +46,7 @@ impl RecordingSection {
         v.number("keep_days", &mut self.keep_days, 0..=36_500);
         v.texts("playback", &mut self.playback, rules::something);
         if self.directory.is_some() == self.s3.is_some() {
-            v.complain(
+            v.report(
                 "directory",
                 Complaint::new(
                     "recordings go to either `directory` or `s3`",
@@ -54,7 +54,7 @@ impl RecordingSection {
                 ),
             );
         } else if self.s3.is_some() && self.s3_key_file.is_some() == self.s3_role {
-            v.complain(
+            v.report(
                 "s3",
                 Complaint::new(
                     "`s3` needs `s3_key_file` or `s3_role = true`",

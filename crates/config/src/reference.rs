@@ -118,7 +118,7 @@ impl Visit for Lister {
     }
 
     fn checked(&mut self, key: &'static str, value: &mut String, _rule: Rule) {
-        let default = Some(value.write()).filter(|_| !value.is_empty());
+        let default = (!value.is_empty()).then(|| value.write());
         self.add(key, "text".to_owned(), default);
     }
 
@@ -165,7 +165,7 @@ impl Visit for Lister {
         self.add(key, "list of steps".to_owned(), Some(Out::List(Vec::new())));
     }
 
-    fn complain(&mut self, _key: &'static str, _complaint: Complaint) {}
+    fn report(&mut self, _key: &'static str, _complaint: Complaint) {}
 }
 
 /// A key that a file may have.

@@ -1,4 +1,4 @@
-//! Routes and prices of carriers that leave in doubt where a call goes. The cluster refuses the same; here it has its place.
+//! Checks for ambiguous routes and carrier prices. The cluster refuses them too; this check reports their location.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
             continue;
         };
         named(item, route, &gateways, problems);
-        for (at, prefix) in route.beginnings().enumerate() {
+        for (at, prefix) in route.table_prefixes().enumerate() {
             let Some(first) = owners.insert((route.scope(), prefix), item) else {
                 continue;
             };
@@ -114,7 +114,7 @@ fn named(
 fn currencies(loaded: &Loaded, problems: &mut Problems<'_>) {
     let currency = |tariff: &Name| {
         loaded.items.iter().find_map(|item| match &item.resource {
-            Resource::Tariff(it) if it.name == *tariff => Some(it.currency.as_str()),
+            Resource::Tariff(found) if found.name == *tariff => Some(found.currency.as_str()),
             _ => None,
         })
     };

@@ -35,13 +35,13 @@ fn complaint(text: &str, what: &str, error: ScheduleError) -> Complaint {
 }
 
 impl Consistent for Schedule {
-    fn complain(&self, v: &mut impl Visit) {
+    fn validate(&self, v: &mut impl Visit) {
         for (key, count) in [
             ("hours", self.hours.len()),
             ("holidays", self.holidays.len()),
         ] {
             if count > ENTRIES_MAX {
-                v.complain(
+                v.report(
                     key,
                     Complaint::new(format!("more than {ENTRIES_MAX} entries"), "use ranges"),
                 );
@@ -51,15 +51,15 @@ impl Consistent for Schedule {
 }
 
 impl Consistent for Quality {
-    fn complain(&self, v: &mut impl Visit) {
+    fn validate(&self, v: &mut impl Visit) {
         if self.retry_after < Duration::from_secs(1) {
-            v.complain(
+            v.report(
                 "retry_after",
                 Complaint::new("a demotion must last at least 1s", "such as 5m"),
             );
         }
-        if self.pdd_max.is_some_and(|it| it.is_zero()) {
-            v.complain(
+        if self.pdd_max.is_some_and(|pdd_max| pdd_max.is_zero()) {
+            v.report(
                 "pdd_max",
                 Complaint::new("every call has a PDD above 0s", "leave it out for no limit"),
             );

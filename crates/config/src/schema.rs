@@ -3,55 +3,54 @@
 use trunk::{Account, Gateway, Rate, Resource, Secret, Settings, Tariff};
 
 use crate::declared::{Keys, walk};
-use crate::sink::sink;
 use crate::visit::{Complaint, Visit};
 
 /// Walks any resource.
 pub(crate) fn resource<V: Visit>(resource: &mut Resource, v: &mut V) {
     match resource {
-        Resource::Region(it) => walk::<Keys, _, _>(it, v),
-        Resource::Tenant(it) => walk::<Keys, _, _>(it, v),
-        Resource::Gateway(it) => gateway(it, v),
-        Resource::Trunk(it) => {
-            walk::<Keys, _, _>(&mut **it, v);
-            settings(&mut it.settings, v);
-            accounts(&mut it.accounts, false, v);
-            crate::outbound::of_trunk(it, v);
-            crate::consistent::contact_name(&it.settings.tls, v);
+        Resource::Region(region) => walk::<Keys, _, _>(region, v),
+        Resource::Tenant(tenant) => walk::<Keys, _, _>(tenant, v),
+        Resource::Gateway(gateway) => visit_gateway(gateway, v),
+        Resource::Trunk(trunk) => {
+            walk::<Keys, _, _>(&mut **trunk, v);
+            settings(&mut trunk.settings, v);
+            accounts(&mut trunk.accounts, false, v);
+            crate::outbound::of_trunk(trunk, v);
+            crate::consistent::contact_name(&trunk.settings.tls, v);
         }
-        Resource::Number(it) => walk::<Keys, _, _>(it, v),
-        Resource::Flow(it) => walk::<Keys, _, _>(it, v),
-        Resource::Tariff(it) => tariff(it, v),
-        Resource::Emergency(it) => walk::<Keys, _, _>(it, v),
-        Resource::Cnam(it) => walk::<Keys, _, _>(it, v),
-        Resource::Stir(it) => walk::<Keys, _, _>(it, v),
-        Resource::Sink(it) => sink(it, v),
-        Resource::Route(it) => walk::<Keys, _, _>(it, v),
-        Resource::Schedule(it) => walk::<Keys, _, _>(&mut **it, v),
+        Resource::Number(number) => walk::<Keys, _, _>(number, v),
+        Resource::Flow(flow) => walk::<Keys, _, _>(flow, v),
+        Resource::Tariff(tariff) => visit_tariff(tariff, v),
+        Resource::Emergency(emergency) => walk::<Keys, _, _>(emergency, v),
+        Resource::Cnam(cnam) => walk::<Keys, _, _>(cnam, v),
+        Resource::Stir(stir) => walk::<Keys, _, _>(stir, v),
+        Resource::Sink(sink) => crate::sink::visit(sink, v),
+        Resource::Route(route) => walk::<Keys, _, _>(route, v),
+        Resource::Schedule(schedule) => walk::<Keys, _, _>(&mut **schedule, v),
     }
 }
 
 /// Walks the tables of a trunk or profile.
-pub(crate) fn settings<V: Visit>(it: &mut Settings, v: &mut V) {
-    walk::<Keys, _, _>(it, v);
+pub(crate) fn settings<V: Visit>(settings: &mut Settings, v: &mut V) {
+    walk::<Keys, _, _>(settings, v);
 }
 
-pub(crate) fn rate<V: Visit>(it: &mut Rate, v: &mut V) {
-    walk::<Keys, _, _>(it, v);
+pub(crate) fn rate<V: Visit>(rate: &mut Rate, v: &mut V) {
+    walk::<Keys, _, _>(rate, v);
     v.sparse_after("setup");
 }
 
-fn gateway<V: Visit>(it: &mut Gateway, v: &mut V) {
-    walk::<Keys, _, _>(it, v);
-    v.field("networks", &mut it.settings.access.networks);
-    v.field("concurrent", &mut it.settings.limits.concurrent);
-    walk::<Keys<true>, _, _>(&mut it.settings, v);
-    v.table("quality", |v| walk::<Keys, _, _>(&mut it.quality, v));
-    accounts(&mut it.accounts, true, v);
-    crate::outbound::of_gateway(it, v);
-    crate::consistent::contact_name(&it.settings.tls, v);
-    if it.register && it.accounts.is_empty() {
-        v.complain(
+fn visit_gateway<V: Visit>(gateway: &mut Gateway, v: &mut V) {
+    walk::<Keys, _, _>(gateway, v);
+    v.field("networks", &mut gateway.settings.access.networks);
+    v.field("concurrent", &mut gateway.settings.limits.concurrent);
+    walk::<Keys<true>, _, _>(&mut gateway.settings, v);
+    v.table("quality", |v| walk::<Keys, _, _>(&mut gateway.quality, v));
+    accounts(&mut gateway.accounts, true, v);
+    crate::outbound::of_gateway(gateway, v);
+    crate::consistent::contact_name(&gateway.settings.tls, v);
+    if gateway.register && gateway.accounts.is_empty() {
+        v.report(
             "register",
             Complaint::new("nothing to register with", "add [[gateway.account]]"),
         );
@@ -76,7 +75,7 @@ fn accounts<V: Visit>(accounts: &mut Vec<Account>, of_gateway: bool, v: &mut V) 
         }
     });
     if accounts.len() > 2 {
-        v.complain(
+        v.report(
             "account",
             Complaint::new(
                 "more than two accounts",
@@ -86,11 +85,11 @@ fn accounts<V: Visit>(accounts: &mut Vec<Account>, of_gateway: bool, v: &mut V) 
     }
 }
 
-fn tariff<V: Visit>(it: &mut Tariff, v: &mut V) {
-    walk::<Keys, _, _>(it, v);
-    let mut rates: Vec<Rate> = it.rates.iter().cloned().collect();
+fn visit_tariff<V: Visit>(tariff: &mut Tariff, v: &mut V) {
+    walk::<Keys, _, _>(tariff, v);
+    let mut rates: Vec<Rate> = tariff.rates.iter().cloned().collect();
     v.tables("rates", &mut rates, Rate::default, rate);
-    if !it.rates.iter().eq(&rates) {
-        it.rates = rates.into();
+    if !tariff.rates.iter().eq(&rates) {
+        tariff.rates = rates.into();
     }
 }

@@ -55,13 +55,15 @@ impl<'a> Shape<'a> {
 
     fn put(&mut self, key: &'static str, mut schema: Value, takes: &str) {
         let means = meaning(self.meanings, &self.path, key).unwrap_or_default();
-        let says = [takes, means]
+        let description = [takes, means]
             .into_iter()
             .filter(|text| !text.is_empty())
             .collect::<Vec<_>>()
             .join(". ");
-        if let (Some(schema), false) = (schema.as_object_mut(), says.is_empty()) {
-            schema.insert("description".to_owned(), says.into());
+        if let Some(schema) = schema.as_object_mut()
+            && !description.is_empty()
+        {
+            schema.insert("description".to_owned(), description.into());
         }
         self.properties.insert(key.to_owned(), schema);
     }
@@ -160,7 +162,7 @@ impl Visit for Shape<'_> {
         );
     }
 
-    fn complain(&mut self, _key: &'static str, _complaint: Complaint) {}
+    fn report(&mut self, _key: &'static str, _complaint: Complaint) {}
 }
 
 #[cfg(test)]
@@ -206,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn every_resource_is_as_its_schema_says() {
+    fn every_resource_matches_its_schema() {
         for kind in Kind::ALL {
             fits(
                 &resource_schema(*kind),

@@ -35,17 +35,17 @@ struct Keys {
 }
 
 /// Walks the table.
-pub(crate) fn sink<V: Visit>(it: &mut trunk::Sink, v: &mut V) {
-    v.needed("name", &mut it.name);
-    v.field::<Start>("start", &mut it.start);
+pub(crate) fn visit<V: Visit>(sink: &mut trunk::Sink, v: &mut V) {
+    v.needed("name", &mut sink.name);
+    v.field::<Start>("start", &mut sink.start);
     let mut keys = Keys {
-        alerts: it.alerts,
-        ..Keys::of(&it.to)
+        alerts: sink.alerts,
+        ..Keys::of(&sink.to)
     };
     v.field("http", &mut keys.http);
     v.field("format", &mut keys.format);
     v.field("alerts", &mut keys.alerts);
-    it.alerts = keys.alerts.filter(|is| *is);
+    sink.alerts = keys.alerts.filter(|is| *is);
     v.field("postgres", &mut keys.postgres);
     v.field("table", &mut keys.table);
     v.field("kafka", &mut keys.kafka);
@@ -56,7 +56,7 @@ pub(crate) fn sink<V: Visit>(it: &mut trunk::Sink, v: &mut V) {
     v.field("files", &mut keys.files);
     v.secret(&PASSWORD, &mut keys.password);
     v.secret(&SECRET, &mut keys.secret);
-    let mut files = it.tls_files.take().unwrap_or_default();
+    let mut files = sink.tls_files.take().unwrap_or_default();
     v.text("ca", &mut files.ca, rules::node_file);
     v.text("certificate", &mut files.certificate, rules::node_file);
     v.text("key", &mut files.key, rules::node_file);
@@ -64,14 +64,14 @@ pub(crate) fn sink<V: Visit>(it: &mut trunk::Sink, v: &mut V) {
         .destination()
         .and_then(|to| check_tls_files(&to, &files).map(|()| to))
     {
-        Ok(to) => it.to = to,
-        Err((key, complaint)) => v.complain(key, complaint),
+        Ok(to) => sink.to = to,
+        Err((key, complaint)) => v.report(key, complaint),
     }
-    it.tls_files = Some(files).filter(|files| *files != SinkTls::default());
+    sink.tls_files = Some(files).filter(|files| *files != SinkTls::default());
 }
 
 /// Rejects TLS files that would have no effect.
-fn check_tls_files(to: &Destination, files: &SinkTls) -> Result<(), Wrong> {
+fn check_tls_files(to: &Destination, files: &SinkTls) -> Result<(), KeyError> {
     if files.key.is_some() && files.certificate.is_none() {
         return Err((
             "key",
@@ -138,7 +138,7 @@ impl Keys {
                 ..Keys::default()
             },
             Destination::Files { directory } => Keys {
-                files: Some(directory).filter(|it| !it.is_empty()),
+                files: Some(directory).filter(|directory| !directory.is_empty()),
                 ..Keys::default()
             },
             Destination::Kafka {
@@ -161,7 +161,7 @@ impl Keys {
     }
 
     /// Builds the destination, or returns the invalid key and the reason.
-    fn destination(self) -> Result<Destination, Wrong> {
+    fn destination(self) -> Result<Destination, KeyError> {
         let kinds = [
             ("http", self.http.is_some()),
             ("postgres", self.postgres.is_some()),
@@ -187,7 +187,7 @@ impl Keys {
             }
         }
         if let Some(url) = self.http {
-            wrong("http", rules::url(&url))?;
+            reject_if("http", rules::url(&url))?;
             let (url, password) = one_password(&url, self.password)?;
             let format = self.format.unwrap_or(BodyFormat::Lines);
             Ok(Destination::Http {
@@ -197,9 +197,9 @@ impl Keys {
                 secret: self.secret,
             })
         } else if let Some(connection) = self.postgres {
-            wrong("postgres", rules::connection(&connection))?;
+            reject_if("postgres", rules::connection(&connection))?;
             let table = self.table.unwrap_or_else(|| TABLE.to_owned());
-            wrong("table", rules::table(&table))?;
+            reject_if("table", rules::table(&table))?;
             let (connection, password) = one_password(&connection, self.password)?;
             Ok(Destination::Postgres {
                 connection,
@@ -210,13 +210,13 @@ impl Keys {
             self.topic()
         } else {
             let directory = self.files.unwrap_or_default();
-            wrong("files", rules::directory(&directory))?;
+            reject_if("files", rules::directory(&directory))?;
             Ok(Destination::Files { directory })
         }
     }
 
     /// A key that is written, and belongs to other kinds.
-    fn misplaced(&self, kind: &str) -> Option<Wrong> {
+    fn misplaced(&self, kind: &str) -> Option<KeyError> {
         let keys = [
             ("format", self.format.is_some(), "`http`"),
             ("secret", self.secret.is_some(), "`http`"),
@@ -252,16 +252,17 @@ impl Keys {
     }
 
     /// Builds a Kafka destination.
-    fn topic(self) -> Result<Destination, Wrong> {
-        let (brokers, tls) = (self.kafka.unwrap_or_default(), self.tls.unwrap_or(false));
+    fn topic(self) -> Result<Destination, KeyError> {
+        let brokers = self.kafka.unwrap_or_default();
+        let tls = self.tls.unwrap_or(false);
         let hint = "such as [\"kafka.example.net:9092\"]";
-        wrong(
+        reject_if(
             "kafka",
             brokers
                 .is_empty()
                 .then(|| Complaint::new("no broker is named", hint)),
         )?;
-        wrong(
+        reject_if(
             "kafka",
             brokers.iter().find_map(|broker| rules::broker(broker, tls)),
         )?;
@@ -272,9 +273,9 @@ impl Keys {
             )
         };
         let topic = self.topic.ok_or_else(no_topic)?;
-        wrong("topic", rules::topic(&topic))?;
+        reject_if("topic", rules::topic(&topic))?;
         match (&self.user, &self.password) {
-            (Some(user), _) if user.is_empty() => wrong("user", rules::something(user))?,
+            (Some(user), _) if user.is_empty() => reject_if("user", rules::something(user))?,
             (Some(_), None) => {
                 let hint = "add `password`, `password_env` or `password_file`";
                 return Err(("user", Complaint::new("the user has no password", hint)));
@@ -305,14 +306,17 @@ impl Keys {
 }
 
 /// A key, and what is wrong with it.
-type Wrong = (&'static str, Complaint);
+type KeyError = (&'static str, Complaint);
 
-fn wrong(key: &'static str, found: Option<Complaint>) -> Result<(), Wrong> {
+fn reject_if(key: &'static str, found: Option<Complaint>) -> Result<(), KeyError> {
     found.map_or(Ok(()), |complaint| Err((key, complaint)))
 }
 
 /// Separates the password from an address, because every reader of resources can see the address.
-fn one_password(address: &str, given: Option<Secret>) -> Result<(String, Option<Secret>), Wrong> {
+fn one_password(
+    address: &str,
+    given: Option<Secret>,
+) -> Result<(String, Option<Secret>), KeyError> {
     match (split_password(address), given) {
         ((address, Some(within)), None) => Ok((address, Some(Secret::given(within)))),
         ((address, None), given) => Ok((address, given)),
@@ -357,14 +361,20 @@ fn split_password(address: &str) -> (String, Option<String>) {
 /// The same in libpq's words: `key=value`, or `key='a value'` with backslashes before `'` and `\\`.
 fn split_words(address: &str) -> (String, Option<String>) {
     let mut rest = address;
-    let (mut kept, mut password) = (Vec::new(), None);
+    let mut kept = Vec::new();
+    let mut password = None;
     while let Some((key, after)) = rest.trim_start().split_once('=') {
         let after = after.trim_start();
-        let (mut value, mut escaped, quoted) = (String::new(), false, after.starts_with('\''));
+        let quoted = after.starts_with('\'');
+        let mut value = String::new();
+        let mut escaped = false;
         let mut end = after.len();
         for (at, letter) in after.char_indices().skip(usize::from(quoted)) {
             match letter {
-                _ if escaped => (value, escaped) = (value + letter.encode_utf8(&mut [0; 4]), false),
+                _ if escaped => {
+                    value.push(letter);
+                    escaped = false;
+                }
                 '\\' => escaped = true,
                 '\'' if quoted => {
                     end = at + 1;
@@ -391,15 +401,14 @@ fn split_words(address: &str) -> (String, Option<String>) {
     }
 }
 
-/// A text without its percent signs (RFC 3986 §2.1).
+/// Decodes percent-encoding (RFC 3986 §2.1).
 pub(crate) fn unescape(text: &str) -> String {
-    let (mut bytes, mut rest) = (Vec::with_capacity(text.len()), text.as_bytes());
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text.as_bytes();
     while let Some((first, after)) = rest.split_first() {
-        let digits = after
-            .get(..2)
-            .filter(|_| *first == b'%')
-            .and_then(|it| std::str::from_utf8(it).ok());
-        let byte = digits.and_then(|it| u8::from_str_radix(it, 16).ok());
+        let digits = if *first == b'%' { after.get(..2) } else { None };
+        let digits = digits.and_then(|digits| std::str::from_utf8(digits).ok());
+        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
         bytes.push(byte.unwrap_or(*first));
         rest = after
             .get(if byte.is_some() { 2 } else { 0 }..)
@@ -439,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_leaves_its_address() {
+    fn a_password_is_split_from_its_address() {
         let check = |address: &str, expected: &str, password: Option<&str>| {
             assert_eq!(
                 split_password(address),
@@ -466,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sink_is_one_thing_and_its_keys_are_those_of_that() {
+    fn a_sink_has_one_destination_and_only_its_keys() {
         let sink = |keys: &str| format!("[[sink]]\nname = \"s\"\n{keys}\n");
         says(&sink("files = \"/srv/records\""), &[]);
         says(
@@ -513,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_broker_of_kafka_would_refuse_is_refused_before() {
+    fn invalid_kafka_settings_are_refused() {
         let sink = |keys: &str| format!("[[sink]]\nname = \"s\"\n{keys}\n");
         let topic = "topic = \"calls\"";
         says(

@@ -134,7 +134,7 @@ mod tests {
     fn another_encoding_is_refused_at_its_first_character() {
         let latin: Vec<u8> = FILE
             .chars()
-            .map(|it| u8::try_from(u32::from(it)).unwrap())
+            .map(|c| u8::try_from(u32::from(c)).unwrap())
             .collect();
         let refused = text(&latin).unwrap_err().to_string();
         assert_eq!(
@@ -174,7 +174,7 @@ mod tests {
             let problems = check(&[source]).problems;
             let is_named = problems
                 .iter()
-                .any(|it| it.line == 2 && it.hint.as_deref() == Some(hint));
+                .any(|problem| problem.line == 2 && problem.hint.as_deref() == Some(hint));
             assert!(is_named, "{written:?}: {problems:?}");
         }
         // In a comment they do no harm, and a mistake beside them is another's.

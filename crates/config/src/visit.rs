@@ -88,5 +88,5 @@ pub(crate) trait Visit: Sized {
     fn steps(&mut self, key: &'static str, steps: &mut Vec<trunk::FlowValue>);
 
     /// Anything that is wrong with the table as a whole.
-    fn complain(&mut self, key: &'static str, complaint: Complaint);
+    fn report(&mut self, key: &'static str, complaint: Complaint);
 }

@@ -17,7 +17,7 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
             let Some(why) = account
                 .password
                 .reveal()
-                .and_then(|it| weakness(it, &account.username))
+                .and_then(|password| weakness(password, &account.username))
             else {
                 continue;
             };

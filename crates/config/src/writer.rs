@@ -58,7 +58,7 @@ impl Visit for Writer {
         let kept = self
             .entries
             .iter()
-            .position(|(it, _)| it == key)
+            .position(|(name, _)| name == key)
             .map_or(self.entries.len(), |at| at + 1);
         let mut rest = self.entries.split_off(kept);
         rest.retain(|(_, value)| match value {
@@ -156,7 +156,7 @@ impl Visit for Writer {
         self.put(key, Out::List(steps.iter().map(flow_value).collect()));
     }
 
-    fn complain(&mut self, _key: &'static str, _complaint: Complaint) {}
+    fn report(&mut self, _key: &'static str, _complaint: Complaint) {}
 }
 
 fn flow_value(value: &FlowValue) -> Out {

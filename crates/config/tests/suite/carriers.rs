@@ -16,7 +16,7 @@ fn sources(text: &str) -> [Source; 1] {
 fn problems(line: &str) -> String {
     let all = check(&sources(&format!("{GATEWAY}{line}\n"))).problems;
     all.iter()
-        .filter_map(|it| Some(it.to_string().split_once(' ')?.1.to_owned()))
+        .filter_map(|problem| Some(problem.to_string().split_once(' ')?.1.to_owned()))
         .collect::<Vec<_>>()
         .join("; ")
 }
@@ -113,7 +113,7 @@ fn the_examples_of_the_page_are_valid_and_are_printed_as_they_were_read() {
     let examples: Vec<&str> = page
         .split("```toml\n")
         .skip(1)
-        .filter_map(|it| it.split("```").next())
+        .filter_map(|block| block.split("```").next())
         .collect();
     let read = |text: &str| {
         read_resources(&sources(text), Notation::Toml, &Passwords::Refuse)

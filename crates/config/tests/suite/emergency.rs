@@ -30,7 +30,7 @@ fn the_warning_names_the_numbers_of_the_trunks_country() {
 }
 
 #[test]
-fn it_comes_only_if_a_number_is_unreachable() {
+fn the_warning_needs_an_unreachable_number() {
     const NZ: &str = "+6493001234";
     const NL: &str = "+31201234567";
     for (trunk, number, rest, expected) in [

@@ -27,13 +27,13 @@ fn says(text: &str, expected: &[&str]) {
 }
 
 #[test]
-fn a_right_file_is_met_with_silence() {
+fn a_valid_file_has_no_problems() {
     says("[[tenant]]\nname = \"x\"\n", &[]);
     says("", &[]);
 }
 
 #[test]
-fn a_gateway_that_forwards_calls_names_who_pays() {
+fn a_gateway_that_forwards_calls_needs_a_paying_trunk() {
     let gateway = "[[gateway]]\nname = \"g\"\ntargets = [\"sip:192.0.2.1\"]\nnetworks = [\"192.0.2.1/32\"]\n\
                    [gateway.redirect]\nfollow = true\nuntrusted = \"reauthorize\"\n";
     says(
@@ -59,7 +59,7 @@ fn a_certificate_url_that_verifiers_refuse_is_warned_of() {
 }
 
 #[test]
-fn who_types_by_info_has_to_be_served_info() {
+fn dtmf_by_info_needs_the_info_method() {
     let trunk = "[[trunk]]\nname = \"t\"\n[trunk.media]\ndtmf = \"info\"\n";
     let warning = "r.toml:4:8: warning: digits come by INFO, which access.methods does not name (add \"INFO\" to it)";
     says(trunk, &[warning]);
@@ -101,7 +101,7 @@ fn an_unknown_key_is_named_with_its_nearest() {
 }
 
 #[test]
-fn a_value_of_the_wrong_type_says_what_is_expected() {
+fn a_type_error_names_the_expected_type() {
     says(
         "[[trunk]]\nname = \"x\"\nlimits = { concurrent = \"30\" }\n",
         &["r.toml:3:25: expected a number, found text (without quotes)"],
@@ -171,7 +171,7 @@ fn one_bracket_too_few_is_recognised() {
 }
 
 #[test]
-fn a_bad_value_says_what_a_good_one_looks_like() {
+fn an_invalid_value_gets_an_example() {
     let trunk = |line: &str| format!("[[trunk]]\nname = \"x\"\n{line}\n");
     says(
         &trunk("access = { networks = [\"10.0.0.0/8\", \"10.0.0.300\"] }"),
@@ -228,7 +228,7 @@ fn a_bad_value_says_what_a_good_one_looks_like() {
 }
 
 #[test]
-fn a_value_outside_its_list_or_bounds_says_which_it_may_be() {
+fn a_value_out_of_range_gets_the_allowed_values() {
     let trunk = |line: &str| format!("[[trunk]]\nname = \"x\"\n{line}\n");
     says(
         &trunk("media = { ports = \"20000-10000\" }"),
@@ -302,7 +302,7 @@ fn bad_names_and_numbers_are_refused() {
 }
 
 #[test]
-fn several_mistakes_are_told_at_once_in_order() {
+fn all_mistakes_are_reported_in_order() {
     says(
         "[[trunk]]\nname = \"x\"\ntenant = \"y\"\n[trunk.access]\nipv6 = 1\nport = [5060]\n[[tenant]]\nnmae = \"z\"\n",
         &[
@@ -316,7 +316,7 @@ fn several_mistakes_are_told_at_once_in_order() {
 }
 
 #[test]
-fn toml_itself_has_a_place_too() {
+fn toml_syntax_errors_have_a_location() {
     says(
         "[[tenant]]\nname = \"x\"\nname = \"y\"\n",
         &["r.toml:3:1: duplicate key"],
@@ -552,7 +552,7 @@ fn numbers_without_a_target_are_warned_of() {
 }
 
 #[test]
-fn trunks_that_an_address_cannot_tell_apart_are_warned_of() {
+fn trunks_with_the_same_network_get_a_warning() {
     let two = |second: &str| {
         format!(
             "[[trunk]]\nname = \"a\"\naccess = {{ networks = [\"10.0.0.0/8\"] }}\n\
@@ -665,7 +665,7 @@ fn a_region_that_no_node_serves_is_warned_of() {
 
 /// Conflicts between two routes, a route and a gateway, or two tariffs.
 #[test]
-fn routes_that_leave_in_doubt_where_a_call_goes_are_refused() {
+fn ambiguous_routes_are_refused() {
     let base = "[[tenant]]\nname = \"t\"\n[[gateway]]\nname = \"g\"\ntargets = [\"sip:192.0.2.1\"]\ntenant = \"t\"\n";
     let route = |more: &str| format!("{base}[[route]]\nname = \"r\"\ngateways = [\"g\"]\n{more}");
     says(
@@ -730,7 +730,7 @@ fn carriers_charge_in_one_currency() {
 }
 
 #[test]
-fn first_digits_that_no_number_has_are_refused() {
+fn invalid_prefixes_are_refused() {
     let text = |pairs: &str| {
         format!("[[trunk]]\nname = \"t\"\n[trunk.identity]\nsent_prefixes = {{ {pairs} }}\n")
     };
@@ -752,7 +752,7 @@ fn first_digits_that_no_number_has_are_refused() {
 
 /// EX11: SRTP keys are sent over TLS only; the twins use `optional`, or TLS.
 #[test]
-fn ex11_media_that_must_be_secured_wants_tls_on_every_way() {
+fn ex11_required_srtp_needs_tls_to_every_target() {
     let gateway = |srtp: &str, target: &str| {
         format!(
             "[[gateway]]\nname = \"g\"\ntargets = [\"{target}\"]\n[gateway.media]\nsrtp = \"{srtp}\"\n"
@@ -826,7 +826,7 @@ fn i39_no_password_is_in_what_is_printed_of_a_set() {
 }
 
 #[test]
-fn a_node_table_in_a_resource_file_is_sent_where_it_belongs() {
+fn a_node_table_in_a_resource_file_is_refused_with_a_hint() {
     says(
         "[sip]\nlisten = []\n",
         &["r.toml:1:2: `sip` belongs into a node file (which has [node])"],

@@ -42,7 +42,7 @@ fn a_collector_of_traces_is_an_address_without_secrets() {
 }
 
 #[test]
-fn node_files_are_held_to_the_same() {
+fn node_file_mistakes_are_reported() {
     assert_node_errors("[node]\nid = 1\n", &[]);
     assert_node_errors("[node]\nname = \"a\"\n", &["n.toml:1:1: [node] needs `id`"]);
     assert_node_errors(
@@ -98,7 +98,7 @@ fn node_files_are_held_to_the_same() {
 }
 
 #[test]
-fn members_of_a_cluster_are_held_to_reason() {
+fn invalid_cluster_members_are_refused() {
     let cluster = |lines: &str| {
         format!(
             "[node]\nid = 1\n[cluster]\nlisten = \"127.0.0.1:7000\"\nsecret_file = \"k\"\n{lines}\n"
@@ -200,7 +200,7 @@ fn nodes_share_a_secret_and_may_have_certificates() {
 }
 
 #[test]
-fn homes_are_held_to_reason() {
+fn invalid_homes_are_refused() {
     let home = |lines: &str| {
         format!("[node]\nid = 1\n[[home]]\nname = \"h\"\naddress = \"192.0.2.10/32\"\n{lines}\n")
     };
@@ -355,7 +355,7 @@ fn node_files_of_one_cluster_must_agree() {
 }
 
 #[test]
-fn a_certificate_comes_from_files_or_from_an_authority() {
+fn a_certificate_comes_from_files_or_from_acme() {
     let tls = |keys: &str| format!("[node]\nid = 1\n[sip.tls]\n{keys}\n");
     assert_node_errors(&tls("certificate = \"c\"\nkey = \"k\""), &[]);
     let or = "(or [sip.tls.acme], where an authority gives both)";

@@ -35,13 +35,13 @@ fn deck() -> Tariff {
     };
     let set =
         read_resources(&[source], Notation::Toml, &Passwords::Refuse).expect("the deck is valid");
-    let mut tariffs = set.resources.into_iter().filter_map(|it| {
-        if let Resource::Tariff(it) = it {
-            Some(it)
-        } else {
-            None
-        }
-    });
+    let mut tariffs = set
+        .resources
+        .into_iter()
+        .filter_map(|resource| match resource {
+            Resource::Tariff(tariff) => Some(tariff),
+            _ => None,
+        });
     tariffs.next().expect("there is one")
 }
 
@@ -81,7 +81,8 @@ in           +318001234567 2027-01-05           10000  | 10 0.01 +31800
 
 #[test]
 fn thirty_calls_cost_what_was_calculated_by_hand() {
-    let (deck, rows) = (deck(), CALLS.trim().lines());
+    let deck = deck();
+    let rows = CALLS.trim().lines();
     assert_eq!(rows.clone().count(), 30);
     for row in rows {
         let (call, expected) = row.split('#').next().unwrap().split_once('|').unwrap();
@@ -104,12 +105,12 @@ fn thirty_calls_cost_what_was_calculated_by_hand() {
         };
         let price = deck.price(call).unwrap();
         let found = [
-            price.billed_s.map(|it| it.to_string()),
-            price.amount.map(|it| it.to_string()),
+            price.billed_s.map(|seconds| seconds.to_string()),
+            price.amount.map(|amount| amount.to_string()),
             price.destination.map(String::from),
         ];
         assert_eq!(
-            found.map(|it| it.unwrap_or("-".to_owned())).join(" "),
+            found.map(|field| field.unwrap_or("-".to_owned())).join(" "),
             expected.trim(),
             "{row}"
         );

@@ -176,7 +176,7 @@ fn a_header_name_with_a_blank_is_refused() {
 }
 
 #[test]
-fn the_sample_files_are_right() {
+fn the_sample_files_are_valid() {
     let sources = [
         Source {
             path: "node.toml".into(),
@@ -332,7 +332,7 @@ fn a_node_file_fills_in_what_is_not_written() {
     assert_eq!(warnings, []);
     assert_eq!(node.node.name.as_str(), "node-7");
     assert_eq!(
-        node.cluster.as_ref().map(|it| it.detect),
+        node.cluster.as_ref().map(|cluster| cluster.detect),
         Some(std::time::Duration::from_millis(500))
     );
     assert_eq!(node.homes[0].media_ports.to_string(), "10000-20000");
@@ -357,7 +357,7 @@ fn no_bytes_make_the_reader_panic() {
 
 /// The body of `banyan apply` may meet a node that is not upgraded yet.
 #[test]
-fn a_key_that_the_first_release_does_not_know_is_sent_only_where_it_says_something() {
+fn a_key_newer_than_the_first_release_is_sent_only_if_set() {
     let sent = |lines: &str| {
         let text = format!(
             "[[trunk]]\nname = \"t\"\n[trunk.access]\nnetworks = [\"192.0.2.1/32\"]\n{lines}"

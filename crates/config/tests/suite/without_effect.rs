@@ -44,7 +44,8 @@ fn a_key_without_effect_gets_a_warning_with_its_place_and_is_applied() {
             .map(|problem| problem.message.clone())
             .collect()
     };
-    let (mut from_json, mut from_toml) = (messages(&sent.warnings), messages(&set.warnings));
+    let mut from_json = messages(&sent.warnings);
+    let mut from_toml = messages(&set.warnings);
     from_json.sort();
     from_toml.sort();
     assert_eq!(from_json, from_toml);
