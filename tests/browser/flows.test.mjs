@@ -85,8 +85,8 @@ async function buildMenu(staff) {
   await set(group(staff, "Step 3", "Choice 2"), { Number: "+31 (0)6 1234 0002", "Ring each for": "long" });
 
   await staff.click("Review changes");
-  await group(staff, "Step 3", "Choice 1").getByText("is no target").waitFor();
-  await group(staff, "Step 3", "Choice 2").getByText("this is no time span").waitFor();
+  await group(staff, "Step 3", "Choice 1").getByText("is not a valid target").waitFor();
+  await group(staff, "Step 3", "Choice 2").getByText("expected a duration").waitFor();
   assert.deepEqual(await staff.page.locator("[aria-invalid]").evaluateAll((all) => all.map((field) => field.value)), [`sales@${NET}.201:port`, "long"]);
   await examine(staff, "flow with mistakes");
   await set(group(staff, "Step 3", "Choice 1"), { "SIP address": `sales@${NET}.201:5080` });

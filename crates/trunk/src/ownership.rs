@@ -40,7 +40,7 @@ pub enum Barred {
     #[error("is an address of this cluster; write `number:` and the number")]
     Cluster,
     /// It is private, and not the tenant's.
-    #[error("is no public address; the operator can allow it in media.tenant_networks")]
+    #[error("is not a public address; the operator can allow it in media.tenant_networks")]
     Private,
 }
 

@@ -414,10 +414,10 @@ pub enum TargetError {
     #[error("a trunk has `account:1` and `account:2`")]
     Account,
     /// The user has characters that a URI can't carry.
-    #[error("the user part must be escaped as RFC 3261 §25.1 says")]
+    #[error("the user part has a character that must be percent-encoded (RFC 3261 §25.1)")]
     User,
     /// `trunk:NAME` without a user.
-    #[error("which user? write `trunk:NAME:USER`")]
+    #[error("the user is missing: write `trunk:NAME:USER`")]
     TrunkUser,
     /// No address and no DNS name.
     #[error("the host is neither an address nor a DNS name")]

@@ -84,8 +84,8 @@ async fn every_mistake_of_a_new_flow_is_an_error_and_a_missing_prompt_a_warning(
         ]
     );
     for expected in [
-        "no time span",
-        "`numbr:112` is no target",
+        "expected a duration",
+        "`numbr:112` is not a valid target",
         "no flow `gone`",
         "no schedule `ofice`",
     ] {
@@ -361,7 +361,7 @@ async fn a_stored_flow_with_a_mistake_raises_an_alert_until_it_is_corrected() {
             .filter(|alert| alert["kind"] == "flow")
             .collect::<Vec<_>>()
     };
-    let what = "steps[0].gather.2: `numbr:112` is no target; correct that step";
+    let what = "steps[0].gather.2: `numbr:112` is not a valid target; correct that step";
     let expected = [json!({"level": "bad", "kind": "flow", "name": "menu", "what": what})];
     assert_eq!(alerts("secret").await, expected);
     assert_eq!(alerts(&token).await, expected);

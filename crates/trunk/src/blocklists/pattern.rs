@@ -29,7 +29,7 @@ impl Pattern {
         let global = text.strip_prefix('+').or_else(|| text.strip_prefix("00"));
         let given = global.unwrap_or(text);
         if given.is_empty() || !given.bytes().all(|b| b.is_ascii_digit()) {
-            return wrong("is no number or prefix: write +31612345678, or +882* for a prefix");
+            return wrong("is not a number or prefix: write +31612345678, or +882* for a prefix");
         }
         let number = match (
             global,

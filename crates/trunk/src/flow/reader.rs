@@ -35,7 +35,7 @@ impl<'a> Reader<'a> {
         let FlowValue::Table(entries) = step else {
             self.report(
                 &at,
-                "a step is a table",
+                "a step must be a table",
                 "such as { play = \"welcome.wav\" }",
             );
             return None;
@@ -52,7 +52,7 @@ impl<'a> Reader<'a> {
             };
             self.report(
                 &at,
-                &format!("a step has one name, and this has {found}"),
+                &format!("a step must have exactly one key, but has {found}"),
                 STEPS,
             );
             return None;
@@ -95,7 +95,11 @@ impl<'a> Reader<'a> {
                 return Some(file.clone());
             }
             FlowValue::Text(file) if !file.is_empty() => {
-                self.report(at, &format!("`{}` is no file's name", clip(file)), hint);
+                self.report(
+                    at,
+                    &format!("`{}` is not a valid file name", clip(file)),
+                    hint,
+                );
             }
             _ => self.report(at, &format!("`{key}` takes the name of a prompt"), hint),
         }
@@ -282,14 +286,14 @@ impl<'a> Reader<'a> {
 
     fn add_target(&mut self, connect: &mut Connect, at: &FieldPath, value: &FlowValue) {
         let FlowValue::Text(text) = value else {
-            return self.report(at, "a target is text", CONNECT_HINT);
+            return self.report(at, "a target must be a string", CONNECT_HINT);
         };
         let mut target = match TargetSpec::parse(text) {
             Ok(target) => target,
             Err(error) => {
                 return self.report(
                     at,
-                    &format!("`{}` is no target", clip(text)),
+                    &format!("`{}` is not a valid target", clip(text)),
                     &error.to_string(),
                 );
             }
@@ -310,7 +314,7 @@ impl<'a> Reader<'a> {
             _ => Duration::ZERO,
         };
         if time.is_zero() {
-            self.report(at, "this is no time span", "such as \"5s\" or \"500ms\"");
+            self.report(at, "expected a duration", "such as \"5s\" or \"500ms\"");
         }
         time
     }
@@ -319,7 +323,7 @@ impl<'a> Reader<'a> {
         self.report(
             at,
             &format!("unknown key `{}`", clip(key)),
-            &format!("known are {known}"),
+            &format!("expected one of {known}"),
         );
     }
 
@@ -349,7 +353,7 @@ fn clip(text: &str) -> String {
 }
 
 const STEPS: &str = "one of answer, play, gather, connect, queue, fallout, hangup";
-const NO_TARGET: &str = "nobody is named to call";
+const NO_TARGET: &str = "the step has no target to call";
 const CONNECT_HINT: &str =
     "such as \"account:1\", or { targets = [\"account:1\"], ring = \"20s\" }";
 /// Statuses that an unanswered call may end with.

@@ -130,12 +130,12 @@ fn a_mistake_is_named_with_its_field() {
     check(
         "play",
         text("../secret.wav"),
-        "play: `../secret.wav` is no file's name",
+        "play: `../secret.wav` is not a valid file name",
     );
     check(
         "play",
         text("/etc/passwd"),
-        "play: `/etc/passwd` is no file's name",
+        "play: `/etc/passwd` is not a valid file name",
     );
     check(
         "hangup",
@@ -145,18 +145,18 @@ fn a_mistake_is_named_with_its_field() {
     check(
         "connect",
         text("acount:1"),
-        "connect: `acount:1` is no target",
+        "connect: `acount:1` is not a valid target",
     );
     check(
         "connect",
         FlowValue::List(Vec::new()),
-        "connect: nobody is named to call",
+        "connect: the step has no target to call",
     );
     check("queue", table(&[]), "queue: a queue needs `targets`");
     check(
         "gather",
         table(&[("timeout", text("0s"))]),
-        "gather.timeout: this is no time span",
+        "gather.timeout: expected a duration",
     );
     check(
         "gather",
@@ -189,9 +189,9 @@ fn one_mistake_hides_no_other() {
         .map(ToString::to_string)
         .collect();
     let expected = [
-        "steps[1].gather.timeout: this is no time span",
-        "steps[1].gather.1: `numbr:112` is no target",
-        "steps[1].gather.2.targets[0]: `acount:1` is no target",
+        "steps[1].gather.timeout: expected a duration",
+        "steps[1].gather.1: `numbr:112` is not a valid target",
+        "steps[1].gather.2.targets[0]: `acount:1` is not a valid target",
         "steps[1].gather.2.rng: unknown key `rng`",
         "steps[1].gather.2.targets[1]: there is no schedule `never`",
         "steps[1].gather.2.targets[1]: there is no flow `gone`",
