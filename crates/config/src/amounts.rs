@@ -31,7 +31,7 @@ fn read<T>(
     if value.is_none() {
         sink.error(
             &node.span,
-            Complaint::new(format!("`{}` is no {noun}", clip(&text)), hint),
+            Complaint::new(format!("`{}` is not a valid {noun}", clip(&text)), hint),
         );
     }
     value

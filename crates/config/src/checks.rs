@@ -46,7 +46,7 @@ pub(crate) fn duplicates(loaded: &Loaded, problems: &mut Problems<'_>) {
             problems.error(
                 item.file,
                 &item.name_span(),
-                format!("{what} is there twice"),
+                format!("{what} appears twice"),
                 Some(format!("first at {place}")),
             );
             continue;
@@ -207,7 +207,7 @@ pub(crate) fn resources(loaded: &Loaded, problems: &mut Problems<'_>) {
                     problems.error(
                         item.file,
                         &span,
-                        "a gateway without a target".to_owned(),
+                        "the gateway needs at least one target".to_owned(),
                         None,
                     );
                 }
@@ -248,7 +248,7 @@ fn check_stored_name(
     if let Some((trunk, kind)) = owner.and_then(|trunk| Some((trunk, number.refuses_name(trunk)?)))
     {
         let hint = format!(
-            "leave cnam out; trunk `{}` shows stored names alone",
+            "leave cnam out; trunk `{}` shows only stored names",
             trunk.name
         );
         let message = format!("no name can be stored for {kind}");
@@ -337,7 +337,7 @@ fn check_auth_methods(
         problems.warning(
             item.file,
             &span,
-            "nobody can call from this trunk".to_owned(),
+            "no method in access.auth can authenticate this trunk's calls".to_owned(),
             Some(hint.to_owned()),
         );
     }
@@ -373,7 +373,7 @@ fn check_failover_loop(
         if matches!(target.plain(), TargetSpec::Number(called) if is_back(called)) {
             let span = item.node.span_at(&["delivery", "failover"], Some(at));
             let message =
-                "this number goes where the failed call went, so it is passed over".to_owned();
+                "this number has the same targets as the failed call, so it is skipped".to_owned();
             let hint =
                 "name another trunk's number, or give this one a delivery of its own".to_owned();
             problems.warning(item.file, &span, message, Some(hint));
@@ -441,7 +441,7 @@ fn check_can_fail_over(
     let id = node.node.id;
     let message =
         format!("its calls can't leave node {id} without a re-INVITE, which `never` forbids");
-    let hint = "add a [[home]] that floats to the node files, or say `failover`".to_owned();
+    let hint = "add a floating [[home]] to the node files, or set `failover`".to_owned();
     problems.warning(item.file, &span, message, Some(hint));
 }
 
@@ -543,21 +543,21 @@ fn check_required_srtp<'a>(
         item.name_span()
     };
     if settings.media.mode == MediaMode::Direct {
-        let message = "media that goes from end to end can't be required to be secured".to_owned();
+        let message = "SRTP can't be required with direct media".to_owned();
         problems.error(
             item.file,
             &here,
             message,
-            Some("say `anchored`, or `optional`".to_owned()),
+            Some("set media.mode to `anchored`, or media.srtp to `optional`".to_owned()),
         );
     }
     if !settings.access.transports.contains(&Transport::Tls) {
-        let message = "keys travel under TLS, which access.transports does not name".to_owned();
+        let message = "required SRTP needs TLS, which access.transports does not list".to_owned();
         problems.error(
             item.file,
             &here,
             message,
-            Some("add \"tls\" to it, or say `optional`".to_owned()),
+            Some("add \"tls\" to it, or set media.srtp to `optional`".to_owned()),
         );
     }
     let lacks_tls = |target: &SipTarget| {
@@ -578,8 +578,8 @@ fn check_required_srtp<'a>(
         } else {
             &["delivery", "targets"]
         };
-        let message = "media must be secured, and this target is not reached over TLS".to_owned();
-        let hint = Some("add ;transport=tls, or say media.srtp = \"optional\"".to_owned());
+        let message = "SRTP is required, but this target is not reached over TLS".to_owned();
+        let hint = Some("add ;transport=tls, or set media.srtp = \"optional\"".to_owned());
         problems.error(item.file, &item.node.span_at(path, Some(at)), message, hint);
     }
 }
@@ -606,14 +606,12 @@ fn check_recorder_srtp(item: &Item, settings: &Settings, problems: &mut Problems
 fn check_direct_reinvite(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
     let message = match (settings.media.mode, settings.media.reinvite) {
         (MediaMode::Anchored, _) | (_, Reinvite::Yes) => return,
-        (_, Reinvite::Failover) => {
-            "media is anchored all the same, since media.reinvite is `failover`"
-        }
+        (_, Reinvite::Failover) => "media is still anchored, because media.reinvite is `failover`",
         (_, Reinvite::Never) => {
             "with direct media it gets the far side's re-INVITEs, though media.reinvite is `never`"
         }
     };
-    let hint = "say mode = \"anchored\", or reinvite = \"yes\"".to_owned();
+    let hint = "set mode = \"anchored\", or reinvite = \"yes\"".to_owned();
     problems.warning(
         item.file,
         &item.node.span_at(&["media", "mode"], None),
@@ -685,7 +683,7 @@ fn address(target: &SipTarget) -> Option<(IpAddr, u16)> {
 /// Warns of DTMF by INFO for a party whose INFO requests are rejected.
 fn check_info_dtmf(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
     if settings.media.dtmf == Dtmf::Info && !settings.access.serves("INFO") {
-        let message = "digits come by INFO, which access.methods does not name".to_owned();
+        let message = "media.dtmf is `info`, but access.methods does not list INFO".to_owned();
         let hint = Some("add \"INFO\" to it".to_owned());
         problems.warning(
             item.file,
@@ -754,7 +752,7 @@ fn check_ambiguous_networks(loaded: &Loaded, problems: &mut Problems<'_>) {
                 let name = other.resource.name();
                 let place = problems.place(other.file, &network_span(other, *other_at));
                 let message = format!(
-                    "{network} is also {kind} `{name}`: an address alone can't tell them apart"
+                    "{network} is also {kind} `{name}`: the source address alone can't distinguish them"
                 );
                 let span = network_span(item, at);
                 problems.warning(
@@ -811,7 +809,7 @@ pub(crate) fn node(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pro
         problems.error(
             file,
             &span(&["node", "id"]),
-            "id 0 is none".to_owned(),
+            "0 is not a valid node id".to_owned(),
             Some("1 or more".to_owned()),
         );
     }
@@ -825,7 +823,7 @@ pub(crate) fn node(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pro
         );
     }
     if node.http.tls && node.sip.tls.is_none() {
-        let message = "the API has no certificate to show".to_owned();
+        let message = "http.tls is on, but the node has no certificate".to_owned();
         problems.error(
             file,
             &span(&["http", "tls"]),
@@ -837,7 +835,7 @@ pub(crate) fn node(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pro
     check_listeners(file, node, tree, problems);
     if node.media.address.is_unspecified() && node.media.advertise.is_none() {
         let message = format!(
-            "{} is no address that a peer can send to",
+            "{} is a wildcard address, which peers can't send to",
             node.media.address
         );
         problems.error(
@@ -851,7 +849,7 @@ pub(crate) fn node(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pro
         problems.error(
             file,
             &span(&["media", "ports"]),
-            "a call needs four ports".to_owned(),
+            "the port range is too small: a call needs four ports".to_owned(),
             None,
         );
     }
@@ -867,7 +865,7 @@ fn check_certificate(file: usize, node: &NodeFile, tree: &Node, problems: &mut P
     let Some(acme) = &tls.acme else {
         for (key, path) in [("certificate", &tls.certificate), ("key", &tls.key)] {
             if path.is_none() {
-                let hint = Some("or [sip.tls.acme], where an authority gives both".to_owned());
+                let hint = Some("or [sip.tls.acme], to get both from a CA".to_owned());
                 problems.error(
                     file,
                     &span(&["sip", "tls"]),
@@ -880,7 +878,7 @@ fn check_certificate(file: usize, node: &NodeFile, tree: &Node, problems: &mut P
     };
     for (key, path) in [("certificate", &tls.certificate), ("key", &tls.key)] {
         if path.is_some() {
-            let message = format!("{key} beside [sip.tls.acme]");
+            let message = format!("{key} can't be combined with [sip.tls.acme]");
             problems.error(
                 file,
                 &span(&["sip", "tls", key]),
@@ -903,7 +901,7 @@ fn check_certificate(file: usize, node: &NodeFile, tree: &Node, problems: &mut P
             problems.error(
                 file,
                 &span,
-                format!("authorities check {name} in DNS alone"),
+                format!("the wildcard name {name} needs a DNS challenge"),
                 hint,
             );
         }
@@ -922,7 +920,7 @@ fn check_listeners(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pro
         problems.error(
             file,
             &span,
-            "a node without a socket".to_owned(),
+            "the node has no SIP listen address".to_owned(),
             Some("udp://127.0.0.1:5060".to_owned()),
         );
     }
@@ -932,7 +930,7 @@ fn check_listeners(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pro
             problems.error(
                 file,
                 &span,
-                format!("{}://{} is there twice", socket.transport, socket.address),
+                format!("{}://{} appears twice", socket.transport, socket.address),
                 None,
             );
         }
@@ -953,11 +951,16 @@ fn check_listeners(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pro
         }
         if socket.transport == Transport::Tls && node.sip.tls.is_none() {
             let hint = Some("add [sip.tls] with certificate and key".to_owned());
-            problems.error(file, &span, "tls without a certificate".to_owned(), hint);
+            problems.error(
+                file,
+                &span,
+                "a TLS listener needs a certificate".to_owned(),
+                hint,
+            );
         }
         if socket.address.ip().is_unspecified() && node.sip.advertise.is_none() {
             let message = format!(
-                "{} is no address that a peer can send to",
+                "{} is a wildcard address, which peers can't send to",
                 socket.address.ip()
             );
             problems.error(file, &span, message, Some("set advertise".to_owned()));
@@ -992,7 +995,7 @@ mod tests {
             ("+16045550100", "a Canadian number"),
             ("+883510001234", "an iNum"),
         ] {
-            let hint = "leave cnam out; trunk `t` shows stored names alone";
+            let hint = "leave cnam out; trunk `t` shows only stored names";
             let expected = format!("r.toml:8:8: no name can be stored for {kind} ({hint})");
             assert_eq!(said(e164, "flowroute"), [expected]);
             assert!(said(e164, "generic").is_empty());

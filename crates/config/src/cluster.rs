@@ -18,7 +18,7 @@ pub(crate) fn section(file: usize, node: &NodeFile, tree: &Node, problems: &mut 
     let Some(cluster) = &node.cluster else { return };
     let span = |key: &str| tree.span_at(&["cluster", key], None);
     if !(DETECT_MIN..=DETECT_MAX).contains(&cluster.detect) {
-        let hint = Some("500ms where the network is calm".to_owned());
+        let hint = Some("500ms suits a stable network".to_owned());
         problems.error(
             file,
             &span("detect"),
@@ -27,8 +27,7 @@ pub(crate) fn section(file: usize, node: &NodeFile, tree: &Node, problems: &mut 
         );
     }
     if ![0, 3, 5].contains(&cluster.shard_size) {
-        let hint =
-            Some("3 outlive the death of one of them, 5 that of two; 0: no shards".to_owned());
+        let hint = Some("3 survive the loss of one node, 5 of two; 0: no shards".to_owned());
         problems.error(
             file,
             &span("shard_size"),
@@ -70,7 +69,7 @@ fn peers(
         problems.error(file, &whole, message, None);
     }
     if peers.len() == 2 {
-        let message = "two nodes can do nothing without each other".to_owned();
+        let message = "a cluster of two nodes loses its quorum when either fails".to_owned();
         problems.warning(
             file,
             &whole,
@@ -85,26 +84,21 @@ fn peers(
             problems.error(
                 file,
                 &span,
-                "id 0 is none".to_owned(),
+                "0 is not a valid node id".to_owned(),
                 Some("1 or more".to_owned()),
             );
         }
         if before.iter().any(|other| other.id == peer.id) {
-            problems.error(
-                file,
-                &span,
-                format!("node {} is there twice", peer.id),
-                None,
-            );
+            problems.error(file, &span, format!("node {} appears twice", peer.id), None);
             continue;
         }
         if let Some(other) = before.iter().find(|other| other.address == peer.address) {
-            let message = format!("nodes {} and {} have one address", other.id, peer.id);
+            let message = format!("nodes {} and {} have the same address", other.id, peer.id);
             problems.error(
                 file,
                 &span,
                 message,
-                Some("each process has its own".to_owned()),
+                Some("give each node its own address or port".to_owned()),
             );
         }
         let listen = cluster.listen;
@@ -114,10 +108,10 @@ fn peers(
             .is_ok_and(|address| address != listen);
         if peer.id == node.node.id && is_elsewhere && !listen.ip().is_unspecified() {
             let message = format!(
-                "node {} listens on {listen}, and is to be dialled here",
+                "node {} listens on {listen}, but `peers` has another address for it",
                 peer.id
             );
-            let hint = "the same, unless addresses are translated";
+            let hint = "use the same address, unless there is NAT between the nodes";
             problems.warning(file, &span, message, Some(hint.to_owned()));
         }
     }
@@ -146,13 +140,13 @@ fn identity(file: usize, cluster: &ClusterSection, tree: &Node, problems: &mut P
             problems.error(
                 file,
                 &span,
-                "nodes must know each other".to_owned(),
+                "the nodes need a shared secret to authenticate each other".to_owned(),
                 Some(hint.to_owned()),
             );
         }
         Some(first) if cluster.secret_file.is_none() => {
             let span = tree.span_at(&["cluster", first], None);
-            let hint = "nodes seal passwords and mark calls with it";
+            let hint = "the secret also encrypts passwords and signs SIP tags";
             problems.error(
                 file,
                 &span,
@@ -193,7 +187,7 @@ pub(crate) fn homes(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
             problems.error(file, &table.span, message, Some(hint));
         } else if home.address.addr().is_unspecified() {
             let message = format!(
-                "{} is no address that a peer can send to",
+                "{} is a wildcard address, which peers can't send to",
                 home.address.addr()
             );
             problems.error(file, &table.span_at(&["address"], None), message, None);
@@ -214,7 +208,12 @@ pub(crate) fn homes(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
         }
         if home.media_ports.last - home.media_ports.first < 3 {
             let span = table.span_at(&["media_ports"], None);
-            problems.error(file, &span, "a call needs four ports".to_owned(), None);
+            problems.error(
+                file,
+                &span,
+                "the port range is too small: a call needs four ports".to_owned(),
+                None,
+            );
         }
         holders(file, node, home, table, problems);
         ports(file, node, home, table, problems);
@@ -226,7 +225,7 @@ fn holders(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &m
     let distinct: BTreeSet<u64> = home.nodes.iter().copied().collect();
     if distinct.len() == 1 {
         let message = format!(
-            "home `{}` can be held by one node alone, and dies with it",
+            "home `{}` has only one eligible node, so it can't fail over",
             home.name
         );
         problems.warning(
@@ -247,7 +246,7 @@ fn holders(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &m
             problems.error(
                 file,
                 &span,
-                "id 0 is none".to_owned(),
+                "0 is not a valid node id".to_owned(),
                 Some("1 or more".to_owned()),
             );
         } else if !peers.is_empty() && !peers.iter().any(|peer| peer.id == *id) {
@@ -297,7 +296,7 @@ fn ports(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut
                 problems.error(
                     file,
                     &span,
-                    format!("{}:{} is there twice", port.transport, port.port),
+                    format!("{}:{} appears twice", port.transport, port.port),
                     None,
                 );
             }
@@ -311,7 +310,12 @@ fn ports(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut
         }
         if port.transport == Transport::Tls && node.sip.tls.is_none() {
             let hint = Some("add [sip.tls] with certificate and key".to_owned());
-            problems.error(file, &span, "tls without a certificate".to_owned(), hint);
+            problems.error(
+                file,
+                &span,
+                "a TLS listener needs a certificate".to_owned(),
+                hint,
+            );
         }
         let address = SocketAddr::new(home.address.addr(), port.port);
         let is_own = |listen: &crate::node::Listen| {
@@ -321,7 +325,7 @@ fn ports(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut
         let has_address = table.key_span_at(&["address"]).is_some();
         if has_address && node.sip.listen.iter().any(is_own) {
             let message = format!("{}://{address} is also in [sip] listen", port.transport);
-            let hint = "a home has its sockets where it is held; take it out of listen";
+            let hint = "the node that holds a home opens its sockets; remove it from listen";
             problems.warning(file, &span, message, Some(hint.to_owned()));
         }
     }
@@ -334,7 +338,7 @@ pub(crate) fn alike(loaded: &Loaded, problems: &mut Problems<'_>) {
         let span = tree.span_at(&["node", "id"], None);
         if let Some((first, first_span)) = ids.get(&node.node.id) {
             let place = problems.place(*first, first_span);
-            let message = format!("node {} is there twice", node.node.id);
+            let message = format!("node {} appears twice", node.node.id);
             problems.error(*file, &span, message, Some(format!("first at {place}")));
         }
         ids.entry(node.node.id).or_insert((*file, span));
@@ -354,8 +358,8 @@ pub(crate) fn alike(loaded: &Loaded, problems: &mut Problems<'_>) {
             let span = tree
                 .key_span_at(&["home"])
                 .or_else(|| tree.key_span_at(&["node"]));
-            let message = format!("its homes are not those of node {}", first.node.id);
-            let hint = Some("the same [[home]] list belongs into every node's file".to_owned());
+            let message = format!("its homes differ from those of node {}", first.node.id);
+            let hint = Some("the same [[home]] list belongs in every node's file".to_owned());
             problems.error(*file, &span.unwrap_or(0..0), message, hint);
         }
         let (Some(cluster), Some(other)) = (&node.cluster, &first.cluster) else {
@@ -365,16 +369,19 @@ pub(crate) fn alike(loaded: &Loaded, problems: &mut Problems<'_>) {
         if cluster.peers.iter().any(|peer| !other.peers.contains(peer))
             || cluster.peers.len() != other.peers.len()
         {
-            let message = format!("its peers are not those of node {}", first.node.id);
+            let message = format!("its peers differ from those of node {}", first.node.id);
             problems.warning(*file, &span("peers"), message, None);
         }
         if cluster.detect != other.detect {
-            let message = format!("its detect is not that of node {}", first.node.id);
+            let message = format!("its detect differs from that of node {}", first.node.id);
             let hint = Some("leases are safe only if all agree".to_owned());
             problems.error(*file, &span("detect"), message, hint);
         }
         if keeps_floating(cluster) != keeps_floating(other) {
-            let message = format!("its on_quorum_loss is not that of node {}", first.node.id);
+            let message = format!(
+                "its on_quorum_loss differs from that of node {}",
+                first.node.id
+            );
             let hint = Some(
                 "set \"keep-floating\" on all nodes: only then a new holder repeats its announcement"
                     .to_owned(),

@@ -200,7 +200,7 @@ fn shared_sources(set: &[Resource], all: &Resources) -> Vec<String> {
                 .filter(|(_, ours)| overlap(ours, theirs));
             warnings.extend(tied.map(|(new, _)| {
                 format!(
-                    "{} `{}`: {network} is also {kind} `{name}`: an address alone can't tell them apart",
+                    "{} `{}`: {network} is also {kind} `{name}`: the source address alone can't distinguish them",
                     new.kind(),
                     new.name()
                 )

@@ -63,7 +63,10 @@ impl Consistent for Trunk {
 impl Consistent for Access {
     fn validate(&self, v: &mut impl Visit) {
         if self.ports.contains(&0) {
-            v.report("ports", Complaint::new("port 0 is none", "1 to 65535"));
+            v.report(
+                "ports",
+                Complaint::new("0 is not a valid port", "1 to 65535"),
+            );
         }
         // A file may lower the maximum alone. Its export, which has every key, must be valid too.
         if self.expires_min > self.expires_max && self.expires_min != Access::default().expires_min
@@ -98,7 +101,7 @@ impl Consistent for Media {
         if self.codecs.is_empty() {
             v.report(
                 "codecs",
-                Complaint::new("without a codec no call can be made", ""),
+                Complaint::new("`codecs` must list at least one codec", ""),
             );
         }
     }
@@ -120,7 +123,7 @@ impl Consistent for Timers {
             );
         }
         if self.ring.is_zero() {
-            v.report("ring", Complaint::new("a target must be let ring", ""));
+            v.report("ring", Complaint::new("`ring` must be longer than 0s", ""));
         }
     }
 }
@@ -128,7 +131,10 @@ impl Consistent for Timers {
 impl Consistent for Delivery {
     fn validate(&self, v: &mut impl Visit) {
         if self.max_duration.is_zero() {
-            v.report("max_duration", Complaint::new("a call must last", ""));
+            v.report(
+                "max_duration",
+                Complaint::new("`max_duration` must be longer than 0s", ""),
+            );
         }
         if self.stream_timeout.is_zero() || self.stream_timeout > Delivery::STREAM_TIMEOUT_MAX {
             v.report(

@@ -57,7 +57,7 @@ pub(crate) fn check(
                 problems.warning(
                     item.file,
                     &span,
-                    format!("`{entry}` leads nowhere"),
+                    format!("`{entry}` matches no number, route or gateway"),
                     Some(hint.to_owned()),
                 );
             }
@@ -120,9 +120,9 @@ mod tests {
             }])
             .problems;
             assert_eq!(
-                problems
-                    .iter()
-                    .any(|route| route.message.ends_with("leads nowhere")),
+                problems.iter().any(|route| route
+                    .message
+                    .ends_with("matches no number, route or gateway")),
                 warns,
                 "{list} {more}"
             );

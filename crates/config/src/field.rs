@@ -312,7 +312,10 @@ impl Textual for Name {
 
     fn parse(text: &str) -> Result<Self, Complaint> {
         Name::new(text).map_err(|error| {
-            Complaint::new(format!("`{}` is no name", clip(text)), &error.to_string())
+            Complaint::new(
+                format!("`{}` is not a valid name", clip(text)),
+                &error.to_string(),
+            )
         })
     }
 
@@ -327,7 +330,7 @@ impl Textual for Duration {
     fn parse(text: &str) -> Result<Self, Complaint> {
         trunk::span::parse(text).ok_or_else(|| {
             Complaint::new(
-                format!("`{}` is no time span", clip(text)),
+                format!("`{}` is not a valid time span", clip(text)),
                 "such as 500ms, 10s, 2m or 4h",
             )
         })
@@ -344,7 +347,7 @@ impl Textual for IpAddr {
     fn parse(text: &str) -> Result<Self, Complaint> {
         text.parse().map_err(|_| {
             Complaint::new(
-                format!("`{}` is no address", clip(text)),
+                format!("`{}` is not an IP address", clip(text)),
                 "such as 192.0.2.10 or 2001:db8::1",
             )
         })
@@ -360,11 +363,15 @@ impl Textual for SocketAddr {
 
     fn parse(text: &str) -> Result<Self, Complaint> {
         let hint = "such as 127.0.0.1:8080 or [::1]:8080";
-        let complaint =
-            || Complaint::new(format!("`{}` is no address with a port", clip(text)), hint);
+        let complaint = || {
+            Complaint::new(
+                format!("`{}` is not an address with a port", clip(text)),
+                hint,
+            )
+        };
         let address: SocketAddr = text.parse().map_err(|_| complaint())?;
         if address.port() == 0 {
-            Err(Complaint::new("port 0 is none", "1 to 65535"))
+            Err(Complaint::new("0 is not a valid port", "1 to 65535"))
         } else {
             Ok(address)
         }
@@ -380,8 +387,9 @@ impl Textual for IpNet {
 
     fn parse(text: &str) -> Result<Self, Complaint> {
         let hint = "such as 192.0.2.0/24, 192.0.2.10 or 2001:db8::/32";
-        let network = parse_network(text)
-            .ok_or_else(|| Complaint::new(format!("`{}` is no network", clip(text)), hint))?;
+        let network = parse_network(text).ok_or_else(|| {
+            Complaint::new(format!("`{}` is not a valid network", clip(text)), hint)
+        })?;
         match text.parse::<IpNet>() {
             Ok(written) if written.addr() != network.network() => {
                 let message = format!("`{}` has bits set beyond its prefix length", clip(text));
@@ -426,7 +434,7 @@ impl Textual for PortRange {
     fn parse(text: &str) -> Result<Self, Complaint> {
         PortRange::parse(text).ok_or_else(|| {
             Complaint::new(
-                format!("`{}` is no range of ports", clip(text)),
+                format!("`{}` is not a port range", clip(text)),
                 "such as 10000-20000, the lower first",
             )
         })
@@ -443,7 +451,7 @@ impl Textual for HostPattern {
     fn parse(text: &str) -> Result<Self, Complaint> {
         HostPattern::parse(text).ok_or_else(|| {
             Complaint::new(
-                format!("`{}` is no address, network or domain", clip(text)),
+                format!("`{}` is not an address, network or domain", clip(text)),
                 "",
             )
         })
@@ -494,7 +502,10 @@ impl Textual for SipTarget {
 }
 
 fn not_a_target(text: &str, error: &trunk::TargetError) -> Complaint {
-    Complaint::new(format!("`{}` is no target", clip(text)), &error.to_string())
+    Complaint::new(
+        format!("`{}` is not a valid target", clip(text)),
+        &error.to_string(),
+    )
 }
 
 impl Textual for FalloutVia {
@@ -505,7 +516,7 @@ impl Textual for FalloutVia {
             None if text == "trunk" => Ok(FalloutVia::Trunk),
             Some(("gateway", name)) => Name::parse(name).map(FalloutVia::Gateway),
             _ => Err(Complaint::new(
-                format!("`{}` is no way back", clip(text)),
+                format!("`{}` is not a valid fallout route", clip(text)),
                 "`trunk` or `gateway:NAME`",
             )),
         }
@@ -525,7 +536,7 @@ impl Textual for Listen {
     fn parse(text: &str) -> Result<Self, Complaint> {
         let complaint = || {
             Complaint::new(
-                format!("`{}` is no socket", clip(text)),
+                format!("`{}` is not a valid listen address", clip(text)),
                 "such as udp://127.0.0.1:5060",
             )
         };
@@ -546,7 +557,7 @@ impl Textual for HomePort {
     fn parse(text: &str) -> Result<Self, Complaint> {
         let complaint = || {
             Complaint::new(
-                format!("`{}` is no transport and port", clip(text)),
+                format!("`{}` is not TRANSPORT:PORT", clip(text)),
                 "such as udp:5060",
             )
         };
@@ -571,7 +582,7 @@ impl Textual for Peer {
     fn parse(text: &str) -> Result<Self, Complaint> {
         let complaint = || {
             Complaint::new(
-                format!("`{}` is no node and address", clip(text)),
+                format!("`{}` is not ID@ADDRESS:PORT", clip(text)),
                 "such as 1@127.0.0.1:7000",
             )
         };

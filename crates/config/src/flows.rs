@@ -107,7 +107,7 @@ pub(crate) fn check_numbers(loaded: &Loaded, problems: &mut Problems<'_>) {
             if let TargetSpec::Number(number) = target.plain()
                 && number.contains(|symbol: char| symbol.is_ascii_alphabetic())
             {
-                let message = format!("`{number}` is no telephone number");
+                let message = format!("`{number}` is not a telephone number");
                 let hint =
                     "write its digits, or `trunk:NAME:USER` for a user of a trunk".to_owned();
                 problems.warning(item.file, &item.node.span_of(&field), message, Some(hint));

@@ -139,7 +139,9 @@ fn template(rule: &HeaderRule, value: &str) -> Option<Complaint> {
             Ok(0) if rule.matches.is_none() && rule.from.is_none() => {
                 ("needs `from` or `matches`", String::new())
             }
-            Ok(group) if group > groups => ("is no group of `matches`", format!("it has {groups}")),
+            Ok(group) if group > groups => {
+                ("is not a group of `matches`", format!("it has {groups}"))
+            }
             Err(_) if !known.contains(&key) => ("is unknown", crate::nearest::hint(key, &known)),
             Err(_) if !has_call => ("has a value only in `out` rules for calls", String::new()),
             _ => return None,

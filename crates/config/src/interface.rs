@@ -150,7 +150,7 @@ pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
         problems.error(
             file,
             &span,
-            "local peers can't be told a wildcard address".to_owned(),
+            "local_networks can't be used with a wildcard address".to_owned(),
             Some(hint),
         );
     }
@@ -192,7 +192,7 @@ fn faults(
     {
         all.push((
             "name",
-            format!("interface `{}` is there twice", interface.name),
+            format!("interface `{}` appears twice", interface.name),
             "one for the node, and one for each home",
         ));
     }
@@ -266,7 +266,7 @@ fn faults(
     }) {
         all.push((
             "listen",
-            format!("{} is there twice", twice.address),
+            format!("{} appears twice", twice.address),
             "tcp and tls need a port each",
         ));
     }
@@ -278,7 +278,7 @@ fn faults(
     {
         all.push((
             "listen",
-            "tls without a certificate".to_owned(),
+            "a TLS listener needs a certificate".to_owned(),
             "add [sip.tls] with certificate and key",
         ));
     }
@@ -319,11 +319,11 @@ mod tests {
             ),
             (
                 "listen = ['tls://10.0.0.2:5061']",
-                "tls without a certificate",
+                "a TLS listener needs a certificate",
             ),
             (
                 "listen = ['tcp://10.0.0.2:5060', 'tcp://10.0.0.2:5060']",
-                "10.0.0.2:5060 is there twice",
+                "10.0.0.2:5060 appears twice",
             ),
             (
                 "listen = ['udp://10.0.0.2:5060']\nhome = 'main'",
@@ -340,6 +340,6 @@ mod tests {
             );
         }
         let twice = inside + &interface("inside", "listen = ['udp://10.0.0.2:5060']");
-        assert_eq!(problems(&twice), ["interface `inside` is there twice"]);
+        assert_eq!(problems(&twice), ["interface `inside` appears twice"]);
     }
 }

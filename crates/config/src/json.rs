@@ -77,7 +77,7 @@ impl Reader<'_> {
             let key = self.string()?;
             let key_span = start..self.at;
             if !keys.insert(key.clone()) {
-                return Err((key_span, "the same key twice"));
+                return Err((key_span, "duplicate key"));
             }
             self.skip_blanks();
             if !self.take(b':') {
@@ -126,7 +126,7 @@ impl Reader<'_> {
         loop {
             let rest = self.text.get(self.at..).unwrap_or_default();
             let Some(next) = rest.chars().next() else {
-                return Err((start..self.at, "text without an end"));
+                return Err((start..self.at, "unterminated string"));
             };
             self.at += next.len_utf8();
             match next {
@@ -155,7 +155,7 @@ impl Reader<'_> {
             Some(b'u') => self.unicode(),
             _ => {
                 self.at -= usize::from(kind.is_some());
-                Err(self.complaint("no such escape"))
+                Err(self.complaint("invalid escape sequence"))
             }
         }
     }
@@ -163,7 +163,7 @@ impl Reader<'_> {
     /// `\uXXXX`, or two of them for a character beyond the first plane.
     fn unicode(&mut self) -> Result<char, Complaint> {
         let start = self.at.saturating_sub("\\u".len());
-        let wrong = |reader: &Self| (start..reader.at, "no such character");
+        let wrong = |reader: &Self| (start..reader.at, "invalid Unicode escape");
         let first = self.four_digits().ok_or_else(|| wrong(self))?;
         let code = if (0xd800..0xdc00).contains(&first) {
             let marked = self.take(b'\\') && self.take(b'u');

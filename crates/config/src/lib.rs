@@ -318,7 +318,7 @@ pub fn read_node(source: &Source) -> Result<(NodeFile, Vec<Problem>), Vec<Proble
     run_checks(&loaded, &mut problems);
     if loaded.nodes.is_empty() {
         let hint = Some("a node file has [node] with an id".to_owned());
-        problems.error(0, &(0..0), "this is no node file".to_owned(), hint);
+        problems.error(0, &(0..0), "this is not a node file".to_owned(), hint);
     }
     let failed = problems.has_errors();
     let problems = problems.finish();

@@ -176,7 +176,7 @@ fn load_entry(
         .contains(&entry.key.as_str())
         {
             Complaint::new(
-                format!("`{}` belongs into a node file", entry.key),
+                format!("`{}` belongs in a node file", entry.key),
                 "which has [node]",
             )
         } else {
@@ -196,7 +196,7 @@ fn load_entry(
             }
         }
         Value::Table(_) => {
-            let message = format!("[{kind}] stands for one, and there may be many");
+            let message = format!("[{kind}] needs double brackets, because there may be several");
             sink.error(
                 &entry.key_span,
                 Complaint::new(message, &format!("write [[{kind}]]")),

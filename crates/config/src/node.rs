@@ -643,7 +643,7 @@ impl ClientSection {
             v.report(
                 "name",
                 crate::visit::Complaint::new(
-                    "this word has a meaning in tls.client_certificate",
+                    "this name is reserved in tls.client_certificate",
                     "choose another name",
                 ),
             );

@@ -22,7 +22,7 @@ impl Field for E164 {
             sink.error(
                 &node.span,
                 Complaint {
-                    message: format!("`{}` is no number", clip(written)),
+                    message: format!("`{}` is not an E.164 number", clip(written)),
                     ..complaint
                 },
             );

@@ -30,7 +30,12 @@ pub(crate) fn sent_user(text: &str) -> Option<Complaint> {
     let good =
         ["{caller}", "{account}"].contains(&text) || (trunk::is_user(text) && !text.contains('%'));
     let hint = "a number, a name, `{caller}` or `{account}`";
-    (!good).then(|| Complaint::new(format!("`{}` can't stand before an @", clip(text)), hint))
+    (!good).then(|| {
+        Complaint::new(
+            format!("`{}` is not a valid SIP user part", clip(text)),
+            hint,
+        )
+    })
 }
 
 /// The value of a number's parameter.

@@ -24,7 +24,7 @@ impl Consistent for Box<Portability> {
                 v.report(
                     key,
                     Complaint::new(
-                        "there is no service to ask",
+                        "no portability service is set",
                         "add `servers` or `enum_domain`",
                     ),
                 );
@@ -56,7 +56,7 @@ mod tests {
                 "servers = ['sip:192.0.2.1']\nenum_domain = 'e164.example'",
                 "remove one",
             ),
-            ("on_failure = 'refuse'", "no service to ask"),
+            ("on_failure = 'refuse'", "no portability service"),
             ("enum_domain = 'e164.example'\ntimeout = '3s'", "1ms to 2s"),
             ("enum_domain = 'e164.example'\nprefixes = ['1']", "no plus"),
         ] {

@@ -508,12 +508,15 @@ mod tests {
                 "host=a,b port=1,2,3",
                 "`host`, `hostaddr` and `port` have different numbers of entries",
             ),
-            ("host=h port=70000", "`70000` is no `port`"),
+            ("host=h port=70000", "`70000` is not a valid `port`"),
             (
                 "host=h connect_timeout=3s",
-                "`3s` is no `connect_timeout` (a number)",
+                "`3s` is not a valid `connect_timeout` (a number)",
             ),
-            ("host=h sslrootcert=ca.pem", "`ca.pem` is no absolute path"),
+            (
+                "host=h sslrootcert=ca.pem",
+                "`ca.pem` is not a valid absolute path",
+            ),
             (
                 "host=h sslrootcert=system sslmode=require",
                 "`sslrootcert=system` needs `sslmode=verify-full`",

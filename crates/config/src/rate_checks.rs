@@ -45,7 +45,7 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
             problems.error(
                 item.file,
                 &span,
-                format!("the prefix {prefix} is there twice"),
+                format!("the prefix {prefix} appears twice"),
                 Some(hint),
             );
         }

@@ -71,7 +71,7 @@ impl<'t> Reader<'t, '_, '_, '_> {
                 };
                 let is_resource = self.path.is_empty() && Kind::from_word(&entry.key).is_some();
                 let complaint = if is_resource {
-                    let message = format!("`{}` belongs into a resource file", entry.key);
+                    let message = format!("`{}` belongs in a resource file", entry.key);
                     Complaint::new(message, "which has no [node]")
                 } else {
                     nearest::unknown_key(&entry.key, &place, &self.known)
@@ -148,7 +148,7 @@ impl<'t> Reader<'t, '_, '_, '_> {
         };
         if form == stored {
             if bool::read(&entry.node, self.sink) == Some(false) {
-                let message = format!("{stored} is only ever true");
+                let message = format!("{stored} can only be true");
                 self.sink.error(
                     &entry.node.span,
                     Complaint::new(message, "it keeps the stored one"),

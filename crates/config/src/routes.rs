@@ -42,7 +42,7 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
             } else {
                 prefix
             };
-            let message = format!("route `{}` is for {what}, too", first.resource.name());
+            let message = format!("route `{}` also matches {what}", first.resource.name());
             let place = problems.place(first.file, &first.name_span());
             problems.error(item.file, &span, message, Some(format!("it is at {place}")));
         }
@@ -63,7 +63,7 @@ fn named(
         problems.error(
             item.file,
             &span,
-            "a route without a gateway".to_owned(),
+            "the route needs at least one gateway".to_owned(),
             Some(hint),
         );
     }
@@ -73,7 +73,9 @@ fn named(
             .and_then(|gateway| gateway.tenant.as_ref());
         if let Some(tenant) = tenant.filter(|tenant| route.tenant.as_ref() != Some(tenant)) {
             let span = item.node.span_at(&["gateways"], Some(at));
-            let message = format!("gateway `{name}` is tenant `{tenant}`'s alone");
+            let message = format!(
+                "gateway `{name}` is tenant `{tenant}`'s own, and other tenants can't use it"
+            );
             let hint = format!("leave it out, or add tenant = \"{tenant}\" to the route");
             problems.error(item.file, &span, message, Some(hint));
         }
@@ -100,7 +102,7 @@ fn named(
     {
         let span = item.node.span_at(&["order"], None);
         let message =
-            "none of its gateways says what it charges, so that none is the cheapest".to_owned();
+            "none of its gateways has a tariff, so they can't be ordered by price".to_owned();
         problems.warning(
             item.file,
             &span,

@@ -9,7 +9,7 @@ use crate::visit::Complaint;
 /// Any text but an empty one.
 pub(crate) fn something(text: &str) -> Option<Complaint> {
     text.is_empty()
-        .then(|| Complaint::new("nothing is written here", ""))
+        .then(|| Complaint::new("the value is empty", ""))
 }
 
 /// A DNS name.
@@ -18,7 +18,7 @@ pub(crate) fn domain(text: &str) -> Option<Complaint> {
     let good = trunk::is_dns_name(text) || is_address;
     (!good).then(|| {
         Complaint::new(
-            format!("`{}` is no domain", clip(text)),
+            format!("`{}` is not a valid domain", clip(text)),
             "such as example.net",
         )
     })
@@ -35,7 +35,7 @@ pub(crate) fn host(text: &str) -> Option<Complaint> {
         ""
     };
     Some(Complaint::new(
-        format!("`{}` is no DNS name", clip(text)),
+        format!("`{}` is not a DNS name", clip(text)),
         hint,
     ))
 }
@@ -45,7 +45,7 @@ pub(crate) fn tech_prefix(text: &str) -> Option<Complaint> {
     let good = text.len() == 8 && text.bytes().all(|b| b.is_ascii_digit());
     (!good).then(|| {
         Complaint::new(
-            format!("`{}` is no tech prefix", clip(text)),
+            format!("`{}` is not a valid tech prefix", clip(text)),
             "exactly eight digits",
         )
     })
@@ -59,8 +59,12 @@ fn is_token(text: &str) -> bool {
 
 /// The name of a header field.
 pub(crate) fn header_name(text: &str) -> Option<Complaint> {
-    (!is_token(text))
-        .then(|| Complaint::new(format!("`{}` can't name a header field", clip(text)), ""))
+    (!is_token(text)).then(|| {
+        Complaint::new(
+            format!("`{}` is not a valid header field name", clip(text)),
+            "",
+        )
+    })
 }
 
 /// A header field that may be dropped or read: one that policy owns.
@@ -95,7 +99,7 @@ pub(crate) fn method(text: &str) -> Option<Complaint> {
     ];
     (!KNOWN.contains(&text)).then(|| {
         Complaint::new(
-            format!("`{}` is no method", clip(text)),
+            format!("`{}` is not a known SIP method", clip(text)),
             &crate::nearest::hint(text, &KNOWN),
         )
     })
@@ -103,13 +107,14 @@ pub(crate) fn method(text: &str) -> Option<Complaint> {
 
 /// An option tag.
 pub(crate) fn token(text: &str) -> Option<Complaint> {
-    (!is_token(text)).then(|| Complaint::new(format!("`{}` is no token", clip(text)), ""))
+    (!is_token(text))
+        .then(|| Complaint::new(format!("`{}` is not a valid SIP token", clip(text)), ""))
 }
 
 /// The user part of a URI.
 pub(crate) fn user(text: &str) -> Option<Complaint> {
     (!trunk::is_user(text))
-        .then(|| Complaint::new(format!("`{}` can't stand before an @", clip(text)), ""))
+        .then(|| Complaint::new(format!("`{}` is not a valid SIP user part", clip(text)), ""))
 }
 
 /// The start of a number.
@@ -119,7 +124,7 @@ pub(crate) fn prefix(text: &str) -> Option<Complaint> {
         !digits.is_empty() && digits.len() <= 15 && digits.bytes().all(|b| b.is_ascii_digit());
     (!good).then(|| {
         Complaint::new(
-            format!("`{}` is no prefix of numbers", clip(text)),
+            format!("`{}` is not a number prefix", clip(text)),
             "such as +31",
         )
     })
@@ -129,7 +134,7 @@ pub(crate) fn prefix(text: &str) -> Option<Complaint> {
 pub(crate) fn dialled(text: &str) -> Option<Complaint> {
     let good = text.len() <= 8 && text.bytes().all(|b| b.is_ascii_digit());
     let hint = "digits, such as 00 for international calls and 0 for national ones";
-    (!good).then(|| Complaint::new(format!("nobody begins to dial with `{}`", clip(text)), hint))
+    (!good).then(|| Complaint::new(format!("`{}` is not a valid dial prefix", clip(text)), hint))
 }
 
 /// The replacement of a dialled prefix: the start of an international number.
@@ -141,7 +146,7 @@ pub(crate) fn meaning(text: &str) -> Option<Complaint> {
     (!good).then(|| {
         Complaint::new(
             format!(
-                "`{}` is no beginning of an international number",
+                "`{}` is not the start of an international number",
                 clip(text)
             ),
             "+ alone, or + and a country's code, such as +31",
@@ -182,7 +187,7 @@ pub(crate) fn e164(text: &str) -> Option<Complaint> {
     });
     (!good).then(|| {
         Complaint::new(
-            format!("`{}` is no number", clip(text)),
+            format!("`{}` is not an E.164 number", clip(text)),
             "+ and 3 to 15 digits, such as +31201234567",
         )
     })
@@ -192,7 +197,7 @@ pub(crate) fn e164(text: &str) -> Option<Complaint> {
 pub(crate) fn country(text: &str) -> Option<Complaint> {
     (!trunk::is_country(text)).then(|| {
         Complaint::new(
-            format!("`{}` is no country", clip(text)),
+            format!("`{}` is not a country code", clip(text)),
             "ISO 3166, two capitals, such as NL",
         )
     })
@@ -209,11 +214,13 @@ pub(crate) fn codec(text: &str) -> Option<Complaint> {
     }
     let hint = match crate::nearest::nearest(text, &KNOWN) {
         Some((best, true)) => format!("did you mean `{best}`?"),
-        _ if text.eq_ignore_ascii_case("telephone-event") => "digits go with `dtmf`".to_owned(),
+        _ if text.eq_ignore_ascii_case("telephone-event") => {
+            "set `dtmf` for telephone events".to_owned()
+        }
         _ => KNOWN.join(", "),
     };
     Some(Complaint::new(
-        format!("`{}` is no codec that is known here", clip(text)),
+        format!("`{}` is not a known codec", clip(text)),
         &hint,
     ))
 }
@@ -226,7 +233,7 @@ pub(crate) fn template(text: &str) -> Option<Complaint> {
             return Some(Complaint::new("`{` without `}`", ""));
         };
         if !trunk::PLACEHOLDERS.contains(&key) {
-            let message = format!("nothing is known as `{{{}}}`", clip(key));
+            let message = format!("unknown placeholder `{{{}}}`", clip(key));
             return Some(Complaint::new(
                 message,
                 &crate::nearest::hint(key, trunk::PLACEHOLDERS),
@@ -249,7 +256,7 @@ pub(crate) fn currency(text: &str) -> Option<Complaint> {
     let good = text.len() == 3 && text.bytes().all(|b| b.is_ascii_uppercase());
     (!good).then(|| {
         Complaint::new(
-            format!("`{}` is no currency", clip(text)),
+            format!("`{}` is not a currency code", clip(text)),
             "ISO 4217, such as EUR",
         )
     })
@@ -261,7 +268,7 @@ pub(crate) fn emergency(text: &str) -> Option<Complaint> {
     let good = is_number || text.starts_with("urn:service:");
     (!good).then(|| {
         Complaint::new(
-            format!("`{}` is no number or service URN", clip(text)),
+            format!("`{}` is not a number or service URN", clip(text)),
             "such as 112 or urn:service:sos",
         )
     })
@@ -274,7 +281,7 @@ pub(crate) fn url(text: &str) -> Option<Complaint> {
         .or_else(|| text.strip_prefix("http://"));
     let good = rest.is_some_and(|rest| !rest.is_empty() && !rest.starts_with('/'))
         && !text.contains(char::is_whitespace);
-    (!good).then(|| Complaint::new(format!("`{}` is no http or https address", clip(text)), ""))
+    (!good).then(|| Complaint::new(format!("`{}` is not an http or https URL", clip(text)), ""))
 }
 
 /// A collector of OpenTelemetry.
@@ -288,7 +295,7 @@ pub(crate) fn collector(text: &str) -> Option<Complaint> {
         let message = "the collector's address has a user name in it";
         Complaint::new(
             message,
-            "put what it wants to see into the environment as OTEL_EXPORTER_OTLP_HEADERS",
+            "put its credentials into the environment variable OTEL_EXPORTER_OTLP_HEADERS",
         )
     })
 }
@@ -300,9 +307,9 @@ pub(crate) fn authority(text: &str) -> Option<Complaint> {
             .get(..8)
             .is_some_and(|start| start.eq_ignore_ascii_case("https://"));
     (!good).then(|| {
-        let hint = "the https:// address that it names";
+        let hint = "the https:// URL that the CA publishes";
         Complaint::new(
-            format!("`{}` is no directory of an authority", clip(text)),
+            format!("`{}` is not an ACME directory URL", clip(text)),
             hint,
         )
     })
@@ -325,7 +332,7 @@ pub(crate) fn mail(text: &str) -> Option<Complaint> {
     });
     (!good).then(|| {
         Complaint::new(
-            format!("`{}` is no mail address", clip(text)),
+            format!("`{}` is not an email address", clip(text)),
             "such as ops@example.net",
         )
     })
@@ -376,7 +383,7 @@ pub(crate) fn broker(text: &str, is_secured: bool) -> Option<Complaint> {
         ));
     }
     (is_ipv6 && is_secured).then(|| {
-        let message = format!("`{}` can't be secured by its IPv6 address", clip(text));
+        let message = format!("`{}` can't use TLS with an IPv6 address", clip(text));
         Complaint::new(message, "write the name that its certificate has")
     })
 }
@@ -402,7 +409,7 @@ pub(crate) fn quirk(text: &str) -> Option<Complaint> {
     let known: Vec<&str> = Quirk::ALL.iter().map(|quirk| quirk.word()).collect();
     (!known.contains(&text)).then(|| {
         Complaint::new(
-            format!("`{}` is no known quirk", clip(text)),
+            format!("`{}` is not a known quirk", clip(text)),
             &crate::nearest::hint(text, &known),
         )
     })

@@ -52,7 +52,7 @@ fn visit_gateway<V: Visit>(gateway: &mut Gateway, v: &mut V) {
     if gateway.register && gateway.accounts.is_empty() {
         v.report(
             "register",
-            Complaint::new("nothing to register with", "add [[gateway.account]]"),
+            Complaint::new("`register` needs an account", "add [[gateway.account]]"),
         );
     }
 }

@@ -75,7 +75,7 @@ fn check_tls_files(to: &Destination, files: &SinkTls) -> Result<(), KeyError> {
     if files.key.is_some() && files.certificate.is_none() {
         return Err((
             "key",
-            Complaint::new("a key without a certificate", "add `certificate`"),
+            Complaint::new("`key` is set without a certificate", "add `certificate`"),
         ));
     }
     let key = match files {
@@ -173,10 +173,7 @@ impl Keys {
             (Some((kind, _)), None) => self.misplaced(kind).map_or(Ok(()), Err)?,
             (None, _) => {
                 let hint = format!("add one of {KINDS}");
-                return Err((
-                    "name",
-                    Complaint::new("the sink says nowhere where its records go", &hint),
-                ));
+                return Err(("name", Complaint::new("the sink has no destination", &hint)));
             }
             (Some(_), Some(_)) => {
                 let hint = format!("one of {KINDS}; write a sink for each");
@@ -287,8 +284,10 @@ impl Keys {
                 ));
             }
             (None, None) if self.sasl.is_some() => {
-                let complaint =
-                    Complaint::new("nobody signs in", "add `user`, or leave `sasl` out");
+                let complaint = Complaint::new(
+                    "`sasl` is set without a user",
+                    "add `user`, or leave `sasl` out",
+                );
                 return Err(("sasl", complaint));
             }
             _ => {}
@@ -419,7 +418,7 @@ pub(crate) fn unescape(text: &str) -> String {
 
 /// A complaint that `text` is not a valid `what`.
 pub(crate) fn no(text: &str, what: &str, hint: &str) -> Complaint {
-    Complaint::new(format!("`{}` is no {what}", clip(text)), hint)
+    Complaint::new(format!("`{}` is not a valid {what}", clip(text)), hint)
 }
 
 /// The keys that select a sink's kind.
@@ -485,7 +484,7 @@ mod tests {
         says(
             &sink(""),
             &[
-                "r.toml:2:8: the sink says nowhere where its records go (add one of `http`, `postgres`, \
+                "r.toml:2:8: the sink has no destination (add one of `http`, `postgres`, \
                  `kafka` and `files`)",
             ],
         );
@@ -498,12 +497,14 @@ mod tests {
         );
         says(
             &sink("files = \"records\""),
-            &["r.toml:3:9: `records` is no absolute path (such as /var/lib/banyan/records)"],
+            &[
+                "r.toml:3:9: `records` is not a valid absolute path (such as /var/lib/banyan/records)",
+            ],
         );
         says(
             &sink("postgres = \"db.example.net\""),
             &[
-                "r.toml:3:12: `db.example.net` is no connection to a database (such as \"host=db.example.net \
+                "r.toml:3:12: `db.example.net` is not a valid connection to a database (such as \"host=db.example.net \
                user=banyan dbname=billing\")",
             ],
         );
@@ -554,18 +555,18 @@ mod tests {
             "2001:db8::1",
         ] {
             let expected = format!(
-                "r.toml:3:9: `{wrong}` is no broker (its host and port, such as kafka.example.net:9092)"
+                "r.toml:3:9: `{wrong}` is not a valid broker (its host and port, such as kafka.example.net:9092)"
             );
             says(&format!("kafka = [\"{wrong}\"]\n{topic}"), &expected);
         }
         says(
             &format!("kafka = [\"[2001:db8::1]:9093\"]\n{topic}\ntls = true"),
-            "r.toml:3:9: `[2001:db8::1]:9093` can't be secured by its IPv6 address (write the name that its \
+            "r.toml:3:9: `[2001:db8::1]:9093` can't use TLS with an IPv6 address (write the name that its \
              certificate has)",
         );
         says(
             "kafka = [\"h:9092\"]\ntopic = \"all calls\"",
-            "r.toml:4:9: `all calls` is no topic (up to 249 letters, digits, dots, dashes and \
+            "r.toml:4:9: `all calls` is not a valid topic (up to 249 letters, digits, dots, dashes and \
              underscores, such as calls)",
         );
         let with = |keys: &str| format!("kafka = [\"h:9092\"]\n{topic}\n{keys}");
@@ -579,7 +580,7 @@ mod tests {
         );
         says(
             &with("sasl = \"plain\""),
-            "r.toml:5:8: nobody signs in (add `user`, or leave `sasl` out)",
+            "r.toml:5:8: `sasl` is set without a user (add `user`, or leave `sasl` out)",
         );
         says(
             &with("table = \"calls\""),
@@ -601,11 +602,11 @@ mod tests {
         let says = |keys: &str, expected: &str| says(&sink(keys), &[expected]);
         says(
             "http = \"https://h/\"\nca = \"a\"",
-            "r.toml:4:6: `a` is no absolute path (of a file on every node)",
+            "r.toml:4:6: `a` is not a valid absolute path (of a file on every node)",
         );
         says(
             "http = \"https://h/\"\nkey = \"/c\"",
-            "r.toml:4:7: a key without a certificate (add `certificate`)",
+            "r.toml:4:7: `key` is set without a certificate (add `certificate`)",
         );
         says(
             "kafka = [\"h:9092\"]\ntopic = \"t\"\nca = \"/a\"",
@@ -613,7 +614,7 @@ mod tests {
         );
         says(
             "postgres = \"host=h sslmode=verify\"",
-            "r.toml:3:12: `verify` is no `sslmode` (one of disable, allow, prefer, require, verify-ca, verify-full)",
+            "r.toml:3:12: `verify` is not a valid `sslmode` (one of disable, allow, prefer, require, verify-ca, verify-full)",
         );
     }
 }

@@ -76,7 +76,7 @@ pub(crate) fn lookalike(text: &str, at: usize) -> Option<String> {
     let start = text.get(..at)?.rfind('\n').map_or(0, |newline| newline + 1);
     let line = text.get(start..)?.lines().next()?;
     if line.trim_start().starts_with("```") {
-        return Some("``` is Markdown's: leave the line out".to_owned());
+        return Some("``` is a Markdown fence: delete the line".to_owned());
     }
     let code = line.split('#').next()?;
     code.chars().find_map(|found| match found {
@@ -164,7 +164,7 @@ mod tests {
                 "id = \u{200b}1",
                 "an invisible character, U+200B, is in this line: delete it",
             ),
-            ("```toml", "``` is Markdown's: leave the line out"),
+            ("```toml", "``` is a Markdown fence: delete the line"),
             ("i\0d\0 = 1", "there are zero bytes: save the file as UTF-8"),
         ] {
             let source = Source {

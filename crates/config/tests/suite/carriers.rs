@@ -46,7 +46,7 @@ fn a_rule_that_could_break_a_dialog_is_refused() {
         ),
         (
             "header = 'X: a', value = 'b'",
-            "`X: a` can't name a header field",
+            "`X: a` is not a valid header field name",
         ),
         (
             "header = 'X-A', action = 'copy'",
@@ -54,7 +54,7 @@ fn a_rule_that_could_break_a_dialog_is_refused() {
         ),
         (
             "header = 'X-A', matches = '(a)', value = '{2}'",
-            "`{2}` is no group of `matches` (it has 1)",
+            "`{2}` is not a group of `matches` (it has 1)",
         ),
         (
             "header = 'X-A', value = '{call.id}', direction = 'in'",
@@ -89,7 +89,7 @@ fn outbound_settings_that_can_not_work_are_refused() {
         ),
         (
             "from_user = 'a@b'",
-            "`a@b` can't stand before an @ (a number, a name, `{caller}` or `{account}`)",
+            "`a@b` is not a valid SIP user part (a number, a name, `{caller}` or `{account}`)",
         ),
         (
             "tgrp = 'a'",

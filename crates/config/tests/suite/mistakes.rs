@@ -61,7 +61,7 @@ fn a_certificate_url_that_verifiers_refuse_is_warned_of() {
 #[test]
 fn dtmf_by_info_needs_the_info_method() {
     let trunk = "[[trunk]]\nname = \"t\"\n[trunk.media]\ndtmf = \"info\"\n";
-    let warning = "r.toml:4:8: warning: digits come by INFO, which access.methods does not name (add \"INFO\" to it)";
+    let warning = "r.toml:4:8: warning: media.dtmf is `info`, but access.methods does not list INFO (add \"INFO\" to it)";
     says(trunk, &[warning]);
     says(
         &format!("{trunk}[trunk.access]\nmethods = [\"INVITE\", \"INFO\"]\n"),
@@ -142,9 +142,9 @@ fn dial_prefixes_are_digits_and_what_they_stand_for() {
     says(
         &trunk("{ \"+00\" = \"+\", \"0\" = \"31\" }"),
         &[
-            "r.toml:4:19: nobody begins to dial with `+00` (digits, such as 00 for international calls and 0 for \
+            "r.toml:4:19: `+00` is not a valid dial prefix (digits, such as 00 for international calls and 0 for \
              national ones)",
-            "r.toml:4:38: `31` is no beginning of an international number (+ alone, or + and a country's code, such \
+            "r.toml:4:38: `31` is not the start of an international number (+ alone, or + and a country's code, such \
              as +31)",
         ],
     );
@@ -160,7 +160,9 @@ fn dial_prefixes_are_digits_and_what_they_stand_for() {
 fn one_bracket_too_few_is_recognised() {
     says(
         "[trunk]\nname = \"x\"\n",
-        &["r.toml:1:2: [trunk] stands for one, and there may be many (write [[trunk]])"],
+        &[
+            "r.toml:1:2: [trunk] needs double brackets, because there may be several (write [[trunk]])",
+        ],
     );
     says(
         "[[trunk]]\nname = \"x\"\n[trunk.account]\nusername = \"u\"\n",
@@ -176,7 +178,7 @@ fn an_invalid_value_gets_an_example() {
     says(
         &trunk("access = { networks = [\"10.0.0.0/8\", \"10.0.0.300\"] }"),
         &[
-            "r.toml:3:38: `10.0.0.300` is no network (such as 192.0.2.0/24, 192.0.2.10 or 2001:db8::/32)",
+            "r.toml:3:38: `10.0.0.300` is not a valid network (such as 192.0.2.0/24, 192.0.2.10 or 2001:db8::/32)",
         ],
     );
     says(
@@ -187,7 +189,7 @@ fn an_invalid_value_gets_an_example() {
     );
     says(
         &trunk("timers = { ring = \"60\" }"),
-        &["r.toml:3:19: `60` is no time span (such as 500ms, 10s, 2m or 4h)"],
+        &["r.toml:3:19: `60` is not a valid time span (such as 500ms, 10s, 2m or 4h)"],
     );
     says(
         &trunk("timers = { refresh = \"re-invite\" }"),
@@ -199,17 +201,21 @@ fn an_invalid_value_gets_an_example() {
     );
     says(
         &trunk("delivery = { targets = [\"sip:pbx:99999\"] }"),
-        &["r.toml:3:25: `sip:pbx:99999` is no target (a port is a number from 1 to 65535)"],
+        &[
+            "r.toml:3:25: `sip:pbx:99999` is not a valid target (a port is a number from 1 to 65535)",
+        ],
     );
     says(
         &trunk("delivery = { targets = [\"sip:pbx;transport=sctp\"] }"),
-        &["r.toml:3:25: `sip:pbx;transport=sctp` is no target \
-           (a transport is udp, tcp or tls, and never udp with `sips:`)"],
+        &[
+            "r.toml:3:25: `sip:pbx;transport=sctp` is not a valid target \
+           (a transport is udp, tcp or tls, and never udp with `sips:`)",
+        ],
     );
     says(
         &trunk("delivery = { targets = [\"acount:1\"] }"),
         &[
-            "r.toml:3:25: `acount:1` is no target (a target is `account:N`, `sip:…`, `srv:DOMAIN`, `flow:NAME`, \
+            "r.toml:3:25: `acount:1` is not a valid target (a target is `account:N`, `sip:…`, `srv:DOMAIN`, `flow:NAME`, \
            `number:…`, `trunk:NAME:USER`, `stream:URL` or `lookup:URL`)",
         ],
     );
@@ -232,19 +238,19 @@ fn a_value_out_of_range_gets_the_allowed_values() {
     let trunk = |line: &str| format!("[[trunk]]\nname = \"x\"\n{line}\n");
     says(
         &trunk("media = { ports = \"20000-10000\" }"),
-        &["r.toml:3:19: `20000-10000` is no range of ports (such as 10000-20000, the lower first)"],
+        &["r.toml:3:19: `20000-10000` is not a port range (such as 10000-20000, the lower first)"],
     );
     says(
         &trunk("media = { codecs = [\"PCMX\"] }"),
-        &["r.toml:3:21: `PCMX` is no codec that is known here (did you mean `PCMA`?)"],
+        &["r.toml:3:21: `PCMX` is not a known codec (did you mean `PCMA`?)"],
     );
     says(
         &trunk("access = { tech_prefix = \"1234567\" }"),
-        &["r.toml:3:26: `1234567` is no tech prefix (exactly eight digits)"],
+        &["r.toml:3:26: `1234567` is not a valid tech prefix (exactly eight digits)"],
     );
     says(
         &trunk("destinations = { allow_countries = [\"XX\"] }"),
-        &["r.toml:3:37: `XX` is no country (ISO 3166, two capitals, such as NL)"],
+        &["r.toml:3:37: `XX` is not a country code (ISO 3166, two capitals, such as NL)"],
     );
     says(
         &trunk("delivery = { failover_on = [\"5x\"] }"),
@@ -256,7 +262,7 @@ fn a_value_out_of_range_gets_the_allowed_values() {
     );
     says(
         &trunk("headers = { add = { \"X-Call\" = \"{call.di}\" } }"),
-        &["r.toml:3:21: nothing is known as `{call.di}` (did you mean `call.id`?)"],
+        &["r.toml:3:21: unknown placeholder `{call.di}` (did you mean `call.id`?)"],
     );
     says(
         &trunk("access = { account_header = \"Via\" }"),
@@ -271,7 +277,7 @@ fn a_value_out_of_range_gets_the_allowed_values() {
     );
     says(
         &trunk("access = { methods = [\"INVTE\"] }"),
-        &["r.toml:3:23: `INVTE` is no method (did you mean `INVITE`?)"],
+        &["r.toml:3:23: `INVTE` is not a known SIP method (did you mean `INVITE`?)"],
     );
     says(
         &trunk("timers = { min_se = 1900, session_expires = 1800 }"),
@@ -284,12 +290,14 @@ fn bad_names_and_numbers_are_refused() {
     says(
         "[[tenant]]\nname = \"a b\"\n",
         &[
-            "r.toml:2:8: `a b` is no name (a name is a letter or digit, then letters, digits, `.`, `_` or `-`)",
+            "r.toml:2:8: `a b` is not a valid name (a name is a letter or digit, then letters, digits, `.`, `_` or `-`)",
         ],
     );
     says(
         "[[trunk]]\nname = \"x\"\ndelivery = { targets = [\"sip:pbx\"] }\n[[number]]\ne164 = \"0201234567\"\ntrunk = \"x\"\n",
-        &["r.toml:5:8: `0201234567` is no number (+ and 3 to 15 digits, such as +31201234567)"],
+        &[
+            "r.toml:5:8: `0201234567` is not an E.164 number (+ and 3 to 15 digits, such as +31201234567)",
+        ],
     );
     says(
         "[[gateway]]\nname = \"g\"\n",
@@ -297,7 +305,7 @@ fn bad_names_and_numbers_are_refused() {
     );
     says(
         "[[gateway]]\nname = \"g\"\ntargets = []\n",
-        &["r.toml:3:11: a gateway without a target"],
+        &["r.toml:3:11: the gateway needs at least one target"],
     );
 }
 
@@ -360,7 +368,7 @@ fn a_name_used_twice_points_at_the_first() {
         .collect();
     assert_eq!(
         found,
-        ["b.toml:3:8: tenant `x` is there twice (first at a.toml:2:8)"]
+        ["b.toml:3:8: tenant `x` appears twice (first at a.toml:2:8)"]
     );
     says(
         "[emergency]\nnumbers = [\"112\"]\n[[trunk]]\nname = \"a\"\naccount = [{ username = \"u\", password_stored = true }]\n\
@@ -419,7 +427,7 @@ fn a_step_that_no_flow_has_is_named_at_its_place() {
     says(
         &flow("{ connect = \"number:020555O101\" }"),
         &[&format!(
-            "r.toml:3:23: warning: `020555O101` is no telephone number {hint}"
+            "r.toml:3:23: warning: `020555O101` is not a telephone number {hint}"
         )],
     );
     says(
@@ -444,7 +452,11 @@ fn a_mistake_in_a_step_is_an_error_unless_the_stored_flow_has_it() {
         .collect();
     let expected = [
         (19, config::Severity::Warning, "there is no step `pley`"),
-        (53, config::Severity::Error, "`numbr:112` is no target"),
+        (
+            53,
+            config::Severity::Error,
+            "`numbr:112` is not a valid target",
+        ),
         (66, config::Severity::Error, "there is no flow `z`"),
     ];
     assert_eq!(found, expected);
@@ -476,7 +488,7 @@ fn passwords_have_one_form_each() {
     );
     says(
         &account("password_stored = false"),
-        &["r.toml:5:19: password_stored is only ever true (it keeps the stored one)"],
+        &["r.toml:5:19: password_stored can only be true (it keeps the stored one)"],
     );
     says(&account("password_env = \"UNSET_HERE\""), &[]);
     let text = account("password_env = \"UNSET_HERE\"");
@@ -545,7 +557,7 @@ fn numbers_without_a_target_are_warned_of() {
     says(
         &text("delivery = { targets = [\"sip:pbx\"], failover = [\"number:+31201234567\"] }"),
         &[
-            "r.toml:3:49: warning: this number goes where the failed call went, so it is passed over (name another \
+            "r.toml:3:49: warning: this number has the same targets as the failed call, so it is skipped (name another \
            trunk's number, or give this one a delivery of its own)",
         ],
     );
@@ -562,7 +574,7 @@ fn trunks_with_the_same_network_get_a_warning() {
     says(
         &two(""),
         &[
-            "r.toml:6:24: warning: 10.0.0.0/8 is also trunk `a`: an address alone can't tell them apart \
+            "r.toml:6:24: warning: 10.0.0.0/8 is also trunk `a`: the source address alone can't distinguish them \
            (the other is at r.toml:3:24)",
         ],
     );
@@ -601,7 +613,7 @@ fn re_invites_forbidden_where_only_they_can_move_a_call_are_warned_of() {
         set(cluster, "", "never"),
         [
             "r.toml:4:12: warning: its calls can't leave node 1 without a re-INVITE, which `never` forbids \
-          (add a [[home]] that floats to the node files, or say `failover`)"
+          (add a floating [[home]] to the node files, or set `failover`)"
         ]
     );
     assert_eq!(set(cluster, "", "failover"), Vec::<String>::new());
@@ -671,7 +683,7 @@ fn ambiguous_routes_are_refused() {
     says(
         &route(""),
         &[
-            "r.toml:9:13: gateway `g` is tenant `t`'s alone (leave it out, or add tenant = \"t\" to the route)",
+            "r.toml:9:13: gateway `g` is tenant `t`'s own, and other tenants can't use it (leave it out, or add tenant = \"t\" to the route)",
         ],
     );
     says(&route("tenant = \"t\"\n"), &[]);
@@ -681,26 +693,26 @@ fn ambiguous_routes_are_refused() {
     };
     says(
         &second("prefixes = [\"+33\", \"+32\"]\n"),
-        &["r.toml:16:20: route `r` is for +32, too (it is at r.toml:8:8)"],
+        &["r.toml:16:20: route `r` also matches +32 (it is at r.toml:8:8)"],
     );
     says(&second(""), &[]);
     says(
         &route("tenant = \"t\"\norder = \"price\"\n"),
         &[
-            "r.toml:11:9: warning: none of its gateways says what it charges, so that none is the cheapest (add tariff \
+            "r.toml:11:9: warning: none of its gateways has a tariff, so they can't be ordered by price (add tariff \
            to the gateways)",
         ],
     );
     says(
         "[[gateway]]\nname = \"g\"\ntargets = [\"sip:192.0.2.1\"]\n[[route]]\nname = \"r\"\ngateways = []\n",
         &[
-            "r.toml:6:12: a route without a gateway (to forbid these numbers, see destinations.deny_prefixes of trunks)",
+            "r.toml:6:12: the route needs at least one gateway (to forbid these numbers, see destinations.deny_prefixes of trunks)",
         ],
     );
     says(
         "[[gateway]]\nname = \"g\"\ntargets = [\"sip:192.0.2.1\"]\n[[route]]\nname = \"r\"\nprefixes = [\"31x\"]\ngateways = [\"h\"]\n",
         &[
-            "r.toml:6:13: `31x` is no prefix of numbers (such as +31)",
+            "r.toml:6:13: `31x` is not a number prefix (such as +31)",
             "r.toml:7:13: there is no gateway `h` (did you mean `g`?)",
         ],
     );
@@ -758,7 +770,7 @@ fn ex11_required_srtp_needs_tls_to_every_target() {
             "[[gateway]]\nname = \"g\"\ntargets = [\"{target}\"]\n[gateway.media]\nsrtp = \"{srtp}\"\n"
         )
     };
-    let bare = "media must be secured, and this target is not reached over TLS (add ;transport=tls, or say \
+    let bare = "SRTP is required, but this target is not reached over TLS (add ;transport=tls, or set \
         media.srtp = \"optional\")";
     says(
         &gateway("required", "sip:192.0.2.1"),
@@ -777,8 +789,8 @@ fn ex11_required_srtp_needs_tls_to_every_target() {
     says(
         &trunk("required", "direct", "\"udp\""),
         &[
-            "r.toml:7:8: media that goes from end to end can't be required to be secured (say `anchored`, or `optional`)",
-            "r.toml:7:8: keys travel under TLS, which access.transports does not name (add \"tls\" to it, or say `optional`)",
+            "r.toml:7:8: SRTP can't be required with direct media (set media.mode to `anchored`, or media.srtp to `optional`)",
+            "r.toml:7:8: required SRTP needs TLS, which access.transports does not list (add \"tls\" to it, or set media.srtp to `optional`)",
         ],
     );
     says(&trunk("required", "anchored", "\"udp\", \"tls\""), &[]);
@@ -829,7 +841,7 @@ fn i39_no_password_is_in_what_is_printed_of_a_set() {
 fn a_node_table_in_a_resource_file_is_refused_with_a_hint() {
     says(
         "[sip]\nlisten = []\n",
-        &["r.toml:1:2: `sip` belongs into a node file (which has [node])"],
+        &["r.toml:1:2: `sip` belongs in a node file (which has [node])"],
     );
     let node = "[node]\nid = 1\n";
     let refused = read_resources(&sources(node), Notation::Toml, &Passwords::Refuse).unwrap_err();
@@ -846,8 +858,8 @@ fn ex25_direct_media_without_re_invites_is_warned_of() {
             "[[trunk]]\nname = \"t\"\n[trunk.media]\nmode = \"direct\"\nreinvite = \"{reinvite}\"\n"
         )
     };
-    let warning = "r.toml:4:8: warning: media is anchored all the same, since media.reinvite is `failover` \
-                   (say mode = \"anchored\", or reinvite = \"yes\")";
+    let warning = "r.toml:4:8: warning: media is still anchored, because media.reinvite is `failover` \
+                   (set mode = \"anchored\", or reinvite = \"yes\")";
     says(&trunk("failover"), &[warning]);
     says(&trunk("yes"), &[]);
 }
@@ -876,7 +888,9 @@ fn a_number_may_have_spaces_and_a_wrong_one_is_one_error() {
     assert_eq!(check(&[source]).resources[0].name(), "+31205550101");
     says(
         &number("e164 = '020 555 0101'"),
-        &["r.toml:2:8: `020 555 0101` is no number (+ and 3 to 15 digits, such as +31201234567)"],
+        &[
+            "r.toml:2:8: `020 555 0101` is not an E.164 number (+ and 3 to 15 digits, such as +31201234567)",
+        ],
     );
     says(
         &number("e164 = '+31205550100'\nlast = '+3120555019'"),
@@ -909,7 +923,7 @@ fn rates_that_would_price_a_call_wrongly_are_reported() {
             "{ prefix = '+316', per_minute = '0.02' },\n{ prefix = '+316', per_minute = '0.09' },\n",
         ),
         &[
-            "r.toml:6:12: the prefix +316 is there twice (first at r.toml:5:12; a later price needs `effective_from`)",
+            "r.toml:6:12: the prefix +316 appears twice (first at r.toml:5:12; a later price needs `effective_from`)",
         ],
     );
     says(
@@ -937,7 +951,7 @@ fn rates_that_would_price_a_call_wrongly_are_reported() {
     says(
         &tariff(same_origin),
         &[
-            "r.toml:6:12: the prefix +31 is there twice (first at r.toml:5:12; a later price needs `effective_from`)",
+            "r.toml:6:12: the prefix +31 appears twice (first at r.toml:5:12; a later price needs `effective_from`)",
         ],
     );
     let distinct = "{ prefix = '+31', per_minute = 0.012 }, { prefix = '+31', per_minute = '0.01200000', origins = ['+49'] },\n\

@@ -29,14 +29,14 @@ fn a_collector_of_traces_is_an_address_without_secrets() {
     assert_node_errors(
         &trace("otlp = \"127.0.0.1:4318\""),
         &[
-            "n.toml:4:8: `127.0.0.1:4318` is no http or https address (such as http://127.0.0.1:4318)",
+            "n.toml:4:8: `127.0.0.1:4318` is not an http or https URL (such as http://127.0.0.1:4318)",
         ],
     );
     assert_node_errors(
         &trace("otlp = \"http://u:canary@h:4318\""),
         &[
-            "n.toml:4:8: the collector's address has a user name in it (put what it wants to see into the \
-           environment as OTEL_EXPORTER_OTLP_HEADERS)",
+            "n.toml:4:8: the collector's address has a user name in it (put its credentials into the \
+           environment variable OTEL_EXPORTER_OTLP_HEADERS)",
         ],
     );
 }
@@ -47,19 +47,23 @@ fn node_file_mistakes_are_reported() {
     assert_node_errors("[node]\nname = \"a\"\n", &["n.toml:1:1: [node] needs `id`"]);
     assert_node_errors(
         "[[tenant]]\nname = \"a\"\n",
-        &["n.toml:1:1: this is no node file (a node file has [node] with an id)"],
+        &["n.toml:1:1: this is not a node file (a node file has [node] with an id)"],
     );
     assert_node_errors(
         "[node]\nid = 1\n[sip]\nlisten = [\"udp:127.0.0.1:5060\"]\n",
-        &["n.toml:4:11: `udp:127.0.0.1:5060` is no socket (such as udp://127.0.0.1:5060)"],
+        &[
+            "n.toml:4:11: `udp:127.0.0.1:5060` is not a valid listen address (such as udp://127.0.0.1:5060)",
+        ],
     );
     assert_node_errors(
         "[node]\nid = 1\n[sip]\nlisten = [\"tls://127.0.0.1:5061\"]\n",
-        &["n.toml:4:11: tls without a certificate (add [sip.tls] with certificate and key)"],
+        &[
+            "n.toml:4:11: a TLS listener needs a certificate (add [sip.tls] with certificate and key)",
+        ],
     );
     assert_node_errors(
         "[node]\nid = 1\n[sip]\nlisten = [\"udp://127.0.0.1:5060\", \"udp://127.0.0.1:5060\"]\n",
-        &["n.toml:4:35: udp://127.0.0.1:5060 is there twice"],
+        &["n.toml:4:35: udp://127.0.0.1:5060 appears twice"],
     );
     assert_node_errors(
         "[node]\nid = 1\n[http]\nlisten = \"0.0.0.0:8080\"\n",
@@ -71,7 +75,7 @@ fn node_file_mistakes_are_reported() {
     );
     assert_node_errors(
         "[node]\nid = 1\n[sip]\nlisten = [\"udp://0.0.0.0:5060\"]\n",
-        &["n.toml:4:11: 0.0.0.0 is no address that a peer can send to (set advertise)"],
+        &["n.toml:4:11: 0.0.0.0 is a wildcard address, which peers can't send to (set advertise)"],
     );
     assert_node_errors(
         "[node]\nid = 4\n[cluster]\nlisten = \"127.0.0.1:7000\"\npeers = [\"1@127.0.0.1:7000\"]\nsecret_file = \"k\"\n",
@@ -80,7 +84,7 @@ fn node_file_mistakes_are_reported() {
     assert_node_errors(
         "[node]\nid = 1\n[[home]]\nname = \"h\"\naddress = \"192.0.2.10/32\"\nnodes = [1]\n",
         &[
-            "n.toml:3:1: warning: home `h` can be held by one node alone, and dies with it (list at least two)",
+            "n.toml:3:1: warning: home `h` has only one eligible node, so it can't fail over (list at least two)",
         ],
     );
     assert_node_errors(
@@ -93,7 +97,7 @@ fn node_file_mistakes_are_reported() {
     );
     assert_node_errors(
         "[node]\nid = 1\n[[trunk]]\nname = \"x\"\n",
-        &["n.toml:3:3: `trunk` belongs into a resource file (which has no [node])"],
+        &["n.toml:3:3: `trunk` belongs in a resource file (which has no [node])"],
     );
 }
 
@@ -112,8 +116,8 @@ fn invalid_cluster_members_are_refused() {
     assert_node_errors(
         &cluster("peers = [\"1@127.0.0.1:7000\", \"2@127.0.0.1\", \"3@:7\"]"),
         &[
-            "n.toml:6:30: `2@127.0.0.1` is no node and address (such as 1@127.0.0.1:7000)",
-            "n.toml:6:45: `3@:7` is no node and address (such as 1@127.0.0.1:7000)",
+            "n.toml:6:30: `2@127.0.0.1` is not ID@ADDRESS:PORT (such as 1@127.0.0.1:7000)",
+            "n.toml:6:45: `3@:7` is not ID@ADDRESS:PORT (such as 1@127.0.0.1:7000)",
         ],
     );
     assert_node_errors(
@@ -121,33 +125,33 @@ fn invalid_cluster_members_are_refused() {
             "peers = [\"1@127.0.0.1:7000\", \"1@127.0.0.1:7001\", \"3@127.0.0.1:7000\", \"0@127.0.0.1:7003\"]",
         ),
         &[
-            "n.toml:6:30: node 1 is there twice",
-            "n.toml:6:50: nodes 1 and 3 have one address (each process has its own)",
-            "n.toml:6:70: id 0 is none (1 or more)",
+            "n.toml:6:30: node 1 appears twice",
+            "n.toml:6:50: nodes 1 and 3 have the same address (give each node its own address or port)",
+            "n.toml:6:70: 0 is not a valid node id (1 or more)",
         ],
     );
     assert_node_errors(
         &cluster("peers = [\"1@127.0.0.1:7000\", \"2@127.0.0.1:7001\"]"),
         &[
-            "n.toml:6:9: warning: two nodes can do nothing without each other (three survive the loss of one)",
+            "n.toml:6:9: warning: a cluster of two nodes loses its quorum when either fails (three survive the loss of one)",
         ],
     );
     assert_node_errors(
         &cluster("peers = [\"1@127.0.0.1:7009\", \"2@127.0.0.1:7001\", \"3@127.0.0.1:7002\"]"),
         &[
-            "n.toml:6:10: warning: node 1 listens on 127.0.0.1:7000, and is to be dialled here \
-           (the same, unless addresses are translated)",
+            "n.toml:6:10: warning: node 1 listens on 127.0.0.1:7000, but `peers` has another address for it \
+           (use the same address, unless there is NAT between the nodes)",
         ],
     );
     assert_node_errors(
         &cluster("detect = \"99ms\""),
-        &["n.toml:6:10: detect is not from 100ms to 1m (500ms where the network is calm)"],
+        &["n.toml:6:10: detect is not from 100ms to 1m (500ms suits a stable network)"],
     );
     assert_node_errors(&cluster("shard_size = 5"), &[]);
     assert_node_errors(
         &cluster("shard_size = 2"),
         &[
-            "n.toml:6:14: shard_size is not 0, 3 or 5 (3 outlive the death of one of them, 5 that of two; 0: no shards)",
+            "n.toml:6:14: shard_size is not 0, 3 or 5 (3 survive the loss of one node, 5 of two; 0: no shards)",
         ],
     );
     assert_node_errors(
@@ -171,7 +175,7 @@ fn invalid_cluster_members_are_refused() {
     );
     assert_node_errors(
         "[node]\nid = 1\n[cluster]\nlisten = \"127.0.0.1:0\"\nsecret_file = \"k\"\n",
-        &["n.toml:4:10: port 0 is none (1 to 65535)"],
+        &["n.toml:4:10: 0 is not a valid port (1 to 65535)"],
     );
 }
 
@@ -185,12 +189,14 @@ fn nodes_share_a_secret_and_may_have_certificates() {
     );
     assert_node_errors(
         &cluster(""),
-        &["n.toml:3:1: nodes must know each other (set secret_file, the same on every node)"],
+        &[
+            "n.toml:3:1: the nodes need a shared secret to authenticate each other (set secret_file, the same on every node)",
+        ],
     );
     assert_node_errors(
         &cluster("certificate = \"c\"\nkey = \"k\"\nca = \"a\""),
         &[
-            "n.toml:4:15: certificate without secret_file (nodes seal passwords and mark calls with it)",
+            "n.toml:4:15: certificate without secret_file (the secret also encrypts passwords and signs SIP tags)",
         ],
     );
     assert_node_errors(
@@ -211,12 +217,12 @@ fn invalid_homes_are_refused() {
     assert_node_errors(
         &home("nodes = [1, 1]"),
         &[
-            "n.toml:3:1: warning: home `h` can be held by one node alone, and dies with it (list at least two)",
+            "n.toml:3:1: warning: home `h` has only one eligible node, so it can't fail over (list at least two)",
         ],
     );
     assert_node_errors(
         &home("nodes = [1, 0]"),
-        &["n.toml:6:13: id 0 is none (1 or more)"],
+        &["n.toml:6:13: 0 is not a valid node id (1 or more)"],
     );
     assert_node_errors(
         &home("sip = []"),
@@ -225,16 +231,16 @@ fn invalid_homes_are_refused() {
     assert_node_errors(
         &home("sip = [\"udp:5060\", \"udp\", \"udp:0\"]"),
         &[
-            "n.toml:6:20: `udp` is no transport and port (such as udp:5060)",
-            "n.toml:6:27: `udp:0` is no transport and port (such as udp:5060)",
+            "n.toml:6:20: `udp` is not TRANSPORT:PORT (such as udp:5060)",
+            "n.toml:6:27: `udp:0` is not TRANSPORT:PORT (such as udp:5060)",
         ],
     );
     assert_node_errors(
         &home("sip = [\"udp:5060\", \"udp:5060\", \"tcp:5060\", \"tls:5060\"]"),
         &[
-            "n.toml:6:20: udp:5060 is there twice",
+            "n.toml:6:20: udp:5060 appears twice",
             "n.toml:6:44: tcp and tls can't share port 5060",
-            "n.toml:6:44: tls without a certificate (add [sip.tls] with certificate and key)",
+            "n.toml:6:44: a TLS listener needs a certificate (add [sip.tls] with certificate and key)",
         ],
     );
     assert_node_errors(
@@ -243,7 +249,7 @@ fn invalid_homes_are_refused() {
     );
     assert_node_errors(
         &home("media_ports = \"10000-10002\""),
-        &["n.toml:6:15: a call needs four ports"],
+        &["n.toml:6:15: the port range is too small: a call needs four ports"],
     );
     assert_node_errors(
         &home("interface = \"eth0\"\nhook = \"move-it\""),
@@ -263,12 +269,12 @@ fn invalid_homes_are_refused() {
         &home("[sip]\nlisten = [\"udp://192.0.2.10:5060\"]"),
         &[
             "n.toml:3:1: warning: udp://192.0.2.10:5060 is also in [sip] listen \
-           (a home has its sockets where it is held; take it out of listen)",
+           (the node that holds a home opens its sockets; remove it from listen)",
         ],
     );
     assert_node_errors(
         "[node]\nid = 1\n[[home]]\nname = \"h\"\naddress = \"0.0.0.0/32\"\n",
-        &["n.toml:5:11: 0.0.0.0 is no address that a peer can send to"],
+        &["n.toml:5:11: 0.0.0.0 is a wildcard address, which peers can't send to"],
     );
     assert_node_errors(
         "[node]\nid = 1\n[[home]]\nname = \"h\"\n",
@@ -342,14 +348,14 @@ fn node_files_of_one_cluster_must_agree() {
     );
     assert_eq!(
         set(file(1, "500ms", "3@c.example:7000", "192.0.2.10")),
-        ["b.toml:2:6: node 1 is there twice (first at a.toml:2:6)"]
+        ["b.toml:2:6: node 1 appears twice (first at a.toml:2:6)"]
     );
     assert_eq!(
         set(file(2, "1s", "4@d.example:7000", "192.0.2.11")),
         [
-            "b.toml:5:10: its detect is not that of node 1 (leases are safe only if all agree)",
-            "b.toml:6:9: warning: its peers are not those of node 1",
-            "b.toml:7:3: its homes are not those of node 1 (the same [[home]] list belongs into every node's file)",
+            "b.toml:5:10: its detect differs from that of node 1 (leases are safe only if all agree)",
+            "b.toml:6:9: warning: its peers differ from those of node 1",
+            "b.toml:7:3: its homes differ from those of node 1 (the same [[home]] list belongs in every node's file)",
         ]
     );
 }
@@ -358,7 +364,7 @@ fn node_files_of_one_cluster_must_agree() {
 fn a_certificate_comes_from_files_or_from_acme() {
     let tls = |keys: &str| format!("[node]\nid = 1\n[sip.tls]\n{keys}\n");
     assert_node_errors(&tls("certificate = \"c\"\nkey = \"k\""), &[]);
-    let or = "(or [sip.tls.acme], where an authority gives both)";
+    let or = "(or [sip.tls.acme], to get both from a CA)";
     assert_node_errors(
         &tls("certificate = \"c\""),
         &[&format!("n.toml:3:1: [sip.tls] needs `key` {or}")],
@@ -385,20 +391,22 @@ fn a_certificate_comes_from_files_or_from_acme() {
     assert_node_errors(
         &acme("directory = \"http://ca.test/dir\"\nnames = [\"sip.test\"]"),
         &[
-            "n.toml:4:13: `http://ca.test/dir` is no directory of an authority (the https:// address that it names)",
+            "n.toml:4:13: `http://ca.test/dir` is not an ACME directory URL (the https:// URL that the CA publishes)",
         ],
     );
     assert_node_errors(
         &acme(&format!("{directory}\nnames = [\"*.test\"]")),
-        &["n.toml:5:10: authorities check *.test in DNS alone (set hook, or name each host)"],
+        &[
+            "n.toml:5:10: the wildcard name *.test needs a DNS challenge (set hook, or name each host)",
+        ],
     );
     assert_node_errors(
         &acme(&format!(
             "{directory}\nnames = [\"*.test\", \"a b\"]\nhook = \"h\"\ncontact = \"ops\""
         )),
         &[
-            "n.toml:5:20: `a b` is no DNS name",
-            "n.toml:7:11: `ops` is no mail address (such as ops@example.net)",
+            "n.toml:5:20: `a b` is not a DNS name",
+            "n.toml:7:11: `ops` is not an email address (such as ops@example.net)",
         ],
     );
     let both = format!(
@@ -406,6 +414,6 @@ fn a_certificate_comes_from_files_or_from_acme() {
     );
     assert_node_errors(
         &both,
-        &["n.toml:4:15: certificate beside [sip.tls.acme] (one or the other)"],
+        &["n.toml:4:15: certificate can't be combined with [sip.tls.acme] (one or the other)"],
     );
 }

@@ -170,7 +170,7 @@ fn a_header_name_with_a_blank_is_refused() {
     assert!(
         refused
             .iter()
-            .any(|line| line.ends_with("`X-Call A` can't name a header field")),
+            .any(|line| line.ends_with("`X-Call A` is not a valid header field name")),
         "{refused:?}"
     );
 }
@@ -429,7 +429,7 @@ fn json_is_read_with_the_same_places() {
     );
     assert_eq!(
         read("{\"a\": \"\\ud800\"}"),
-        Err(vec!["body:1:8: no such character".to_owned()])
+        Err(vec!["body:1:8: invalid Unicode escape".to_owned()])
     );
     let deep = "[".repeat(100_000);
     assert_eq!(
