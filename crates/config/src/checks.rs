@@ -975,7 +975,7 @@ mod tests {
     /// FR15; the twin shows callers' own names, and keeps any.
     #[test]
     fn fr15_no_name_is_stored_for_numbers_that_have_none() {
-        let said = |e164: &str, profile: &str| {
+        let messages = |e164: &str, profile: &str| {
             let text = format!(
                 "[[trunk]]\nname = \"t\"\nprofile = \"{profile}\"\ndelivery.targets = [\"sip:192.0.2.1\"]\n\
                  [[number]]\ne164 = \"{e164}\"\ntrunk = \"t\"\ncnam = \"ACME\"\n"
@@ -997,9 +997,9 @@ mod tests {
         ] {
             let hint = "leave cnam out; trunk `t` shows only stored names";
             let expected = format!("r.toml:8:8: no name can be stored for {kind} ({hint})");
-            assert_eq!(said(e164, "flowroute"), [expected]);
-            assert!(said(e164, "generic").is_empty());
+            assert_eq!(messages(e164, "flowroute"), [expected]);
+            assert!(messages(e164, "generic").is_empty());
         }
-        assert!(said("+12065550100", "flowroute").is_empty());
+        assert!(messages("+12065550100", "flowroute").is_empty());
     }
 }

@@ -120,7 +120,7 @@ mod tests {
             }])
             .problems;
             assert_eq!(
-                problems.iter().any(|route| route
+                problems.iter().any(|problem| problem
                     .message
                     .ends_with("matches no number, route or gateway")),
                 warns,

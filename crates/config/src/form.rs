@@ -246,7 +246,7 @@ mod tests {
             table
                 .fields
                 .into_iter()
-                .find(|word| word.key == key)
+                .find(|field| field.key == key)
                 .expect("the key is declared")
         })
     }

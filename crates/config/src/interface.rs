@@ -298,7 +298,7 @@ mod tests {
             .err()
             .unwrap_or_default()
             .into_iter()
-            .map(|interface| interface.message)
+            .map(|problem| problem.message)
             .collect()
     }
 

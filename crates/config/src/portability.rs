@@ -67,10 +67,10 @@ mod tests {
                 path: "a.toml".to_owned(),
                 text,
             }]);
-            let said: Vec<String> = checked.problems.iter().map(ToString::to_string).collect();
+            let messages: Vec<String> = checked.problems.iter().map(ToString::to_string).collect();
             assert!(
-                checked.has_errors() && said.concat().contains(expected),
-                "{keys}: {said:?}"
+                checked.has_errors() && messages.concat().contains(expected),
+                "{keys}: {messages:?}"
             );
         }
     }

@@ -392,7 +392,7 @@ mod tests {
         let servers = Connection::parse(text).expect("it is valid").servers;
         servers
             .iter()
-            .map(|given| format!("{} {}", given.host, given.port))
+            .map(|server| format!("{} {}", server.host, server.port))
             .collect()
     }
 
@@ -443,7 +443,7 @@ mod tests {
             let has_warning = checked
                 .problems
                 .iter()
-                .any(|given| given.to_string().contains("verify-full"));
+                .any(|problem| problem.to_string().contains("verify-full"));
             assert_eq!(
                 (has_warning, checked.has_errors()),
                 (warns, false),
@@ -472,7 +472,7 @@ mod tests {
     #[test]
     fn the_default_mode_is_prefer_and_with_the_cas_of_the_system_verify_full() {
         let mode =
-            |text: &str| Connection::parse(text).map(|given| (given.ssl_mode, given.files.ca));
+            |text: &str| Connection::parse(text).map(|parsed| (parsed.ssl_mode, parsed.files.ca));
         assert_eq!(mode("host=h"), Ok((SslMode::Prefer, None)));
         assert_eq!(
             mode("host=h sslrootcert=system"),

@@ -433,7 +433,7 @@ mod tests {
 
     /// Asserts the problems reported for a file. Expected locations and hints are written out literally.
     #[track_caller]
-    fn says(text: &str, expected: &[&str]) {
+    fn assert_problems(text: &str, expected: &[&str]) {
         let found = check(&[Source {
             path: "r.toml".into(),
             text: text.into(),
@@ -476,47 +476,47 @@ mod tests {
     #[test]
     fn a_sink_has_one_destination_and_only_its_keys() {
         let sink = |keys: &str| format!("[[sink]]\nname = \"s\"\n{keys}\n");
-        says(&sink("files = \"/srv/records\""), &[]);
-        says(
+        assert_problems(&sink("files = \"/srv/records\""), &[]);
+        assert_problems(
             &sink("postgres = \"postgres://u:p@h/d?sslmode=verify-full\"\ntable = \"a.b\""),
             &[],
         );
-        says(
+        assert_problems(
             &sink(""),
             &[
                 "r.toml:2:8: the sink has no destination (add one of `http`, `postgres`, \
                  `kafka` and `files`)",
             ],
         );
-        says(
+        assert_problems(
             &sink("files = \"/srv\"\nhttp = \"http://h/\""),
             &[
                 "r.toml:2:8: the sink has more than one destination (one of `http`, `postgres`, `kafka` and \
                  `files`; write a sink for each)",
             ],
         );
-        says(
+        assert_problems(
             &sink("files = \"records\""),
             &[
                 "r.toml:3:9: `records` is not a valid absolute path (such as /var/lib/banyan/records)",
             ],
         );
-        says(
+        assert_problems(
             &sink("postgres = \"db.example.net\""),
             &[
                 "r.toml:3:12: `db.example.net` is not a valid connection to a database (such as \"host=db.example.net \
                user=banyan dbname=billing\")",
             ],
         );
-        says(
+        assert_problems(
             &sink("http = \"http://h/\"\ntable = \"calls\""),
             &["r.toml:4:9: `table` is for sinks with `postgres` (leave it out)"],
         );
-        says(
+        assert_problems(
             &sink("postgres = \"host=localhost password=p\"\npassword = \"q\""),
             &["r.toml:2:8: the password is given twice (leave it out of the address)"],
         );
-        says(
+        assert_problems(
             &sink("http = \"http://h/\"\nsecret = \"a\"\nsecret_env = \"B\""),
             &["r.toml:5:1: the secret is given twice (one of secret, secret_env, secret_file)"],
         );
@@ -526,23 +526,23 @@ mod tests {
     fn invalid_kafka_settings_are_refused() {
         let sink = |keys: &str| format!("[[sink]]\nname = \"s\"\n{keys}\n");
         let topic = "topic = \"calls\"";
-        says(
+        assert_problems(
             &sink(&format!(
                 "kafka = [\"kafka.example.net:9092\", \"[2001:db8::1]:9092\"]\n{topic}"
             )),
             &[],
         );
         let signed = "user = \"u\"\npassword_env = \"P\"\nsasl = \"scram-sha-256\"\ntls = true";
-        says(
+        assert_problems(
             &sink(&format!("kafka = [\"192.0.2.1:9093\"]\n{topic}\n{signed}")),
             &[],
         );
-        let says = |keys: &str, expected: &str| says(&sink(keys), &[expected]);
-        says(
+        let assert_problem = |keys: &str, expected: &str| assert_problems(&sink(keys), &[expected]);
+        assert_problem(
             "kafka = [\"h:9092\"]",
             "r.toml:3:9: the sink names no topic (add `topic`, such as \"calls\")",
         );
-        says(
+        assert_problem(
             &format!("kafka = []\n{topic}"),
             "r.toml:3:9: no broker is named (such as [\"kafka.example.net:9092\"])",
         );
@@ -557,36 +557,36 @@ mod tests {
             let expected = format!(
                 "r.toml:3:9: `{wrong}` is not a valid broker (its host and port, such as kafka.example.net:9092)"
             );
-            says(&format!("kafka = [\"{wrong}\"]\n{topic}"), &expected);
+            assert_problem(&format!("kafka = [\"{wrong}\"]\n{topic}"), &expected);
         }
-        says(
+        assert_problem(
             &format!("kafka = [\"[2001:db8::1]:9093\"]\n{topic}\ntls = true"),
             "r.toml:3:9: `[2001:db8::1]:9093` can't use TLS with an IPv6 address (write the name that its \
              certificate has)",
         );
-        says(
+        assert_problem(
             "kafka = [\"h:9092\"]\ntopic = \"all calls\"",
             "r.toml:4:9: `all calls` is not a valid topic (up to 249 letters, digits, dots, dashes and \
              underscores, such as calls)",
         );
         let with = |keys: &str| format!("kafka = [\"h:9092\"]\n{topic}\n{keys}");
-        says(
+        assert_problem(
             &with("user = \"u\""),
             "r.toml:5:8: the user has no password (add `password`, `password_env` or `password_file`)",
         );
-        says(
+        assert_problem(
             &with("password = \"p\""),
             "r.toml:2:8: a password without a user (add `user`)",
         );
-        says(
+        assert_problem(
             &with("sasl = \"plain\""),
             "r.toml:5:8: `sasl` is set without a user (add `user`, or leave `sasl` out)",
         );
-        says(
+        assert_problem(
             &with("table = \"calls\""),
             "r.toml:5:9: `table` is for sinks with `postgres` (leave it out)",
         );
-        says(
+        assert_problem(
             "files = \"/srv\"\npassword = \"p\"",
             "r.toml:2:8: `password` is for sinks with `postgres`, `http` or `kafka` (leave it out)",
         );
@@ -595,24 +595,24 @@ mod tests {
     #[test]
     fn tls_files_are_absolute_paths_for_a_sink_that_uses_them() {
         let sink = |keys: &str| format!("[[sink]]\nname = \"s\"\n{keys}\n");
-        says(
+        assert_problems(
             &sink("http = \"https://h/\"\nca = \"/a\"\ncertificate = \"/b\"\nkey = \"/c\""),
             &[],
         );
-        let says = |keys: &str, expected: &str| says(&sink(keys), &[expected]);
-        says(
+        let assert_problem = |keys: &str, expected: &str| assert_problems(&sink(keys), &[expected]);
+        assert_problem(
             "http = \"https://h/\"\nca = \"a\"",
             "r.toml:4:6: `a` is not a valid absolute path (of a file on every node)",
         );
-        says(
+        assert_problem(
             "http = \"https://h/\"\nkey = \"/c\"",
             "r.toml:4:7: `key` is set without a certificate (add `certificate`)",
         );
-        says(
+        assert_problem(
             "kafka = [\"h:9092\"]\ntopic = \"t\"\nca = \"/a\"",
             "r.toml:5:6: `ca` is for sinks with `http` or `kafka` over TLS (add `tls = true`)",
         );
-        says(
+        assert_problem(
             "postgres = \"host=h sslmode=verify\"",
             "r.toml:3:12: `verify` is not a valid `sslmode` (one of disable, allow, prefer, require, verify-ca, verify-full)",
         );

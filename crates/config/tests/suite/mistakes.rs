@@ -10,7 +10,7 @@ fn sources(text: &str) -> Vec<Source> {
 }
 
 #[track_caller]
-fn says(text: &str, expected: &[&str]) {
+fn assert_problems(text: &str, expected: &[&str]) {
     // Without a gateway, each trunk would get the warning about emergency calls.
     let carrier = "[[gateway]]\nname = 'for-emergency-calls'\ntargets = ['sip:203.0.113.250']";
     let mut sources = sources(text);
@@ -28,22 +28,22 @@ fn says(text: &str, expected: &[&str]) {
 
 #[test]
 fn a_valid_file_has_no_problems() {
-    says("[[tenant]]\nname = \"x\"\n", &[]);
-    says("", &[]);
+    assert_problems("[[tenant]]\nname = \"x\"\n", &[]);
+    assert_problems("", &[]);
 }
 
 #[test]
 fn a_gateway_that_forwards_calls_needs_a_paying_trunk() {
     let gateway = "[[gateway]]\nname = \"g\"\ntargets = [\"sip:192.0.2.1\"]\nnetworks = [\"192.0.2.1/32\"]\n\
                    [gateway.redirect]\nfollow = true\nuntrusted = \"reauthorize\"\n";
-    says(
+    assert_problems(
         gateway,
         &[
             "r.toml:7:13: warning: no trunk would pay for the calls that this gateway forwards, so it forwards none \
            (add reauthorize_as = \"a trunk\")",
         ],
     );
-    says(
+    assert_problems(
         &format!("{gateway}reauthorize_as = \"t\"\n[[trunk]]\nname = \"t\"\n"),
         &[],
     );
@@ -54,16 +54,16 @@ fn a_certificate_url_that_verifiers_refuse_is_warned_of() {
     let stir = |url: &str| format!("[stir]\nkey = \"k.pem\"\ncertificate_url = \"{url}\"\n");
     let warning = "r.toml:3:19: warning: verifiers will not fetch this certificate: its URL is not https \
                    (such as https://certs.example.net/sti.pem)";
-    says(&stir("http://a.example/c.pem"), &[warning]);
-    says(&stir("https://a.example:8443/c.pem"), &[]);
+    assert_problems(&stir("http://a.example/c.pem"), &[warning]);
+    assert_problems(&stir("https://a.example:8443/c.pem"), &[]);
 }
 
 #[test]
 fn dtmf_by_info_needs_the_info_method() {
     let trunk = "[[trunk]]\nname = \"t\"\n[trunk.media]\ndtmf = \"info\"\n";
     let warning = "r.toml:4:8: warning: media.dtmf is `info`, but access.methods does not list INFO (add \"INFO\" to it)";
-    says(trunk, &[warning]);
-    says(
+    assert_problems(trunk, &[warning]);
+    assert_problems(
         &format!("{trunk}[trunk.access]\nmethods = [\"INVITE\", \"INFO\"]\n"),
         &[],
     );
@@ -71,28 +71,28 @@ fn dtmf_by_info_needs_the_info_method() {
 
 #[test]
 fn an_unknown_key_is_named_with_its_nearest() {
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\n[trunk.limits]\nconcurent = 30\n",
         &["r.toml:4:1: unknown key `concurent` in [trunk.limits] (did you mean `concurrent`?)"],
     );
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\ntenat = \"y\"\n",
         &["r.toml:3:1: unknown key `tenat` in [trunk] (did you mean `tenant`?)"],
     );
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\n[trunk.acess]\nports = [5060]\n",
         &["r.toml:3:8: unknown key `acess` in [trunk] (did you mean `access`?)"],
     );
-    says(
+    assert_problems(
         "[[tenant]]\nname = \"x\"\n[[trnuk]]\nname = \"y\"\n",
         &["r.toml:3:3: unknown key `trnuk` (did you mean `trunk`?)"],
     );
-    says(
+    assert_problems(
         "[[tariff]]\nname = \"t\"\ncurrency = \"EUR\"\nrates = [ { prefix = \"+31\", per_min = \"0.01\" } ]\n",
         &["r.toml:4:29: unknown key `per_min` in [tariff.rates] (did you mean `per_minute`?)"],
     );
     // Nothing is near: the nearest is named all the same.
-    says(
+    assert_problems(
         "[[tenant]]\nname = \"x\"\nzzzzzz = 1\n",
         &[
             "r.toml:3:1: unknown key `zzzzzz` in [tenant] (docs/reference/settings.md lists the keys)",
@@ -102,31 +102,31 @@ fn an_unknown_key_is_named_with_its_nearest() {
 
 #[test]
 fn a_type_error_names_the_expected_type() {
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\nlimits = { concurrent = \"30\" }\n",
         &["r.toml:3:25: expected a number, found text (without quotes)"],
     );
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\naccess = { networks = \"10.0.0.0/8\" }\n",
         &["r.toml:3:23: expected a list, found text (in square brackets)"],
     );
-    says(
+    assert_problems(
         "[[tenant]]\nname = 5\n",
         &["r.toml:2:8: expected a name, found a number (in quotes)"],
     );
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\nmedia = { t38 = \"true\" }\n",
         &["r.toml:3:17: expected true or false, found text (without quotes)"],
     );
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\nlimits = 5\n",
         &["r.toml:3:10: expected a table, found a number ([trunk.limits])"],
     );
-    says(
+    assert_problems(
         "trunk = 5\n",
         &["r.toml:1:9: expected tables, found a number ([[trunk]])"],
     );
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\nlimits = { concurrent = 2.5 }\n",
         &["r.toml:3:25: expected a number, found a decimal number"],
     );
@@ -137,9 +137,9 @@ fn dial_prefixes_are_digits_and_what_they_stand_for() {
     let trunk = |prefixes: &str| {
         format!("[[trunk]]\nname = \"x\"\n[trunk.identity]\ndial_prefixes = {prefixes}\n")
     };
-    says(&trunk("{ \"00\" = \"+\", \"0\" = \"+31\" }"), &[]);
-    says(&trunk("{}"), &[]);
-    says(
+    assert_problems(&trunk("{ \"00\" = \"+\", \"0\" = \"+31\" }"), &[]);
+    assert_problems(&trunk("{}"), &[]);
+    assert_problems(
         &trunk("{ \"+00\" = \"+\", \"0\" = \"31\" }"),
         &[
             "r.toml:4:19: `+00` is not a valid dial prefix (digits, such as 00 for international calls and 0 for \
@@ -148,7 +148,7 @@ fn dial_prefixes_are_digits_and_what_they_stand_for() {
              as +31)",
         ],
     );
-    says(
+    assert_problems(
         &trunk("\"0\""),
         &[
             "r.toml:4:17: expected a table, found text (such as { \"00\" = \"+\", \"0\" = \"+31\" })",
@@ -158,13 +158,13 @@ fn dial_prefixes_are_digits_and_what_they_stand_for() {
 
 #[test]
 fn one_bracket_too_few_is_recognised() {
-    says(
+    assert_problems(
         "[trunk]\nname = \"x\"\n",
         &[
             "r.toml:1:2: [trunk] needs double brackets, because there may be several (write [[trunk]])",
         ],
     );
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\n[trunk.account]\nusername = \"u\"\n",
         &[
             "r.toml:3:1: expected a list of tables, found a table ([[trunk.account]], in two brackets)",
@@ -175,59 +175,59 @@ fn one_bracket_too_few_is_recognised() {
 #[test]
 fn an_invalid_value_gets_an_example() {
     let trunk = |line: &str| format!("[[trunk]]\nname = \"x\"\n{line}\n");
-    says(
+    assert_problems(
         &trunk("access = { networks = [\"10.0.0.0/8\", \"10.0.0.300\"] }"),
         &[
             "r.toml:3:38: `10.0.0.300` is not a valid network (such as 192.0.2.0/24, 192.0.2.10 or 2001:db8::/32)",
         ],
     );
-    says(
+    assert_problems(
         &trunk("access = { networks = [\"10.0.0.1/8\"] }"),
         &[
             "r.toml:3:24: `10.0.0.1/8` has bits set beyond its prefix length (the network is 10.0.0.0/8)",
         ],
     );
-    says(
+    assert_problems(
         &trunk("timers = { ring = \"60\" }"),
         &["r.toml:3:19: `60` is not a valid time span (such as 500ms, 10s, 2m or 4h)"],
     );
-    says(
+    assert_problems(
         &trunk("timers = { refresh = \"re-invite\" }"),
         &["r.toml:3:22: `re-invite` is not `update` or `reinvite` (did you mean `reinvite`?)"],
     );
-    says(
+    assert_problems(
         &trunk("access = { transports = [\"upd\"] }"),
         &["r.toml:3:26: `upd` is not `udp`, `tcp` or `tls` (did you mean `udp`?)"],
     );
-    says(
+    assert_problems(
         &trunk("delivery = { targets = [\"sip:pbx:99999\"] }"),
         &[
             "r.toml:3:25: `sip:pbx:99999` is not a valid target (a port is a number from 1 to 65535)",
         ],
     );
-    says(
+    assert_problems(
         &trunk("delivery = { targets = [\"sip:pbx;transport=sctp\"] }"),
         &[
             "r.toml:3:25: `sip:pbx;transport=sctp` is not a valid target \
            (a transport is udp, tcp or tls, and never udp with `sips:`)",
         ],
     );
-    says(
+    assert_problems(
         &trunk("delivery = { targets = [\"acount:1\"] }"),
         &[
             "r.toml:3:25: `acount:1` is not a valid target (a target is `account:N`, `sip:…`, `srv:DOMAIN`, `flow:NAME`, \
            `number:…`, `trunk:NAME:USER`, `stream:URL` or `lookup:URL`)",
         ],
     );
-    says(
+    assert_problems(
         &trunk("limits = { hairpin = 3 }"),
         &["r.toml:3:22: hairpin = 3 is not from 1 to 2"],
     );
-    says(
+    assert_problems(
         &trunk("limits = { concurrent = -1 }"),
         &["r.toml:3:25: -1 is not from 0 to 4294967295"],
     );
-    says(
+    assert_problems(
         &trunk("access = { ports = [70000] }"),
         &["r.toml:3:21: 70000 is not from 0 to 65535"],
     );
@@ -236,50 +236,50 @@ fn an_invalid_value_gets_an_example() {
 #[test]
 fn a_value_out_of_range_gets_the_allowed_values() {
     let trunk = |line: &str| format!("[[trunk]]\nname = \"x\"\n{line}\n");
-    says(
+    assert_problems(
         &trunk("media = { ports = \"20000-10000\" }"),
         &["r.toml:3:19: `20000-10000` is not a port range (such as 10000-20000, the lower first)"],
     );
-    says(
+    assert_problems(
         &trunk("media = { codecs = [\"PCMX\"] }"),
         &["r.toml:3:21: `PCMX` is not a known codec (did you mean `PCMA`?)"],
     );
-    says(
+    assert_problems(
         &trunk("access = { tech_prefix = \"1234567\" }"),
         &["r.toml:3:26: `1234567` is not a valid tech prefix (exactly eight digits)"],
     );
-    says(
+    assert_problems(
         &trunk("destinations = { allow_countries = [\"XX\"] }"),
         &["r.toml:3:37: `XX` is not a country code (ISO 3166, two capitals, such as NL)"],
     );
-    says(
+    assert_problems(
         &trunk("delivery = { failover_on = [\"5x\"] }"),
         &["r.toml:3:29: not a status or a class of them (such as \"408\" or \"5xx\")"],
     );
-    says(
+    assert_problems(
         &trunk("answers = { concurrent = 200 }"),
         &["r.toml:3:26: not a status that refuses a call (400 to 699)"],
     );
-    says(
+    assert_problems(
         &trunk("headers = { add = { \"X-Call\" = \"{call.di}\" } }"),
         &["r.toml:3:21: unknown placeholder `{call.di}` (did you mean `call.id`?)"],
     );
-    says(
+    assert_problems(
         &trunk("access = { account_header = \"Via\" }"),
         &["r.toml:3:29: `Via` belongs to each leg and never passes (no rule is needed)"],
     );
-    says(
+    assert_problems(
         &trunk("profile = \"kwebl\""),
         &[
             "r.toml:3:11: `kwebl` is not `exotel`, `flip`, `flowroute`, `generic`, `kwebbl`, `portasip` or `teams` \
          (did you mean `kwebbl`?)",
         ],
     );
-    says(
+    assert_problems(
         &trunk("access = { methods = [\"INVTE\"] }"),
         &["r.toml:3:23: `INVTE` is not a known SIP method (did you mean `INVITE`?)"],
     );
-    says(
+    assert_problems(
         &trunk("timers = { min_se = 1900, session_expires = 1800 }"),
         &["r.toml:3:21: min_se is above session_expires"],
     );
@@ -287,23 +287,23 @@ fn a_value_out_of_range_gets_the_allowed_values() {
 
 #[test]
 fn bad_names_and_numbers_are_refused() {
-    says(
+    assert_problems(
         "[[tenant]]\nname = \"a b\"\n",
         &[
             "r.toml:2:8: `a b` is not a valid name (a name is a letter or digit, then letters, digits, `.`, `_` or `-`)",
         ],
     );
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\ndelivery = { targets = [\"sip:pbx\"] }\n[[number]]\ne164 = \"0201234567\"\ntrunk = \"x\"\n",
         &[
             "r.toml:5:8: `0201234567` is not an E.164 number (+ and 3 to 15 digits, such as +31201234567)",
         ],
     );
-    says(
+    assert_problems(
         "[[gateway]]\nname = \"g\"\n",
         &["r.toml:1:1: [gateway] needs `targets`"],
     );
-    says(
+    assert_problems(
         "[[gateway]]\nname = \"g\"\ntargets = []\n",
         &["r.toml:3:11: the gateway needs at least one target"],
     );
@@ -311,7 +311,7 @@ fn bad_names_and_numbers_are_refused() {
 
 #[test]
 fn all_mistakes_are_reported_in_order() {
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\ntenant = \"y\"\n[trunk.access]\nipv6 = 1\nport = [5060]\n[[tenant]]\nnmae = \"z\"\n",
         &[
             "r.toml:3:10: there is no tenant `y` (add a [[tenant]] of this name)",
@@ -325,7 +325,7 @@ fn all_mistakes_are_reported_in_order() {
 
 #[test]
 fn toml_syntax_errors_have_a_location() {
-    says(
+    assert_problems(
         "[[tenant]]\nname = \"x\"\nname = \"y\"\n",
         &["r.toml:3:1: duplicate key"],
     );
@@ -340,7 +340,7 @@ fn toml_syntax_errors_have_a_location() {
 #[test]
 fn columns_count_characters_not_bytes() {
     // `nmae` is the 32nd character of its line, and the 33rd byte.
-    says(
+    assert_problems(
         "tenant = [{ account_sid = \"é\", nmae = \"x\" }]\n",
         &[
             "r.toml:1:11: [tenant] needs `name`",
@@ -370,7 +370,7 @@ fn a_name_used_twice_points_at_the_first() {
         found,
         ["b.toml:3:8: tenant `x` appears twice (first at a.toml:2:8)"]
     );
-    says(
+    assert_problems(
         "[emergency]\nnumbers = [\"112\"]\n[[trunk]]\nname = \"a\"\naccount = [{ username = \"u\", password_stored = true }]\n\
          [[trunk]]\nname = \"b\"\naccount = [{ username = \"u\", password_stored = true }]\n",
         &["r.toml:8:12: two accounts have the username `u` (first at r.toml:5:12)"],
@@ -379,15 +379,15 @@ fn a_name_used_twice_points_at_the_first() {
 
 #[test]
 fn a_reference_must_be_met_by_the_set_when_checking() {
-    says(
+    assert_problems(
         "[[tenant]]\nname = \"easycall\"\n[[trunk]]\nname = \"x\"\ntenant = \"easycal\"\n",
         &["r.toml:5:10: there is no tenant `easycal` (did you mean `easycall`?)"],
     );
-    says(
+    assert_problems(
         "[[trunk]]\nname = \"x\"\n[trunk.delivery]\ntargets = [\"sip:pbx\", \"flow:gone\"]\n",
         &["r.toml:4:23: there is no flow `gone` (add a [[flow]] of this name)"],
     );
-    says(
+    assert_problems(
         "[emergency]\nnumbers = [\"112\"]\ngateways = [\"carrier\"]\n",
         &["r.toml:3:13: there is no gateway `carrier` (add a [[gateway]] of this name)"],
     );
@@ -413,24 +413,24 @@ fn a_reference_may_be_met_by_the_cluster_when_applying() {
 #[test]
 fn a_step_that_no_flow_has_is_named_at_its_place() {
     let flow = |steps: &str| format!("[[flow]]\nname = \"x\"\nsteps = [ {steps} ]\n");
-    says(
+    assert_problems(
         &flow("{ answer = {} }, { play = \"a.wav\" }, { hangup = 486 }"),
         &[],
     );
     let known = "(one of answer, play, gather, connect, queue, fallout, hangup)";
-    says(
+    assert_problems(
         &flow("{ pley = \"a.wav\" }"),
         &[&format!("r.toml:3:20: there is no step `pley` {known}")],
     );
-    says(&flow("{ connect = \"number:+31205550101\" }"), &[]);
+    assert_problems(&flow("{ connect = \"number:+31205550101\" }"), &[]);
     let hint = "(write its digits, or `trunk:NAME:USER` for a user of a trunk)";
-    says(
+    assert_problems(
         &flow("{ connect = \"number:020555O101\" }"),
         &[&format!(
             "r.toml:3:23: warning: `020555O101` is not a telephone number {hint}"
         )],
     );
-    says(
+    assert_problems(
         &flow("{ gather = { \"1\" = \"flow:gone\" } }"),
         &["r.toml:3:30: there is no flow `gone` (add a [[flow]] of this name)"],
     );
@@ -464,7 +464,7 @@ fn a_mistake_in_a_step_is_an_error_unless_the_stored_flow_has_it() {
 
 #[test]
 fn a_tenants_flow_is_for_its_own_numbers() {
-    says(
+    assert_problems(
         "[[tenant]]\nname = 'a'\n[[flow]]\nname = 'x'\ntenant = 'a'\nsteps = [{ hangup = {} }]\n\
          [[trunk]]\nname = 't'\ndelivery.targets = ['flow:x']\n",
         &[
@@ -478,19 +478,19 @@ fn passwords_have_one_form_each() {
     let account = |line: &str| {
         format!("[[trunk]]\nname = \"x\"\n[[trunk.account]]\nusername = \"u\"\n{line}\n")
     };
-    says(
+    assert_problems(
         &account(""),
         &["r.toml:3:1: the account has no password (one of password, password_env, password_file)"],
     );
-    says(
+    assert_problems(
         &account("password = \"a\"\npassword_env = \"B\""),
         &["r.toml:6:1: the password is given twice (one of password, password_env, password_file)"],
     );
-    says(
+    assert_problems(
         &account("password_stored = false"),
         &["r.toml:5:19: password_stored can only be true (it keeps the stored one)"],
     );
-    says(&account("password_env = \"UNSET_HERE\""), &[]);
+    assert_problems(&account("password_env = \"UNSET_HERE\""), &[]);
     let text = account("password_env = \"UNSET_HERE\"");
     let refused = read_resources(&sources(&text), Notation::Toml, &Passwords::Refuse).unwrap_err();
     assert_eq!(
@@ -517,13 +517,13 @@ fn passwords_have_one_form_each() {
 #[test]
 fn fl4_a_limit_below_twice_the_peak_is_warned_of() {
     let trunk = |limits: &str| format!("[[trunk]]\nname = \"x\"\n[trunk.limits]\n{limits}\n");
-    says(
+    assert_problems(
         &trunk("concurrent = 29\nexpected_peak = 15"),
         &[
             "r.toml:4:14: warning: concurrent = 29 is less than twice the expected peak of 15 (30 or more)",
         ],
     );
-    says(&trunk("concurrent = 30\nexpected_peak = 15"), &[]);
+    assert_problems(&trunk("concurrent = 30\nexpected_peak = 15"), &[]);
 }
 
 #[test]
@@ -536,8 +536,8 @@ fn a_credit_without_a_price_is_warned_of() {
     };
     let free = "r.toml:9:10: warning: the credit of tenant `t` does not limit this trunk: its calls cost nothing \
         (name a tariff)";
-    says(&text(""), &[free]);
-    says(&text("tariff = \"n\""), &[]);
+    assert_problems(&text(""), &[free]);
+    assert_problems(&text("tariff = \"n\""), &[]);
 }
 
 #[test]
@@ -547,14 +547,14 @@ fn numbers_without_a_target_are_warned_of() {
             "[[trunk]]\nname = \"x\"\n{delivery}\n[[number]]\ne164 = \"+31201234567\"\ntrunk = \"x\"\n"
         )
     };
-    says(
+    assert_problems(
         &text(""),
         &[
             "r.toml:2:8: warning: calls to its numbers have no target (add [[trunk.account]] or delivery.targets)",
         ],
     );
-    says(&text("delivery = { targets = [\"sip:pbx\"] }"), &[]);
-    says(
+    assert_problems(&text("delivery = { targets = [\"sip:pbx\"] }"), &[]);
+    assert_problems(
         &text("delivery = { targets = [\"sip:pbx\"], failover = [\"number:+31201234567\"] }"),
         &[
             "r.toml:3:49: warning: this number has the same targets as the failed call, so it is skipped (name another \
@@ -571,14 +571,14 @@ fn trunks_with_the_same_network_get_a_warning() {
              [[trunk]]\nname = \"b\"\naccess = {{ networks = [\"10.0.0.0/8\"]{second} }}\n"
         )
     };
-    says(
+    assert_problems(
         &two(""),
         &[
             "r.toml:6:24: warning: 10.0.0.0/8 is also trunk `a`: the source address alone can't distinguish them \
            (the other is at r.toml:3:24)",
         ],
     );
-    says(
+    assert_problems(
         &two(", auth = [\"prefix\"], tech_prefix = \"12345678\""),
         &[],
     );
@@ -680,36 +680,36 @@ fn a_region_that_no_node_serves_is_warned_of() {
 fn ambiguous_routes_are_refused() {
     let base = "[[tenant]]\nname = \"t\"\n[[gateway]]\nname = \"g\"\ntargets = [\"sip:192.0.2.1\"]\ntenant = \"t\"\n";
     let route = |more: &str| format!("{base}[[route]]\nname = \"r\"\ngateways = [\"g\"]\n{more}");
-    says(
+    assert_problems(
         &route(""),
         &[
             "r.toml:9:13: gateway `g` is tenant `t`'s own, and other tenants can't use it (leave it out, or add tenant = \"t\" to the route)",
         ],
     );
-    says(&route("tenant = \"t\"\n"), &[]);
+    assert_problems(&route("tenant = \"t\"\n"), &[]);
     let second = |prefixes: &str| {
         let first = route("tenant = \"t\"\nprefixes = [\"+31\", \"+32\"]\n");
         format!("{first}[[route]]\nname = \"s\"\ngateways = [\"g\"]\ntenant = \"t\"\n{prefixes}")
     };
-    says(
+    assert_problems(
         &second("prefixes = [\"+33\", \"+32\"]\n"),
         &["r.toml:16:20: route `r` also matches +32 (it is at r.toml:8:8)"],
     );
-    says(&second(""), &[]);
-    says(
+    assert_problems(&second(""), &[]);
+    assert_problems(
         &route("tenant = \"t\"\norder = \"price\"\n"),
         &[
             "r.toml:11:9: warning: none of its gateways has a tariff, so they can't be ordered by price (add tariff \
            to the gateways)",
         ],
     );
-    says(
+    assert_problems(
         "[[gateway]]\nname = \"g\"\ntargets = [\"sip:192.0.2.1\"]\n[[route]]\nname = \"r\"\ngateways = []\n",
         &[
             "r.toml:6:12: the route needs at least one gateway (to forbid these numbers, see destinations.deny_prefixes of trunks)",
         ],
     );
-    says(
+    assert_problems(
         "[[gateway]]\nname = \"g\"\ntargets = [\"sip:192.0.2.1\"]\n[[route]]\nname = \"r\"\nprefixes = [\"31x\"]\ngateways = [\"h\"]\n",
         &[
             "r.toml:6:13: `31x` is not a number prefix (such as +31)",
@@ -731,14 +731,14 @@ fn carriers_charge_in_one_currency() {
         };
         gateway("a", 1) + &gateway("b", 2) + &tariff("a", "EUR") + &tariff("b", currency)
     };
-    says(
+    assert_problems(
         &text("USD"),
         &[
             "r.toml:8:10: this tariff is in USD, that of gateway `a` in EUR (prices of carriers are compared, so all need one \
            currency)",
         ],
     );
-    says(&text("EUR"), &[]);
+    assert_problems(&text("EUR"), &[]);
 }
 
 #[test]
@@ -746,14 +746,14 @@ fn invalid_prefixes_are_refused() {
     let text = |pairs: &str| {
         format!("[[trunk]]\nname = \"t\"\n[trunk.identity]\nsent_prefixes = {{ {pairs} }}\n")
     };
-    says(&text("\"+31\" = \"0\", \"\" = \"12345678*\""), &[]);
-    says(
+    assert_problems(&text("\"+31\" = \"0\", \"\" = \"12345678*\""), &[]);
+    assert_problems(
         &text("\"abc\" = \"0\""),
         &[
             "r.toml:4:19: no number begins with `abc` (such as +31; + for every other international number)",
         ],
     );
-    says(
+    assert_problems(
         &text("\"+31\" = \"0 20\""),
         &[
             "r.toml:4:27: `0 20` can't begin a number (digits, * and #, with a plus before them or not; \"\" leaves the first digits \
@@ -772,29 +772,29 @@ fn ex11_required_srtp_needs_tls_to_every_target() {
     };
     let bare = "SRTP is required, but this target is not reached over TLS (add ;transport=tls, or set \
         media.srtp = \"optional\")";
-    says(
+    assert_problems(
         &gateway("required", "sip:192.0.2.1"),
         &[&format!("r.toml:3:12: {bare}")],
     );
     for target in ["sip:192.0.2.1;transport=tls", "sips:192.0.2.1"] {
-        says(&gateway("required", target), &[]);
+        assert_problems(&gateway("required", target), &[]);
     }
-    says(&gateway("optional", "sip:192.0.2.1"), &[]);
+    assert_problems(&gateway("optional", "sip:192.0.2.1"), &[]);
     let trunk = |srtp: &str, mode: &str, transports: &str| {
         format!(
             "[[trunk]]\nname = \"t\"\n[trunk.access]\ntransports = [{transports}]\n\
              [trunk.media]\nmode = \"{mode}\"\nsrtp = \"{srtp}\"\n"
         )
     };
-    says(
+    assert_problems(
         &trunk("required", "direct", "\"udp\""),
         &[
             "r.toml:7:8: SRTP can't be required with direct media (set media.mode to `anchored`, or media.srtp to `optional`)",
             "r.toml:7:8: required SRTP needs TLS, which access.transports does not list (add \"tls\" to it, or set media.srtp to `optional`)",
         ],
     );
-    says(&trunk("required", "anchored", "\"udp\", \"tls\""), &[]);
-    says(&trunk("optional", "direct", "\"udp\""), &[]);
+    assert_problems(&trunk("required", "anchored", "\"udp\", \"tls\""), &[]);
+    assert_problems(&trunk("optional", "direct", "\"udp\""), &[]);
 }
 
 /// FL12, EX12: a trunk's ports lie within the node's; the twin's do.
@@ -839,7 +839,7 @@ fn i39_no_password_is_in_what_is_printed_of_a_set() {
 
 #[test]
 fn a_node_table_in_a_resource_file_is_refused_with_a_hint() {
-    says(
+    assert_problems(
         "[sip]\nlisten = []\n",
         &["r.toml:1:2: `sip` belongs in a node file (which has [node])"],
     );
@@ -860,8 +860,8 @@ fn ex25_direct_media_without_re_invites_is_warned_of() {
     };
     let warning = "r.toml:4:8: warning: media is still anchored, because media.reinvite is `failover` \
                    (set mode = \"anchored\", or reinvite = \"yes\")";
-    says(&trunk("failover"), &[warning]);
-    says(&trunk("yes"), &[]);
+    assert_problems(&trunk("failover"), &[warning]);
+    assert_problems(&trunk("yes"), &[]);
 }
 
 #[test]
@@ -874,8 +874,8 @@ fn a_gateway_at_the_address_of_a_trunk_is_warned_of() {
     };
     let warning = "r.toml:3:12: warning: this is also the address of trunk `t`, whose calls would be taken for this gateway's \
                    (give the gateway another port, or describe that peer once)";
-    says(&text(5060), &[warning]);
-    says(&text(5070), &[]);
+    assert_problems(&text(5060), &[warning]);
+    assert_problems(&text(5070), &[]);
 }
 
 #[test]
@@ -886,19 +886,19 @@ fn a_number_may_have_spaces_and_a_wrong_one_is_one_error() {
         text: number("e164 = '+31 20 555 0101'"),
     };
     assert_eq!(check(&[source]).resources[0].name(), "+31205550101");
-    says(
+    assert_problems(
         &number("e164 = '020 555 0101'"),
         &[
             "r.toml:2:8: `020 555 0101` is not an E.164 number (+ and 3 to 15 digits, such as +31201234567)",
         ],
     );
-    says(
+    assert_problems(
         &number("e164 = '+31205550100'\nlast = '+3120555019'"),
         &[
             "r.toml:3:8: a block that begins at +31205550100 can't end at +3120555019 (write its last number in full, with as many digits)",
         ],
     );
-    says(
+    assert_problems(
         &number("e164 = '+31205550100'\ndescription = 'x'"),
         &["r.toml:3:1: unknown key `description` in [number] (did you mean `note`?)"],
     );
@@ -906,7 +906,7 @@ fn a_number_may_have_spaces_and_a_wrong_one_is_one_error() {
 
 #[test]
 fn a_weak_password_of_a_trunk_is_warned_of() {
-    says(
+    assert_problems(
         "[[trunk]]\nname = 'x'\naccount = [{ username = 'u', password = '1' }]\n",
         &[
             "r.toml:3:12: warning: the password of `u` is weak: it has fewer than 12 characters (use a random one, as from `openssl rand -base64 18`)",
@@ -918,7 +918,7 @@ fn a_weak_password_of_a_trunk_is_warned_of() {
 fn rates_that_would_price_a_call_wrongly_are_reported() {
     let tariff =
         |rates: &str| format!("[[tariff]]\nname = 't'\ncurrency = 'EUR'\nrates = [\n{rates}]\n");
-    says(
+    assert_problems(
         &tariff(
             "{ prefix = '+316', per_minute = '0.02' },\n{ prefix = '+316', per_minute = '0.09' },\n",
         ),
@@ -926,20 +926,20 @@ fn rates_that_would_price_a_call_wrongly_are_reported() {
             "r.toml:6:12: the prefix +316 appears twice (first at r.toml:5:12; a later price needs `effective_from`)",
         ],
     );
-    says(
+    assert_problems(
         &tariff("{ prefix = '+53' }"),
         &[
             "r.toml:5:12: the rate for +53 has no price (write `per_minute = \"0\"` if it is free, or `blocked = true`)",
         ],
     );
-    says(
+    assert_problems(
         &tariff("{ prefix = '0049', per_minute = 1 },\n{ prefix = '+999', per_minute = 1 }"),
         &[
             "r.toml:5:12: warning: the prefix 0049 matches no number in E.164 (write +49)",
             "r.toml:6:12: warning: the prefix +999 matches no number in E.164 (no country code begins like this)",
         ],
     );
-    says(
+    assert_problems(
         &tariff(
             "{ prefix = '+31', per_minute = 1, effective_from = 2027-01-08, effective_until = 2027-01-01 }",
         ),
@@ -948,7 +948,7 @@ fn rates_that_would_price_a_call_wrongly_are_reported() {
     );
     let same_origin = "{ prefix = '+31', per_minute = 1, origins = ['+32', '+49'] },\n\
                        { prefix = '+31', per_minute = 2, origins = ['+49'] }";
-    says(
+    assert_problems(
         &tariff(same_origin),
         &[
             "r.toml:6:12: the prefix +31 appears twice (first at r.toml:5:12; a later price needs `effective_from`)",
@@ -956,5 +956,5 @@ fn rates_that_would_price_a_call_wrongly_are_reported() {
     );
     let distinct = "{ prefix = '+31', per_minute = 0.012 }, { prefix = '+31', per_minute = '0.01200000', origins = ['+49'] },\n\
                     { prefix = '+31', per_minute = 0, effective_from = '2027-01-08' }, { prefix = '+53', blocked = true }";
-    says(&tariff(distinct), &[]);
+    assert_problems(&tariff(distinct), &[]);
 }
