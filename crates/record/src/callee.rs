@@ -39,8 +39,15 @@ impl CdrCallee {
 
     /// The callee of a call that was refused because the called trunk is full.
     pub(crate) fn full(admit: &Admit) -> Option<Box<CdrCallee>> {
-        let mut callee =
-            CdrCallee::among(admit, admit.plan.targets.iter().take(1).map(|it| &it.party))?;
+        let mut callee = CdrCallee::among(
+            admit,
+            admit
+                .plan
+                .targets
+                .iter()
+                .take(1)
+                .map(|target| &target.party),
+        )?;
         // A caller ID that is not the caller's own would have been replaced.
         callee.is_withheld |= admit.caller.restricted_to.is_some();
         Some(callee)

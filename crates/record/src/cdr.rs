@@ -201,13 +201,12 @@ impl Cdr {
     /// The caller ID that the called trunk was shown, if another trunk called it.
     pub fn callee_caller_id(&self) -> Option<&str> {
         let is_withheld = self.callee.as_ref()?.is_withheld;
-        Some(
-            self.facts
-                .presented
-                .as_deref()
-                .filter(|_| !is_withheld)
-                .unwrap_or(Facts::WITHHELD),
-        )
+        let presented = if is_withheld {
+            None
+        } else {
+            self.facts.presented.as_deref()
+        };
+        Some(presented.unwrap_or(Facts::WITHHELD))
     }
 
     /// The call as tariffs see it.
@@ -226,15 +225,15 @@ impl Cdr {
         let is_forwarded = self
             .attempts
             .last()
-            .is_some_and(|it| it.forwarded_by.is_some());
+            .is_some_and(|attempt| attempt.forwarded_by.is_some());
         let last = self
             .attempts
             .last()
-            .map_or(self.gateway.as_ref(), |it| it.gateway.as_ref());
+            .map_or(self.gateway.as_ref(), |attempt| attempt.gateway.as_ref());
         match self.direction {
             Direction::In => self.gateway.as_ref(),
-            Direction::Out => last.filter(|_| !is_forwarded),
-            Direction::Forward => last,
+            Direction::Out if is_forwarded => None,
+            Direction::Out | Direction::Forward => last,
         }
     }
 
@@ -243,7 +242,7 @@ impl Cdr {
         [&self.price, &self.cost]
             .into_iter()
             .flatten()
-            .find_map(|it| it.destination.as_deref())
+            .find_map(|charge| charge.destination.as_deref())
     }
 
     /// Sets price and cost by the tariffs of the trunk and the gateway.
@@ -272,23 +271,25 @@ impl Cdr {
             ..self.rated()
         };
         let price = |scope: Option<Scope>| tariff_of(&scope?, call.to)?.price(call).map(Box::new);
-        let prices = (
-            price(self.trunk.clone().map(Scope::Trunk)),
-            price(self.carrier().cloned().map(Scope::Gateway)),
-        );
-        (self.price, self.cost) = prices;
+        let trunk_price = price(self.trunk.clone().map(Scope::Trunk));
+        let cost = price(self.carrier().cloned().map(Scope::Gateway));
+        self.price = trunk_price;
+        self.cost = cost;
     }
 
     /// Removes the fields that a cluster below version 14 can't store.
     pub fn drop_new_fields(&mut self) {
         self.cost = None;
         self.callee = None;
-        self.price
-            .iter_mut()
-            .for_each(|it| (it.billed_s, it.destination) = (None, None));
-        self.attempts
-            .iter_mut()
-            .for_each(|it| (it.gateway, it.ringing_at, it.forwarded_by) = (None, None, None));
+        if let Some(price) = &mut self.price {
+            price.billed_s = None;
+            price.destination = None;
+        }
+        for attempt in &mut self.attempts {
+            attempt.gateway = None;
+            attempt.ringing_at = None;
+            attempt.forwarded_by = None;
+        }
     }
 
     /// The record of a call that ended. `nodes` are those that admitted and ended it; `call_id_b` counts only where
@@ -328,8 +329,10 @@ impl Cdr {
             .collect();
         cdr.redirect = record.attempts.iter().rev().find_map(|tried| {
             let by = tried.redirected.as_ref()?;
-            let (server, rule) = (by.server.clone(), by.rule.clone());
-            let (to, forwarded) = (tried.uri.clone(), by.reauthorized);
+            let server = by.server.clone();
+            let rule = by.rule.clone();
+            let to = tried.uri.clone();
+            let forwarded = by.reauthorized;
             Some(Box::new(CdrRedirect {
                 server,
                 to,
@@ -342,15 +345,15 @@ impl Cdr {
             .attempts
             .iter()
             .rev()
-            .filter(|it| !is_forwarded(it))
-            .map(|it| &it.party);
+            .filter(|attempt| !is_forwarded(attempt))
+            .map(|attempt| &attempt.party);
         if cdr.trunk.is_none() {
             let trunk = parties.find_map(|party| match party {
                 Party::Trunk { name, account } => Some((name.clone(), *account)),
                 Party::Gateway { .. } => None,
             });
-            (cdr.trunk, cdr.account) =
-                trunk.map_or((None, None), |(name, account)| (Some(name), account));
+            cdr.account = trunk.as_ref().and_then(|(_, account)| *account);
+            cdr.trunk = trunk.map(|(name, _)| name);
         } else if let (None, Some(Party::Gateway { name })) = (&cdr.gateway, parties.next()) {
             cdr.gateway = Some(name.clone());
         }
@@ -358,7 +361,10 @@ impl Cdr {
             cdr.codec_a = sdp::first_codec(&confirm.ingress.local_sdp);
             cdr.codec_b = sdp::first_codec(&confirm.egress.remote_sdp);
         }
-        cdr.callee = CdrCallee::among(&record.admit, record.attempts.iter().map(|it| &it.party));
+        cdr.callee = CdrCallee::among(
+            &record.admit,
+            record.attempts.iter().map(|attempt| &attempt.party),
+        );
         cdr.ingress_quality = end.ingress_quality;
         cdr.egress_quality = end.egress_quality;
         cdr.events = end.events.clone();
@@ -382,7 +388,7 @@ impl Cdr {
             record
                 .transfers
                 .as_ref()
-                .is_some_and(|it| it.added(side).is_some())
+                .is_some_and(|transfers| transfers.added(side).is_some())
         };
         if Side::BOTH.into_iter().any(is_added) {
             cdr.events.push(CdrEvent::Transferred.name().to_owned());
@@ -392,10 +398,10 @@ impl Cdr {
 
     /// An attempt of this call. `status` is its result if it was in progress at the call's end.
     fn attempt(&self, tried: &Tried, status: Option<u16>) -> CdrAttempt {
-        let ended_at = tried.ended.map_or(self.ended_at, |it| it.at);
+        let ended_at = tried.ended.map_or(self.ended_at, |end| end.at);
         CdrAttempt {
             target: tried.uri.clone(),
-            status: tried.ended.map(|it| it.status).or(status),
+            status: tried.ended.map(|end| end.status).or(status),
             started_at: tried.started_at,
             ended_at: Some(ended_at),
             gateway: match &tried.party {
@@ -405,7 +411,10 @@ impl Cdr {
             ringing_at: self
                 .ringing_at
                 .filter(|at| (tried.started_at..=ended_at).contains(at)),
-            forwarded_by: tried.forwarded.as_ref().map(|it| it.trunk.clone()),
+            forwarded_by: tried
+                .forwarded
+                .as_ref()
+                .map(|forwarded| forwarded.trunk.clone()),
         }
     }
 
@@ -421,11 +430,18 @@ impl Cdr {
             .zip(&cdr.attempts)
             .filter(|(tried, _)| is_forwarded(tried));
         let attempts: Vec<CdrAttempt> = attempts.map(|(_, attempt)| attempt.clone()).collect();
-        let mut answered_at = cdr
-            .answered_at
-            .filter(|_| record.attempts.last().is_some_and(is_forwarded));
+        let is_last_forwarded = record.attempts.last().is_some_and(is_forwarded);
+        let mut answered_at = if is_last_forwarded {
+            cdr.answered_at
+        } else {
+            None
+        };
         if by_callee {
-            let answer = last.ended.filter(|_| !record.is_in_flow());
+            let answer = if record.is_in_flow() {
+                None
+            } else {
+                last.ended
+            };
             answered_at = answered_at
                 .zip(answer)
                 .map(|(first, own)| own.at.clamp(first, cdr.ended_at.max(first)));
@@ -485,7 +501,9 @@ impl Cdr {
         let mut cdr = Cdr::begin(id, admit, (node, node));
         cdr.sip_status = refusal.status;
         cdr.reason = refusal.text;
-        cdr.callee = limited.egress.then(|| CdrCallee::full(admit)).flatten();
+        if limited.egress {
+            cdr.callee = CdrCallee::full(admit);
+        }
         cdr
     }
 
@@ -515,7 +533,8 @@ impl Cdr {
         cdr.tenant = admit.plan.tenant.clone();
         cdr.direction = admit.plan.direction;
         if let Some((name, account)) = admit.billed_on() {
-            (cdr.trunk, cdr.account) = (Some(name.clone()), account);
+            cdr.trunk = Some(name.clone());
+            cdr.account = account;
         }
         cdr
     }

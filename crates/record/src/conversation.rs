@@ -19,7 +19,9 @@ impl CallRecord {
 
     /// Whether any of its recordings are paused.
     pub fn is_paused(&self) -> bool {
-        self.services.as_ref().is_some_and(|it| it.is_paused)
+        self.services
+            .as_ref()
+            .is_some_and(|services| services.is_paused)
     }
 
     /// Whether the recordings of a tenant are paused, or with `None` all of them.
@@ -53,7 +55,7 @@ impl CallRecord {
         let mut tenants: BTreeSet<_> = self
             .services
             .iter()
-            .flat_map(|it| it.tenants())
+            .flat_map(|services| services.tenants())
             .map(Some)
             .collect();
         if tenants.is_empty() {

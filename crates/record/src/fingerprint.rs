@@ -1,4 +1,4 @@
-//! Tells a repeated request of the API from another one with the same Idempotency-Key.
+//! Distinguishes a repeated request of the API from another one with the same Idempotency-Key.
 
 /// A short digest of a request's body. It takes the low bits of an id whose other bits follow from the request's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

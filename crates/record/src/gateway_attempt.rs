@@ -76,19 +76,23 @@ impl Cdr {
 
     fn gateway_attempt(&self, at: usize) -> Option<GatewayAttempt<'_>> {
         let (attempt, later) = self.attempts.get(at..)?.split_first()?;
-        let (gateway, status) = (attempt.gateway.as_ref()?, attempt.status?);
+        let gateway = attempt.gateway.as_ref()?;
+        let status = attempt.status?;
         let is_repeated = later
             .first()
             .is_some_and(|next| next.gateway.as_ref() == Some(gateway));
         if status / 100 == 3 || (is_repeated && matches!(status, 401 | 407 | 422 | 488)) {
             return None;
         }
-        let elsewhere = later
-            .iter()
-            .filter(|it| it.gateway.as_ref().is_some_and(|other| other != gateway));
+        let elsewhere = later.iter().filter(|attempt| {
+            attempt
+                .gateway
+                .as_ref()
+                .is_some_and(|other| other != gateway)
+        });
         let mut statuses = elsewhere
-            .filter(|it| !self.is_given_up(it))
-            .filter_map(|it| it.status);
+            .filter(|attempt| !self.is_given_up(attempt))
+            .filter_map(|attempt| attempt.status);
         let is_reached_elsewhere = statuses.clone().any(|status| status < 300 || status == 486);
         let ended_at = attempt.ended_at.unwrap_or(self.ended_at);
         let waited_ms = between(attempt.started_at, ended_at);
@@ -115,8 +119,12 @@ impl Cdr {
             401..=403 | 407 | 408 | 500..600 => AttemptResult::Failed,
             _ => AttemptResult::Rejected,
         };
-
-        let answered_at = Some(ended_at).filter(|_| result == AttemptResult::Answered);
+        let answered_at = (result == AttemptResult::Answered).then_some(ended_at);
+        let progress_at = if knows_ringing {
+            attempt.ringing_at.or(answered_at)
+        } else {
+            attempt.ringing_at
+        };
         let is_silent =
             knows_ringing && !has_rung && (result == AttemptResult::Cancelled || status == 408);
         Some(GatewayAttempt {
@@ -125,10 +133,7 @@ impl Cdr {
             result,
             status,
             started_at: attempt.started_at,
-            delay_ms: attempt
-                .ringing_at
-                .or(answered_at.filter(|_| knows_ringing))
-                .map(|at| between(attempt.started_at, at)),
+            delay_ms: progress_at.map(|at| between(attempt.started_at, at)),
             silence_ms: is_silent.then_some(waited_ms),
             duration_ms: answered_at.map_or(0, |at| between(at, self.ended_at)),
             is_repeated,
@@ -195,9 +200,10 @@ mod tests {
             ..Cdr::refused(CallId(1), &refuse, NodeId(1))
         };
         for text in attempts.split(", ") {
-            let (words, at): (Vec<&str>, _) = (text.split(' ').collect(), cdr.ended_at.0);
-            (cdr.sip_status, cdr.ended_at) =
-                (words.last().unwrap().parse().unwrap(), WallTime(at + 3_000));
+            let words: Vec<&str> = text.split(' ').collect();
+            let at = cdr.ended_at.0;
+            cdr.sip_status = words.last().unwrap().parse().unwrap();
+            cdr.ended_at = WallTime(at + 3_000);
             cdr.attempts.push(CdrAttempt {
                 target: String::new(),
                 status: Some(cdr.sip_status),
@@ -209,15 +215,15 @@ mod tests {
             });
         }
         if cdr.sip_status == 200 {
-            (cdr.answered_at, cdr.ended_at) =
-                (Some(cdr.ended_at), WallTime(cdr.ended_at.0 + 60_000));
+            cdr.answered_at = Some(cdr.ended_at);
+            cdr.ended_at = WallTime(cdr.ended_at.0 + 60_000);
         }
         cdr
     }
 
     fn results(cdr: &Cdr) -> String {
         cdr.gateway_attempts()
-            .map(|it| it.result.word())
+            .map(|attempt| attempt.result.word())
             .collect::<Vec<_>>()
             .join(" ")
     }
@@ -274,7 +280,7 @@ mod tests {
         let times = |attempts| {
             let cdr = call(attempts, HangupBy::Caller);
             cdr.gateway_attempts()
-                .map(|it| (it.delay_ms, it.duration_ms))
+                .map(|attempt| (attempt.delay_ms, attempt.duration_ms))
                 .collect::<Vec<_>>()
         };
         assert_eq!(

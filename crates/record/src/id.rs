@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_id_survives_its_text() {
+    fn a_call_id_round_trips_through_text() {
         let id = CallId::new(Incarnation(0xABCDEF), 0x12_3456_789A);
         let mut text = Vec::new();
         id.push_hex(&mut text);

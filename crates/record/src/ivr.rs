@@ -50,7 +50,8 @@ pub struct IvrState {
 impl IvrState {
     /// A call that comes to a flow.
     pub fn new(flow: Name, owner: Name) -> IvrState {
-        let (typed, since) = (String::new(), ClusterTime(0));
+        let typed = String::new();
+        let since = ClusterTime(0);
         IvrState {
             flow,
             owner,

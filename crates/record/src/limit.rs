@@ -72,7 +72,7 @@ pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal
         | LimitedBy::Hour
         | LimitedBy::Day
         | LimitedBy::Week => window(limited),
-        // The balance of a tenant that forwards the call is not the caller's business.
+        // The caller must not learn the balance of a tenant that forwards the call.
         LimitedBy::Credit | LimitedBy::CapPerHour | LimitedBy::CapPerDay
             if plan.tenant.as_ref() != Some(scope) =>
         {

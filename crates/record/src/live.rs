@@ -201,7 +201,8 @@ impl CallRecord {
     /// Moves the call to another home. A wildcard address (`0.0.0.0`) does not identify a machine, so it must not be
     /// mistaken for the new home's.
     pub fn adopt(&mut self, home: HomeId, epoch: Epoch) {
-        (self.home, self.epoch) = (home, epoch);
+        self.home = home;
+        self.epoch = epoch;
         let forget = |local: &mut SocketAddr| {
             if local.ip().is_unspecified() {
                 local.set_port(0);
@@ -255,7 +256,7 @@ impl CallRecord {
             Change::Services(services) => {
                 self.order
                     .take_if(|order| services.orders.iter().any(|done| done.id == *order));
-                let began = self.services.as_ref().map_or(at, |it| it.began);
+                let began = self.services.as_ref().map_or(at, |services| services.began);
                 self.services = Some(Box::new(ServiceRecord {
                     began,
                     ..ServiceRecord::clone(services)
@@ -275,14 +276,16 @@ impl CallRecord {
             Change::Event(event) => self.events.push(event.clone()),
             Change::Proof(_) => {}
             Change::Identified(identified) => identified.apply(Arc::make_mut(&mut self.admit)),
-            Change::Moved(side, remote) => self
-                .leg(*side)
-                .into_iter()
-                .for_each(|leg| leg.flow.remote = *remote),
-            Change::Latched(side, latched) => self
-                .leg(*side)
-                .into_iter()
-                .for_each(|leg| leg.latched = *latched),
+            Change::Moved(side, remote) => {
+                if let Some(leg) = self.leg(*side) {
+                    leg.flow.remote = *remote;
+                }
+            }
+            Change::Latched(side, latched) => {
+                if let Some(leg) = self.leg(*side) {
+                    leg.latched = *latched;
+                }
+            }
             // The record goes away with the End; the CDR is made from it beforehand.
             Change::End(_) => {}
         }
@@ -328,21 +331,20 @@ impl CallRecord {
     /// A caller keeps its place for as long as it stays in one step.
     fn take_ivr(&mut self, ivr: &IvrState, at: ClusterTime) {
         self.queues.follow(self.ivr.as_deref(), ivr, at);
-        let before = self
-            .ivr
-            .as_ref()
-            .filter(|it| (&it.flow, it.flows, it.step) == (&ivr.flow, ivr.flows, ivr.step));
+        let before = self.ivr.as_ref().filter(|before| {
+            (&before.flow, before.flows, before.step) == (&ivr.flow, ivr.flows, ivr.step)
+        });
         let joined = before
-            .and_then(|it| it.queue.as_ref())
-            .map_or(at, |it| it.since);
-        let (released, mut ivr) = (
-            self.slots_released_in(ivr),
-            IvrState {
-                since: at,
-                ..ivr.clone()
-            },
-        );
-        ivr.queue.iter_mut().for_each(|place| place.since = joined);
+            .and_then(|before| before.queue.as_ref())
+            .map_or(at, |queue| queue.since);
+        let released = self.slots_released_in(ivr);
+        let mut ivr = IvrState {
+            since: at,
+            ..ivr.clone()
+        };
+        if let Some(place) = &mut ivr.queue {
+            place.since = joined;
+        }
         self.slots.retain(|slot| !released.contains(slot));
         self.ivr = Some(Box::new(ivr));
     }
@@ -451,16 +453,18 @@ impl CallRecord {
 
     /// The trunk or gateway at the end of a side's present leg; `None` if that leads to another call or to a flow.
     pub fn party(&self, side: Side) -> Option<&Party> {
-        match (self.transfers.as_ref().and_then(|it| it.added(side)), side) {
+        match (
+            self.transfers
+                .as_ref()
+                .and_then(|transfers| transfers.added(side)),
+            side,
+        ) {
             (Some(added), _) => added.party.as_ref(),
             (None, Side::Ingress) => {
-                Some(&self.admit.party).filter(|_| !self.admit.ingress.is_internal())
+                (!self.admit.ingress.is_internal()).then_some(&self.admit.party)
             }
-            (None, Side::Egress) => self
-                .attempts
-                .last()
-                .filter(|_| !self.is_in_flow())
-                .map(|tried| &tried.party),
+            (None, Side::Egress) if self.is_in_flow() => None,
+            (None, Side::Egress) => self.attempts.last().map(|tried| &tried.party),
         }
     }
 
@@ -586,14 +590,14 @@ impl CallRecord {
             return;
         }
         // A caller that an IVR has answered receives no 18x.
-        let is_told = self.ivr.is_none() || matches!(self.phase, Phase::Ringing { .. });
-        if progress.status > 100 && self.ringing_at.is_none() && is_told {
+        let is_relayed = self.ivr.is_none() || matches!(self.phase, Phase::Ringing { .. });
+        if progress.status > 100 && self.ringing_at.is_none() && is_relayed {
             self.ringing_at = Some(progress.at);
         }
         if let Phase::Ringing { early, .. } = &mut self.phase {
             match early
                 .iter_mut()
-                .find(|e| e.dialog.remote_tag == progress.dialog.remote_tag)
+                .find(|known| known.dialog.remote_tag == progress.dialog.remote_tag)
             {
                 Some(known) => *known = progress.clone(),
                 None => early.push(progress.clone()),
@@ -609,11 +613,9 @@ impl CallRecord {
             }
             Phase::Ringing { .. } => None,
         };
-        (
-            self.moments.answered,
-            self.moments.ingress,
-            self.moments.egress,
-        ) = (at, at, at);
+        self.moments.answered = at;
+        self.moments.ingress = at;
+        self.moments.egress = at;
         if let Some(last) = self.attempts.last_mut() {
             last.ended = Some(AttemptEnd {
                 status: confirm.status,
@@ -627,15 +629,19 @@ impl CallRecord {
             let tag = &confirm.egress.dialog.remote_tag;
             let known = early
                 .iter()
-                .find(|e| e.dialog.remote_tag == *tag)
-                .map(|e| e.dialog.cseq);
+                .find(|known| known.dialog.remote_tag == *tag)
+                .map(|known| known.dialog.cseq);
             if let Some(known) = known {
                 confirm.egress.dialog.cseq.reserve(known.reserved_to());
             }
         }
         let mut is_acked = false;
-        if let Some((wall, time, acked)) = answered.filter(|_| self.ivr.is_some()) {
-            (confirm.answered_at, self.moments.answered, is_acked) = (wall, time, acked);
+        if self.ivr.is_some()
+            && let Some((wall, time, acked)) = answered
+        {
+            confirm.answered_at = wall;
+            self.moments.answered = time;
+            is_acked = acked;
         }
         let is_of_application = confirm.egress.flow.is_of_application();
         self.phase = Phase::Answered {
@@ -697,7 +703,9 @@ pub fn uncounted<'a>(
     target: &'a Target,
 ) -> impl Iterator<Item = &'a Name> {
     let is_counted = move |name: &Name| {
-        let mut before = attempts.iter().filter_map(|it| it.forwarded.as_ref());
+        let mut before = attempts
+            .iter()
+            .filter_map(|attempt| attempt.forwarded.as_ref());
         plan.windows.contains(name) || before.any(|forwarded| forwarded.windows.contains(name))
     };
     target

@@ -32,8 +32,9 @@ pub enum Count {
 impl Mark {
     /// Notes it among others of its call.
     pub fn note(self, marks: &mut Vec<Mark>) {
-        let same =
-            |it: &Mark| (it.side, it.stream, it.count) == (self.side, self.stream, self.count);
+        let same = |mark: &Mark| {
+            (mark.side, mark.stream, mark.count) == (self.side, self.stream, self.count)
+        };
         let before = marks.iter().position(same).map(|at| marks.remove(at).value);
         if marks.len() == MARKS_MAX {
             marks.remove(0);

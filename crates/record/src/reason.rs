@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 /// The reason as a tenant is shown it.
 ///
-/// `is_own` tells whether a trunk, gateway or tenant of that name is the tenant's. `is_shared` is set if the reason may come
+/// `is_own` returns whether a trunk, gateway or tenant of that name is the tenant's. `is_shared` is set if the reason may come
 /// from the settings of another tenant in the call; then only listed reasons are shown.
 pub fn for_tenant(reason: &str, is_shared: bool, is_own: impl Fn(&str) -> bool) -> Cow<'_, str> {
     let (rule, detail) = reason.split_once(": ").unwrap_or((reason, ""));
