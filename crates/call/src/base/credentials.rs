@@ -19,7 +19,7 @@ use crate::wire::reject::Answer;
 
 /// The digest state of one outgoing call at a carrier.
 #[derive(Debug)]
-pub(crate) struct Vouched {
+pub(crate) struct DigestState {
     /// Its Call-ID.
     call_id: Box<[u8]>,
     account: AccountAt,
@@ -31,7 +31,7 @@ pub(crate) struct Vouched {
     /// The CSeq of the INVITE that opened the call, and its credentials: its ACK has the same (§22.1).
     invite: Option<(u32, Box<[u8]>)>,
     /// The exchange that was challenged last, by its number, and how often.
-    asked: (u32, u8),
+    challenged: (u32, u8),
 }
 
 impl Identity {
@@ -68,10 +68,10 @@ impl Identity {
     pub fn account(&self, at: &AccountAt) -> Option<&Account> {
         let accounts = &self.gateway(&at.gateway)?.accounts;
         let registered = at.registered.as_ref();
-        let led = accounts
+        let matching = accounts
             .iter()
             .find(|account| registered.is_some_and(|user| *user == account.username));
-        led.or(accounts.first())
+        matching.or(accounts.first())
     }
 
     /// Answers the target's challenge, where it made one. The same attempt gives the same bytes, at a successor too.
@@ -135,29 +135,30 @@ impl Identity {
 
     /// A request inside a dialog, with credentials where its peer has asked for them before.
     pub fn with_credentials(&self, mut request: Vec<u8>) -> Vec<u8> {
-        if !self.vouched.is_empty()
-            && let Some(shown) = self.credentials_of(&request)
+        if !self.digests.is_empty()
+            && let Some(credentials) = self.credentials_of(&request)
             && let Some(at) = end_of_via(&request)
         {
-            request.splice(at..at, shown);
+            request.splice(at..at, credentials);
         }
         request
     }
 
     fn credentials_of(&self, request: &[u8]) -> Option<Vec<u8>> {
         let view = Message::parse(request, Framing::Datagram).ok()?;
-        let (call_id, (cseq, method)) = (view.call_id().ok()?, view.cseq().ok()?);
+        let call_id = view.call_id().ok()?;
+        let (cseq, method) = view.cseq().ok()?;
         let known = self
-            .vouched
+            .digests
             .iter()
             .find(|known| *known.call_id == *call_id)?;
         let is_ack = method == Method::Ack;
-        if let Some((_, shown)) = known
+        if let Some((_, credentials)) = known
             .invite
             .as_ref()
             .filter(|(invite, _)| is_ack && *invite == cseq)
         {
-            return Some(shown.to_vec());
+            return Some(credentials.to_vec());
         }
         let method = if is_ack { Method::Invite } else { method };
         let mut since = known.since;
@@ -181,7 +182,7 @@ impl Identity {
     }
 
     /// Stores the credentials of an outgoing INVITE, for the later requests in its dialogs.
-    pub fn vouch_for(
+    pub fn store_credentials(
         &mut self,
         target: &Target,
         challenge: Option<&Challenged>,
@@ -193,18 +194,18 @@ impl Identity {
         let (Ok(call_id), Ok((cseq, _))) = (invite.call_id(), invite.cseq()) else {
             return;
         };
-        let shown = header_lines(invite, |it| is_proof(it.id));
-        let vouched = Vouched {
+        let credentials = header_lines(invite, |header| is_authorization(header.id));
+        let digests = DigestState {
             call_id: call_id.into(),
             account,
             challenge: challenge.clone(),
             since: cseq,
-            invite: Some((cseq, shown.into())),
-            asked: (0, 0),
+            invite: Some((cseq, credentials.into())),
+            challenged: (0, 0),
         };
-        self.vouched
-            .retain(|known| known.call_id != vouched.call_id);
-        self.vouched.push(vouched);
+        self.digests
+            .retain(|known| known.call_id != digests.call_id);
+        self.digests.push(digests);
     }
 
     /// Notes a challenge to the request of an exchange, if it may be answered (§22.2, §22.3), and gives the CSeq of the
@@ -216,9 +217,9 @@ impl Identity {
         account: impl FnOnce(&Identity, &[u8]) -> Option<AccountAt>,
         next_cseq: impl FnOnce() -> Option<u32>,
     ) -> Option<u32> {
-        let ((challenges, by_proxy), call_id) =
-            (lines(response.status()?)?, response.call_id().ok()?);
-        let known = self.vouched.iter().find(|known| *known.call_id == *call_id);
+        let (challenges, by_proxy) = lines(response.status()?)?;
+        let call_id = response.call_id().ok()?;
+        let known = self.digests.iter().find(|known| *known.call_id == *call_id);
         let account = known
             .map(|known| known.account.clone())
             .or_else(|| account(self, call_id))?;
@@ -227,38 +228,45 @@ impl Identity {
             response,
             challenges,
             by_proxy,
-            known.map(|it| it.challenge.realm.as_str()),
+            known.map(|known| known.challenge.realm.as_str()),
         )?;
         // A nonce used for an earlier request may have expired, even without `stale`. But a second challenge to the
         // same request is a refusal, unless the nonce was stale (RFC 7616 §3.3).
         let before = known
-            .filter(|known| known.asked.0 == exchange)
-            .map_or(0, |known| known.asked.1);
+            .filter(|known| known.challenged.0 == exchange)
+            .map_or(0, |known| known.challenged.1);
         if before > 0 && !is_stale(response, challenges) || before >= ANSWERS_MAX {
             return None;
         }
-        let (since, asked) = (next_cseq()?, (exchange, before + 1));
+        let since = next_cseq()?;
+        let challenged = (exchange, before + 1);
         match self
-            .vouched
+            .digests
             .iter_mut()
             .find(|known| *known.call_id == *call_id)
         {
-            Some(known) if known.challenge.nonce == challenge.nonce => known.asked = asked,
-            Some(known) => (known.challenge, known.since, known.asked) = (challenge, since, asked),
-            None => self.vouched.push(Vouched {
+            Some(known) if known.challenge.nonce == challenge.nonce => {
+                known.challenged = challenged
+            }
+            Some(known) => {
+                known.challenge = challenge;
+                known.since = since;
+                known.challenged = challenged;
+            }
+            None => self.digests.push(DigestState {
                 call_id: call_id.into(),
                 account,
                 challenge,
                 since,
                 invite: None,
-                asked,
+                challenged,
             }),
         }
         Some(since)
     }
 
-    /// As `vouch_for`, of an answered call that a predecessor carried.
-    pub(super) fn vouch_again(&mut self, record: &CallRecord) {
+    /// As `store_credentials`, of an answered call that a predecessor carried.
+    pub(super) fn restore_credentials(&mut self, record: &CallRecord) {
         let (Some(challenge), Phase::Answered { confirm, .. }) = (&record.challenge, &record.phase)
         else {
             return;
@@ -271,31 +279,31 @@ impl Identity {
         };
         let account = AccountAt::first(name);
         let state = &confirm.egress.dialog;
-        let mut shown = Vec::with_capacity(320);
+        let mut credentials = Vec::with_capacity(320);
         let used = Used {
             number: state.invite_cseq,
             count: challenge.count(),
         };
         let asked = (&b"INVITE"[..], tried.uri.as_bytes());
         self.push_credentials(
-            &mut Writer::lines(&mut shown),
+            &mut Writer::lines(&mut credentials),
             &account,
             challenge,
             asked,
             used,
         );
-        self.vouched.push(Vouched {
+        self.digests.push(DigestState {
             call_id: state.call_id.as_bytes().into(),
             account,
             challenge: Challenged::clone(challenge),
             since: state.invite_cseq,
-            invite: Some((state.invite_cseq, shown.into())),
-            asked: (0, 0),
+            invite: Some((state.invite_cseq, credentials.into())),
+            challenged: (0, 0),
         });
     }
 }
 
-pub(crate) fn is_proof(name: Name) -> bool {
+pub(crate) fn is_authorization(name: Name) -> bool {
     matches!(name, Name::Authorization | Name::ProxyAuthorization)
 }
 

@@ -15,7 +15,7 @@ use trunk::{
     Caller, Gateway, Hop, Name, Party, PartyResource, Quirk, Resources, Target, Transport, Trunk,
 };
 
-use crate::base::credentials::Vouched;
+use crate::base::credentials::DigestState;
 use crate::base::sides::Sides;
 use crate::wire::allowed::Allowed;
 use crate::wire::context::{Context, Secret, settings};
@@ -46,7 +46,7 @@ pub(crate) struct Identity {
     /// The header lines of a BYE, or the Reason of a CANCEL (RFC 3326), for the far leg.
     bye_reason: Vec<u8>,
     /// The digest state for carriers that have challenged us.
-    pub(super) vouched: Vec<Vouched>,
+    pub(super) digests: Vec<DigestState>,
     /// The legs that are internal, or have replaced the original ones.
     added: Sides<Option<Box<AddedLeg>>>,
     /// The number of transfers in a row that have led to this call.
@@ -81,8 +81,6 @@ impl Identity {
             ingress: ingress.is_internal().then(Box::default),
             egress: None,
         };
-        let (callee, is_withheld, attempts, bye_reason, vouched, transfers_before, numbers) =
-            Default::default();
         Identity {
             id,
             context,
@@ -90,14 +88,14 @@ impl Identity {
             seed,
             party,
             admitted_tenant: None,
-            callee,
-            is_withheld,
-            attempts,
-            bye_reason,
-            vouched,
+            callee: None,
+            is_withheld: false,
+            attempts: 0,
+            bye_reason: Vec::new(),
+            digests: Vec::new(),
             added,
-            transfers_before,
-            numbers,
+            transfers_before: 0,
+            numbers: Sides::default(),
             connected: Sides::default(),
             is_forwarded_outside: false,
             recording_forwarders: Box::default(),
@@ -120,17 +118,19 @@ impl Identity {
         );
         identity.note_admission(admit);
         identity.attempts = record.attempt + 1;
-        identity.callee = record
-            .attempts
-            .last()
-            .filter(|_| !record.is_in_flow())
-            .map(|it| it.party.clone());
+        if !record.is_in_flow() {
+            identity.callee = record.attempts.last().map(|attempt| attempt.party.clone());
+        }
         identity.is_forwarded_outside = record
             .attempts
             .last()
-            .is_some_and(|it| it.forwarded.is_some() && it.party.trunk().is_none());
+            .is_some_and(|attempt| attempt.forwarded.is_some() && attempt.party.trunk().is_none());
         for side in Side::BOTH {
-            if let Some(added) = record.transfers.as_ref().and_then(|it| it.added(side)) {
+            if let Some(added) = record
+                .transfers
+                .as_ref()
+                .and_then(|transfers| transfers.added(side))
+            {
                 identity.replace_leg(side, added.clone());
             }
         }
@@ -139,7 +139,7 @@ impl Identity {
         }
         identity.retain_deleted_parties();
         identity.hide_handed_over_trunks();
-        identity.vouch_again(record);
+        identity.restore_credentials(record);
         identity
     }
 
@@ -374,7 +374,10 @@ impl Identity {
 
     /// Whether the API has placed the call, and its caller's leg still leads nowhere.
     pub fn is_placed(&self) -> bool {
-        self.is_placed && self.added(Side::Ingress).is_none_or(|it| it.number == 0)
+        self.is_placed
+            && self
+                .added(Side::Ingress)
+                .is_none_or(|added| added.number == 0)
     }
 
     /// The start of the day on which the call began.
@@ -438,16 +441,21 @@ impl Identity {
 
     /// Keeps what is needed of the admission after the set-up.
     pub fn note_admission(&mut self, admit: &Admit) {
-        let caller = Some(&*admit.caller.number).filter(|_| admit.caller.restricted_to.is_none());
+        let caller = if admit.caller.restricted_to.is_none() {
+            &*admit.caller.number
+        } else {
+            ""
+        };
         self.numbers = Sides {
-            ingress: caller.unwrap_or_default().into(),
+            ingress: caller.into(),
             egress: admit.plan.called.as_str().into(),
         };
         self.is_withheld = admit.caller.private;
         self.admitted_tenant.clone_from(&admit.plan.tenant);
         self.is_chosen =
             admit.party.trunk().is_some() && admit.plan.direction == trunk::Direction::In;
-        (self.is_emergency, self.is_placed) = (admit.emergency, admit.key.is_placed());
+        self.is_emergency = admit.emergency;
+        self.is_placed = admit.key.is_placed();
         self.day = u16::try_from(admit.started_at.0 / DAY_MS).unwrap_or_default();
         self.note_connected(Side::Ingress, &admit.caller);
         self.connected.egress = [digest(&admit.plan.called), 0];
@@ -490,7 +498,7 @@ impl Identity {
     /// Whether the party of a side may transfer the call: it is served REFER, and every node can store a transfer.
     pub fn may_transfer(&self, side: Side) -> bool {
         self.settings(side)
-            .is_some_and(|it| it.access.serves("REFER"))
+            .is_some_and(|settings| settings.access.serves("REFER"))
             && self.context.bindings.has_numbered_fields()
     }
 
@@ -662,7 +670,9 @@ impl Identity {
         };
         let reuses = known.transport != Transport::Tls
             || known.connection == Flow::CAME
-            || self.settings(side).is_none_or(|it| it.tls.reuse_inbound);
+            || self
+                .settings(side)
+                .is_none_or(|settings| settings.tls.reuse_inbound);
         // Without a number, the transport takes a connection that we have opened.
         let known = if reuses {
             known
@@ -687,7 +697,7 @@ impl Identity {
     }
 
     /// The flow for the response to a side's request that arrived on `flow`.
-    pub fn way_back(&self, side: Side, request: &Message<'_>, flow: Flow) -> Flow {
+    pub fn response_flow(&self, side: Side, request: &Message<'_>, flow: Flow) -> Flow {
         self.source(side, flow).answer(request)
     }
 
@@ -727,7 +737,13 @@ impl Identity {
 
     /// Whether the caller's trunk is served reliable provisional responses (RFC 3262).
     pub fn takes_100rel(&self) -> bool {
-        let has = |settings: &Settings| settings.access.extensions.iter().any(|it| it == "100rel");
+        let has = |settings: &Settings| {
+            settings
+                .access
+                .extensions
+                .iter()
+                .any(|extension| extension == "100rel")
+        };
         self.settings(Side::Ingress).is_none_or(has)
     }
 

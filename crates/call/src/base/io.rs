@@ -105,7 +105,7 @@ pub enum Input {
     Routed(u16, Option<Vec<u8>>),
     /// The caller waits in a queue, and its turn has come.
     Turn,
-    /// The file or the stream with this number has news.
+    /// An event of the file or the stream with this number.
     Attachment(u16, AttachmentEvent),
     /// The relay latched onto the address that a peer really sends a stream from.
     Latched(Side, u8, SocketAddr),
@@ -137,7 +137,7 @@ pub enum Input {
     Said(u32, bool),
     /// DTMF received from the caller during IVR playback.
     Digit(char),
-    /// The peer of a side typed a digit, for so many milliseconds, that the far side wants by INFO.
+    /// The peer of a side sent a digit of so many milliseconds, which the far side wants by INFO.
     Typed(Side, char, u16),
     /// SRTP packets that claimed to be a peer's failed authentication.
     Forged,

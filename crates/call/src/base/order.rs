@@ -8,7 +8,7 @@ use trunk::{Name, Party, ServiceUrl, TargetSpec};
 /// One order. It is repeated until the call's record shows it, and carried out once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Control {
-    /// Tells it from the call's other orders. Of those that differ only in their [`record::Fingerprint`], the first counts.
+    /// Identifies it among the call's orders. Of those that differ only in their [`record::Fingerprint`], the first counts.
     pub id: u64,
     /// The tenant that gives it; `None` for the operator.
     pub tenant: Option<Name>,

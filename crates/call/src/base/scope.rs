@@ -107,7 +107,7 @@ pub(crate) enum CallTimer {
     Unmeasured,
     /// The commit that the caller waits for is overdue.
     Uncommitted,
-    /// The caller has typed nothing more.
+    /// The wait for the caller's next digit is over.
     Digits,
     /// The re-INVITE that moves a peer to the new home may be retried.
     Rehome(Side),
@@ -150,24 +150,24 @@ impl DerefMut for Scope {
 
 impl Scope {
     pub fn new(now: Instant, wall: WallTime, identity: Identity, stage: Stage) -> Scope {
-        let (timers, outputs, waiting, events, remains) = Default::default();
         Scope {
             now,
             wall,
             identity,
             stage,
-            timers,
-            outputs,
-            waiting,
-            events,
-            remains,
+            timers: Timers::default(),
+            outputs: VecDeque::new(),
+            waiting: VecDeque::new(),
+            events: Vec::new(),
+            remains: Vec::new(),
             drawn: 0,
         }
     }
 
     /// Sets the time of the input that is handled next.
     pub const fn set_time(&mut self, now: Instant, wall: WallTime) {
-        (self.now, self.wall) = (now, wall);
+        self.now = now;
+        self.wall = wall;
     }
 
     pub const fn now(&self) -> Instant {
@@ -353,7 +353,10 @@ impl Scope {
     /// Rejects a request without a transaction.
     pub fn refuse(&mut self, message: &OwnedMessage, flow: Flow, answer: &Answer) {
         let bytes = self.plain_response(&message.view(), flow, answer);
-        self.send(self.way_back(Side::Ingress, &message.view(), flow), bytes);
+        self.send(
+            self.response_flow(Side::Ingress, &message.view(), flow),
+            bytes,
+        );
     }
 
     /// Keeps a response for retransmissions of `message` that arrive when the call is gone.
@@ -405,7 +408,7 @@ impl Scope {
     }
 
     /// Another node has the call: nothing is awaited any more.
-    pub fn forsake(&mut self) {
+    pub fn relinquish(&mut self) {
         self.stage = Stage::Over;
         self.waiting.clear();
         self.timers.clear_all();

@@ -169,14 +169,14 @@ impl Call {
     }
 
     /// Sends the requests that are due.
-    pub(super) fn tend_ringing_checks(&mut self) {
+    pub(super) fn run_ringing_checks(&mut self) {
         for side in Side::BOTH {
             let Some(check) = self.take_ringing_check(side) else {
                 continue;
             };
             let next = match side {
-                Side::Ingress => self.tend_caller(check),
-                Side::Egress => self.tend_callee(check),
+                Side::Ingress => self.check_caller(check),
+                Side::Egress => self.check_callee(check),
             };
             *self
                 .connection_checks
@@ -186,10 +186,11 @@ impl Call {
         }
     }
 
-    fn tend_caller(&mut self, check: RingingCheck) -> Option<RingingCheck> {
+    fn check_caller(&mut self, check: RingingCheck) -> Option<RingingCheck> {
         if self.dialogs.legs().with_role(Role::Caller).is_some() && self.cx.is_active() {
             // A callee or a flow has answered first. If the caller is gone, the call has no duration.
-            let (times, now) = (self.cx.times(), self.cx.now());
+            let times = self.cx.times();
+            let now = self.cx.now();
             let delay = match check.next {
                 Next::Send(at) if now < at && check.is_half_closed => times.t2 + times.t1,
                 Next::Send(at) => at.since(now).max(AFTER_ANSWER),
@@ -231,10 +232,8 @@ impl Call {
             invitation,
             ..
         } = self;
-        let (invitation, dialog) = (
-            invitation.as_mut()?,
-            dialogs.early().get(Side::Ingress, fork)?,
-        );
+        let invitation = invitation.as_mut()?;
+        let dialog = dialogs.early().get(Side::Ingress, fork)?;
         // The last 18x may be lost too, and the caller would respond with 481 in a dialog that it does not know.
         if invitation.prack() != Prack::Required {
             let status = if media
@@ -251,7 +250,7 @@ impl Call {
                 status,
                 dialog.state(),
             );
-            cx.send(invitation.way_back(cx), response);
+            cx.send(invitation.response_flow(cx), response);
         }
         let exchange = dialogs.probe_caller(cx, fork, invitation.flow())?;
         let deadline = check.deadline.or(Some(cx.now() + UNREACHABLE_MAX));
@@ -278,8 +277,9 @@ impl Call {
         None
     }
 
-    fn tend_callee(&mut self, check: RingingCheck) -> Option<RingingCheck> {
-        let (now, dialer) = (self.cx.now(), self.dialer.as_ref()?);
+    fn check_callee(&mut self, check: RingingCheck) -> Option<RingingCheck> {
+        let now = self.cx.now();
+        let dialer = self.dialer.as_ref()?;
         // The transport sends an INVITE again that has no response at all.
         let rings = dialer.open_attempt().is_some()
             && dialer.has_response()

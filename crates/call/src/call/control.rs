@@ -63,8 +63,8 @@ impl Call {
     }
 
     fn recorded_parties(&self) -> Vec<Party> {
-        let owner = self.application.as_ref().map(|it| Party::Trunk {
-            name: it.owner().clone(),
+        let owner = self.application.as_ref().map(|application| Party::Trunk {
+            name: application.owner().clone(),
             account: None,
         });
         let parties = Side::BOTH
@@ -126,19 +126,19 @@ impl Call {
         let Some((linked, _)) = self
             .dialogs
             .dialog(side)
-            .and_then(|it| route::call_of_tag(it.state().remote_tag.as_bytes()))
+            .and_then(|dialog| route::call_of_tag(dialog.state().remote_tag.as_bytes()))
         else {
             return Vec::new();
         };
         let mut tenants: Vec<_> = record
             .iter()
-            .flat_map(|it| it.tenants())
+            .flat_map(|record| record.tenants())
             .map(Some)
             .collect();
         tenants.extend(
             self.recorded_parties()
                 .iter()
-                .filter_map(|it| services::tenant_of(&self.cx, it))
+                .filter_map(|party| services::tenant_of(&self.cx, party))
                 .map(Some),
         );
         if tenants.is_empty() {
@@ -177,11 +177,11 @@ impl Call {
             Action::Transfer(transfer) => self
                 .transferring()
                 .order(transfer, None, order.tenant.is_some())
-                .map_err(|it| it.text),
+                .map_err(|refusal| refusal.text),
             Action::TransferFor(party, transfer) => self
                 .transferring()
                 .order(transfer, Some(party), order.tenant.is_some())
-                .map_err(|it| it.text),
+                .map_err(|refusal| refusal.text),
             Action::Connect(spec) => {
                 let connected = match self.runner() {
                     Some(mut runner) => runner.connect(order.id, spec, order.tenant.is_some()),
@@ -196,7 +196,10 @@ impl Call {
                 }
             }
             _ => {
-                let is_in_menu = self.application.as_ref().is_some_and(|it| !it.has_bot());
+                let is_in_menu = self
+                    .application
+                    .as_ref()
+                    .is_some_and(|application| !application.has_bot());
                 self.begin_services()
                     .carry_out(order, is_in_menu)
                     .map_err(str::to_owned)
@@ -209,17 +212,18 @@ impl Call {
     /// The first target of a placed call has answered. Its empty leg is transferred to the second one, and acknowledges the 200.
     /// The INVITE stays in the record until then, so a successor does the same.
     pub(super) fn connect_placed(&mut self) -> Option<()> {
-        let invite = self
-            .invitation
-            .as_ref()
-            .filter(|_| self.cx.is_answered() && self.cx.is_placed())?
-            .message()
-            .clone();
-        let (view, mut ack) = (invite.view(), Vec::new());
+        if !self.cx.is_answered() || !self.cx.is_placed() {
+            return None;
+        }
+        let invite = self.invitation.as_ref()?.message().clone();
+        let view = invite.view();
+        let mut ack = Vec::new();
+        if !self.dialogs.awaits_ack() {
+            return None;
+        }
         let tag = self
             .dialogs
-            .dialog(Side::Ingress)
-            .filter(|_| self.dialogs.awaits_ack())?
+            .dialog(Side::Ingress)?
             .state()
             .local_tag
             .clone();
@@ -236,7 +240,9 @@ impl Call {
         let (spec, is_restricted) = placing::second_target(&view)?;
         let hangup = self.transferring().connect_placed(&spec, is_restricted);
         self.receive_ack(&OwnedMessage::parse(Bytes::from(ack), Framing::Datagram).ok()?);
-        hangup.into_iter().for_each(|it| self.hang_up(it));
+        if let Some(hangup) = hangup {
+            self.hang_up(hangup);
+        }
         Some(())
     }
 }

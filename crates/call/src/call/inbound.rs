@@ -44,10 +44,11 @@ impl Call {
         let view = message.view();
         match view.method() {
             None => self.receive_response(message, flow),
-            Some(Method::Invite) if view.to_tag().ok().flatten().is_none() => self
-                .invitation
-                .iter_mut()
-                .for_each(|it| it.repeat(&mut self.cx)),
+            Some(Method::Invite) if view.to_tag().ok().flatten().is_none() => {
+                if let Some(invitation) = &mut self.invitation {
+                    invitation.repeat(&mut self.cx);
+                }
+            }
             Some(Method::Cancel) => {
                 self.flush_deferred();
                 self.receive_cancel(Incoming {
@@ -75,11 +76,10 @@ impl Call {
         let changes =
             matches!(view.method(), Some(Method::Invite | Method::Update)) && self.cx.is_answered();
         if !side.is_some_and(|side| changes && self.may_ask(side, flow)) {
-            return self
-                .media
-                .hold(&mut self.cx, message, flow)
-                .into_iter()
-                .for_each(|it| self.receive(it, flow));
+            if let Some(held) = self.media.hold(&mut self.cx, message, flow) {
+                self.receive(held, flow);
+            }
+            return;
         }
         if let Some(side) = side {
             self.follow_connection(side, flow);
@@ -122,18 +122,20 @@ impl Call {
             method,
         };
         let is_ok = method == Method::Invite && status / 100 == 2;
-        let mut is_the_callees = is_ok
+        let mut is_from_callee = is_ok
             && self
                 .dialogs
                 .dialog(Side::Egress)
-                .is_some_and(|it| it.owns(&view));
-        match is_the_callees && flow.connection != 0 {
-            true if planted("bye-into-the-old-connection") => {}
-            true => self.follow_connection(Side::Egress, flow),
-            false => {}
+                .is_some_and(|dialog| dialog.owns(&view));
+        let mut follows_connection = is_from_callee && flow.connection != 0;
+        if planted("bye-into-the-old-connection") {
+            follows_connection = false;
+        }
+        if follows_connection {
+            self.follow_connection(Side::Egress, flow);
         }
         if planted("fork-left-up") {
-            is_the_callees = self.dialogs.dialog(Side::Egress).is_some();
+            is_from_callee = self.dialogs.dialog(Side::Egress).is_some();
         }
         let Call {
             cx,
@@ -145,8 +147,8 @@ impl Call {
         } = self;
         if let Some(invite) = dialer
             .as_mut()
-            .and_then(|it| it.invite_mut())
-            .filter(|it| it.has_branch(of.branch))
+            .and_then(|dialer| dialer.invite_mut())
+            .filter(|invite| invite.has_branch(of.branch))
         {
             if invite.receive(cx.now(), &of) {
                 // After a takeover, the new DNS lookup may have returned a host other than the one that has the INVITE.
@@ -162,11 +164,13 @@ impl Call {
                 self.exchange_answered(index, status, &message);
             }
         } else if let Some(late) = abandoned.receive(cx, &view, &of, flow) {
-            late.and_then(|(invite, flow)| dialogs.dismiss(cx, media, Some(invite), &view, flow));
+            if let Some((invite, flow)) = late {
+                dialogs.dismiss(cx, media, Some(invite), &view, flow);
+            }
         } else if method == Method::Invite && status >= 300 {
             abandoned.refused_again(cx, &view, of.branch, cseq, flow);
         } else if is_ok {
-            self.answered_again(&view, (of.branch, cseq), flow, is_the_callees);
+            self.answered_again(&view, (of.branch, cseq), flow, is_from_callee);
         }
     }
 
@@ -177,7 +181,7 @@ impl Call {
         ok: &Message<'_>,
         (branch, cseq): (&[u8], u32),
         flow: Flow,
-        is_the_callees: bool,
+        is_from_callee: bool,
     ) {
         let Call {
             cx,
@@ -189,8 +193,8 @@ impl Call {
         // A successor that still looks up its target has no INVITE for this response. The callee retransmits it.
         let resumed = dialer
             .as_ref()
-            .filter(|it| it.invite().is_none())
-            .and_then(|it| it.open_attempt());
+            .filter(|dialer| dialer.invite().is_none())
+            .and_then(|dialer| dialer.open_attempt());
         if resumed.is_some_and(|number| cx.attempt_branch(number) == branch) {
             return;
         }
@@ -200,7 +204,7 @@ impl Call {
         if pending_invite::answer_late_offer(dialogs, cx, media, ok, cseq) {
             return;
         }
-        if is_the_callees {
+        if is_from_callee {
             dialogs.acknowledge_again(cx, media, cseq, flow);
         } else if let Some(leg) = dialogs.legs().owner_of(ok) {
             leg.send_ack(cx, leg.flow(), cseq, &[]);
@@ -225,14 +229,18 @@ impl Call {
             ..
         } = self;
         if dialogs.is_early(index) && dialogs.exchanges().request(index).is_some() {
-            return self.in_early_dialog(index, |it| it.offer_answered(index, status, message));
+            return self.in_early_dialog(index, |ringing| {
+                ringing.offer_answered(index, status, message)
+            });
         }
         let account = |identity: &Identity, side, is_of_leg: bool, call_id: &[u8]| {
-            let of_leg = || match identity.party_of(side).filter(|_| is_of_leg)? {
-                Party::Gateway { name } => Some(AccountAt::first(name)),
-                Party::Trunk { .. } => None,
+            let of_leg = || match identity.party_of(side)? {
+                Party::Gateway { name } if is_of_leg => Some(AccountAt::first(name)),
+                _ => None,
             };
-            let dialled = dialer.as_ref().and_then(|it| it.account(identity, call_id));
+            let dialled = dialer
+                .as_ref()
+                .and_then(|dialer| dialer.account(identity, call_id));
             dialled
                 .or_else(of_leg)
                 .or_else(|| abandoned.account(identity, call_id))
@@ -258,16 +266,18 @@ impl Call {
         match self.dialogs.recorded(&mut self.cx, &mut self.media, number) {
             None => {}
             Some(Recorded::Acknowledged) => self.end_setup(),
-            Some(Recorded::Early(index, answer)) => self.in_early_dialog(index, |it| {
-                answer.iter().for_each(|sdp| it.answer_prack(index, sdp))
+            Some(Recorded::Early(index, answer)) => self.in_early_dialog(index, |ringing| {
+                if let Some(sdp) = &answer {
+                    ringing.answer_prack(index, sdp);
+                }
             }),
         }
     }
 
     pub(super) fn unreachable(&mut self, flow: Flow) {
-        self.services
-            .iter_mut()
-            .for_each(|it| it.unreachable(self.cx.now(), flow));
+        if let Some(services) = &mut self.services {
+            services.unreachable(self.cx.now(), flow);
+        }
         let callee_waits = self.ringing_peer_unreachable(flow);
         if !callee_waits
             && let Some(invite) = self.dialer.as_mut().and_then(|dialer| dialer.invite_mut())
@@ -303,19 +313,15 @@ impl Call {
         if is_bye {
             self.flush_deferred();
         }
-        self.deferred
-            .keep(
-                &self.cx,
-                Incoming {
-                    message,
-                    flow,
-                    side,
-                    key,
-                },
-                &self.dialogs,
-            )
-            .into_iter()
-            .for_each(|it| self.serve(it));
+        let request = Incoming {
+            message,
+            flow,
+            side,
+            key,
+        };
+        if let Some(request) = self.deferred.keep(&self.cx, request, &self.dialogs) {
+            self.serve(request);
+        }
     }
 
     /// Serves all requests that wait: what follows ends or cancels them.
@@ -335,18 +341,17 @@ impl Call {
             None => {}
             Some(Served::Bye(index, reason)) => self.receive_bye(index, side, reason),
             Some(Served::LateBye) => self.hang_up(Hangup::of(side, BYE)),
-            Some(Served::Application(index)) => self.run(|it| it.serve(index)),
+            Some(Served::Application(index)) => self.run(|runner| runner.serve(index)),
             Some(Served::Refer(index)) => self.transferring().refer(index),
         }
     }
 
     fn serve_early(&mut self, request: Incoming) {
-        let (view, side) = (request.message.view(), request.side);
-        let (reason, has_sdp, is_refer) = (
-            reason_lines(&view),
-            description(&view).is_some(),
-            view.method() == Some(Method::Refer),
-        );
+        let view = request.message.view();
+        let side = request.side;
+        let reason = reason_lines(&view);
+        let has_sdp = description(&view).is_some();
+        let is_refer = view.method() == Some(Method::Refer);
         let is_dialling = self.is_dialling();
         let info = (view.method() == Some(Method::Info)).then(|| request.message.clone());
         let Call {
@@ -368,10 +373,10 @@ impl Call {
             // RFC 5589 §4: a call is transferred once it is established.
             _ if is_refer => dialogs.answer(cx, index, 603),
             Received::Prack => {
-                self.in_early_dialog(index, |it| it.receive_prack(index, fork, meaning))
+                self.in_early_dialog(index, |ringing| ringing.receive_prack(index, fork, meaning))
             }
             Received::Update { .. } if has_sdp => {
-                self.in_early_dialog(index, |it| it.offer(index, fork))
+                self.in_early_dialog(index, |ringing| ringing.offer(index, fork))
             }
             Received::Other if let Some(info) = info => {
                 dialogs.answer(cx, index, 200);
@@ -411,10 +416,10 @@ impl Call {
                 .legs()
                 .with_role(Role::of(side))
                 .is_some_and(|leg| leg.names(&self.cx, flow.remote.ip()))
-            || self.cx.party_of(side).is_some_and(|it| {
+            || self.cx.party_of(side).is_some_and(|party| {
                 self.cx
                     .resources()
-                    .admits(it, flow.remote, flow.transport, flow.local.port())
+                    .admits(party, flow.remote, flow.transport, flow.local.port())
             })
     }
 
@@ -427,7 +432,10 @@ impl Call {
             invitation,
             ..
         } = self;
-        let Some(invitation) = invitation.as_mut().filter(|it| it.is_named_by(&ack.view())) else {
+        let Some(invitation) = invitation
+            .as_mut()
+            .filter(|invitation| invitation.is_named_by(&ack.view()))
+        else {
             dialogs.receive_ack(cx, media, ack);
             return;
         };
@@ -435,11 +443,12 @@ impl Call {
             return;
         }
         dialogs.stop_awaiting_ack();
-        let (answer, draw) = (described(ack), cx.draw());
-        // The dialog rejects a stray ACK without changing state.
-        let _ = dialogs
-            .dialog_mut(Side::Ingress)
-            .map(|it| it.receive_request(&ack.view(), !answer.is_empty(), draw));
+        let answer = described(ack);
+        let draw = cx.draw();
+        if let Some(dialog) = dialogs.dialog_mut(Side::Ingress) {
+            // The dialog rejects a stray ACK without changing state.
+            let _ = dialog.receive_request(&ack.view(), !answer.is_empty(), draw);
+        }
         // If the callee has received a local answer already, the caller's only updates the relay.
         let is_owed = dialogs.owes_ack() && cx.is_answered();
         let is_wanted = is_owed || (!answer.is_empty() && media.theirs(Side::Ingress).is_empty());
@@ -458,7 +467,7 @@ impl Call {
                 dialogs.relay_answered(cx, media);
             }
         }
-        if let Some(answer) = answer.clone().filter(|_| is_owed) {
+        if is_owed && let Some(answer) = answer.clone() {
             return cx.propose(
                 Change::Acked(Some(answer.clone())),
                 Waiting::DelayedAck(answer),
@@ -532,7 +541,7 @@ impl Call {
         }
         let Some(invitation) = invitation
             .as_mut()
-            .filter(|it| it.is_named_by(&cancel.message.view()))
+            .filter(|invitation| invitation.is_named_by(&cancel.message.view()))
         else {
             return dialogs.cancel_exchange(cx, cancel);
         };

@@ -133,8 +133,9 @@ impl Call {
                     facts,
                     answer,
                 } = *refused;
-                let (party, status, reason) =
-                    (cx.caller().clone(), answer.status, answer.text.clone());
+                let party = cx.caller().clone();
+                let status = answer.status;
+                let reason = answer.text.clone();
                 let refuse = Refuse {
                     key,
                     party,
@@ -218,10 +219,11 @@ impl Call {
             cx, media, dialogs, ..
         } = self;
         match input {
-            Input::Received { message, flow } => media
-                .hold(cx, message, flow)
-                .into_iter()
-                .for_each(|it| self.receive(it, flow)),
+            Input::Received { message, flow } => {
+                if let Some(held) = media.hold(cx, message, flow) {
+                    self.receive(held, flow);
+                }
+            }
             Input::Ports(more) => self.ports_drawn(more),
             Input::Borrowed(side, ports) => dialogs.borrowed(cx, media, side, ports),
             Input::Found(findings) => self.found(*findings),
@@ -232,20 +234,22 @@ impl Call {
             Input::Located(hops) => self.dial(|dialer, cx, media| dialer.located(cx, media, hops)),
             Input::PeerLocated(name, hops) => {
                 dialogs.peer_located(cx, &name, &hops);
-                self.services
-                    .iter_mut()
-                    .for_each(|it| it.located(&name, &hops));
+                if let Some(services) = &mut self.services {
+                    services.located(&name, &hops);
+                }
             }
             Input::Hangup(reason) => self.hang_up(Hangup::ours(reason)),
             Input::Latched(side, stream, address) => media.latched(cx, side, stream, address),
-            Input::Counted { ingress, egress } => dialogs
-                .counted(cx, media, Sides { ingress, egress })
-                .into_iter()
-                .for_each(|it| self.hang_up(it)),
-            Input::LastPacket(at) => media
-                .last_packet(cx, at)
-                .into_iter()
-                .for_each(|it| self.hang_up(it)),
+            Input::Counted { ingress, egress } => {
+                if let Some(hangup) = dialogs.counted(cx, media, Sides { ingress, egress }) {
+                    self.hang_up(hangup);
+                }
+            }
+            Input::LastPacket(at) => {
+                if let Some(hangup) = media.last_packet(cx, at) {
+                    self.hang_up(hangup);
+                }
+            }
             Input::CutOff if cx.has_ended() && dialogs.legs().is_bridged() => {
                 dialogs.accept_all(cx, &Kind::Bye)
             }
@@ -275,17 +279,17 @@ impl Call {
                 }
             }
             Input::Typed(side, digit, ms) => dialogs.send_digit(cx, side.other(), digit, ms),
-            Input::Digit(digit) => self.run(|it| it.receive(IvrEvent::Digit(digit))),
+            Input::Digit(digit) => self.run(|runner| runner.receive(IvrEvent::Digit(digit))),
             Input::Control(order) => self.control(&order),
             Input::Routed(attempt, body) => {
                 self.dial(|dialer, cx, _| dialer.routed(cx, attempt, body.as_deref()))
             }
-            Input::Turn => self.run(|it| it.turn()),
+            Input::Turn => self.run(|runner| runner.turn()),
             Input::Attachment(number, event) => {
-                self.serving()
-                    .into_iter()
-                    .for_each(|mut it| it.attachment_event(number, event));
-                self.run(|it| it.bot_event(number, event));
+                if let Some(mut serving) = self.serving() {
+                    serving.attachment_event(number, event);
+                }
+                self.run(|runner| runner.bot_event(number, event));
             }
         }
         self.settle();
@@ -343,13 +347,16 @@ impl Call {
                     let is_suspended = self.dialogs.is_checking_liveness()
                         || self.dialogs.is_rehoming()
                         || self.cx.context().bindings.awaits_address().is_some()
-                        || self.transfers.as_ref().is_some_and(|it| it.is_busy());
+                        || self
+                            .transfers
+                            .as_ref()
+                            .is_some_and(|transfers| transfers.is_busy());
                     self.media.check_timeout(&mut self.cx, is_suspended);
                 }
                 CallTimer::Unmeasured => self.measured(None, None),
                 CallTimer::Uncommitted => self.commit_overdue(),
                 CallTimer::Fallback => self.dialogs.offer_fallbacks(&mut self.cx, &mut self.media),
-                CallTimer::Digits => self.run(|it| it.receive(IvrEvent::Silence)),
+                CallTimer::Digits => self.run(|runner| runner.receive(IvrEvent::Silence)),
                 CallTimer::Rehome(side) => self.dialogs.rehome_due(&mut self.cx, &self.media, side),
             }
         }
@@ -359,8 +366,8 @@ impl Call {
             self.hang_up(hangup);
         }
         for side in Side::BOTH {
-            if let Some(it) = self.dialogs.leg_timeout(&mut self.cx, &self.media, side) {
-                self.hang_up(it);
+            if let Some(hangup) = self.dialogs.leg_timeout(&mut self.cx, &self.media, side) {
+                self.hang_up(hangup);
             }
         }
         self.abandoned.handle_timeout(&mut self.cx);
@@ -375,13 +382,18 @@ impl Call {
 
     /// The next deadline for `handle_timeout`.
     pub fn poll_timeout(&self) -> Option<Instant> {
+        if matches!(self.cx.stage(), Stage::Gone) {
+            return None;
+        }
         let deadlines = [
             self.cx.next_timer(),
             self.deferred.poll_timeout(),
             self.transfers
                 .as_ref()
-                .and_then(|it| it.poll_timeout(&self.cx)),
-            self.invitation.as_ref().and_then(|it| it.poll_timeout()),
+                .and_then(|transfers| transfers.poll_timeout(&self.cx)),
+            self.invitation
+                .as_ref()
+                .and_then(|invitation| invitation.poll_timeout()),
             self.dialer
                 .as_ref()
                 .and_then(|dialer| dialer.poll_timeout(&self.cx)),
@@ -392,24 +404,21 @@ impl Call {
                 .and_then(|checks| checks.poll_timeout()),
             self.services
                 .as_ref()
-                .and_then(|it| it.poll_timeout(&self.cx)),
+                .and_then(|services| services.poll_timeout(&self.cx)),
             self.application
                 .as_ref()
-                .and_then(|it| it.poll_timeout(&self.cx)),
+                .and_then(|application| application.poll_timeout(&self.cx)),
         ];
-        deadlines
-            .into_iter()
-            .flatten()
-            .min()
-            .filter(|_| !matches!(self.cx.stage(), Stage::Gone))
+        deadlines.into_iter().flatten().min()
     }
 
     /// Whether the call is ending or over while an abandoned INVITE has no final response. That INVITE is in no record,
     /// so only this machine can cancel it when it starts ringing, or acknowledge its response.
     pub fn has_open_end(&self) -> bool {
-        let current = self.dialer.as_ref().and_then(|it| it.invite());
+        let current = self.dialer.as_ref().and_then(|dialer| dialer.invite());
         self.cx.has_ended()
-            && (self.abandoned.is_open() || current.is_some_and(|it| !it.client().is_final()))
+            && (self.abandoned.is_open()
+                || current.is_some_and(|invite| !invite.client().is_final()))
     }
 
     /// Whether the call is a plain answered one without an open transaction: it sends nothing before its next input or deadline.
@@ -438,7 +447,7 @@ impl Call {
         };
         if outcome == Outcome::Stale && !self.cx.is_over() {
             // Another node owns the home or the call now. Send nothing more (I-7).
-            return self.vanish();
+            return self.end_silently();
         }
         match waiting {
             Waiting::Admit => self.admitted(outcome),
@@ -453,9 +462,10 @@ impl Call {
                 }
             }
             // The CANCEL, or the BYE that meant one, gets its 200.
-            Waiting::Cancel => [Kind::Cancel, Kind::Bye]
-                .iter()
-                .for_each(|it| self.dialogs.accept_all(&mut self.cx, it)),
+            Waiting::Cancel => {
+                self.dialogs.accept_all(&mut self.cx, &Kind::Cancel);
+                self.dialogs.accept_all(&mut self.cx, &Kind::Bye);
+            }
             Waiting::Confirm => self.confirmed(),
             Waiting::DelayedAck(sdp) => self.answer_recorded(&sdp),
             Waiting::Exchange(number) => self.exchange_recorded(number),
@@ -518,28 +528,25 @@ impl Call {
     }
 
     /// Lets the application, the transfers and the services react to the call's new state.
-    fn tend(&mut self) {
+    fn drive(&mut self) {
         self.connect_placed();
-        self.run(|it| it.tend());
-        self.tend_ringing_checks();
-        self.tend_waiting_join();
+        self.run(|runner| runner.drive());
+        self.run_ringing_checks();
+        self.drive_waiting_join();
         // A replacement is checked when it is committed, before its audio flows, and when it is proposed, for a successor.
         self.inherit_pause_of_new_leg();
-        while let Some(hangup) = self
-            .transfers
-            .is_some()
-            .then(|| self.transferring().tend())
-            .flatten()
+        while self.transfers.is_some()
+            && let Some(hangup) = self.transferring().drive()
         {
             self.hang_up(hangup);
         }
         self.inherit_pause_of_new_leg();
-        while let Some(hangup) = self.serving().and_then(|mut it| it.tend()) {
+        while let Some(hangup) = self.serving().and_then(|mut serving| serving.drive()) {
             self.hang_up(hangup);
         }
     }
 
-    fn tend_waiting_join(&mut self) {
+    fn drive_waiting_join(&mut self) {
         if self.transfers.is_none() {
             return;
         }
@@ -548,7 +555,7 @@ impl Call {
             self.end_setup();
         }
         let final_status = self.final_status();
-        self.transferring().tend_waiting_join(final_status);
+        self.transferring().drive_waiting_join(final_status);
     }
 
     /// Ends the handling of an input or timer, and the call once no work is left.
@@ -556,8 +563,13 @@ impl Call {
         while let Some(request) = self.deferred.poll(&self.cx, &self.dialogs) {
             self.serve(request);
         }
-        self.tend();
-        if self.cx.is_over() && self.invitation.as_ref().is_some_and(|it| it.is_refused()) {
+        self.drive();
+        if self.cx.is_over()
+            && self
+                .invitation
+                .as_ref()
+                .is_some_and(|invitation| invitation.is_refused())
+        {
             self.end_setup();
         }
         let of_transfers = self
@@ -572,8 +584,14 @@ impl Call {
         let is_busy = || {
             self.invitation.is_some()
                 || self.cx.waiting().next().is_some()
-                || self.transfers.as_ref().is_some_and(|it| it.is_busy())
-                || self.services.as_ref().is_some_and(|it| it.is_busy())
+                || self
+                    .transfers
+                    .as_ref()
+                    .is_some_and(|transfers| transfers.is_busy())
+                || self
+                    .services
+                    .as_ref()
+                    .is_some_and(|services| services.is_busy())
         };
         if self.cx.is_over() && !has_requests && !is_busy() {
             self.cx.finish(self.dialogs.exchanges().remains(&self.cx));
@@ -582,25 +600,24 @@ impl Call {
 
     /// The set-up is over: the caller has acknowledged its final response, or never will.
     fn end_setup(&mut self) {
-        (self.invitation, self.dialer) = (None, None);
+        self.invitation = None;
+        self.dialer = None;
         self.dialogs.end_setup();
         self.media.end_setup();
     }
 
     /// Ends without sending anything, because the call has another owner.
-    fn vanish(&mut self) {
+    fn end_silently(&mut self) {
         self.media.release(&mut self.cx);
-        self.cx.forsake();
+        self.cx.relinquish();
         self.services = None;
         self.connection_checks = None;
-        (
-            self.invitation,
-            self.dialer,
-            self.dialogs,
-            self.abandoned,
-            self.deferred,
-            self.transfers,
-        ) = Default::default();
+        self.invitation = None;
+        self.dialer = None;
+        self.dialogs = Dialogs::default();
+        self.abandoned = Abandoned::default();
+        self.deferred = Deferred::default();
+        self.transfers = None;
     }
 
     /// Ends the call on a local decision or a received BYE. Ends already decided are sent at once.
@@ -644,10 +661,7 @@ impl Call {
 
     /// Releases the media, and proposes the end once the relay has given its statistics.
     fn end(&mut self, status: u16, reason: String, by: HangupBy, at: Option<WallTime>) {
-        let (at, events) = (
-            at.map_or(self.cx.wall(), |at| at.min(self.cx.wall())),
-            Vec::new(),
-        );
+        let at = at.map_or(self.cx.wall(), |at| at.min(self.cx.wall()));
         let end = Box::new(End {
             status,
             reason,
@@ -655,7 +669,7 @@ impl Call {
             at,
             ingress_quality: None,
             egress_quality: None,
-            events,
+            events: Vec::new(),
         });
         if self.media.release(&mut self.cx) {
             self.cx.set_timer(CallTimer::Unmeasured, MEASURED_WITHIN);

@@ -4,7 +4,7 @@ use crate::services::Services;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dialog::{Dialog, DialogState};
+use dialog::DialogState;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant, WallTime};
 use record::{Attempt, AttemptEnd, CallRecord, Confirm, HangupBy, Phase, Progress, Side};
@@ -44,9 +44,13 @@ impl Call {
         let mut cx = Scope::new(now, wall, Identity::restore(context, record), Stage::Trying);
         cx.restore_events(&record.events);
         let invite = OwnedMessage::parse(record.admit.invite.clone(), Framing::Datagram).ok();
-        let invitation = invite
-            .as_ref()
-            .map(|it| Box::new(Invitation::restore(&cx, it.clone(), record.admit.ingress)));
+        let invitation = invite.as_ref().map(|invite| {
+            Box::new(Invitation::restore(
+                &cx,
+                invite.clone(),
+                record.admit.ingress,
+            ))
+        });
         let media = Media::restore(
             &cx,
             record,
@@ -59,12 +63,12 @@ impl Call {
         call.abandoned = Abandoned::restore(record, call.cx.resources());
         match &record.phase {
             Phase::Ringing { early, cancelled } => {
-                let caller = invite.zip(invitation.as_ref().map(|it| it.flow()));
+                let caller = invite.zip(invitation.as_ref().map(|invitation| invitation.flow()));
                 call.dialer =
                     caller.map(|(invite, flow)| Dialer::new(record.admit.clone(), invite, flow));
-                call.dialer
-                    .iter_mut()
-                    .for_each(|dialer| dialer.restore(record));
+                if let Some(dialer) = &mut call.dialer {
+                    dialer.restore(record);
+                }
                 call.invitation = invitation;
                 if call.cx.is_stranded(record) {
                     call.media.find_ports(&call.cx, record, ports);
@@ -84,7 +88,9 @@ impl Call {
                 let has_other_ports = call.media.find_ports(&call.cx, record, ports);
                 call.dialogs = Dialogs::restore(&mut call.cx, time, record, confirm);
                 call.media.pass_versions(record, time);
-                call.invitation = invitation.filter(|_| !acked);
+                if !acked {
+                    call.invitation = invitation;
+                }
                 call.restore_answered(
                     record,
                     confirm,
@@ -94,25 +100,26 @@ impl Call {
                 call.services = record
                     .services
                     .as_ref()
-                    .map(|it| Services::restore(&call.cx, &call.media, it, time));
-                call.serving().into_iter().for_each(|mut it| it.resume());
+                    .map(|services| Services::restore(&call.cx, &call.media, services, time));
+                if let Some(mut serving) = call.serving() {
+                    serving.resume();
+                }
                 if let Some(order) = record.order {
                     call.restore_order(order);
                 }
                 call.restore_answered_application(time, record, *acked);
             }
         }
-        record
-            .transfers
-            .iter()
-            .for_each(|transfers| call.transferring().restore(transfers));
+        if let Some(transfers) = &record.transfers {
+            call.transferring().restore(transfers);
+        }
         if matches!(record.phase, Phase::Answered { .. }) && call.cx.is_active() {
             call.start_recordings();
             if let Some(mut serving) = call.serving() {
                 serving.tolerate_inherited_failure();
             }
         }
-        call.tend();
+        call.drive();
         call
     }
 
@@ -123,16 +130,18 @@ impl Call {
         early: &[Progress],
         cancelled: bool,
     ) {
-        self.application = Application::restore(&self.cx, record, time)
-            .filter(|_| !cancelled)
-            .map(Box::new);
+        self.application = if cancelled {
+            None
+        } else {
+            Application::restore(&self.cx, record, time).map(Box::new)
+        };
         if self
             .application
             .as_ref()
-            .is_some_and(|it| !it.is_connecting())
+            .is_some_and(|application| !application.is_connecting())
         {
             self.check_restored_ringing(false);
-            return self.run(|it| it.receive(IvrEvent::Begun));
+            return self.run(|runner| runner.receive(IvrEvent::Begun));
         }
         if let (Some(application), Some(dialer)) = (&self.application, &mut self.dialer) {
             application.configure(dialer);
@@ -141,11 +150,11 @@ impl Call {
             record,
             early
                 .iter()
-                .rfind(|it| it.attempt == record.attempt)
-                .map(|it| &it.dialog),
+                .rfind(|early| early.attempt == record.attempt)
+                .map(|early| &early.dialog),
         );
-        if let Some(mut it) = self.ringing() {
-            it.restore(record, early);
+        if let Some(mut ringing) = self.ringing() {
+            ringing.restore(record, early);
         }
         if cancelled {
             self.give_up();
@@ -163,7 +172,6 @@ impl Call {
         self.dial(|dialer, cx, media| dialer.resume(cx, media, record, rings));
     }
 
-    #[expect(clippy::too_many_lines)]
     fn restore_answered(
         &mut self,
         record: &CallRecord,
@@ -180,41 +188,37 @@ impl Call {
         } = self;
         cx.enter(Stage::Answered);
         cx.limit_duration(record.admit.plan.max_duration, lasted);
-        let (strays, has_expired) = (
-            dialogs.find_strays(cx, media),
-            !acked && lasted >= cx.times().give_up(),
-        );
-        invitation.take_if(|_| has_expired);
+        let strays = dialogs.find_strays(cx, media);
+        let has_expired = !acked && lasted >= cx.times().give_up();
+        if has_expired {
+            *invitation = None;
+        }
         if planted("answer-not-repeated") {
             *invitation = None;
         }
-        let again = invitation.as_ref().map(|it| {
+        let mut again = None;
+        if let Some(invitation) = invitation {
             dialogs.hold_ack();
-            dialogs
-                .dialog_mut(Side::Ingress)
-                .into_iter()
-                .for_each(Dialog::await_ack);
-            let bytes = it.own_ok(
+            if let Some(dialog) = dialogs.dialog_mut(Side::Ingress) {
+                dialog.await_ack();
+            }
+            let bytes = invitation.own_ok(
                 cx,
                 confirm.status,
                 &confirm.ingress.dialog,
                 &media.ours(Side::Ingress),
             );
-            Box::new(OkAgain {
+            again = Some(Box::new(OkAgain {
                 bytes,
                 lasted,
                 at: cx.now(),
-            })
-        });
+            }));
+        }
         if acked && confirm.delayed_offer && confirm.egress.local_sdp.is_empty() {
             media.restore_answer(cx, &confirm.ingress.remote_sdp);
         }
         dialogs.relay_answered(cx, media);
-        if let Some(caller) = dialogs
-            .legs()
-            .get(Side::Ingress)
-            .filter(|_| has_other_ports)
-        {
+        if has_other_ports && let Some(caller) = dialogs.legs().get(Side::Ingress) {
             media.propose_ports(cx, caller.flow().local, Waiting::Lazy);
         }
         let mut commits_first = media.is_anchored() && strays != Sides::default();
@@ -230,17 +234,28 @@ impl Call {
         } else if let Some(again) = again {
             self.repeat_ok(*again);
         }
-        let Call {
-            cx, media, dialogs, ..
-        } = self;
         // Commit a new CSeq block above the previous owner's before using any number.
-        Side::BOTH
-            .into_iter()
-            .for_each(|side| dialogs.keep_numbers(cx, side));
+        for side in Side::BOTH {
+            self.dialogs.replenish_cseqs(&mut self.cx, side);
+        }
         if has_expired {
             // RFC 3261 §13.3.1.4: a caller that never acknowledged is sent BYE.
             return self.hang_up(Hangup::ours("no ACK"));
         }
+        self.resume_legs(record, confirm, (acked, lasted), strays);
+    }
+
+    /// Checks the peers of a restored call, completes its pending re-INVITE, and moves the `strays` to this home.
+    fn resume_legs(
+        &mut self,
+        record: &CallRecord,
+        confirm: &Confirm,
+        (acked, lasted): (bool, Duration),
+        strays: Sides<bool>,
+    ) {
+        let Call {
+            cx, media, dialogs, ..
+        } = self;
         let unattended = cx
             .context()
             .bindings
@@ -287,17 +302,21 @@ impl Call {
         record: &CallRecord,
         acked: bool,
     ) {
-        self.application = Application::restore(&self.cx, record, time)
-            .filter(|_| record.is_in_flow())
-            .map(Box::new);
+        if !record.is_in_flow() {
+            return;
+        }
+        self.application = Application::restore(&self.cx, record, time).map(Box::new);
         // The caller's ACK comes first.
-        let Some(mut runner) = self.runner().filter(|_| acked) else {
+        if !acked {
+            return;
+        }
+        let Some(mut runner) = self.runner() else {
             return;
         };
         if runner.dialogs.is_rehoming() {
             runner.begin_step_again(record);
         } else if !runner.app.is_connecting() {
-            self.run(|it| it.receive(IvrEvent::Begun));
+            self.run(|runner| runner.receive(IvrEvent::Begun));
         } else if has_no_attempt_since_step(record) {
             // A limit has refused the step's attempt. To resume the last one would begin the flow again.
             self.run(|runner| runner.receive(IvrEvent::Unconnected));
@@ -347,7 +366,7 @@ impl Call {
         let Some(next) = record
             .attempts
             .last()
-            .and_then(|it| dialer.next_target(cx, it.target, 503, false))
+            .and_then(|attempt| dialer.next_target(cx, attempt.target, 503, false))
         else {
             return self.conclude(
                 Verdict::Ours(Answer::new(503, "the node of this call is lost")),

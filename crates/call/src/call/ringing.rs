@@ -28,13 +28,15 @@ impl Call {
     }
 
     fn is_cancelled(&self) -> bool {
-        self.invitation.as_ref().is_some_and(|it| it.is_cancelled())
+        self.invitation
+            .as_ref()
+            .is_some_and(|invitation| invitation.is_cancelled())
     }
 
     pub(super) fn send_verdict(&mut self) {
-        self.invitation
-            .iter_mut()
-            .for_each(|it| it.send_verdict(&mut self.cx));
+        if let Some(invitation) = &mut self.invitation {
+            invitation.send_verdict(&mut self.cx);
+        }
     }
 
     /// Handles the outcome of `Admit`.
@@ -61,7 +63,7 @@ impl Call {
             // Its nonce was used by another INVITE meanwhile. No call and no record: it may authenticate again.
             Outcome::Replayed => reject::replayed(invitation.challenge()),
             // Another call has this INVITE, or the home is another node's: send nothing.
-            Outcome::Duplicate(_) | Outcome::Stale | Outcome::Done => return self.vanish(),
+            Outcome::Duplicate(_) | Outcome::Stale | Outcome::Done => return self.end_silently(),
         };
         self.refused(Some(answer));
     }
@@ -81,7 +83,8 @@ impl Call {
         cx.propose_first_events();
         if let Some(verdict) = invitation.verdict() {
             // The commit was overdue, and the caller has been sent a failure response.
-            let (status, reason) = (verdict.status(), verdict.reason());
+            let status = verdict.status();
+            let reason = verdict.reason();
             cx.await_commit();
             return self.end(status, reason, HangupBy::System, None);
         }
@@ -95,7 +98,7 @@ impl Call {
             _ if self
                 .dialer
                 .as_mut()
-                .is_some_and(|it| it.look_up(cx, |it| it.admitted(target))) => {}
+                .is_some_and(|dialer| dialer.look_up(cx, |lookup| lookup.admitted(target))) => {}
             _ => self.start_attempt(target),
         }
     }
@@ -103,7 +106,7 @@ impl Call {
     /// Takes the results of slow lookups about the caller.
     pub(super) fn found(&mut self, findings: Findings) {
         if let Some(dialer) = &mut self.dialer {
-            dialer.look_up(&mut self.cx, |it| it.found(findings));
+            dialer.look_up(&mut self.cx, |lookup| lookup.found(findings));
         }
     }
 
@@ -131,10 +134,11 @@ impl Call {
         media.release(cx);
         match answer {
             Some(answer) => invitation.decide(Verdict::Ours(answer)),
-            None => invitation
-                .verdict()
-                .into_iter()
-                .for_each(|it| cx.report(Event::Refused(it.status()))),
+            None => {
+                if let Some(verdict) = invitation.verdict() {
+                    cx.report(Event::Refused(verdict.status()));
+                }
+            }
         }
         invitation.send_verdict(cx);
     }
@@ -166,10 +170,11 @@ impl Call {
             .or_else(|| self.dialer.as_mut()?.poll(&mut self.cx, &mut self.media))
         {
             match dialled {
-                Dialled::Response(status) => response
-                    .take()
-                    .into_iter()
-                    .for_each(|(it, flow)| self.attempt_answered(status, it, flow)),
+                Dialled::Response(status) => {
+                    if let Some((message, flow)) = response.take() {
+                        self.attempt_answered(status, message, flow);
+                    }
+                }
                 Dialled::Failed(status) => self.attempt_failed(status, None),
                 Dialled::Refuse(answer) => self.conclude(Verdict::Ours(answer), HangupBy::System),
                 Dialled::Flow => self.begin_application(),
@@ -193,13 +198,11 @@ impl Call {
         match status {
             100 => {}
             101..200 => {
-                if self
+                let has_early_media = self
                     .ringing()
-                    .is_some_and(|mut it| it.progress(status, &with_tag(message), flow))
-                {
-                    self.application
-                        .iter_mut()
-                        .for_each(|it| it.stop_playback(&mut self.cx));
+                    .is_some_and(|mut ringing| ringing.progress(status, &with_tag(message), flow));
+                if has_early_media && let Some(application) = &mut self.application {
+                    application.stop_playback(&mut self.cx);
                 }
             }
             200..300 => self.answered(message, flow),
@@ -266,26 +269,26 @@ impl Call {
             application.is_some(),
         ) {
             Some(verdict) => {
-                application.iter_mut().for_each(|it| {
-                    it.attempt_ended(AttemptEnd {
+                if let Some(application) = application {
+                    application.attempt_ended(AttemptEnd {
                         status,
                         at: cx.wall(),
-                    })
-                });
+                    });
+                }
                 self.conclude(verdict, HangupBy::Callee);
             }
             None if planted("invite-before-attempt") => {
-                let proposed = cx.waiting().find_map(|it| {
-                    if let Waiting::Attempt(target) = it {
+                let proposed = cx.waiting().find_map(|waiting| {
+                    if let Waiting::Attempt(target) = waiting {
                         Some(*target)
                     } else {
                         None
                     }
                 });
                 self.leave_attempt();
-                proposed
-                    .into_iter()
-                    .for_each(|target| self.start_attempt(target));
+                if let Some(target) = proposed {
+                    self.start_attempt(target);
+                }
             }
             None => {}
         }
@@ -304,7 +307,10 @@ impl Call {
             };
             application.attempt_decided(&mut self.cx, limit);
         }
-        let was_redirected = self.dialer.as_ref().is_some_and(|it| it.was_redirected());
+        let was_redirected = self
+            .dialer
+            .as_ref()
+            .is_some_and(|dialer| dialer.was_redirected());
         self.leave_attempt();
         self.dialogs.answer_left_callee(&mut self.cx);
         // The end may have been decided meanwhile.
@@ -341,7 +347,7 @@ impl Call {
                 let answer = dialer.limited(&self.cx, &limited);
                 self.conclude(Verdict::Ours(answer), HangupBy::System);
             }
-            _ => self.vanish(),
+            _ => self.end_silently(),
         }
     }
 
@@ -385,7 +391,8 @@ impl Call {
         if self.cx.has_ended() {
             return;
         }
-        let (status, reason) = (verdict.status(), verdict.reason());
+        let status = verdict.status();
+        let reason = verdict.reason();
         invitation.decide(verdict);
         self.cx.await_commit();
         self.end(status, reason, by, None);
@@ -400,10 +407,12 @@ impl Call {
 
     /// The caller gave up (RFC 3261 §9.2): the INVITE is cancelled, as soon as that is allowed.
     pub(super) fn give_up(&mut self) {
-        self.invitation.iter_mut().for_each(|it| it.cancel());
-        let invite = self.dialer.as_mut().and_then(|it| it.invite_mut());
-        if let Some(it) = invite {
-            it.handle(self.cx.now(), ClientInput::Cancel);
+        if let Some(invitation) = &mut self.invitation {
+            invitation.cancel();
+        }
+        let invite = self.dialer.as_mut().and_then(|dialer| dialer.invite_mut());
+        if let Some(invite) = invite {
+            invite.handle(self.cx.now(), ClientInput::Cancel);
         }
         if self.cx.is_trying() {
             self.go_on(None, None);
@@ -422,12 +431,18 @@ impl Call {
     /// CANCEL, and after half of T1 at most (RFC 3261 §9.2). That round trip keeps the call in its record, so that a successor
     /// can end an answer that has crossed the CANCEL.
     pub(super) fn conclude_cancelled(&mut self) {
-        match self.dialer.as_ref().is_some_and(|it| it.has_response()) {
-            _ if !self.cx.is_trying() => {}
-            true => self
-                .cx
-                .set_timer(CallTimer::Cancelled, self.cx.times().t1 / 2),
-            false => self.conclude_as_cancelled(),
+        if !self.cx.is_trying() {
+            return;
+        }
+        if self
+            .dialer
+            .as_ref()
+            .is_some_and(|dialer| dialer.has_response())
+        {
+            self.cx
+                .set_timer(CallTimer::Cancelled, self.cx.times().t1 / 2);
+        } else {
+            self.conclude_as_cancelled();
         }
     }
 
@@ -485,12 +500,12 @@ impl Call {
             return Ok(());
         }
         let is_outdated = media.is_offer_outdated();
-        let is_told = dialogs
+        let caller_has_answer = dialogs
             .early()
             .get(Side::Ingress, early.index)
             .is_some_and(Dialog::has_exchanged);
         let agreed = media
-            .agree(cx, &early, ok, is_told)
+            .agree(cx, &early, ok, caller_has_answer)
             .ok_or("the callee's session description is unusable")?;
         let legs = dialer.answered(
             cx,
@@ -501,11 +516,11 @@ impl Call {
         );
         let (caller, callee) = legs.ok_or(NO_DIALOG)?;
         if let Some(invitation) = invitation {
-            let (state, mut extra) = (caller.dialog().state(), Vec::with_capacity(64));
-            state
-                .session
-                .iter()
-                .for_each(|session| session.write_answer(&mut extra, state.peer.timer));
+            let state = caller.dialog().state();
+            let mut extra = Vec::with_capacity(64);
+            if let Some(session) = &state.session {
+                session.write_answer(&mut extra, state.peer.timer);
+            }
             invitation.prepare_ok(invitation.relayed(cx, ok, state, &extra, &agreed.body));
         }
         dialogs.connect(cx, caller, Some(callee), agreed.delayed);
@@ -544,9 +559,9 @@ impl Call {
     }
 
     fn send_ok(&mut self) {
-        self.invitation
-            .iter_mut()
-            .for_each(|it| it.send_ok(&mut self.cx));
+        if let Some(invitation) = &mut self.invitation {
+            invitation.send_ok(&mut self.cx);
+        }
         self.dialogs.await_ack();
     }
 
@@ -567,14 +582,16 @@ impl Call {
         cx.enter(Stage::Answered);
         cx.timers().clear(CallTimer::Uncommitted);
         let mut left = application.take_if(|_| !dialogs.legs().has_application());
-        left.iter_mut().for_each(|it| it.stop_playback(cx));
-        let lasted = left.and_then(|it| it.lasted(cx.now()));
+        if let Some(application) = &mut left {
+            application.stop_playback(cx);
+        }
+        let lasted = left.and_then(|application| application.lasted(cx.now()));
         if lasted.is_none() {
             cx.report(Event::Answered);
         }
-        dialer.iter().for_each(|it| {
-            cx.limit_duration(it.admit().plan.max_duration, lasted.unwrap_or_default())
-        });
+        if let Some(dialer) = &dialer {
+            cx.limit_duration(dialer.admit().plan.max_duration, lasted.unwrap_or_default());
+        }
         dialogs.relay_answered(cx, media);
         dialogs.hold_ack();
         if !dialogs.owes_ack() {
@@ -604,26 +621,29 @@ impl Call {
     pub(super) fn acknowledge_callee(&mut self, answer: &Bytes) {
         self.dialogs
             .acknowledge_answer(&mut self.cx, &mut self.media, answer);
-        self.dialer
-            .iter_mut()
-            .for_each(|it| it.end_attempt(&mut self.dialogs));
+        if let Some(dialer) = &mut self.dialer {
+            dialer.end_attempt(&mut self.dialogs);
+        }
     }
 
     /// Fires the timers of what goes on until the call is answered and acknowledged.
     pub(super) fn setup_timeouts(&mut self) {
-        let invite = self.dialer.as_mut().and_then(|it| it.invite_mut());
-        if let Some(it) = invite {
-            it.handle_timeout(&mut self.cx);
+        let invite = self.dialer.as_mut().and_then(|dialer| dialer.invite_mut());
+        if let Some(invite) = invite {
+            invite.handle_timeout(&mut self.cx);
         }
         if self
             .invitation
             .as_mut()
-            .is_some_and(|it| it.handle_timeout(&mut self.cx))
+            .is_some_and(|invitation| invitation.handle_timeout(&mut self.cx))
         {
             self.never_acknowledged();
         }
-        let way_back = self.invitation.as_ref().map(|it| it.way_back(&self.cx));
-        if way_back.is_some_and(|flow| self.dialogs.early_mut().pump(&mut self.cx, flow)) {
+        let response_flow = self
+            .invitation
+            .as_ref()
+            .map(|invitation| invitation.response_flow(&self.cx));
+        if response_flow.is_some_and(|flow| self.dialogs.early_mut().pump(&mut self.cx, flow)) {
             // RFC 3262 §3: a caller that never sends PRACK gets 5xx.
             self.give_up();
             self.conclude(
@@ -635,7 +655,7 @@ impl Call {
         let expires = self
             .invitation
             .as_mut()
-            .is_some_and(|it| it.expires(self.cx.now()));
+            .is_some_and(|invitation| invitation.expires(self.cx.now()));
         if expires
             && matches!(self.cx.stage(), Stage::Admitting | Stage::Trying)
             && self.dialer.is_some()
@@ -678,9 +698,9 @@ impl Call {
                 self.application = None;
                 if self.cx.is_confirming() {
                     // The callee's 2xx is known by the leg from here on. Its ACK waits for the commit (RFC 3261 §15).
-                    self.dialer
-                        .iter_mut()
-                        .for_each(|it| it.end_attempt(&mut self.dialogs));
+                    if let Some(dialer) = &mut self.dialer {
+                        dialer.end_attempt(&mut self.dialogs);
+                    }
                     self.dialogs
                         .send_bye(&mut self.cx, Side::Egress, "no quorum".into());
                 }

@@ -65,20 +65,22 @@ impl Abandoned {
 
     /// Whether an INVITE has no final response yet.
     pub fn is_open(&self) -> bool {
-        self.invites.iter().any(|it| !it.invite.client().is_final())
+        self.invites
+            .iter()
+            .any(|abandoned| !abandoned.invite.client().is_final())
     }
 
     /// Removes terminated transactions. Gives whether the others keep the call alive.
     pub fn settle(&mut self) -> bool {
         self.invites
-            .retain(|it| !it.invite.client().is_terminated());
-        self.is_open() || self.invites.iter().any(|it| it.is_answered)
+            .retain(|abandoned| !abandoned.invite.client().is_terminated());
+        self.is_open() || self.invites.iter().any(|abandoned| abandoned.is_answered)
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.invites
             .iter()
-            .filter_map(|it| it.invite.poll_timeout())
+            .filter_map(|abandoned| abandoned.invite.poll_timeout())
             .min()
     }
 
@@ -101,7 +103,7 @@ impl Abandoned {
         let abandoned = self
             .invites
             .iter_mut()
-            .find(|it| it.invite.has_branch(of.branch))?;
+            .find(|abandoned| abandoned.invite.has_branch(of.branch))?;
         if !abandoned.invite.receive(cx.now(), of) || !abandoned.pump(cx) {
             return Some(None);
         }
@@ -165,8 +167,9 @@ impl Abandoned {
 
     /// The account that we use at a callee whose 2xx came too late.
     pub fn account(&self, identity: &Identity, call_id: &[u8]) -> Option<AccountAt> {
-        let is_its = |it: &&AbandonedInvite| {
-            it.invite
+        let has_call_id = |abandoned: &&AbandonedInvite| {
+            abandoned
+                .invite
                 .message()
                 .view()
                 .call_id()
@@ -175,8 +178,8 @@ impl Abandoned {
         let abandoned = self
             .invites
             .iter()
-            .find(is_its)
-            .map(|it| it.account.clone());
+            .find(has_call_id)
+            .map(|abandoned| abandoned.account.clone());
         let left = || {
             (0..)
                 .zip(&self.left)
@@ -208,7 +211,7 @@ impl Left {
             .map(|tried| {
                 let target = record.admit.plan.targets.get(usize::from(tried.target));
                 let routes = target
-                    .map(|it| routes(settings(resources, &it.party), it).into_owned())
+                    .map(|target| routes(settings(resources, &target.party), target).into_owned())
                     .unwrap_or_default();
                 let account = match (&tried.party, target) {
                     (_, Some(target)) => AccountAt::of(target),

@@ -19,7 +19,7 @@ use crate::dialogs::invite::start_cancel;
 use crate::dialogs::message::{Request, reason_lines, sdp_body};
 use crate::dialogs::{Dialogs, Queued};
 use crate::dialogs::{connected, pending_invite};
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 use crate::media::{Media, digits};
 use crate::wire::challenge::AccountAt;
 use crate::wire::description::{described, description, only_moves};
@@ -55,12 +55,10 @@ impl Dialogs {
         media: &mut Media,
         request: Incoming,
     ) -> Option<Served> {
-        let (message, side, flow, draw) = (
-            request.message.clone(),
-            request.side,
-            request.flow,
-            cx.draw(),
-        );
+        let message = request.message.clone();
+        let side = request.side;
+        let flow = request.flow;
+        let draw = cx.draw();
         let view = message.view();
         let received =
             self.dialog_mut(side)?
@@ -71,10 +69,8 @@ impl Dialogs {
                 liveness.received(cx, side);
             }
         }
-        let (method, index) = (
-            view.method()?,
-            self.exchanges.open(cx.times(), request, received.is_err()),
-        );
+        let method = view.method()?;
+        let index = self.exchanges.open(cx.times(), request, received.is_err());
         match received {
             Err(reject @ Reject::OutOfOrder { .. }) if method == Method::Bye => {
                 self.reject(cx, index, &reject);
@@ -134,7 +130,7 @@ impl Dialogs {
 
     /// Whether a re-INVITE or UPDATE changes nothing: a session refresh, answered here (RFC 4028 §7.4, §9).
     pub(super) fn is_refresh(&self, media: &Media, side: Side, request: &Message<'_>) -> bool {
-        let Some(known) = media.described(side).map(|it| &it.theirs) else {
+        let Some(known) = media.described(side).map(|described| &described.theirs) else {
             return false;
         };
         let Some(body) = description(request) else {
@@ -160,7 +156,8 @@ impl Dialogs {
         else {
             return;
         };
-        let (side, offer) = (asked.side, described(&asked.request));
+        let side = asked.side;
+        let offer = described(&asked.request);
         let Some(leg) = self.legs.get_mut(side) else {
             return;
         };
@@ -185,12 +182,19 @@ impl Dialogs {
 
     /// Sends the request of an exchange on to the far leg.
     pub fn send_on(&mut self, cx: &mut Scope, media: &mut Media, index: usize) {
-        let Some(exchange) = self.exchanges.get(index).filter(|it| it.is_unanswered()) else {
+        let Some(exchange) = self
+            .exchanges
+            .get(index)
+            .filter(|exchange| exchange.is_unanswered())
+        else {
             return;
         };
         let Some(asked) = &exchange.asked else { return };
-        let (number, far, request) = (exchange.number, asked.side.other(), asked.request.clone());
-        let (view, offer) = (request.view(), described(&request));
+        let number = exchange.number;
+        let far = asked.side.other();
+        let request = asked.request.clone();
+        let view = request.view();
+        let offer = described(&request);
         let Some((method, dialog)) = view.method().zip(self.dialog(far)) else {
             return;
         };
@@ -205,7 +209,7 @@ impl Dialogs {
             Method::Invite if offer.is_empty() && media.needs_offer(cx, far) => {
                 media.renewed_offer(cx, far)
             }
-            Method::Invite | Method::Update => media.describe(cx, far, &offer, Said::Offer),
+            Method::Invite | Method::Update => media.describe(cx, far, &offer, SdpRole::Offer),
             _ => Ok(request.bytes().slice_ref(view.body())),
         };
         if method == Method::Invite && body.is_ok() {
@@ -235,17 +239,21 @@ impl Dialogs {
             Ok(extra) => extra,
             Err(answer) => return self.refuse(cx, index, &answer),
         };
-        let content_type = asked
-            .get(Name::ContentType)
-            .filter(|_| !matches!(method, Method::Invite | Method::Update));
-        let body = sdp_body(body).map(|it| dialog::Body {
-            content_type: content_type.unwrap_or(it.content_type),
-            ..it
+        let content_type = match method {
+            Method::Invite | Method::Update => None,
+            _ => asked.get(Name::ContentType),
+        };
+        let body = sdp_body(body).map(|sdp| dialog::Body {
+            content_type: content_type.unwrap_or(sdp.content_type),
+            ..sdp
         });
-        let sent = match self
-            .passed_cseq(side.other(), asked)
-            .filter(|_| self.exchanges.sent(index).is_none())
-        {
+        let is_first = self.exchanges.sent(index).is_none();
+        let passed_cseq = if is_first {
+            self.passed_cseq(side.other(), asked)
+        } else {
+            None
+        };
+        let sent = match passed_cseq {
             // The previous owner may have sent this REFER, so a new CSeq could transfer the call twice.
             Some(cseq) if self.is_overtaken(side, cseq) => None,
             Some(cseq) => self.legs.get(side).map(|leg| {
@@ -265,7 +273,7 @@ impl Dialogs {
             return self.answer(cx, index, 500);
         };
         self.exchanges.send(cx, index, sent);
-        self.keep_numbers(cx, side);
+        self.replenish_cseqs(cx, side);
     }
 
     /// Takes a response to a request of these dialogs; `None` if it matches none. Gives its exchange if it is new.
@@ -286,18 +294,19 @@ impl Dialogs {
         if !is_challenge && self.fallback_fails(cx, Some(media), index, Some(&message.view())) {
             return None;
         }
-        let (view, draw, exchange) = (message.view(), cx.draw(), self.exchanges.get_mut(index)?);
-        let (status, sent, has_sdp) = (
-            view.status()?,
-            exchange.sent.as_mut()?,
-            description(&view).is_some(),
-        );
-        let (side, kind) = (sent.side, exchange.kind.clone());
+        let view = message.view();
+        let draw = cx.draw();
+        let exchange = self.exchanges.get_mut(index)?;
+        let status = view.status()?;
+        let sent = exchange.sent.as_mut()?;
+        let has_sdp = description(&view).is_some();
+        let side = sent.side;
+        let kind = exchange.kind.clone();
         if let Some(liveness) = &mut self.liveness {
             liveness.answered(cx, side, status);
         }
-        let answered = self.legs.get_mut(side).and_then(|it| {
-            it.dialog
+        let answered = self.legs.get_mut(side).and_then(|leg| {
+            leg.dialog
                 .receive_response(cx.now(), &view, has_sdp, draw)
                 .ok()
         });
@@ -321,18 +330,28 @@ impl Dialogs {
             sent.acknowledge_refusal(cx.now(), &view);
         }
         sent.succeeded |= kind == Kind::Invite && status < 300;
-        let (flow, ack, body) = (sent.flow, sent.ack.clone(), sent.body.clone());
+        let flow = sent.flow;
+        let ack = sent.ack.clone();
+        let body = sent.body.clone();
         self.exchanges.pump(cx); // The ACK of a refusal goes first.
         let is_resent = is_challenge && self.authenticate(cx, index, &view, account).is_some();
         if is_resent || (is_challenge && self.fallback_fails(cx, None, index, None)) {
             return None;
         }
         match answered {
-            Some(Answered::Repeated) => ack.into_iter().for_each(|ack| cx.send(flow, ack)),
+            Some(Answered::Repeated) => {
+                if let Some(ack) = ack {
+                    cx.send(flow, ack);
+                }
+            }
             Some(Answered::Success) if is_session => self.accepted(cx, media, index, message),
             // Once more with the Min-SE that the peer demands (RFC 4028 §7.3). The requester does not see the 422.
             Some(Answered::IntervalTooSmall { .. }) => {
-                match self.exchanges.request(index).map(|it| it.1.clone()) {
+                match self
+                    .exchanges
+                    .request(index)
+                    .map(|(_, request, _)| request.clone())
+                {
                     Some(request) => self.forward(cx, index, (side, &request.view()), &body),
                     None => self.send_session(cx, side, kind.method(), &body),
                 }
@@ -426,29 +445,28 @@ impl Dialogs {
         else {
             return;
         };
-        let (far, near, offered) = (
-            sent.side,
-            sent.side.other(),
-            asked.as_ref().map(|it| described(&it.request)),
-        );
-        let said = Some(described(message))
-            .filter(|said| !said.is_empty())
-            .unwrap_or_else(|| early.clone());
-        let theirs = media.fit(&sent.body, said).unwrap_or_default();
+        let far = sent.side;
+        let near = sent.side.other();
+        let offered = asked.as_ref().map(|asked| described(&asked.request));
+        let mut sdp = described(message);
+        if sdp.is_empty() {
+            sdp = early.clone();
+        }
+        let theirs = media.fit(&sent.body, sdp).unwrap_or_default();
         // A peer that accepts an offer without SDP keeps its previous SDP.
-        let said = if theirs.is_empty() && !sent.body.is_empty() {
+        let sdp = if theirs.is_empty() && !sent.body.is_empty() {
             media.theirs(far)
         } else {
             Bytes::copy_from_slice(&theirs)
         };
         let answer = match &offered {
             Some(offer) if !offer.is_empty() && theirs.is_empty() => {
-                media.assumed_answer(cx, near, offer, &said)
+                media.assumed_answer(cx, near, offer, &sdp)
             }
             Some(offer) if !offer.is_empty() => {
-                media.describe(cx, near, &said, Said::Answer(offer))
+                media.describe(cx, near, &sdp, SdpRole::Answer(offer))
             }
-            Some(_) if *kind == Kind::Invite => media.describe(cx, near, &said, Said::Offer),
+            Some(_) if *kind == Kind::Invite => media.describe(cx, near, &sdp, SdpRole::Offer),
             _ => Ok(Bytes::new()),
         };
         let (answer, Some(far_leg)) = (answer.unwrap_or_default(), self.legs.get_mut(far)) else {
@@ -474,17 +492,14 @@ impl Dialogs {
 
     /// Resumes an exchange whose step is committed.
     pub fn recorded(&mut self, cx: &mut Scope, media: &mut Media, number: u32) -> Option<Recorded> {
-        let (index, awaited_ack) = (self.exchanges.find(number)?, self.awaits_ack());
+        let index = self.exchanges.find(number)?;
+        let awaited_ack = self.awaits_ack();
         let is_early = self.is_early(index);
         let exchange = self.exchanges.get_mut(index)?;
-        let (near, sent) = (
-            exchange.asked.as_ref().map(|it| it.side),
-            exchange.sent.as_ref(),
-        );
-        let (far, is_delayed) = (
-            sent.map(|it| it.side),
-            near.is_some() && sent.is_some_and(|it| it.body.is_empty()),
-        );
+        let near = exchange.asked.as_ref().map(|asked| asked.side);
+        let sent = exchange.sent.as_ref();
+        let far = sent.map(|sent| sent.side);
+        let is_delayed = near.is_some() && sent.is_some_and(|sent| sent.body.is_empty());
         match std::mem::replace(&mut exchange.step, Step::Open) {
             Step::Open => {}
             Step::Refreshed => {
@@ -535,15 +550,16 @@ impl Dialogs {
         else {
             return;
         };
-        let (body, mut extra) = (answer.clone(), Vec::new());
+        let body = answer.clone();
+        let mut extra = Vec::new();
         if let Some(dialog) = self.dialog(asked.side) {
             dialog.write_session_answer(&mut extra);
         }
         if let Some(far) = far {
             extra.extend(cx.bridged_lines(far, asked.side));
         }
-        let (status, reason) = far.map_or((200, &b""[..]), |it| {
-            (it.status().unwrap_or(200), it.reason_phrase())
+        let (status, reason) = far.map_or((200, &b""[..]), |response| {
+            (response.status().unwrap_or(200), response.reason_phrase())
         });
         self.respond(
             cx,
@@ -569,7 +585,7 @@ impl Dialogs {
         let sent = self
             .exchanges
             .get_mut(index)
-            .and_then(|it| it.sent.as_mut());
+            .and_then(|exchange| exchange.sent.as_mut());
         let Some(sent) = sent.filter(|sent| sent.succeeded && sent.ack.is_none()) else {
             return;
         };
@@ -578,7 +594,7 @@ impl Dialogs {
         };
         let offer = media.theirs(sent.side);
         let body = media
-            .describe(cx, sent.side, answer, Said::Answer(&offer))
+            .describe(cx, sent.side, answer, SdpRole::Answer(&offer))
             .unwrap_or_default();
         leg.dialog
             .sent_request(Method::Ack, sent.cseq, !body.is_empty());
@@ -593,22 +609,23 @@ impl Dialogs {
         media: &mut Media,
         message: &OwnedMessage,
     ) -> Option<()> {
-        let (ack, answer) = (message.view(), described(message));
-        let ((_, side), (cseq, _)) = (route::call_of_tag(ack.to_tag().ok()??)?, ack.cseq().ok()?);
-        let is_its = |it: &Asked| {
-            it.side == side
-                && it
+        let ack = message.view();
+        let answer = described(message);
+        let (_, side) = route::call_of_tag(ack.to_tag().ok()??)?;
+        let (cseq, _) = ack.cseq().ok()?;
+        let is_match = |asked: &Asked| {
+            asked.side == side
+                && asked
                     .request
                     .view()
                     .cseq()
-                    .is_ok_and(|it| it == (cseq, Method::Invite))
+                    .is_ok_and(|found| found == (cseq, Method::Invite))
         };
-        let (index, draw) = (
-            self.exchanges
-                .iter()
-                .position(|it| it.asked.as_deref().is_some_and(is_its))?,
-            cx.draw(),
-        );
+        let index = self
+            .exchanges
+            .iter()
+            .position(|exchange| exchange.asked.as_deref().is_some_and(is_match))?;
+        let draw = cx.draw();
         if let Some(leg) = self.legs.get_mut(side) {
             // The dialog rejects a stray ACK without changing state.
             let _ = leg.dialog.receive_request(&ack, !answer.is_empty(), draw);
@@ -632,10 +649,9 @@ impl Dialogs {
             }
         };
         asked.server.handle(cx.now(), ServerInput::Ack);
-        asked
-            .ok
-            .iter_mut()
-            .for_each(|ok| ok.handle(cx.now(), ServerInput::Ack));
+        if let Some(ok) = &mut asked.ok {
+            ok.handle(cx.now(), ServerInput::Ack);
+        }
         if is_owed && asked.ok.is_some() && !matches!(step, Step::Answering(_)) && cx.is_active() {
             media.received(side, &answer);
             let waiting = self.await_step(
@@ -653,21 +669,21 @@ impl Dialogs {
     pub fn cancel_exchange(&mut self, cx: &mut Scope, cancel: Incoming) {
         let view = cancel.message.view();
         let branch = view.top_via().ok().and_then(|via| via.branch);
-        let is_its = |it: &Asked| {
-            it.request
+        let is_match = |asked: &Asked| {
+            asked
+                .request
                 .view()
                 .top_via()
                 .is_ok_and(|via| via.branch == branch)
         };
-        let index = self
-            .exchanges
-            .iter()
-            .position(|it| it.kind == Kind::Invite && it.asked.as_deref().is_some_and(is_its));
+        let index = self.exchanges.iter().position(|exchange| {
+            exchange.kind == Kind::Invite && exchange.asked.as_deref().is_some_and(is_match)
+        });
         let Some(Exchange {
             asked: Some(asked),
             sent,
             ..
-        }) = index.and_then(|it| self.exchanges.get_mut(it))
+        }) = index.and_then(|index| self.exchanges.get_mut(index))
         else {
             return cx.refuse(&cancel.message, cancel.flow, &Answer::new(481, ""));
         };
@@ -741,7 +757,8 @@ impl Dialogs {
             else {
                 continue;
             };
-            let (side, is_session) = (sent.side, matches!(kind, Kind::Invite | Kind::Update));
+            let side = sent.side;
+            let is_session = matches!(kind, Kind::Invite | Kind::Update);
             if let Some(leg) = self.legs.get_mut(side) {
                 leg.dialog.request_failed(cx.now(), kind.method(), 408);
             }

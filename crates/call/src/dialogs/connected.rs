@@ -18,7 +18,8 @@ pub(crate) fn push_lines(identity: &Identity, out: &mut Vec<u8>, message: &Messa
     let Some(party) = asserted(identity, message, to.other()) else {
         return;
     };
-    let (usual, is_internal) = (Settings::default(), identity.is_internal(to));
+    let usual = Settings::default();
+    let is_internal = identity.is_internal(to);
     let Some(settings) = identity.settings(to).or(is_internal.then_some(&usual)) else {
         return;
     };
@@ -27,7 +28,7 @@ pub(crate) fn push_lines(identity: &Identity, out: &mut Vec<u8>, message: &Messa
         || outbound
             .pai_user
             .as_deref()
-            .is_some_and(|it| it != "{caller}")
+            .is_some_and(|user| user != "{caller}")
     {
         return;
     }
@@ -36,10 +37,14 @@ pub(crate) fn push_lines(identity: &Identity, out: &mut Vec<u8>, message: &Messa
     // As in an INVITE: a carrier gets no name here, and a trunk gets a carrier's only if it takes that.
     let from_trunk = identity
         .party_of(to.other())
-        .is_some_and(|it| it.trunk().is_some());
+        .is_some_and(|party| party.trunk().is_some());
     let is_named =
         !is_carrier && (from_trunk || settings.identity.display_name == DisplayName::Pass);
-    let display = who.from_display.as_deref().filter(|_| is_named);
+    let display = if is_named {
+        who.from_display.as_deref()
+    } else {
+        None
+    };
     let addresses = Addresses::to(Some(settings), &identity.context().domain);
     if let Some(number) = &who.pai {
         let user = outbound.number(NumberIn::Asserted, number);
@@ -68,7 +73,8 @@ pub(crate) fn push_lines(identity: &Identity, out: &mut Vec<u8>, message: &Messa
 pub(crate) fn note(identity: &mut Identity, message: &Message<'_>, from: Side) -> Vec<u8> {
     let ruled = header_rules::received(identity.settings(from), message);
     let ruled = ruled.as_ref().map(OwnedMessage::view);
-    let (message, mut lines) = (ruled.as_ref().unwrap_or(message), Vec::new());
+    let message = ruled.as_ref().unwrap_or(message);
+    let mut lines = Vec::new();
     if asserted(identity, message, from).is_some_and(|party| identity.note_connected(from, &party))
     {
         push_lines(identity, &mut lines, message, from.other());
@@ -85,7 +91,7 @@ fn asserted(identity: &Identity, message: &Message<'_>, from: Side) -> Option<Ca
     // The caller does not learn the outside number to which its call was forwarded, and the carrier of that leg keeps
     // the caller ID that it was given.
     if !is_session
-        || message.status().is_some_and(|it| it >= 300)
+        || message.status().is_some_and(|status| status >= 300)
         || identity.is_forwarded_outside()
     {
         return None;
@@ -93,7 +99,7 @@ fn asserted(identity: &Identity, message: &Message<'_>, from: Side) -> Option<Ca
     let usual = trunk::settings::Identity::default();
     let policy = identity
         .settings(from)
-        .map(|it| &it.identity)
+        .map(|settings| &settings.identity)
         .or(identity.is_internal(from).then_some(&usual))?;
     let (source, address) = policy
         .accept
@@ -103,25 +109,26 @@ fn asserted(identity: &Identity, message: &Message<'_>, from: Side) -> Option<Ca
     let own = identity
         .resources()
         .number(&number)
-        .map(|it| it.as_called(&number).to_string());
-    let number = Some(own.unwrap_or(number)).filter(|it| !it.is_empty())?;
+        .map(|own| own.as_called(&number).to_string());
+    let number = Some(own.unwrap_or(number)).filter(|number| !number.is_empty())?;
     let trunk = identity
         .party_of(from)
-        .and_then(|it| identity.trunk(it.trunk()?));
+        .and_then(|party| identity.trunk(party.trunk()?));
     if trunk.is_some_and(|trunk| !may_assert(identity, trunk, &number, from.other())) {
         return None;
     }
     let display = match policy.display_name {
         DisplayName::Pass => String::from_utf8(address.display_text().into_owned())
             .ok()
-            .filter(|it| !it.is_empty()),
+            .filter(|name| !name.is_empty()),
         DisplayName::Cnam => identity.resources().stored_name(&number).map(str::to_owned),
         DisplayName::None => None,
     };
-    let hides = |it: NameAddr<'_>| {
-        it.params
+    let hides = |address: NameAddr<'_>| {
+        address
+            .params
             .get(b"privacy")
-            .is_some_and(|it| !it.eq_ignore_ascii_case(b"off"))
+            .is_some_and(|privacy| !privacy.eq_ignore_ascii_case(b"off"))
     };
     let private = asks(message, &["id", "user", "header"])
         || message
@@ -149,7 +156,7 @@ fn address<'a>(message: &Message<'a>, header: IdentityHeader) -> Option<NameAddr
     };
     let all = || message.addresses(name).filter_map(Result::ok).take(2);
     all()
-        .find(|it| trunk::is_number(&named(it)))
+        .find(|address| trunk::is_number(&named(address)))
         .or_else(|| all().next())
 }
 

@@ -61,7 +61,8 @@ impl Deferred {
 }
 
 fn is_early(cx: &Scope, request: &Incoming, dialogs: &Dialogs) -> bool {
-    let (side, method) = (request.side, request.message.view().method());
+    let side = request.side;
+    let method = request.message.view().method();
     if cx.is_answered() && method == Some(Method::Refer) {
         return dialogs.awaits_ack();
     }

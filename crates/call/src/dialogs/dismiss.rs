@@ -36,7 +36,7 @@ impl Dialogs {
         let invite = invite.map(OwnedMessage::view);
         let sent = invite.as_ref().map_or_else(
             || implied(response, !media.asks_offer()),
-            |it| invite_sent(it, None),
+            |invite| invite_sent(invite, None),
         )?;
         // Early-dialog requests used CSeqs too; those of a previous owner are unknown.
         let last = if media.is_resumed() {
@@ -53,18 +53,24 @@ impl Dialogs {
         // The callee may be reachable only through the proxy that took the INVITE.
         let proxy = invite
             .as_ref()
-            .and_then(|it| std::str::from_utf8(it.get(sip::Name::Route)?).ok());
-        proxy
-            .filter(|it| it.contains(";lr"))
-            .into_iter()
-            .for_each(|it| dialog.set_default_route(it));
+            .and_then(|invite| std::str::from_utf8(invite.get(sip::Name::Route)?).ok());
+        if let Some(route) = proxy
+            && route.contains(";lr")
+        {
+            dialog.set_default_route(route);
+        }
         let mut lost = Leg::new(Side::Egress, dialog, cx.flow_here(flow).unwrap_or(flow));
-        let offer = description(response).filter(|_| !sent.offered);
+        let offer = if sent.offered {
+            None
+        } else {
+            description(response)
+        };
         let answer = offer
             .and_then(|offer| media.refuse_all(cx, offer))
             .unwrap_or_default();
         lost.send_ack(cx, lost.flow, sent.cseq, &answer);
-        let (cseq, reason) = (lost.dialog.take_cseq().ok()?, cx.reason_for(Side::Egress));
+        let cseq = lost.dialog.take_cseq().ok()?;
+        let reason = cx.reason_for(Side::Egress);
         lost.detach(cx);
         let bye = lost.start_request(
             cx,
@@ -79,7 +85,7 @@ impl Dialogs {
             .exchanges
             .all_sent()
             .find(|sent| sent.branch == bye.branch)
-            .map(|it| it.client.is_final());
+            .map(|sent| sent.client.is_final());
         match known {
             Some(false) if planted("late-bye-not-repeated") => {}
             // A retransmitted 2xx means that the ACK was lost, perhaps on a dead connection. In that case the BYE after
@@ -95,29 +101,26 @@ impl Dialogs {
     /// is impossible, the callee rings until its own timeout.
     pub fn cancel_stray(&mut self, cx: &mut Scope, record: &CallRecord) -> Option<()> {
         let target = record.target()?;
-        let (transport, remote) = (target.transport, target_address(target)?);
+        let transport = target.transport;
+        let remote = target_address(target)?;
         // Only its address towards the caller is on record; for the same transport it is that towards the callee.
         let old = record.admit.ingress;
         let is_known = old.transport == transport
             && old.local.port() > 0
             && old.local.is_ipv4() == remote.is_ipv4();
-        let local = cx
-            .context()
-            .address(transport, remote)
-            .filter(|_| is_known)?;
-        let (flow, branch) = (
-            Flow {
-                remote,
-                connection: 0,
-                ..old
-            },
-            cx.attempt_branch(record.attempt),
-        );
-        let (number, first, at) = (
-            record.attempt,
-            record.first_attempt(),
-            record.admit.started_at,
-        );
+        if !is_known {
+            return None;
+        }
+        let local = cx.context().address(transport, remote)?;
+        let flow = Flow {
+            remote,
+            connection: 0,
+            ..old
+        };
+        let branch = cx.attempt_branch(record.attempt);
+        let number = record.attempt;
+        let first = record.first_attempt();
+        let at = record.admit.started_at;
         let leg = Outgoing {
             number,
             first,
@@ -131,10 +134,8 @@ impl Dialogs {
         let received = Message::parse(&record.admit.invite, Framing::Datagram).ok()?;
         let invite = super::new_invite::write(cx, &record.admit, &received, &leg, &[]);
         let cancel = write_cancel(&Message::parse(&invite, Framing::Datagram).ok()?, b"");
-        let (to, key) = (
-            (Side::Egress, Flow { local, ..flow }),
-            (Method::Cancel, leg.cseq(), branch),
-        );
+        let to = (Side::Egress, Flow { local, ..flow });
+        let key = (Method::Cancel, leg.cseq(), branch);
         self.exchanges.open_own(
             cx,
             Kind::Cancel,
@@ -149,11 +150,10 @@ fn implied<'a>(response: &Message<'a>, offered: bool) -> Option<InviteSent<'a>> 
     let text = |bytes| std::str::from_utf8(bytes).ok();
     let (local, local_tag) = text(response.get(Name::From)?)?.rsplit_once(";tag=")?;
     let (remote, _) = text(response.get(Name::To)?)?.rsplit_once(";tag=")?;
-    let (call_id, (cseq, _)) = (text(response.call_id().ok()?)?, response.cseq().ok()?);
-    let (request_uri, numbers) = (
-        remote.trim_matches(['<', '>']),
-        LocalCseq::starting_at(cseq + 1),
-    );
+    let call_id = text(response.call_id().ok()?)?;
+    let (cseq, _) = response.cseq().ok()?;
+    let request_uri = remote.trim_matches(['<', '>']);
+    let numbers = LocalCseq::starting_at(cseq + 1);
     Some(InviteSent {
         call_id,
         local_tag,

@@ -21,19 +21,27 @@ impl Dialogs {
         media: &Media,
         request: Incoming,
     ) -> Option<(usize, usize, Received, Meaning)> {
-        let (view, side, draw) = (request.message.view(), request.side, cx.draw());
-        let (has_sdp, fork) = (description(&view).is_some(), self.early.find(side, &view));
+        let view = request.message.view();
+        let side = request.side;
+        let draw = cx.draw();
+        let has_sdp = description(&view).is_some();
+        let fork = self.early.find(side, &view);
         let is_inherited = side == Side::Ingress && media.is_resumed();
-        if let Some(fork) = fork.filter(|_| is_inherited && has_sdp) {
+        if is_inherited
+            && has_sdp
+            && let Some(fork) = fork
+        {
             self.early.caller_offers(fork);
         }
         let dialog = fork.and_then(|fork| self.early.get_mut(side, fork));
         let meaning = dialog
             .as_ref()
             .map_or(Meaning::Repeated, |dialog| dialog.meaning(&view));
-        let received = match dialog.map_or(Err(Reject::NoSuchDialog), |it| {
-            it.receive_request(&view, has_sdp, draw)
-        }) {
+        let received = match dialog {
+            Some(dialog) => dialog.receive_request(&view, has_sdp, draw),
+            None => Err(Reject::NoSuchDialog),
+        };
+        let received = match received {
             Err(Reject::NoSuchProvisional)
                 if is_inherited && !has_sdp && self.early.is_overtaken(&view) =>
             {
@@ -65,8 +73,12 @@ impl Dialogs {
 
     /// Whether a PRACK to the callee is in progress, or the answer for it is being committed.
     pub fn is_sending_prack(&self) -> bool {
-        let mut pracks = self.exchanges.iter().filter(|it| it.kind == Kind::Prack);
-        pracks.any(|it| it.asked.is_none() || matches!(it.step, Step::Answering(_)))
+        let mut pracks = self
+            .exchanges
+            .iter()
+            .filter(|exchange| exchange.kind == Kind::Prack);
+        pracks
+            .any(|exchange| exchange.asked.is_none() || matches!(exchange.step, Step::Answering(_)))
     }
 
     /// The early dialog of an exchange that is a PRACK with a final response.
@@ -74,7 +86,7 @@ impl Dialogs {
         let exchange = self
             .exchanges
             .get(index)
-            .filter(|it| it.kind == Kind::Prack && !it.is_unanswered())?;
+            .filter(|exchange| exchange.kind == Kind::Prack && !exchange.is_unanswered())?;
         self.early
             .find(Side::Ingress, &exchange.asked.as_ref()?.request.view())
     }
@@ -87,7 +99,8 @@ impl Dialogs {
         method: Method<'_>,
         body: Option<dialog::Body<'_>>,
     ) -> Option<Sent> {
-        let (dialog, mut extra) = (self.early.get_mut(side, fork)?, Vec::with_capacity(32));
+        let dialog = self.early.get_mut(side, fork)?;
+        let mut extra = Vec::with_capacity(32);
         let cseq = dialog.take_cseq().ok()?;
         match method {
             Method::Prack => dialog.write_rack(&mut extra, dialog.state().invite_cseq),
@@ -149,10 +162,10 @@ impl Dialogs {
         let Some(numbers) = self.early.get(side, fork).map(|dialog| dialog.state().cseq) else {
             return;
         };
-        if side == Side::Egress && numbers.left() < 2 * NUMBERS_KEPT {
-            Dialogs::reserve_numbers(cx, side, numbers.reserved_to());
+        if side == Side::Egress && numbers.left() < 2 * CSEQS_KEPT {
+            Dialogs::reserve_cseqs(cx, side, numbers.reserved_to());
         }
-        if numbers.left() <= NUMBERS_KEPT {
+        if numbers.left() <= CSEQS_KEPT {
             return;
         }
         let text = digits::written(digit, ms);
@@ -195,16 +208,16 @@ impl Dialogs {
 
     /// Notes the step that an exchange takes after a commit, and the SDP for its 2xx. Gives what waits for that commit.
     pub fn await_step(&mut self, index: usize, step: Step, answer: Bytes) -> Waiting {
-        self.exchanges
-            .get_mut(index)
-            .map_or(Waiting::Lazy, |exchange| {
-                (exchange.step, exchange.answer) = (step, answer);
-                Waiting::Exchange(exchange.number)
-            })
+        let Some(exchange) = self.exchanges.get_mut(index) else {
+            return Waiting::Lazy;
+        };
+        exchange.step = step;
+        exchange.answer = answer;
+        Waiting::Exchange(exchange.number)
     }
 }
 
 /// The most digits that wait for the response to an INFO.
 const EARLY_DIGITS_MAX: usize = 32;
 /// The CSeqs that digits leave for PRACK, UPDATE and BYE.
-const NUMBERS_KEPT: u32 = 8;
+const CSEQS_KEPT: u32 = 8;

@@ -41,10 +41,8 @@ impl EarlyDialogs {
         response: &Message<'_>,
         mirror: impl FnOnce() -> Option<Dialog>,
     ) -> Option<Early> {
-        let (has_sdp, settings) = (
-            description(response).is_some(),
-            cx.dialog_settings(Side::Egress),
-        );
+        let has_sdp = description(response).is_some();
+        let settings = cx.dialog_settings(Side::Egress);
         let dialog::Forked {
             index,
             fresh,
@@ -118,7 +116,7 @@ impl EarlyDialogs {
     /// The caller sends a new offer after a takeover: marks its INVITE's offer as answered, if the callee answered it.
     pub(super) fn caller_offers(&mut self, index: usize) {
         let is_answered = self.forks.get(index).is_some_and(Dialog::has_exchanged);
-        if let Some(caller) = self.mirrors.get_mut(index).filter(|_| is_answered) {
+        if is_answered && let Some(caller) = self.mirrors.get_mut(index) {
             caller.was_answered();
         }
     }
@@ -142,12 +140,12 @@ impl EarlyDialogs {
     /// RFC 3262 §3: no 2xx before the PRACK of a reliable 18x that carried SDP.
     pub fn may_answer(&self, response: &Message<'_>) -> bool {
         let tag = response.to_tag().ok().flatten().unwrap_or_default();
-        let is_its = |index: &usize| {
+        let has_tag = |index: &usize| {
             self.forks
                 .get(*index)
                 .is_some_and(|fork| fork.state().remote_tag.as_bytes() == tag)
         };
-        let known = (0..self.mirrors.len()).find(is_its);
+        let known = (0..self.mirrors.len()).find(has_tag);
         known
             .and_then(|index| self.mirrors.get(index))
             .is_none_or(Dialog::may_answer)

@@ -281,54 +281,54 @@ macro_rules! either {
 
 impl Server {
     pub fn handle(&mut self, now: Instant, input: ServerInput) {
-        either!(Server, self, m => m.handle(now, input));
+        either!(Server, self, machine => machine.handle(now, input));
     }
 
     pub fn handle_timeout(&mut self, now: Instant) {
-        either!(Server, self, m => m.handle_timeout(now));
+        either!(Server, self, machine => machine.handle_timeout(now));
     }
 
     pub fn poll_output(&mut self) -> Option<Tx> {
-        either!(Server, self, m => m.poll_output())
+        either!(Server, self, machine => machine.poll_output())
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        either!(Server, self, m => m.poll_timeout())
+        either!(Server, self, machine => machine.poll_timeout())
     }
 
     pub fn is_terminated(&self) -> bool {
-        either!(Server, self, m => m.is_terminated())
+        either!(Server, self, machine => machine.is_terminated())
     }
 }
 
 impl Client {
     pub fn handle(&mut self, now: Instant, input: ClientInput) {
-        either!(Client, self, m => m.handle(now, input));
+        either!(Client, self, machine => machine.handle(now, input));
     }
 
     pub fn handle_timeout(&mut self, now: Instant) {
-        either!(Client, self, m => m.handle_timeout(now));
+        either!(Client, self, machine => machine.handle_timeout(now));
     }
 
     pub fn poll_output(&mut self) -> Option<Tx> {
-        either!(Client, self, m => m.poll_output())
+        either!(Client, self, machine => machine.poll_output())
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        either!(Client, self, m => m.poll_timeout())
+        either!(Client, self, machine => machine.poll_timeout())
     }
 
     pub fn is_final(&self) -> bool {
-        either!(Client, self, m => m.is_final())
+        either!(Client, self, machine => machine.is_final())
     }
 
     /// Whether no response came, not even a provisional one.
     pub fn awaits_first_response(&self) -> bool {
-        either!(Client, self, m => m.awaits_first_response())
+        either!(Client, self, machine => machine.awaits_first_response())
     }
 
     pub fn is_terminated(&self) -> bool {
-        either!(Client, self, m => m.is_terminated())
+        either!(Client, self, machine => machine.is_terminated())
     }
 }
 
@@ -432,7 +432,9 @@ impl Exchanges {
 
     fn push(&mut self, kind: Kind, asked: Option<Box<Asked>>, sent: Option<Sent>) {
         self.opened += 1;
-        let (number, step, answer) = (self.opened, Step::Open, Bytes::new());
+        let number = self.opened;
+        let step = Step::Open;
+        let answer = Bytes::new();
         self.all.push(Exchange {
             number,
             kind,
@@ -446,7 +448,11 @@ impl Exchanges {
 
     /// Sends 100 to a re-INVITE, to stop retransmissions while the far side's response is pending.
     pub(super) fn respond_trying(&mut self, now: Instant, index: usize) {
-        let Some(asked) = self.all.get_mut(index).and_then(|e| e.asked.as_mut()) else {
+        let Some(asked) = self
+            .all
+            .get_mut(index)
+            .and_then(|exchange| exchange.asked.as_mut())
+        else {
             return;
         };
         let mut out = Vec::with_capacity(256);
@@ -533,10 +539,8 @@ impl Exchanges {
         let Some(exchange) = self.all.get_mut(index) else {
             return;
         };
-        if let Some(former) = exchange
-            .sent
-            .replace(sent)
-            .filter(|_| exchange.kind == Kind::Invite)
+        if let Some(former) = exchange.sent.replace(sent)
+            && exchange.kind == Kind::Invite
         {
             // Its refusal may come again for want of an ACK.
             self.push(Kind::Invite, None, Some(former));
@@ -588,8 +592,9 @@ impl Exchanges {
         cx: &mut Scope,
         of: &Response<'_>,
     ) -> Option<Option<usize>> {
-        let index = self.all.iter().position(|it| {
-            it.sent
+        let index = self.all.iter().position(|exchange| {
+            exchange
+                .sent
                 .as_ref()
                 .is_some_and(|sent| sent.branch == of.branch)
         })?;
@@ -602,30 +607,28 @@ impl Exchanges {
                 .client
                 .handle(cx.now(), ClientInput::Response { status: of.status }),
         }
-        let mut news = None;
+        let mut delivered = None;
         while let Some(output) = sent.client.poll_output() {
             match output {
                 Tx::Send(bytes) => cx.send(sent.flow, bytes),
-                Tx::Deliver { .. } => news = Some(index),
+                Tx::Deliver { .. } => delivered = Some(index),
                 _ => {} // Time-outs are seen where timers fire.
             }
         }
-        Some(news)
+        Some(delivered)
     }
 
     pub(super) fn handle_timeout(&mut self, cx: &mut Scope) -> Fired {
         for exchange in &mut self.all {
             if let Some(asked) = exchange.asked.as_mut() {
                 asked.server.handle_timeout(cx.now());
-                asked
-                    .ok
-                    .iter_mut()
-                    .for_each(|ok| ok.handle_timeout(cx.now()));
+                if let Some(ok) = &mut asked.ok {
+                    ok.handle_timeout(cx.now());
+                }
             }
-            exchange
-                .sent
-                .iter_mut()
-                .for_each(|sent| sent.client.handle_timeout(cx.now()));
+            if let Some(sent) = &mut exchange.sent {
+                sent.client.handle_timeout(cx.now());
+            }
         }
         self.pump(cx)
     }
@@ -639,9 +642,9 @@ impl Exchanges {
         let byes = self
             .all
             .iter_mut()
-            .filter(|it| it.kind == Kind::Bye)
-            .filter_map(|it| it.sent.as_mut());
-        for sent in byes.filter(|it| it.is_open_at(Side::Egress) && it.goes_along(flow)) {
+            .filter(|exchange| exchange.kind == Kind::Bye)
+            .filter_map(|exchange| exchange.sent.as_mut());
+        for sent in byes.filter(|sent| sent.is_open_at(Side::Egress) && sent.goes_along(flow)) {
             if std::mem::replace(&mut sent.flow.connection, flow.connection) != flow.connection {
                 cx.send(sent.flow, sent.bytes.clone());
             }
@@ -663,7 +666,7 @@ impl Exchanges {
             {
                 while let Some(output) = server.poll_output() {
                     if let Tx::Send(bytes) = output {
-                        cx.send(cx.way_back(*side, &request.view(), *flow), bytes);
+                        cx.send(cx.response_flow(*side, &request.view(), *flow), bytes);
                     }
                 }
                 let has_timed_out = ok
@@ -699,18 +702,22 @@ impl Exchanges {
 
     /// Removes terminated exchanges. Gives whether a request still has no final response.
     pub(super) fn settle(&mut self) -> bool {
-        let is_serving = |it: &Asked| {
-            !it.server.is_terminated() || it.ok.as_ref().is_some_and(|ok| !ok.is_terminated())
+        let is_serving = |asked: &Asked| {
+            !asked.server.is_terminated() || asked.ok.as_ref().is_some_and(|ok| !ok.is_terminated())
         };
-        self.all.retain(|it| {
-            it.asked.as_deref().is_some_and(is_serving)
-                || it
+        self.all.retain(|exchange| {
+            exchange.asked.as_deref().is_some_and(is_serving)
+                || exchange
                     .sent
                     .as_ref()
-                    .is_some_and(|it| !it.client.is_terminated())
+                    .is_some_and(|sent| !sent.client.is_terminated())
         });
-        self.all.iter().any(|it| {
-            it.is_unanswered() || it.sent.as_ref().is_some_and(|it| !it.client.is_final())
+        self.all.iter().any(|exchange| {
+            exchange.is_unanswered()
+                || exchange
+                    .sent
+                    .as_ref()
+                    .is_some_and(|sent| !sent.client.is_final())
         })
     }
 
@@ -724,7 +731,7 @@ impl Exchanges {
                            last,
                            ..
                        }: &Asked| {
-            let flow = identity.way_back(*side, &request.view(), *flow);
+            let flow = identity.response_flow(*side, &request.view(), *flow);
             Some(Remains {
                 key: *key,
                 flow,
@@ -733,7 +740,7 @@ impl Exchanges {
         };
         self.all
             .iter()
-            .filter_map(|it| remains(it.asked.as_ref()?))
+            .filter_map(|exchange| remains(exchange.asked.as_ref()?))
             .collect()
     }
 
@@ -763,7 +770,7 @@ pub(crate) fn pump_ok(
 ) -> bool {
     while let Some(output) = ok.poll_output() {
         match output {
-            Tx::Send(bytes) => cx.send(cx.way_back(side, &invite.view(), flow), bytes),
+            Tx::Send(bytes) => cx.send(cx.response_flow(side, &invite.view(), flow), bytes),
             Tx::TimedOut(_) => return true,
             _ => {} // The ACK is taken where it arrives.
         }

@@ -35,27 +35,32 @@ impl Dialogs {
             let Some(leg) = self
                 .legs
                 .get_mut(side)
-                .filter(|it| it.fallback == Fallback::Untried)
+                .filter(|leg| leg.fallback == Fallback::Untried)
             else {
                 continue;
             };
-            let (home, own) = (leg.flow, cx.context().fallback.as_ref());
+            let home = leg.flow;
+            let own = cx.context().fallback.as_ref();
             let local = own
                 .zip(cx.party_of(side))
-                .and_then(|(own, it)| own.address_towards(it, home.transport, home.remote));
+                .and_then(|(own, party)| own.address_towards(party, home.transport, home.remote));
             // NAT lets nothing in from another address.
-            let may = cx.is_answered()
+            let may_offer = cx.is_answered()
                 && cx.awaits_address(home)
                 && cx.may_reinvite(side)
                 && leg.binding.is_none()
                 && !leg.is_behind_nat(cx, home);
-            let Some(flow) = local.filter(|_| may).map(|local| Flow {
+            let local = match local {
+                Some(local) if may_offer => local,
+                _ => {
+                    leg.fallback = Fallback::Settled;
+                    continue;
+                }
+            };
+            let flow = Flow {
                 local,
                 connection: 0,
                 ..home
-            }) else {
-                leg.fallback = Fallback::Settled;
-                continue;
             };
             if leg.ack == Ack::Awaited {
                 // Its ACK goes to the home's address. A re-INVITE confirms the dialog just as well.
@@ -152,7 +157,7 @@ impl Dialogs {
         let leg = self
             .legs
             .get_mut(sent.side)
-            .filter(|it| it.fallback == Fallback::Offered && status >= 200);
+            .filter(|leg| leg.fallback == Fallback::Offered && status >= 200);
         let Some(leg) = leg else { return false };
         leg.fallback = if status == 491 {
             Fallback::Untried
@@ -160,7 +165,9 @@ impl Dialogs {
             Fallback::Settled
         };
         let side = sent.side;
-        if let Some(media) = media.as_deref_mut().filter(|_| status < 300) {
+        if status < 300
+            && let Some(media) = media.as_deref_mut()
+        {
             leg.flow = Flow {
                 local: sent.flow.local,
                 connection: 0,

@@ -18,7 +18,7 @@ use crate::base::sides::Sides;
 use crate::dialogs::exchange::Sent;
 use crate::dialogs::message::Request;
 use crate::media::Described;
-use crate::wire::next_hop::{Aim, aim, follow_connection};
+use crate::wire::next_hop::{NextHopName, follow_connection, next_hop_name};
 
 /// The number of a leg in its call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,13 +80,15 @@ pub(crate) struct Leg {
     pub(super) fallback: Fallback,
     /// Whether the peer has refused our last offer of another session or address.
     pub(super) has_refused_offer: bool,
-    aim: Aim,
+    next_hop_name: NextHopName,
 }
 
 impl Leg {
     /// A leg whose peer knows our address on its flow.
     pub fn new(side: Side, dialog: Dialog, flow: Flow) -> Leg {
-        let (id, role, aim) = (LegId(0), Role::of(side), Aim::default());
+        let id = LegId(0);
+        let role = Role::of(side);
+        let next_hop_name = NextHopName::default();
         Leg {
             id,
             role,
@@ -97,7 +99,7 @@ impl Leg {
             binding: None,
             fallback: Fallback::Untried,
             has_refused_offer: false,
-            aim,
+            next_hop_name,
         }
     }
 
@@ -166,11 +168,10 @@ impl Leg {
 
     /// The host of the name in the peer's Route or Contact, once DNS has answered.
     fn found(&self) -> Option<Hop> {
-        self.aim
-            .hop
-            .as_deref()
-            .copied()
-            .filter(|_| self.aim.said.as_ref() == Some(aim(self.dialog.state())))
+        if self.next_hop_name.entry.as_ref() != Some(next_hop_name(self.dialog.state())) {
+            return None;
+        }
+        self.next_hop_name.hop.as_deref().copied()
     }
 
     /// The next hop of a request, if the peer's last message came along `known`.
@@ -186,10 +187,10 @@ impl Leg {
         let Ok(uri) = Uri::parse(self.dialog.state().next_hop()) else {
             return false;
         };
-        let said = uri
+        let named = uri
             .socket_address(0)
             .or_else(|| Some(self.found()?.address));
-        said.is_none_or(|said| identity.source(self.side(), flow).is_behind_nat(said.ip()))
+        named.is_none_or(|named| identity.source(self.side(), flow).is_behind_nat(named.ip()))
     }
 
     /// Whether the peer's Route or Contact names an address, so that it may send requests from there.
@@ -203,8 +204,9 @@ impl Leg {
 
     /// Starts a DNS lookup for a new host name in the peer's Route or Contact.
     pub(super) fn look_up(&mut self, cx: &mut Scope) {
-        let (dialog, name) = (self.dialog.state(), aim(self.dialog.state()));
-        if self.aim.said.as_ref() == Some(name) {
+        let dialog = self.dialog.state();
+        let name = next_hop_name(self.dialog.state());
+        if self.next_hop_name.entry.as_ref() == Some(name) {
             return;
         }
         let uri = Uri::parse(dialog.next_hop()).ok();
@@ -215,16 +217,16 @@ impl Leg {
                 draw: cx.seed(),
             });
         }
-        self.aim = Aim {
-            said: Some(name.clone()),
+        self.next_hop_name = NextHopName {
+            entry: Some(name.clone()),
             hop: None,
         };
     }
 
     /// DNS has answered.
     pub(super) fn located(&mut self, identity: &Identity, name: &Arc<str>, hops: &[Hop]) {
-        if self.aim.said.as_ref() == Some(name) {
-            self.aim.hop = identity
+        if self.next_hop_name.entry.as_ref() == Some(name) {
+            self.next_hop_name.hop = identity
                 .source(self.side(), self.flow)
                 .choose(identity.context(), hops)
                 .map(Box::new);
@@ -233,10 +235,8 @@ impl Leg {
 
     /// Fixes the next hop of a leg whose peer need not be the present party of its side.
     pub(super) fn detach(&mut self, identity: &Identity) {
-        (self.flow, self.role) = (
-            self.next_hop(identity, self.flow),
-            Role::Replaced(self.side()),
-        );
+        self.flow = self.next_hop(identity, self.flow);
+        self.role = Role::Replaced(self.side());
     }
 
     /// Writes a request and starts its transaction.
@@ -356,8 +356,10 @@ impl Legs {
     pub fn replace(&mut self, identity: &Identity, leg: Leg) -> Option<LegId> {
         let side = leg.side();
         let old = self.get_mut(side)?;
-        (old.flow, old.role) = (old.next_hop(identity, old.flow), Role::Replaced(side));
-        let (old, new) = (old.id, self.add(leg));
+        old.flow = old.next_hop(identity, old.flow);
+        old.role = Role::Replaced(side);
+        let old = old.id;
+        let new = self.add(leg);
         *self.bridge.as_mut()?.of_mut(side) = End::Leg(new);
         Some(old)
     }

@@ -23,7 +23,7 @@ pub(crate) struct Liveness {
     checks: Sides<Option<Check>>,
     /// When the call was restored, if it was.
     restored: Option<Instant>,
-    next_look: Instant,
+    next_check: Instant,
 }
 
 /// The check of one peer.
@@ -61,7 +61,7 @@ impl Liveness {
         self.checks.of(side).is_some_and(|check| check.is_unknown)
     }
 
-    /// Whether both peers may still talk through the former holder, beyond a split of the link. Then the call keeps its
+    /// Whether both peers may still exchange media through the former holder, beyond a split of the link. Then the call keeps its
     /// channels and credit, and that node reports its end.
     fn may_go_on_elsewhere(&self, cx: &Scope) -> bool {
         let Some((restored, limit)) = self
@@ -75,11 +75,11 @@ impl Liveness {
             && cx.now() < restored + limit
     }
 
-    /// Leaves time for a whole probe after the next look.
+    /// Leaves time for a whole probe after the next check.
     fn postpone(&mut self, cx: &Scope) {
         for side in Side::BOTH {
             if let Some(check) = self.checks.of_mut(side) {
-                check.deadline = cx.now() + LOOK * 2 + cx.times().give_up();
+                check.deadline = cx.now() + CHECK_INTERVAL * 2 + cx.times().give_up();
             }
         }
     }
@@ -88,13 +88,13 @@ impl Liveness {
         let probes = Side::BOTH
             .into_iter()
             .filter_map(|side| self.checks.of(side).as_ref()?.probe_at);
-        probes.fold(self.next_look, Instant::min)
+        probes.fold(self.next_check, Instant::min)
     }
 }
 
 impl Check {
     fn new(cx: &Scope, last_alive: WallTime, probe_at: Option<Instant>) -> Check {
-        let deadline = cx.now() + LOOK + cx.times().give_up();
+        let deadline = cx.now() + CHECK_INTERVAL + cx.times().give_up();
         Check {
             began: cx.now(),
             last_alive,
@@ -117,12 +117,12 @@ impl Check {
 }
 
 impl Dialogs {
-    /// Begins to check the peers of a restored call that was up at `last_alive`. Legs in `told` get a re-INVITE anyway.
+    /// Begins to check the peers of a restored call that was up at `last_alive`. Legs in `reinvited` get a re-INVITE anyway.
     ///
     /// A message that a process read from a stream but did not commit is lost with it, and is not retransmitted, since
     /// TCP acknowledged it (RFC 3261 §17.1.2.1). A BYE lost like this would leave an orphaned call. So a leg on a stream
     /// is probed as soon as its CSeqs are reserved.
-    pub fn check_liveness(&mut self, cx: &Scope, last_alive: WallTime, told: Sides<bool>) {
+    pub fn check_liveness(&mut self, cx: &Scope, last_alive: WallTime, reinvited: Sides<bool>) {
         if planted("left-unasked") {
             return;
         }
@@ -130,7 +130,7 @@ impl Dialogs {
             self.legs
                 .get(side)
                 .is_some_and(|leg| leg.flow.is_reliable())
-                && !told.of(side)
+                && !reinvited.of(side)
         });
         // The first probe may arrive before the peer has noticed the end of its old connection.
         let checks = Sides::from_fn(|side| {
@@ -140,7 +140,7 @@ impl Dialogs {
         self.liveness = Some(Box::new(Liveness {
             checks,
             restored: Some(cx.now()),
-            next_look: cx.now() + LOOK,
+            next_check: cx.now() + CHECK_INTERVAL,
         }));
         for side in Side::BOTH.into_iter().filter(|side| *on_stream.of(*side)) {
             self.queued.push((side, Queued::Presence));
@@ -153,7 +153,7 @@ impl Dialogs {
             Box::new(Liveness {
                 checks: Sides::default(),
                 restored: None,
-                next_look: cx.now() + LOOK,
+                next_check: cx.now() + CHECK_INTERVAL,
             })
         };
         let probe_at = cx.now() + delay;
@@ -172,7 +172,7 @@ impl Dialogs {
             .is_some_and(|liveness| Side::BOTH.into_iter().any(|side| liveness.is_unknown(side)))
     }
 
-    /// Asks for the times of the peers' last packets when a look or a probe is due.
+    /// Asks for the times of the peers' last packets when a check or a probe is due.
     pub fn liveness_timeout(&mut self, cx: &mut Scope) {
         let Some(liveness) = self
             .liveness
@@ -181,7 +181,7 @@ impl Dialogs {
         else {
             return;
         };
-        liveness.next_look = cx.now() + LOOK;
+        liveness.next_check = cx.now() + CHECK_INTERVAL;
         let mut due = Vec::new();
         for side in Side::BOTH {
             let Some(check) = liveness.checks.of_mut(side) else {
@@ -202,7 +202,7 @@ impl Dialogs {
             }
         }
         for side in due {
-            self.ask_presence(cx, side);
+            self.probe_peer(cx, side);
         }
         cx.relay(RelayChange::Count);
     }
@@ -232,16 +232,16 @@ impl Dialogs {
                 Some(leg) if cx.awaits_address(leg.flow) => liveness.postpone(cx),
                 Some(_) if liveness.may_go_on_elsewhere(cx) => {
                     liveness.postpone(cx);
-                    self.ask_presence(cx, side);
+                    self.probe_peer(cx, side);
                 }
-                Some(_) if cx.now() < check.deadline => self.ask_presence(cx, side),
+                Some(_) if cx.now() < check.deadline => self.probe_peer(cx, side),
                 // Only this peer can open a connection, and it may hold the call without media.
                 Some(leg)
                     if leg.flow.is_reliable()
                         && leg.binding.is_some()
                         && cx.now() < check.deadline + CONNECTION_WAIT_MAX =>
                 {
-                    self.ask_presence(cx, side);
+                    self.probe_peer(cx, side);
                 }
                 // A peer on a stream that need not send media may just not have connected again.
                 Some(leg) if !leg.flow.is_reliable() || media.is_expected_from(side) => {
@@ -277,8 +277,8 @@ impl Dialogs {
     }
 }
 
-/// The interval between looks at the media of a peer in doubt.
-const LOOK: Duration = Duration::from_secs(5);
+/// The interval between checks of the media of a peer in doubt.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The time for which a peer may be without media before that causes a probe.
 const MEDIA_WAIT: Duration = Duration::from_secs(4);
 /// By this time after a takeover, the former holder's connections are reset, and the peers have acted on that.

@@ -16,7 +16,7 @@ use crate::wire::address::push_quoted;
 use crate::wire::client_request::push_name;
 use crate::wire::description::{description, finish, takes_parts};
 use crate::wire::header_rules;
-use crate::wire::passage::{Passage, header_lines, may_hear};
+use crate::wire::passage::{Passage, allows_header, header_lines};
 use crate::wire::reject;
 use crate::wire::reject::Answer;
 use crate::wire::route;
@@ -28,7 +28,7 @@ impl Identity {
         response_to(
             &mut out,
             invite,
-            self.rung(status, b"", false).0,
+            self.provisional_status(status, b"", false).0,
             b"",
             None,
             flow.remote,
@@ -128,7 +128,8 @@ impl Identity {
     ) -> Bytes {
         let mut out = Vec::with_capacity(response.length() + 256);
         let status = response.status().unwrap_or(500);
-        let (status, reason) = self.rung(status, response.reason_phrase(), !body.is_empty());
+        let (status, reason) =
+            self.provisional_status(status, response.reason_phrase(), !body.is_empty());
         let mut writer = response_to(&mut out, request, status, reason, Some(tag), flow.remote);
         writer.copy(request, Name::RecordRoute);
         self.push_contact(
@@ -170,10 +171,9 @@ impl Identity {
             invite.uri().is_some_and(is_sips),
         );
         self.push_abilities(writer.buffer(), side);
-        dialog
-            .session
-            .iter()
-            .for_each(|session| session.write_answer(writer.buffer(), dialog.peer.timer));
+        if let Some(session) = &dialog.session {
+            session.write_answer(writer.buffer(), dialog.peer.timer);
+        }
         match body {
             [] => writer.end(),
             body => writer.body(b"application/sdp", body),
@@ -211,12 +211,17 @@ impl Identity {
     }
 
     /// A provisional answer as the caller wants it.
-    fn rung<'r>(&self, status: u16, reason: &'r [u8], has_description: bool) -> (u16, &'r [u8]) {
+    fn provisional_status<'r>(
+        &self,
+        status: u16,
+        reason: &'r [u8],
+        has_description: bool,
+    ) -> (u16, &'r [u8]) {
         let is_silent = status == 183 && !has_description;
         if is_silent
             && self
                 .party_of(Side::Ingress)
-                .is_some_and(|it| Quirk::RingBy180.is_of(it, self.resources()))
+                .is_some_and(|party| Quirk::RingBy180.is_of(party, self.resources()))
         {
             return (180, b"");
         }
@@ -226,10 +231,11 @@ impl Identity {
     /// The Reason lines of the side that hung up, for the leg of `side` (RFC 3326).
     pub fn reason_for(&self, side: Side) -> Vec<u8> {
         let to = self.settings(side);
-        Some(self.bye_reason())
-            .filter(|it| !it.is_empty() && may_hear(to, "Reason"))
-            .unwrap_or_default()
-            .to_vec()
+        let reason = self.bye_reason();
+        if reason.is_empty() || !allows_header(to, "Reason") {
+            return Vec::new();
+        }
+        reason.to_vec()
     }
 
     /// A whole Via line.
@@ -325,13 +331,13 @@ impl Identity {
             .methods
             .iter()
             .map(String::as_str)
-            .filter(|it| is_served_in_call(it, own, other));
+            .filter(|method| is_served_in_call(method, own, other));
         push_list(out, b"Allow: ", methods);
         let extensions = own
             .access
             .extensions
             .iter()
-            .filter(|it| !it.eq_ignore_ascii_case(without));
+            .filter(|extension| !extension.eq_ignore_ascii_case(without));
         push_list(out, b"Supported: ", extensions.map(String::as_str));
     }
 
@@ -367,14 +373,18 @@ impl Identity {
                 view.uri().is_some_and(is_sips),
             );
         }
-        if let Some(own) = self.settings(asked.side).filter(|_| reply.status == 405) {
+        if reply.status == 405
+            && let Some(own) = self.settings(asked.side)
+        {
             // RFC 3261 §20.5: every method that is served, REGISTER too.
             let other = self.settings(asked.side.other());
             let methods = own.access.methods.iter().map(String::as_str);
             push_list(
                 writer.buffer(),
                 b"Allow: ",
-                methods.filter(|it| *it == "REGISTER" || is_served_in_call(it, own, other)),
+                methods.filter(|method| {
+                    *method == "REGISTER" || is_served_in_call(method, own, other)
+                }),
             );
         } else if (targets && reply.status < 300) || matches!(kind, Kind::Other(_)) {
             self.push_abilities(writer.buffer(), asked.side);
@@ -450,7 +460,8 @@ impl Identity {
         } = *request;
         let name: &[u8] = if side == Side::Ingress { b"i" } else { b"e" };
         // The Call-ID distinguishes attempts whose callees chose the same tag.
-        let (dialog, number) = (state.call_id.as_bytes(), cseq.to_be_bytes());
+        let dialog = state.call_id.as_bytes();
+        let number = cseq.to_be_bytes();
         let parts = [
             method.as_bytes(),
             name,
@@ -506,7 +517,8 @@ impl Identity {
         cseq: u32,
         body: &[u8],
     ) -> Bytes {
-        let (dialog, number) = (state.call_id.as_bytes(), cseq.to_be_bytes());
+        let dialog = state.call_id.as_bytes();
+        let number = cseq.to_be_bytes();
         let parts: [&[u8]; 4] = [b"ack", dialog, state.remote_tag.as_bytes(), &number];
         let branch = route::branch(self.secret(), self.id(), &parts);
         let via = self.via_value(side, &flow, &branch);
@@ -527,7 +539,7 @@ impl Identity {
 
 /// The To URI for a target. A redirect changes the Request-URI but not To (RFC 3261 §8.1.3.4); a forwarded call is a
 /// new call.
-pub(crate) fn whom(target: &Target) -> &str {
+pub(crate) fn original_uri(target: &Target) -> &str {
     let redirected = target
         .redirected
         .as_ref()
@@ -601,7 +613,7 @@ pub(crate) fn sdp_body(bytes: &[u8]) -> Option<dialog::Body<'_>> {
     })
 }
 
-/// The Reason lines of a BYE: why the call ended is the far side's business too (RFC 3326).
+/// The Reason lines of a BYE, which are passed to the far side (RFC 3326).
 pub(crate) fn reason_lines(bye: &Message<'_>) -> Vec<u8> {
     header_lines(bye, |header| header.id == Name::Reason)
 }
@@ -707,7 +719,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_is_explained_in_the_peers_own_words_once() {
+    fn a_refusal_reason_has_the_peers_texts_without_repeats() {
         let why = |start: &str, lines: &str| {
             let text = format!(
                 "SIP/2.0 {start}\r\nVia: SIP/2.0/UDP a;branch=z9hG4bK1\r\nFrom: <sip:a@a>;tag=x\r\nTo: <sip:b@b>;tag=y\r\n\

@@ -44,7 +44,7 @@ use crate::dialogs::leg::{Ack, End, Leg, Legs, Role};
 use crate::dialogs::liveness::Liveness;
 use crate::dialogs::rehome::Rehoming;
 use crate::media::Media;
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 
 /// An outgoing request that cannot be sent yet.
 #[derive(Debug)]
@@ -116,7 +116,7 @@ impl Dialogs {
         let passed_refers = record
             .transfers
             .as_ref()
-            .map(|it| it.passed.clone())
+            .map(|transfers| transfers.passed.clone())
             .unwrap_or_default();
         let mut dialogs = Dialogs {
             passed_refers,
@@ -213,11 +213,11 @@ impl Dialogs {
     }
 
     fn change_ack(&mut self, side: Side, from: Ack, to: Ack) {
-        self.legs
-            .get_mut(side)
-            .into_iter()
-            .filter(|leg| leg.ack == from)
-            .for_each(|leg| leg.ack = to);
+        if let Some(leg) = self.legs.get_mut(side)
+            && leg.ack == from
+        {
+            leg.ack = to;
+        }
     }
 
     /// Whether the caller's 200 is being retransmitted.
@@ -259,19 +259,21 @@ impl Dialogs {
     /// Acknowledges the callee's 2xx; with the caller's answer, where the callee made the offer.
     pub fn acknowledge_answer(&mut self, cx: &mut Scope, media: &mut Media, answer: &Bytes) {
         self.change_ack(Side::Egress, Ack::Owed, Ack::WithAnswer);
-        let (offer, is_delayed) = (media.theirs(Side::Egress), self.is_delayed());
+        let offer = media.theirs(Side::Egress);
+        let is_delayed = self.is_delayed();
         let Some(callee) = self.dialog_mut(Side::Egress) else {
             return;
         };
-        let body = match answer.is_empty() && is_delayed {
+        let body = if answer.is_empty() && is_delayed {
             // The caller has left without one.
-            true => media
+            media
                 .refuse_all(cx, &offer)
                 .map(Bytes::from)
-                .unwrap_or_default(),
-            false => media
-                .describe(cx, Side::Egress, answer, Said::Answer(&offer))
-                .unwrap_or_default(),
+                .unwrap_or_default()
+        } else {
+            media
+                .describe(cx, Side::Egress, answer, SdpRole::Answer(&offer))
+                .unwrap_or_default()
         };
         let cseq = callee.state().invite_cseq;
         callee.sent_request(Method::Ack, cseq, !body.is_empty());
@@ -287,16 +289,12 @@ impl Dialogs {
             .filter(|leg| leg.ack != Ack::Owed && !cx.awaits_confirm());
         let Some(callee) = callee else { return };
         let has_answer = callee.ack == Ack::WithAnswer && cseq == callee.dialog.state().invite_cseq;
-        callee.send_ack(
-            cx,
-            callee.flow,
-            cseq,
-            &if has_answer {
-                media.ours(Side::Egress)
-            } else {
-                Bytes::new()
-            },
-        );
+        let answer = if has_answer {
+            media.ours(Side::Egress)
+        } else {
+            Bytes::new()
+        };
+        callee.send_ack(cx, callee.flow, cseq, &answer);
     }
 
     /// The callee has retransmitted a 2xx: its ACK was lost, perhaps with a predecessor (RFC 3261 §13.2.2.4).
@@ -329,9 +327,11 @@ impl Dialogs {
         let Some(leg) = self.leg_state(cx, media, side) else {
             return;
         };
-        let far = both
-            .then(|| self.leg_state(cx, media, side.other()))
-            .flatten();
+        let far = if both {
+            self.leg_state(cx, media, side.other())
+        } else {
+            None
+        };
         cx.propose(Change::Update(Box::new(Update { side, leg, far })), waiting);
     }
 
@@ -349,10 +349,8 @@ impl Dialogs {
         let far = media.described(Side::Egress).expect("the answer is agreed");
         let application =
             || ingress.of_application(&cx.egress_call_id(attempt), &far.ours, &far.theirs);
-        let (egress, delayed_offer) = (
-            state(Side::Egress).unwrap_or_else(application),
-            self.is_delayed(),
-        );
+        let egress = state(Side::Egress).unwrap_or_else(application);
+        let delayed_offer = self.is_delayed();
         let confirm = Confirm {
             attempt,
             status,
@@ -372,9 +370,11 @@ impl Dialogs {
             .mirrors
             .iter()
             .chain(self.legs.iter().map(Leg::dialog));
-        let own = dialogs
-            .filter_map(Dialog::poll_timeout)
-            .chain(self.liveness.as_ref().map(|it| it.poll_timeout()));
+        let own = dialogs.filter_map(Dialog::poll_timeout).chain(
+            self.liveness
+                .as_ref()
+                .map(|liveness| liveness.poll_timeout()),
+        );
         own.chain(self.exchanges.iter().filter_map(Exchange::poll_timeout))
             .min()
     }
@@ -425,10 +425,9 @@ impl Dialogs {
         if let Some(leg) = self.legs.with_role_mut(Role::of(side)) {
             leg.dialog.reserve_cseq(reserved_to);
         } else if side == Side::Egress {
-            self.early
-                .forks
-                .iter_mut()
-                .for_each(|fork| fork.reserve_cseq(reserved_to));
+            for fork in self.early.forks.iter_mut() {
+                fork.reserve_cseq(reserved_to);
+            }
         }
         self.send_queued(cx, media, side);
     }

@@ -158,18 +158,19 @@ impl Dialogs {
     }
 
     fn move_to(&mut self, cx: &mut Scope, media: &mut Media, side: Side, flow: Flow) {
-        let before = self
-            .legs
-            .get_mut(side)
-            .map(|leg| std::mem::replace(&mut leg.flow, flow).remote);
-        let Some(before) = before.filter(|before| *before != flow.remote) else {
+        let Some(leg) = self.legs.get_mut(side) else {
             return;
         };
+        let before = std::mem::replace(&mut leg.flow, flow).remote;
+        if before == flow.remote {
+            return;
+        }
         // Requests that are still being retransmitted move to the new flow too.
-        self.exchanges
-            .all_sent()
-            .filter(|it| it.side == side && it.flow.remote == before)
-            .for_each(|it| it.flow = flow);
+        for sent in self.exchanges.all_sent() {
+            if sent.side == side && sent.flow.remote == before {
+                sent.flow = flow;
+            }
+        }
         if cx.is_active() && cx.context().bindings.records_moves() {
             cx.lazy(Change::Moved(side, flow.remote));
         }
@@ -235,7 +236,11 @@ impl KnownPeer<'_> {
         let found = usable()
             .find(|(id, ..)| self.binding == Some(*id))
             .or_else(|| usable().find(|(_, remote, _)| *remote == self.flow.remote))
-            .or_else(|| similar.next().filter(|_| similar.next().is_none()));
+            .or_else(|| {
+                // With several candidates, none is known to be this peer.
+                let only = similar.next()?;
+                similar.next().is_none().then_some(only)
+            });
         found.map(|(id, remote, _)| (id, remote))
     }
 

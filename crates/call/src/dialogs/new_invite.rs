@@ -10,7 +10,7 @@ use trunk::{Caller, NumberIn, Party, Target, is_same_header};
 
 use crate::base::identity::Identity;
 use crate::base::outgoing::Outgoing;
-use crate::dialogs::message::{is_sips, session_request, whom};
+use crate::dialogs::message::{is_sips, original_uri, session_request};
 use crate::dialogs::signature::{self, Signature};
 use crate::wire::address::{ANONYMOUS, Addresses, push_user};
 use crate::wire::challenge::AccountAt;
@@ -18,7 +18,7 @@ use crate::wire::context::settings;
 use crate::wire::description::finish;
 use crate::wire::history::{History, Sender};
 use crate::wire::next_hop::routes;
-use crate::wire::passage::{asks, may_hear};
+use crate::wire::passage::{allows_header, asks};
 use crate::wire::shown::Shown;
 use crate::wire::{header_rules, number_parameters};
 
@@ -30,15 +30,14 @@ pub(crate) fn write(
     leg: &Outgoing<'_>,
     offer: &[u8],
 ) -> Bytes {
-    let (
-        resources,
-        Target {
-            party, forwarded, ..
-        },
-    ) = (identity.resources(), leg.target);
+    let resources = identity.resources();
+    let Target {
+        party, forwarded, ..
+    } = leg.target;
     let ruled = header_rules::received(identity.settings(Side::Ingress), invite);
     let ruled = ruled.as_ref().map(OwnedMessage::view);
-    let (invite, callee) = (ruled.as_ref().unwrap_or(invite), settings(resources, party));
+    let invite = ruled.as_ref().unwrap_or(invite);
+    let callee = settings(resources, party);
     // Carriers are inside the trust domain (RFC 3325 §7); customers are not.
     let is_carrier = matches!(party, Party::Gateway { .. });
     let own = resources.replaced_caller(
@@ -50,12 +49,11 @@ pub(crate) fn write(
     let own = own.or_else(|| caller_outside(identity, &admit.caller, leg));
     let caller = own.as_ref().unwrap_or(&admit.caller);
     let shown = callee.map(|settings| (settings, Shown::to(settings, admit, caller, is_carrier)));
-    let category =
-        callee.map(|it| number_parameters::category(resources, &admit.party, invite, &it.outbound));
-    let (addresses, category) = (
-        Addresses::to(callee, &identity.context().domain),
-        category.unwrap_or_default(),
-    );
+    let category = callee.map(|callee| {
+        number_parameters::category(resources, &admit.party, invite, &callee.outbound)
+    });
+    let addresses = Addresses::to(callee, &identity.context().domain);
+    let category = category.unwrap_or_default();
     let new = NewInvite {
         identity,
         admit,
@@ -98,7 +96,7 @@ pub(crate) fn write(
     );
     for (name, value) in callee
         .iter()
-        .flat_map(|it| it.headers.additions(&|key| new.placeholder(key)))
+        .flat_map(|callee| callee.headers.additions(&|key| new.placeholder(key)))
     {
         writer.named(name.as_bytes(), &[value.as_bytes()]);
     }
@@ -148,11 +146,12 @@ impl<'a> NewInvite<'a> {
     fn to(&self) -> Cow<'a, str> {
         let target = self.leg.target;
         if !target.is_account() {
-            return self
-                .callee
-                .map_or(whom(target).into(), |it| it.outbound.to_uri(whom(target)));
+            return self.callee.map_or(original_uri(target).into(), |callee| {
+                callee.outbound.to_uri(original_uri(target))
+            });
         }
-        let (user, domain) = (target.user(), &self.identity.context().domain);
+        let user = target.user();
+        let domain = &self.identity.context().domain;
         let phone = if self.addresses.user_phone && trunk::is_number(user) {
             ";user=phone"
         } else {
@@ -199,7 +198,7 @@ impl<'a> NewInvite<'a> {
         settings: &'u Settings,
         shown: &'u Shown,
     ) -> Option<Cow<'u, str>> {
-        let number = Some(shown.who.from_user.as_str()).filter(|_| !shown.who.anonymous);
+        let number = (!shown.who.anonymous).then_some(shown.who.from_user.as_str());
         self.user(
             settings.outbound.from_user.as_deref(),
             NumberIn::From,
@@ -227,9 +226,11 @@ impl<'a> NewInvite<'a> {
                     &shown.parameters,
                 );
             }
-            None => ["<", ANONYMOUS, ">"]
-                .iter()
-                .for_each(|it| out.extend_from_slice(it.as_bytes())),
+            None => {
+                for part in ["<", ANONYMOUS, ">"] {
+                    out.extend_from_slice(part.as_bytes());
+                }
+            }
         }
         out.extend_from_slice(b";tag=");
         out.extend_from_slice(&self.identity.egress_tag(self.leg.first));
@@ -271,7 +272,9 @@ impl<'a> NewInvite<'a> {
     }
 
     fn push_identity(&self, out: &mut Vec<u8>, settings: &Settings, shown: &Shown) {
-        let (who, outbound, addresses) = (&shown.who, &settings.outbound, self.addresses());
+        let who = &shown.who;
+        let outbound = &settings.outbound;
+        let addresses = self.addresses();
         let asserted = |header, number| {
             let setting = settings
                 .identity
@@ -281,7 +284,11 @@ impl<'a> NewInvite<'a> {
             self.user(setting, NumberIn::Asserted, number)
         };
         if let Some(user) = asserted(trunk::settings::IdentityHeader::Pai, who.pai.as_deref()) {
-            let display = who.from_display.as_deref().filter(|_| shown.named);
+            let display = if shown.named {
+                who.from_display.as_deref()
+            } else {
+                None
+            };
             addresses.push_line(
                 out,
                 "P-Asserted-Identity",
@@ -303,7 +310,7 @@ impl<'a> NewInvite<'a> {
         }
         let preferred = outbound.ppi_user.as_deref().and_then(|setting| {
             let number = Some(self.caller.number.as_str())
-                .filter(|it| !it.is_empty() && !self.hides_caller());
+                .filter(|number| !number.is_empty() && !self.hides_caller());
             self.user(Some(setting), NumberIn::Asserted, number)
         });
         if let Some(user) = preferred {
@@ -326,7 +333,9 @@ impl<'a> NewInvite<'a> {
 
     /// Writes the caller's lines that pass, and those that stand in their place.
     fn push_passed(&self, writer: &mut Writer<'_>, signature: Signature, to: &str) {
-        let (admit, invite, target) = (self.admit, self.invite, self.leg.target);
+        let admit = self.admit;
+        let invite = self.invite;
+        let target = self.leg.target;
         let passage = self.identity.passage(invite, Side::Egress);
         let history = self.callee.and_then(|callee| {
             let sender = Sender::new(
@@ -357,19 +366,19 @@ impl<'a> NewInvite<'a> {
                 && admit.party.trunk().is_some()
                 && header.name.eq_ignore_ascii_case(b"P-Charge-Info")
         };
-        writer.copy_where(invite, |it| {
-            passage.lets(it) && !is_wanted(it) && !is_written(it) && !is_refused(it)
+        writer.copy_where(invite, |header| {
+            passage.lets(header) && !is_wanted(header) && !is_written(header) && !is_refused(header)
         });
         writer.buffer().extend_from_slice(signature.lines());
         // A transferor's Replaces that names a dialog of its own.
         let is_own = admit.ingress.is_internal() && target.party.name() == admit.party.name();
-        if let Some(replaces) = invite.find(b"Replaces").filter(|_| is_own) {
+        if is_own && let Some(replaces) = invite.find(b"Replaces") {
             writer.named(b"Replaces", &[replaces]);
         }
         for (name, value) in wanted
             .iter()
             .chain(looked_up)
-            .filter(|(name, _)| may_hear(self.callee, name))
+            .filter(|(name, _)| allows_header(self.callee, name))
         {
             writer.named(name.as_bytes(), &[value.as_bytes()]);
         }
@@ -379,7 +388,8 @@ impl<'a> NewInvite<'a> {
     }
 
     fn placeholder(&self, key: &str) -> Option<String> {
-        let (identity, plan) = (self.identity, &self.admit.plan);
+        let identity = self.identity;
+        let plan = &self.admit.plan;
         let tenant = || identity.resources().tenants.get(plan.tenant.as_ref()?);
         match key {
             "call.id" => Some(identity.id().to_string()),

@@ -29,7 +29,10 @@ impl Outbound {
         let is_own = response
             .top_via()
             .is_ok_and(|via| via.branch == Some(&self.sent.branch[..]));
-        let Some(status) = response.status().filter(|_| is_own) else {
+        if !is_own {
+            return false;
+        }
+        let Some(status) = response.status() else {
             return false;
         };
         self.sent
@@ -40,7 +43,7 @@ impl Outbound {
     }
 
     /// Sends what is due. Gives the final status once there is one; 408 for a timeout.
-    pub fn tend(&mut self, cx: &mut Scope) -> Option<u16> {
+    pub fn drive(&mut self, cx: &mut Scope) -> Option<u16> {
         self.sent.client.handle_timeout(cx.now());
         while let Some(output) = self.sent.client.poll_output() {
             match output {

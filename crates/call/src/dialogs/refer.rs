@@ -35,9 +35,10 @@ fn refer_lines(
         ));
     }
     let resources = identity.resources();
-    let carrier = identity
-        .settings(to)
-        .filter(|_| matches!(identity.party_of(to), Some(Party::Gateway { .. })));
+    let carrier = match identity.party_of(to) {
+        Some(Party::Gateway { .. }) => identity.settings(to),
+        _ => None,
+    };
     let Some(name) = identity.party_of(to.other()).and_then(Party::trunk) else {
         return match carrier {
             Some(_) => Err(Answer::new(
@@ -118,7 +119,7 @@ impl Dialogs {
         };
         let target = self
             .dialog(asked.side.other())
-            .map_or("", |it| &it.state().remote_target);
+            .map_or("", |dialog| &dialog.state().remote_target);
         refer_lines(
             identity,
             &asked.request.view(),
@@ -167,9 +168,10 @@ impl Dialogs {
         let open = self
             .exchanges
             .iter()
-            .filter(|it| it.kind.method() == Method::Refer && it.is_unanswered());
-        let passed = open.filter_map(|it| {
-            let (asked, sent) = (it.asked.as_ref()?, it.sent.as_ref()?.cseq);
+            .filter(|exchange| exchange.kind.method() == Method::Refer && exchange.is_unanswered());
+        let passed = open.filter_map(|exchange| {
+            let asked = exchange.asked.as_ref()?;
+            let sent = exchange.sent.as_ref()?.cseq;
             Some(PassedRefer {
                 from: asked.side,
                 received: asked.request.view().cseq().ok()?.0,
@@ -177,9 +179,11 @@ impl Dialogs {
             })
         });
         let new: Vec<_> = passed
-            .filter(|it| !self.passed_refers.contains(it))
+            .filter(|refer| !self.passed_refers.contains(refer))
             .collect();
-        new.iter().for_each(|passed| self.note_passed(*passed));
+        for passed in &new {
+            self.note_passed(*passed);
+        }
         !new.is_empty()
     }
 
@@ -242,7 +246,7 @@ impl Dialogs {
             .filter(|(_, method)| *method == Method::Refer)?;
         self.passed_refers
             .iter()
-            .find(|it| (it.from, it.received) == (from, received))
-            .map(|it| it.sent)
+            .find(|refer| (refer.from, refer.received) == (from, received))
+            .map(|refer| refer.sent)
     }
 }

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use dialog::{Dialog, NotNow};
+use dialog::NotNow;
 use machine::Instant;
 use record::{CdrEvent, Change, Side};
 use sip::{Message, Method};
@@ -46,7 +46,7 @@ impl Dialogs {
             let is_stray = self
                 .legs
                 .get(side)
-                .is_some_and(|it| it.known_at != it.flow.local || !media.is_described(cx, side));
+                .is_some_and(|leg| leg.known_at != leg.flow.local || !media.is_described(cx, side));
             if is_stray {
                 media.redescribe(cx, side);
             }
@@ -74,7 +74,8 @@ impl Dialogs {
                 .legs
                 .get(side)
                 .map(|leg| (leg.flow, leg.dialog.state()))?;
-            let (role, cseq) = (state.role, state.invite_cseq);
+            let role = state.role;
+            let cseq = state.invite_cseq;
             self.rehoming.get_or_insert_with(|| {
                 Box::new(Rehoming {
                     cause: Cause::Move,
@@ -115,9 +116,9 @@ impl Dialogs {
     }
 
     fn ask_until(&mut self, side: Side, until: Option<Instant>) {
-        self.rehoming
-            .iter_mut()
-            .for_each(|it| *it.until.of_mut(side) = until);
+        if let Some(rehoming) = &mut self.rehoming {
+            *rehoming.until.of_mut(side) = until;
+        }
     }
 
     /// Sends a peer the re-INVITE with the new address, as soon as that is allowed.
@@ -145,9 +146,9 @@ impl Dialogs {
         } else {
             Method::Invite
         };
-        let is_hopeless = cx.now() >= until || (sdp.is_empty() && !leg.dialog.state().peer.update);
+        let must_give_up = cx.now() >= until || (sdp.is_empty() && !leg.dialog.state().peer.update);
         match leg.dialog.may_send(method, !sdp.is_empty()) {
-            Ok(()) if is_hopeless => {
+            Ok(()) if must_give_up => {
                 self.not_moved(cx, side);
                 self.finish_rehoming(cx);
             }
@@ -155,7 +156,7 @@ impl Dialogs {
             Ok(()) => self.send_session(cx, side, method, &sdp),
             Err(NotNow::Ended) => {}
             // Wait for the peer's pending request or ACK first.
-            Err(_) => self.rehome_later(cx, side, PATIENCE),
+            Err(_) => self.rehome_later(cx, side, PENDING_WAIT),
         }
     }
 
@@ -188,9 +189,9 @@ impl Dialogs {
             .retain(|(at, queued)| *at != side || !matches!(queued, Queued::Rehome));
         if side == Side::Ingress && self.awaits_ack() && !self.owes_ack() {
             // The caller's ACK may keep going to the lost home. A re-INVITE confirms the dialog just as well.
-            self.dialog_mut(side)
-                .into_iter()
-                .for_each(Dialog::ack_timed_out);
+            if let Some(dialog) = self.dialog_mut(side) {
+                dialog.ack_timed_out();
+            }
         }
         self.rehome(cx, media, side);
     }
@@ -217,18 +218,19 @@ impl Dialogs {
         side: Side,
         refusal: &Message<'_>,
     ) -> bool {
-        let Some(until) = self
-            .asked_until(side)
-            .filter(|_| self.exchanges.asked(index).is_none())
-        else {
+        let Some(until) = self.asked_until(side) else {
             return false;
         };
+        // A request that was passed on is not ours.
+        if self.exchanges.asked(index).is_some() {
+            return false;
+        }
         let wait = refusal
             .retry_after()
             .ok()
             .flatten()
             .map_or(RETRY, |seconds| Duration::from_secs(seconds.into()));
-        if is_passing(refusal.status().unwrap_or(500)) && cx.now() + wait < until {
+        if is_temporary(refusal.status().unwrap_or(500)) && cx.now() + wait < until {
             self.rehome_later(cx, side, wait);
         } else {
             self.not_moved(cx, side);
@@ -276,7 +278,7 @@ impl Dialogs {
         let Some(rehoming) = self
             .rehoming
             .as_mut()
-            .filter(|it| it.cause != Cause::Transfer)
+            .filter(|rehoming| rehoming.cause != Cause::Transfer)
         else {
             return cx.note(CdrEvent::TransferNotRenegotiated);
         };
@@ -288,8 +290,8 @@ impl Dialogs {
     fn finish_rehoming(&mut self, cx: &mut Scope) {
         if self
             .rehoming
-            .take_if(|it| it.until == Sides::default())
-            .is_some_and(|it| it.cause == Cause::Move)
+            .take_if(|rehoming| rehoming.until == Sides::default())
+            .is_some_and(|rehoming| rehoming.cause == Cause::Move)
         {
             cx.note(CdrEvent::Rehomed);
             cx.report(Event::Rehomed);
@@ -298,12 +300,12 @@ impl Dialogs {
 }
 
 /// Whether a refusal may be withdrawn soon: the peer is busy with something else (RFC 3261 §14.2, §21.5).
-fn is_passing(status: u16) -> bool {
+fn is_temporary(status: u16) -> bool {
     matches!(status, 480 | 500 | 503 | 504)
 }
 
 /// The time that a re-INVITE waits for the peer's pending transaction: four times T1.
-const PATIENCE: Duration = Duration::from_secs(2);
+const PENDING_WAIT: Duration = Duration::from_secs(2);
 
 /// The retry delay if the peer did not specify one.
 const RETRY: Duration = Duration::from_secs(2);

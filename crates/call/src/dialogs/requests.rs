@@ -7,7 +7,7 @@ use dialog::RefreshBy;
 use record::{Change, Side};
 use sip::{Framing, Message, Method, Name, Writer};
 
-use crate::base::credentials::is_proof;
+use crate::base::credentials::is_authorization;
 use crate::base::hangup::Hangup;
 use crate::base::identity::Identity;
 use crate::base::scope::{Scope, Waiting};
@@ -20,7 +20,7 @@ use crate::wire::challenge::AccountAt;
 use crate::wire::route;
 
 /// A new block of CSeqs is reserved when fewer than these are left.
-const NUMBERS_LEFT_MIN: u32 = 16;
+const CSEQS_LEFT_MIN: u32 = 16;
 
 impl Dialogs {
     /// Takes a CSeq, writes a request of a leg's dialog and starts its transaction. A re-INVITE or UPDATE carries our
@@ -78,24 +78,24 @@ impl Dialogs {
         let must_wait = has_none || self.held_for_refer == Some(side);
         if must_wait {
             self.queued.push((side, request()));
-            self.keep_numbers(cx, side);
+            self.replenish_cseqs(cx, side);
         }
         must_wait
     }
 
     /// Reserves the next block of CSeqs before the last one runs out.
-    pub fn keep_numbers(&self, cx: &mut Scope, side: Side) {
+    pub fn replenish_cseqs(&self, cx: &mut Scope, side: Side) {
         if let Some(numbers) = self
             .dialog(side)
-            .map(|it| it.state().cseq)
-            .filter(|it| it.left() < NUMBERS_LEFT_MIN)
+            .map(|dialog| dialog.state().cseq)
+            .filter(|numbers| numbers.left() < CSEQS_LEFT_MIN)
         {
-            Dialogs::reserve_numbers(cx, side, numbers.reserved_to());
+            Dialogs::reserve_cseqs(cx, side, numbers.reserved_to());
         }
     }
 
     /// Proposes a block of CSeqs above `last`, unless a reservation is in flight.
-    pub fn reserve_numbers(cx: &mut Scope, side: Side, last: u32) {
+    pub fn reserve_cseqs(cx: &mut Scope, side: Side, last: u32) {
         if cx.reserving(side).is_none() {
             let reserved_to = last.saturating_add(dialog::CSEQ_BLOCK);
             cx.propose(
@@ -113,7 +113,7 @@ impl Dialogs {
                 Queued::Bye(reason) => self.send_bye(cx, side, reason),
                 Queued::Refresh(by) => self.refresh(cx, media, side, by),
                 Queued::Rehome => self.rehome(cx, media, side),
-                Queued::Presence => self.ask_presence(cx, side),
+                Queued::Presence => self.probe_peer(cx, side),
                 Queued::Digit(digit, ms) => self.send_digit(cx, side, digit, ms),
                 Queued::EarlyDigit(to, digit, ms) => {
                     self.send_early_digit(cx, (side, to.0, to.1), digit, ms)
@@ -134,10 +134,11 @@ impl Dialogs {
 
     /// The call ends: each leg gets a BYE, unless the hangup came from there.
     pub fn hang_up(&mut self, cx: &mut Scope, hangup: &Hangup) {
-        (self.rehoming, self.liveness) = (None, None);
-        self.queued.retain(|(_, it)| {
+        self.rehoming = None;
+        self.liveness = None;
+        self.queued.retain(|(_, queued)| {
             !matches!(
-                it,
+                queued,
                 Queued::Rehome | Queued::Presence | Queued::Digit(..) | Queued::EarlyDigit(..)
             )
         });
@@ -179,7 +180,7 @@ impl Dialogs {
     }
 
     /// Sends an in-dialog OPTIONS, to find out whether a peer is still there.
-    pub(super) fn ask_presence(&mut self, cx: &mut Scope, side: Side) {
+    pub(super) fn probe_peer(&mut self, cx: &mut Scope, side: Side) {
         let is_reachable = self
             .legs
             .get(side)
@@ -194,7 +195,7 @@ impl Dialogs {
         }
         if !self.queue_if_blocked(cx, side, || Queued::Presence) {
             self.send_own(cx, side, Method::Options, Vec::new(), None);
-            self.keep_numbers(cx, side);
+            self.replenish_cseqs(cx, side);
         }
     }
 
@@ -203,8 +204,13 @@ impl Dialogs {
         let mut own = self
             .exchanges
             .iter()
-            .filter(|it| it.asked.is_none() && it.kind.method() == method);
-        own.any(|it| it.sent.as_ref().is_some_and(|sent| sent.is_open_at(side)))
+            .filter(|exchange| exchange.asked.is_none() && exchange.kind.method() == method);
+        own.any(|exchange| {
+            exchange
+                .sent
+                .as_ref()
+                .is_some_and(|sent| sent.is_open_at(side))
+        })
     }
 
     /// Sends a digit to a side's peer by INFO, after the response to the previous digit.
@@ -222,7 +228,7 @@ impl Dialogs {
             };
             self.send_own(cx, side, Method::Info, Vec::new(), Some(body));
         }
-        self.keep_numbers(cx, side);
+        self.replenish_cseqs(cx, side);
     }
 
     /// Sends a session refresh that is due.
@@ -233,13 +239,13 @@ impl Dialogs {
         };
         let may = self
             .dialog(side)
-            .is_some_and(|it| it.may_send(method, !sdp.is_empty()).is_ok());
+            .is_some_and(|dialog| dialog.may_send(method, !sdp.is_empty()).is_ok());
         if may && !self.queue_if_blocked(cx, side, || Queued::Refresh(by)) {
             self.send_session(cx, side, method, &sdp);
         }
     }
 
-    /// Tells a side who is connected, after a refresh that was answered here: by UPDATE, else by a re-INVITE that changes
+    /// Sends a side the connected identity, after a refresh that was answered here: by UPDATE, else by a re-INVITE that changes
     /// nothing. It is left out while another exchange is in progress.
     pub(super) fn send_identity(
         &mut self,
@@ -248,7 +254,10 @@ impl Dialogs {
         side: Side,
         lines: Vec<u8>,
     ) {
-        let Some(dialog) = self.dialog(side).filter(|_| !lines.is_empty()) else {
+        if lines.is_empty() {
+            return;
+        }
+        let Some(dialog) = self.dialog(side) else {
             return;
         };
         let by_update = dialog.state().peer.update && cx.party_serves(side, Method::Update);
@@ -263,7 +272,7 @@ impl Dialogs {
             && dialog.may_send(method, !by_update).is_ok()
         {
             self.send_own(cx, side, method, lines, sdp_body(&sdp));
-            self.keep_numbers(cx, side);
+            self.replenish_cseqs(cx, side);
         }
     }
 
@@ -276,14 +285,14 @@ impl Dialogs {
         sdp: &[u8],
     ) {
         self.send_own(cx, side, method, Vec::new(), sdp_body(sdp));
-        self.keep_numbers(cx, side);
+        self.replenish_cseqs(cx, side);
     }
 
     /// Requests the SDP of a callee that has answered without any SDP known to this node.
     pub fn ask_for_description(&mut self, cx: &mut Scope, media: &Media) {
         let is_unknown = media
             .described(Side::Egress)
-            .is_some_and(|it| it.theirs.is_empty() && !it.ours.is_empty());
+            .is_some_and(|described| described.theirs.is_empty() && !described.ours.is_empty());
         if is_unknown && media.holds_ports() && cx.may_reinvite(Side::Egress) {
             self.refresh(cx, media, Side::Egress, RefreshBy::Invite);
         }
@@ -302,8 +311,10 @@ impl Dialogs {
             .exchanges
             .get(index)
             .filter(|exchange| exchange.kind != Kind::Cancel)?;
-        let (number, sent) = (exchange.number, exchange.sent.as_ref()?);
-        let (side, is_bridged) = (sent.side, self.legs.get(sent.side).is_some());
+        let number = exchange.number;
+        let sent = exchange.sent.as_ref()?;
+        let side = sent.side;
+        let is_bridged = self.legs.get(sent.side).is_some();
         let leg = self
             .legs
             .get_mut(side)
@@ -325,7 +336,7 @@ impl Dialogs {
         let cseq = cx.take_challenge(
             number,
             response,
-            |it, call_id| account(it, side, is_of_leg, call_id),
+            |identity, call_id| account(identity, side, is_of_leg, call_id),
             next_cseq,
         )?;
         let request = Message::parse(&sent.bytes, Framing::Datagram).ok()?;
@@ -336,10 +347,8 @@ impl Dialogs {
         if side == Side::Egress && !is_bridged {
             self.spent = self.spent.max(cseq);
         }
-        let (call_id, to) = (
-            request.call_id().unwrap_or_default(),
-            request.get(Name::To).unwrap_or_default(),
-        );
+        let call_id = request.call_id().unwrap_or_default();
+        let to = request.get(Name::To).unwrap_or_default();
         let branch = route::branch(
             cx.secret(),
             cx.id(),
@@ -354,8 +363,8 @@ impl Dialogs {
         let mut out = Vec::with_capacity(request.length() + 320);
         let mut writer = Writer::request(&mut out, method, request.uri().unwrap_or_default());
         writer.header(Name::Via, &[&cx.via_value(side, &sent.flow, &branch)]);
-        writer.copy_where(&request, |it| {
-            !is_proof(it.id) && !matches!(it.id, Name::Via | Name::CSeq)
+        writer.copy_where(&request, |header| {
+            !is_authorization(header.id) && !matches!(header.id, Name::Via | Name::CSeq)
         });
         writer.cseq(cseq, method).body_only(request.body());
         let bytes = cx.with_credentials(out).into();
@@ -368,7 +377,7 @@ impl Dialogs {
             sent.body.clone(),
         );
         self.exchanges.send(cx, index, again);
-        self.keep_numbers(cx, side);
+        self.replenish_cseqs(cx, side);
         Some(())
     }
 }

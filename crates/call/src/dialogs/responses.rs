@@ -35,7 +35,8 @@ impl Dialogs {
         }) = self.exchanges.get(index)
             && !asked.decided
         {
-            let (side, request) = (asked.side, asked.request.view());
+            let side = asked.side;
+            let request = asked.request.view();
             if let Some(leg) = self.legs.get_mut(side) {
                 leg.dialog.responded(
                     cx.now(),
@@ -46,7 +47,7 @@ impl Dialogs {
             } else if let Some(dialog) = self
                 .early
                 .find(side, &request)
-                .and_then(|it| self.early.get_mut(side, it))
+                .and_then(|fork| self.early.get_mut(side, fork))
             {
                 dialog.responded(
                     cx.now(),
@@ -70,7 +71,7 @@ impl Dialogs {
             if let Some(status) = self
                 .exchanges
                 .get(index)
-                .and_then(|it| status(&it.kind, it.asked.as_ref()?.side))
+                .and_then(|exchange| status(&exchange.kind, exchange.asked.as_ref()?.side))
             {
                 self.answer(cx, index, status);
             }
@@ -79,7 +80,7 @@ impl Dialogs {
 
     /// Sends 200 to every open request of a kind.
     pub fn accept_all(&mut self, cx: &mut Scope, kind: &Kind) {
-        self.answer_all(cx, |it, _| (it == kind).then_some(200));
+        self.answer_all(cx, |other, _| (other == kind).then_some(200));
     }
 
     /// The next attempt is committed: a callee that left the last one by a BYE gets its 200.
@@ -92,8 +93,9 @@ impl Dialogs {
     /// The end is committed. Accepted re-INVITEs are acknowledged, CANCEL and BYE get 200, and other requests 487 (RFC
     /// 3261 §15.1.2).
     pub fn close(&mut self, cx: &mut Scope, media: &mut Media) {
-        (0..self.exchanges.len())
-            .for_each(|index| self.acknowledge_exchange(cx, media, index, &Bytes::new()));
+        for index in 0..self.exchanges.len() {
+            self.acknowledge_exchange(cx, media, index, &Bytes::new());
+        }
         self.accept_all(cx, &Kind::Cancel);
         self.accept_all(cx, &Kind::Bye);
         self.answer_all(cx, |_, _| Some(487));

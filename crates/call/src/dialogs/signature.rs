@@ -13,7 +13,7 @@ use trunk::{Caller, Party, Plan, Resources, Target, international};
 use crate::base::identity::Identity;
 use crate::base::outgoing::Outgoing;
 use crate::wire::context::{Context, Secret, settings};
-use crate::wire::passage::may_hear;
+use crate::wire::passage::allows_header;
 use crate::wire::verstat::{self, ATTESTATION_INFO};
 
 /// Header lines to add, and the caller's header fields that they replace.
@@ -73,16 +73,17 @@ fn for_pbx(resources: &Resources, admit: &Admit, target: &Target) -> Option<Sign
         .facts
         .details
         .as_ref()
-        .filter(|it| it.verstat.is_some())?;
+        .filter(|details| details.verstat.is_some())?;
     let callee = settings(resources, &target.party)?;
     let is_shown = callee.identity.stir.verify
         && !admit.caller.private
-        && may_hear(Some(callee), ATTESTATION_INFO);
-    let lines = verstat::level(details)
-        .filter(|_| is_shown)
-        .map(|it| format!("{ATTESTATION_INFO}: {}\r\n", it.word()));
+        && allows_header(Some(callee), ATTESTATION_INFO);
+    let lines = match verstat::level(details) {
+        Some(level) if is_shown => format!("{ATTESTATION_INFO}: {}\r\n", level.word()),
+        _ => String::new(),
+    };
     Some(Signature {
-        lines: lines.unwrap_or_default(),
+        lines,
         replaced: Replaced::Level,
     })
 }
@@ -94,7 +95,8 @@ fn for_carrier(
     leg: &Outgoing<'_>,
     own: Option<&Caller>,
 ) -> Option<Signature> {
-    let (signer, resources) = (signer(context)?, &*context.resources);
+    let signer = signer(context)?;
+    let resources = &*context.resources;
     let caller = own.unwrap_or(&admit.caller);
     let attestation = attestation(resources, &admit.party, &leg.target.party, caller)?;
     let call = Unsigned {
@@ -105,16 +107,15 @@ fn for_carrier(
         caller,
         at: admit.started_at,
     };
-    let (orig, dest, iat) = (
-        &*caller.number,
-        call.dest(leg.target)?,
-        leg.at.0.div_euclid(1_000),
-    );
-    match if own.is_some() {
+    let orig = &*caller.number;
+    let dest = call.dest(leg.target)?;
+    let iat = leg.at.0.div_euclid(1_000);
+    let action = if own.is_some() {
         Action::Sign
     } else {
         call.action(leg.target)
-    } {
+    };
+    match action {
         Action::Keep => None,
         Action::Divert(div) => {
             let value = signer.divert(&Diversion {
@@ -162,21 +163,17 @@ pub(crate) fn planned(
     signer(context)?;
     let resources = &*context.resources;
     let mut targets = plan.targets.iter();
-    let (target, level) =
-        targets.find_map(|it| Some((it, attestation(resources, from, &it.party, caller)?)))?;
-    matches!(
-        Unsigned {
-            context,
-            from,
-            invite,
-            plan,
-            caller,
-            at
-        }
-        .action(target),
-        Action::Sign
-    )
-    .then_some(level)
+    let (target, level) = targets
+        .find_map(|target| Some((target, attestation(resources, from, &target.party, caller)?)))?;
+    let call = Unsigned {
+        context,
+        from,
+        invite,
+        plan,
+        caller,
+        at,
+    };
+    matches!(call.action(target), Action::Sign).then_some(level)
 }
 
 /// Most clusters have no key, and need not ask for it.
@@ -224,12 +221,12 @@ impl<'a> Unsigned<'a> {
         number
             .split(';')
             .next()
-            .filter(|number| number.contains(|it: char| it.is_ascii_digit()))
+            .filter(|number| number.contains(|c: char| c.is_ascii_digit()))
     }
 
     /// A signature passes unchanged (47 CFR 64.6302), but not a customer's that can't verify for this call.
     fn action(&self, target: &'a Target) -> Action {
-        let passes = |party| may_hear(settings(&self.context.resources, party), "Identity");
+        let passes = |party| allows_header(settings(&self.context.resources, party), "Identity");
         if self.invite.get(Name::Identity).is_none() || !passes(self.from) {
             return Action::Sign;
         }
@@ -245,16 +242,24 @@ impl<'a> Unsigned<'a> {
         let tokens = values.filter_map(|value| Token::read(str::from_utf8(value).ok()?).ok()?);
         // Carriers expect an attestation level, which a customer's plain token lacks.
         let tokens: Vec<Token> = tokens
-            .filter(|it| !is_customer || it.kind() != Kind::Plain)
+            .filter(|token| !is_customer || token.kind() != Kind::Plain)
             .collect();
-        let (orig, dest) = (&self.caller.number, self.dest(target).unwrap_or_default());
-        if passport::chain(&tokens, orig, |it| is_same_number(it, dest), self.at).is_ok() {
+        let orig = &self.caller.number;
+        let dest = self.dest(target).unwrap_or_default();
+        if passport::chain(
+            &tokens,
+            orig,
+            |number| is_same_number(number, dest),
+            self.at,
+        )
+        .is_ok()
+        {
             return Action::Keep;
         }
         match passport::divertible(
             &tokens,
             orig,
-            |it| !is_same_number(it, dest) && self.may_forward(it),
+            |number| !is_same_number(number, dest) && self.may_forward(number),
             self.at,
         ) {
             Some(div) => Action::Divert(div.to_owned()),
@@ -295,8 +300,10 @@ pub(crate) fn attestation(
     to: &Party,
     caller: &Caller,
 ) -> Option<Attestation> {
-    let signs =
-        |party| settings(resources, party).is_some_and(|it| it.identity.stir.sign != StirSign::Off);
+    let signs = |party| {
+        settings(resources, party)
+            .is_some_and(|settings| settings.identity.stir.sign != StirSign::Off)
+    };
     if !matches!(to, Party::Gateway { .. })
         || !signs(from)
         || !signs(to)
@@ -357,7 +364,10 @@ fn date(at: WallTime) -> String {
         .parse::<usize>()
         .ok()
         .and_then(|month| MONTHS.get(month.checked_sub(1)?));
-    let (year, month, day, time) = (part(0, 4), month.unwrap_or(&""), part(8, 10), part(11, 19));
+    let year = part(0, 4);
+    let month = month.unwrap_or(&"");
+    let day = part(8, 10);
+    let time = part(11, 19);
     format!("{weekday}, {day} {month} {year} {time} GMT")
 }
 
@@ -370,7 +380,7 @@ mod tests {
 
     /// RFC 8224 §5.1: the Date of its example and the `iat` that belongs to it.
     #[test]
-    fn a_date_is_that_of_its_rfc() {
+    fn a_date_has_the_rfc_3261_form() {
         assert_eq!(
             date(WallTime(1_443_208_345_000)),
             "Fri, 25 Sep 2015 19:12:25 GMT"
@@ -379,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn an_origin_is_a_uuid_that_tells_trunks_apart_and_names_none() {
+    fn origid_is_an_opaque_uuid_per_trunk() {
         let of = |key: u8, name: &str| {
             let name = trunk::Name::new(name).unwrap();
             origin(
@@ -393,7 +403,7 @@ mod tests {
         let one = of(1, "a");
         let shape: String = one
             .chars()
-            .map(|it| if it == '-' { it } else { 'x' })
+            .map(|c| if c == '-' { c } else { 'x' })
             .collect();
         assert_eq!(shape, "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx");
         assert_eq!(one.as_bytes()[14], b'8');
@@ -404,14 +414,16 @@ mod tests {
 
     /// RFC 8588 §4: the customer's number, a customer, a gateway.
     #[test]
-    fn attestation_follows_from_who_calls_with_which_number() {
+    fn attestation_depends_on_the_caller_and_its_number() {
         let name = |text| trunk::Name::new(text).unwrap();
         let number = |e164| {
-            let (e164, trunk) = (name(e164), name("t"));
+            let e164 = name(e164);
+            let trunk = name("t");
             Resource::Number(Number::new(e164, trunk))
         };
         let attested = |from: &Party, shown: &str, change: fn(&mut Trunk, &mut Gateway)| {
-            let (mut own, mut gateway) = (Trunk::new(name("t")), Gateway::new(name("g")));
+            let mut own = Trunk::new(name("t"));
+            let mut gateway = Gateway::new(name("g"));
             change(&mut own, &mut gateway);
             let mut resources = Resources::default();
             let set = vec![
@@ -420,7 +432,9 @@ mod tests {
                 number("+31201234567"),
             ];
             resources.apply(set).unwrap();
-            let (display, asserted, source) = (None, String::new(), IdentityHeader::From);
+            let display = None;
+            let asserted = String::new();
+            let source = IdentityHeader::From;
             let caller = Caller {
                 number: shown.to_owned(),
                 display,
@@ -436,13 +450,11 @@ mod tests {
                 &caller,
             )
         };
-        let (trunk, gateway) = (
-            Party::Trunk {
-                name: name("t"),
-                account: None,
-            },
-            Party::Gateway { name: name("g") },
-        );
+        let trunk = Party::Trunk {
+            name: name("t"),
+            account: None,
+        };
+        let gateway = Party::Gateway { name: name("g") };
         let as_it_is = |_: &mut Trunk, _: &mut Gateway| {};
         assert_eq!(
             attested(&trunk, "+31201234567", as_it_is),

@@ -72,7 +72,8 @@ impl Application {
     /// The application for the flow or the voice bot that a dialer has reached. It follows `before`, unless it can't be begun.
     /// A bot is a part of the step that has called it.
     pub fn begin(cx: &Scope, dialer: &Dialer, before: Option<&Application>) -> Option<Application> {
-        let (target, owner) = (dialer.target()?, dialer.target()?.party.name());
+        let target = dialer.target()?;
+        let owner = dialer.target()?.party.name();
         let bot = target
             .stream()
             .and(dialer.target_index())
@@ -81,7 +82,8 @@ impl Application {
                 attached: None,
             });
         let ivr = if bot.is_some() {
-            let mut ivr = before.map_or_else(|| Ivr::without_flow(owner), |it| it.ivr.clone());
+            let mut ivr =
+                before.map_or_else(|| Ivr::without_flow(owner), |before| before.ivr.clone());
             ivr.state.connecting = true;
             ivr.state.queue = None;
             ivr.state.offer = None;
@@ -90,7 +92,7 @@ impl Application {
             Ivr::begin(
                 cx.resources().flows.get(target.flow()?)?,
                 owner,
-                before.map(|it| &it.ivr),
+                before.map(|before| &before.ivr),
             )?
         };
         Some(Application {
@@ -114,15 +116,23 @@ impl Application {
         let recorded = record.ivr.as_deref()?.clone();
         let mut state = recorded.clone();
         if planted("menu-begins-anew") {
-            (state.step, state.connecting, state.since) = (0, false, time);
+            state.step = 0;
+            state.connecting = false;
+            state.since = time;
         }
         let is_acked = matches!(record.phase, Phase::Answered { acked: true, .. });
-        let at_bot = record.attempts.last().filter(|_| {
-            state.connecting && record.target().is_some_and(|it| it.stream().is_some())
-        });
+        let is_at_bot = state.connecting
+            && record
+                .target()
+                .is_some_and(|target| target.stream().is_some());
+        let at_bot = if is_at_bot {
+            record.attempts.last()
+        } else {
+            None
+        };
         Some(Application {
-            bot: at_bot.map(|it| Bot {
-                target: it.target,
+            bot: at_bot.map(|attempt| Bot {
+                target: attempt.target,
                 attached: None,
             }),
             wait: state
@@ -212,10 +222,10 @@ impl Application {
 
     /// The next deadline of a caller that waits in a queue.
     pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
-        self.wait
-            .as_ref()
-            .filter(|_| self.is_idle() && self.ivr.answered && cx.is_answered())?
-            .poll_timeout()
+        if !self.is_idle() || !self.ivr.answered || !cx.is_answered() {
+            return None;
+        }
+        self.wait.as_ref()?.poll_timeout()
     }
 
     /// The time since the IVR answered the caller, if it did.
@@ -274,13 +284,15 @@ impl Runner<'_> {
         }
         if self.app.bot.is_some() || self.app.again.is_some() {
             self.app.ivr.answered |= event == IvrEvent::Answered;
-            return match self.app.again.take_if(|_| self.app.ivr.answered) {
-                Some(target) => self.dial_from(target),
-                None => (self.app.bot.is_some()
-                    && matches!(event, IvrEvent::Begun | IvrEvent::Answered))
-                .then(|| self.serve_bot())
-                .flatten(),
-            };
+            if self.app.ivr.answered
+                && let Some(target) = self.app.again.take()
+            {
+                return self.dial_from(target);
+            }
+            if self.app.bot.is_some() && matches!(event, IvrEvent::Begun | IvrEvent::Answered) {
+                return self.serve_bot();
+            }
+            return None;
         }
         let act = self.app.ivr.handle(event);
         if self.app.recorded.as_ref() != Some(&self.app.ivr.state) {
@@ -302,7 +314,9 @@ impl Runner<'_> {
         if !was_found {
             self.cx.note(CdrEvent::PromptMissing);
         }
-        self.app.playback.filter(|(_, last)| *last == number)?;
+        if self.app.playback.is_none_or(|(_, last)| last != number) {
+            return None;
+        }
         if self.app.wait.is_some() {
             self.play_music();
             return None;
@@ -311,13 +325,13 @@ impl Runner<'_> {
     }
 
     /// Detects when the caller's answer is complete. After a move to another home, it also needs the new address.
-    pub fn tend(&mut self) -> Option<Next> {
+    pub fn drive(&mut self) -> Option<Next> {
         if self.app.ivr.answered
             || !self.cx.is_answered()
             || self.invitation.is_some()
             || self.dialogs.is_rehoming()
         {
-            return self.tend_queue();
+            return self.drive_queue();
         }
         self.app
             .answered
@@ -342,9 +356,9 @@ impl Runner<'_> {
                 from: self.app.played.saturating_sub(REPEATED),
             }),
             Act::Queue(queue) => self.wait_in(queue),
-            Act::Listen(patience) => {
+            Act::Listen(timeout) => {
                 self.play(Sound::Silence);
-                self.cx.set_timer(CallTimer::Digits, patience);
+                self.cx.set_timer(CallTimer::Digits, timeout);
             }
             Act::Connect(connect) => {
                 // A queue overflows because its trunk is full, so the overflow counts as a failover.
@@ -359,7 +373,7 @@ impl Runner<'_> {
             Act::Fallout => {
                 let flow = self.cx.resources().flows.get(&self.app.ivr.state.flow);
                 return self.dial(
-                    flow.map(|it| self.in_flow(false).given_back(self.cx.resources(), it))
+                    flow.map(|flow| self.in_flow(false).given_back(self.cx.resources(), flow))
                         .unwrap_or_default(),
                     None,
                 );
@@ -518,15 +532,16 @@ impl Runner<'_> {
 
     /// The context that decides where the IVR may route the call.
     pub(super) fn in_flow(&self, is_before_queue: bool) -> InFlow<'_> {
-        let (admit, state) = (&self.app.admit, &self.app.ivr.state);
+        let admit = &self.app.admit;
+        let state = &self.app.ivr.state;
         let target = admit
             .plan
             .targets
             .iter()
-            .rfind(|it| it.flow() == Some(state.flow.as_str()));
+            .rfind(|target| target.flow() == Some(state.flow.as_str()));
         InFlow {
-            is_failover: target.is_some_and(|it| it.is_failover && it.slots.is_empty()),
-            ingress: Some(self.cx.caller()).filter(|_| !admit.ingress.is_internal()),
+            is_failover: target.is_some_and(|target| target.is_failover && target.slots.is_empty()),
+            ingress: (!admit.ingress.is_internal()).then(|| self.cx.caller()),
             is_before_queue,
             owner: &state.owner,
             called: &admit.plan.called,
@@ -621,12 +636,12 @@ impl Runner<'_> {
     /// Plays audio to the caller and listens for DTMF.
     pub(super) fn play(&mut self, sound: Sound) {
         let number = self.app.playback.map_or(1, |(_, last)| last + 1);
-        if let Some((stream, speech)) =
+        if let Some((stream, playback)) =
             playback::to(self.cx, self.media, Side::Ingress, (number, sound), b"")
         {
             self.app.playback = Some((stream, number));
             self.cx
-                .relay(RelayChange::Speak(stream, Some(Box::new(speech))));
+                .relay(RelayChange::Speak(stream, Some(Box::new(playback))));
         }
     }
 
@@ -641,7 +656,7 @@ impl Runner<'_> {
                 .state
                 .without_flow
                 .and(record.attempts.last())
-                .map(|it| it.target);
+                .map(|attempt| attempt.target);
             self.app.ivr.state.connecting = self.app.again.is_some();
             self.app.ivr.state.offer = None;
         }

@@ -30,10 +30,8 @@ impl Runner<'_> {
             return self.perform(Act::Answer);
         }
         self.app.stop_playback(self.cx);
-        let (admit, bot) = (
-            self.app.admit.clone(),
-            self.app.bot.as_mut().filter(|it| it.attached.is_none())?,
-        );
+        let admit = self.app.admit.clone();
+        let bot = self.app.bot.as_mut().filter(|bot| bot.attached.is_none())?;
         let target = admit.plan.targets.get(usize::from(bot.target))?;
         let trunk = self
             .cx
@@ -71,11 +69,10 @@ impl Runner<'_> {
 
     /// Takes an event of an attachment, if that is the bot.
     pub fn bot_event(&mut self, number: u16, event: AttachmentEvent) -> Option<Next> {
-        self.app
-            .bot
-            .as_ref()?
-            .attached
-            .filter(|(_, it)| *it == number && self.cx.is_answered())?;
+        let (_, attached) = self.app.bot.as_ref()?.attached?;
+        if attached != number || !self.cx.is_answered() {
+            return None;
+        }
         let status = if let AttachmentEvent::Failed(why) = event {
             self.cx.note_with(CdrEvent::StreamFailed, why);
             self.cx.report(Event::BotFailed(why));

@@ -22,7 +22,7 @@ pub(crate) enum IvrEvent {
     Answered,
     /// The prompt is over.
     Played,
-    /// The caller typed this.
+    /// The caller sent this digit.
     Digit(char),
     /// The wait for the next digit timed out.
     Silence,
@@ -68,8 +68,13 @@ impl Ivr {
             flows,
             ..IvrState::new(flow.name.clone(), owner.clone())
         };
-        (flows < FLOWS_MAX)
-            .then(|| Ivr::resume(Some(flow), state, before.is_some_and(|it| it.answered)))
+        (flows < FLOWS_MAX).then(|| {
+            Ivr::resume(
+                Some(flow),
+                state,
+                before.is_some_and(|before| before.answered),
+            )
+        })
     }
 
     /// A call that comes to a voice bot without a flow.
@@ -131,7 +136,11 @@ impl Ivr {
 
     /// A call that was in a flow; `None`, if that was deleted meanwhile.
     pub fn resume(flow: Option<&Flow>, state: IvrState, answered: bool) -> Ivr {
-        let flow = flow.filter(|_| state.without_flow.is_none());
+        let flow = if state.without_flow.is_none() {
+            flow
+        } else {
+            None
+        };
         let steps = flow.map(Flow::typed_steps).unwrap_or_default();
         Ivr {
             steps,
@@ -150,7 +159,7 @@ impl Ivr {
                 self.enter()
             }
             IvrEvent::Played if matches!(self.step(), Some(Step::Play(_))) => self.go_on(),
-            IvrEvent::Digit(digit) => self.typed(digit),
+            IvrEvent::Digit(digit) => self.receive_digit(digit),
             IvrEvent::Silence if !self.state.connecting => self.decide(),
             IvrEvent::Unconnected => {
                 self.state.connecting = false;
@@ -206,7 +215,7 @@ impl Ivr {
         }
     }
 
-    fn typed(&mut self, digit: char) -> Act {
+    fn receive_digit(&mut self, digit: char) -> Act {
         let next = self.steps.get(usize::from(self.state.step) + 1);
         match (self.step(), next) {
             (Some(Step::Gather(_)), _) if !self.state.connecting => {
@@ -239,7 +248,7 @@ impl Ivr {
                 .choices
                 .iter()
                 .find(|(known, _)| known == digits)
-                .map(|it| &it.1)
+                .map(|(_, choice)| choice)
         };
         // A choice may have the terminator in it.
         let without = gather
@@ -278,8 +287,8 @@ impl Ivr {
 
     /// The flow can't handle the call: once it is handed back, then it ends.
     fn give_back(&mut self) -> Act {
-        let had_its_turn = usize::from(self.state.step) > self.steps.len();
-        if had_its_turn || !self.gives_back {
+        let was_given_back = usize::from(self.state.step) > self.steps.len();
+        if was_given_back || !self.gives_back {
             return Act::Hangup(UNPLACED);
         }
         // Behind the last step nothing follows on its failure.
@@ -358,7 +367,7 @@ mod tests {
     const FURTHER: Act = Act::Listen(Duration::from_secs(3));
 
     #[test]
-    fn a_digit_leads_to_whom_it_names() {
+    fn a_digit_selects_its_menu_choice() {
         let mut ivr = menu("fallout");
         assert_eq!(ivr.handle(IvrEvent::Played), FIRST);
         assert_eq!(
@@ -390,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn who_types_while_the_menu_is_read_need_not_hear_it() {
+    fn a_digit_skips_the_menu_prompt() {
         let mut ivr = menu("fallout");
         assert_eq!(
             (
@@ -403,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn fl21_what_nobody_can_place_is_handed_back_once() {
+    fn fl21_an_unconnected_call_falls_out_once() {
         let mut ivr = menu("fallout");
         ivr.handle(IvrEvent::Played);
         assert_eq!(ivr.handle(IvrEvent::Silence), Act::Fallout);
@@ -439,13 +448,13 @@ mod tests {
     }
 
     #[test]
-    fn ex28_an_unanswered_call_ends_with_the_status_that_its_flow_says() {
+    fn ex28_an_unanswered_call_ends_with_the_status_of_the_hangup_step() {
         let mut ivr = ivr(true, &[step("hangup", FlowValue::Number(486))]);
         assert_eq!(ivr.handle(IvrEvent::Begun), Act::Hangup(486));
     }
 
     #[test]
-    fn flows_that_send_a_call_in_circles_lose_it() {
+    fn a_loop_of_flows_ends_the_call() {
         let name = |text| Name::new(text).unwrap();
         let flow = Flow {
             name: name("a"),

@@ -1,4 +1,4 @@
-//! The step `queue`: the caller waits with music until it is told that its turn has come.
+//! The step `queue`: the caller waits with music until `Input::Turn` reports a free channel.
 //!
 //! Its place is in its record. The state orders the callers, and keeps a freed channel for the first of them.
 
@@ -60,11 +60,10 @@ impl Wait {
 impl Runner<'_> {
     /// Joins a queue, or returns to it because no target has answered.
     pub(super) fn wait_in(&mut self, queue: Box<Queue>) {
-        let (now, targets) = (
-            self.cx.now(),
-            self.in_flow(false)
-                .connected_by(self.cx.resources(), &queue.connect),
-        );
+        let now = self.cx.now();
+        let targets = self
+            .in_flow(false)
+            .connected_by(self.cx.resources(), &queue.connect);
         let state = &mut self.app.ivr.state;
         if state.queue.is_none() {
             self.app.wait = None;
@@ -90,7 +89,7 @@ impl Runner<'_> {
                 wait.retry_at = wait.deadline(&queue);
             }
         } else if queue.announce.is_some() {
-            // The announcements keep their rhythm over a takeover.
+            // The announcements keep their schedule across a takeover.
             let since = wait.began.1.as_millis() % queue.every.as_millis().max(1);
             wait.announce_at = Some(
                 now + queue
@@ -109,7 +108,9 @@ impl Runner<'_> {
         {
             scopes.retain(|scope| tenant_of(scope, resources) == Some(tenant));
         }
-        scopes.extend(scopes.is_empty().then(|| Scope::Trunk(state.owner.clone())));
+        if scopes.is_empty() {
+            scopes.push(Scope::Trunk(state.owner.clone()));
+        }
         scopes.sort();
         scopes.dedup();
         state.queue = Some(Box::new(QueuePlace {
@@ -119,13 +120,14 @@ impl Runner<'_> {
         if self.app.recorded.as_ref() != Some(&self.app.ivr.state) {
             self.record(Waiting::Queue);
         }
-        if self.app.wait.as_ref().is_some_and(|it| it.is_silent) {
+        if self.app.wait.as_ref().is_some_and(|wait| wait.is_silent) {
             self.play_music();
         }
     }
 
     pub(super) fn play_music(&mut self) {
-        let (tenant, now) = (self.tenant(), self.cx.now());
+        let tenant = self.tenant();
+        let now = self.cx.now();
         let Some(wait) = &mut self.app.wait else {
             return;
         };
@@ -145,7 +147,7 @@ impl Runner<'_> {
         self.app
             .wait
             .as_deref_mut()
-            .filter(|it| is_waiting && it.queue.is_some())
+            .filter(|wait| is_waiting && wait.queue.is_some())
     }
 
     /// A channel is free, and no caller before this one waits for it.
@@ -153,7 +155,7 @@ impl Runner<'_> {
         let now = self.cx.now();
         let connect = self
             .waiting()
-            .filter(|it| now >= it.retry_at)?
+            .filter(|wait| now >= wait.retry_at)?
             .queue
             .as_ref()?
             .connect
@@ -189,11 +191,12 @@ impl Runner<'_> {
     }
 
     /// Plays the announcement that is due, or ends a wait that is too long.
-    pub(super) fn tend_queue(&mut self) -> Option<Next> {
-        let (now, is_worn) = (self.cx.now(), self.cx.attempts() >= ATTEMPTS_MAX);
+    pub(super) fn drive_queue(&mut self) -> Option<Next> {
+        let now = self.cx.now();
+        let is_exhausted = self.cx.attempts() >= ATTEMPTS_MAX;
         let wait = self.waiting()?;
         let queue = wait.queue.as_ref()?;
-        if is_worn || wait.ends_at().is_some_and(|at| now >= at) {
+        if is_exhausted || wait.ends_at().is_some_and(|at| now >= at) {
             return self.overflow();
         }
         if wait.announce_at.is_some_and(|at| now >= at) {
@@ -224,8 +227,8 @@ fn scope_of(target: &Target) -> Option<Scope> {
     target
         .slots
         .iter()
-        .min_by_key(|it| matches!(it.scope, Scope::Gateway(_)))
-        .map(|it| it.scope.clone())
+        .min_by_key(|slot| matches!(slot.scope, Scope::Gateway(_)))
+        .map(|slot| slot.scope.clone())
 }
 
 fn tenant_of<'a>(scope: &Scope, resources: &'a Resources) -> Option<&'a Name> {

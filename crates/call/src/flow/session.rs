@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 
 use crate::base::identity::Identity;
 use crate::media::playback::law_of;
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 use crate::media::{Described, Media};
 use crate::wire::reject;
 use crate::wire::reject::Answer;
@@ -29,26 +29,26 @@ pub(super) fn negotiate(
     media: &mut Media,
     offered: &Bytes,
 ) -> Result<(Bytes, Described), Answer> {
-    let (allowed, address) = (
-        media.describe(identity, Side::Egress, offered, Said::Offer)?,
-        media.addresses(identity, Side::Egress).1,
-    );
-    let (own, said) = match offered.is_empty() {
-        true => (Bytes::from(offer(address)), Said::Offer),
-        false => (
+    let allowed = media.describe(identity, Side::Egress, offered, SdpRole::Offer)?;
+    let address = media.addresses(identity, Side::Egress).1;
+    let (own, role) = if offered.is_empty() {
+        (Bytes::from(offer(address)), SdpRole::Offer)
+    } else {
+        (
             Bytes::from(accepted(&allowed, address)?),
-            Said::Answer(offered),
-        ),
+            SdpRole::Answer(offered),
+        )
     };
-    let is_costly = Session::parse(&own).is_ok_and(|it| {
-        it.audio()
+    let is_costly = Session::parse(&own).is_ok_and(|session| {
+        session
+            .audio()
             .and_then(sdp::Media::codec)
-            .is_some_and(|it| law_of(it.name).is_none())
+            .is_some_and(|codec| law_of(codec.name).is_none())
     });
     if is_costly && !media.take_capacity(identity) {
         return Err(reject::no_codec_capacity());
     }
-    let to_caller = media.describe(identity, Side::Ingress, &own, said)?;
+    let to_caller = media.describe(identity, Side::Ingress, &own, role)?;
     Ok((to_caller, Described::new(allowed, own)))
 }
 
@@ -56,35 +56,34 @@ pub(super) fn negotiate(
 fn accepted(offer: &[u8], address: IpAddr) -> Result<Vec<u8>, Answer> {
     let session =
         Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
-    let (mut refused, mut payloads) = (Streams::default(), SmallVec::<[u8; 4]>::new());
-    let (mut directions, mut ports) = (
-        SmallVec::<[Direction; 2]>::new(),
-        SmallVec::<[u16; 2]>::new(),
-    );
-    let speech = session
+    let mut refused = Streams::default();
+    let mut payloads = SmallVec::<[u8; 4]>::new();
+    let mut directions = SmallVec::<[Direction; 2]>::new();
+    let mut ports = SmallVec::<[u16; 2]>::new();
+    let audio = session
         .media()
         .iter()
-        .position(|it| it.is_active() && it.kind() == MediaKind::Audio);
+        .position(|media| media.is_active() && media.kind() == MediaKind::Audio);
     for (index, media) in session.media().iter().enumerate() {
         directions.push(media.direction().reversed());
         ports.push(PORT);
-        if Some(index) != speech {
+        if Some(index) != audio {
             refused.insert(index);
             continue;
         }
-        let spoken = media.codecs().find(|codec| law_of(codec.name).is_some());
-        let spoken = spoken.or_else(|| {
+        let chosen = media.codecs().find(|codec| law_of(codec.name).is_some());
+        let chosen = chosen.or_else(|| {
             media
                 .codecs()
                 .find(|codec| env::AudioCodec::from_name(codec.name).is_some())
         });
-        let spoken = spoken.ok_or_else(|| reject::no_common_codec(&session))?;
-        let events = events_for(media, spoken.clock_rate)
-            .filter(|it| [8_000, spoken.clock_rate].contains(&it.clock_rate));
+        let chosen = chosen.ok_or_else(|| reject::no_common_codec(&session))?;
+        let events = events_for(media, chosen.clock_rate)
+            .filter(|events| [8_000, chosen.clock_rate].contains(&events.clock_rate));
         payloads.extend(
-            [spoken.payload]
+            [chosen.payload]
                 .into_iter()
-                .chain(events.map(|it| it.payload)),
+                .chain(events.map(|events| events.payload)),
         );
     }
     let answer = session.rewritten(&Rewrite {

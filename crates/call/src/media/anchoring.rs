@@ -7,7 +7,7 @@ use trunk::{Party, Plan, Resources};
 
 use crate::base::identity::Identity;
 use crate::base::io::Arrival;
-use crate::media::security::{check_late_offer, refused, wish};
+use crate::media::security::{check_late_offer, refused, srtp_policy};
 use crate::wire::context::{Context, settings};
 use crate::wire::description::description;
 use crate::wire::ports::STREAMS_MAX;
@@ -48,8 +48,8 @@ pub(crate) fn streams(
     let mixes_families = plan
         .targets
         .iter()
-        .filter_map(|it| it.host.ip())
-        .any(|it| it.is_ipv4() != is_ipv4);
+        .filter_map(|target| target.host.ip())
+        .any(|ip| ip.is_ipv4() != is_ipv4);
     if !is_internal && !mixes_families && !is_anchored(&arrival.party, plan, resources) {
         // Direct media: the far end parses the SDP.
         return Ok(StreamCount {
@@ -57,33 +57,41 @@ pub(crate) fn streams(
             essential: 0,
         });
     }
-    let can = arrival.secures && arrival.flow.is_confidential();
+    let can_secure = arrival.secures && arrival.flow.is_confidential();
     let party = settings(resources, &arrival.party);
     let Some(body) = description(message) else {
-        check_late_offer(party.filter(|_| !plan.emergency), can)?;
+        let limits = if plan.emergency { None } else { party };
+        check_late_offer(limits, can_secure)?;
         // One stream is what the callee will most likely offer (RFC 3264).
         return Ok(StreamCount {
             all: 1,
             essential: 1,
         });
     };
-    let session = sdp::Session::parse(body).map_err(|e| reject::malformed(format!("SDP: {e}")))?;
+    let session =
+        sdp::Session::parse(body).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
 
     // A peer may still be reached by latching to the source of its signalling.
-    if let Some(offered) = c_address(body)
-        .filter(|it| !context.can_relay(*it) && !context.can_relay(arrival.flow.remote.ip()))
-    {
+    if let Some(offered) = c_address(body).filter(|address| {
+        !context.can_relay(*address) && !context.can_relay(arrival.flow.remote.ip())
+    }) {
         let family = if offered.is_ipv4() { "IPv4" } else { "IPv6" };
         return Err(reject::media(format!(
             "media.address: this node has no {family} address for media"
         )));
     }
-    let wish = if is_internal {
+    let srtp_policy = if is_internal {
         trunk::settings::Srtp::Optional
     } else {
-        wish(party, can)
+        srtp_policy(party, can_secure)
     };
-    let refused = refused(&session, wish, can, plan.emergency, &*context.bindings)?;
+    let refused = refused(
+        &session,
+        srtp_policy,
+        can_secure,
+        plan.emergency,
+        &*context.bindings,
+    )?;
     let is_carried = |index: &usize| {
         session
             .media()
@@ -114,13 +122,15 @@ fn is_anchored(party: &Party, plan: &Plan, resources: &Resources) -> bool {
         return true; // The audio of a flow or a bot comes from the relay.
     }
     let parties = || std::iter::once(party).chain(plan.targets.iter().map(|target| &target.party));
-    if parties().any(|party| settings(resources, party).is_some_and(|it| it.recording.is_on())) {
+    if parties()
+        .any(|party| settings(resources, party).is_some_and(|settings| settings.recording.is_on()))
+    {
         return true;
     }
     // A required recording covers the calls that a number forwards.
     let called = resources
         .number(&plan.called)
-        .and_then(|it| resources.trunk_of(it));
+        .and_then(|number| resources.trunk_of(number));
     let mut forwarders = plan
         .targets
         .iter()
@@ -131,8 +141,9 @@ fn is_anchored(party: &Party, plan: &Plan, resources: &Resources) -> bool {
     let anchors = |party: &Party| {
         // Without the relay, a far side that moves its media would need a re-INVITE.
         let stays = |media: &Media| party.trunk().is_some() && media.reinvite == Reinvite::Failover;
-        settings(resources, party)
-            .is_some_and(|it| it.media.mode == MediaMode::Anchored || stays(&it.media))
+        settings(resources, party).is_some_and(|settings| {
+            settings.media.mode == MediaMode::Anchored || stays(&settings.media)
+        })
     };
     let mut trunks = parties().filter(|party| party.trunk().is_some()).peekable();
     match trunks.peek() {

@@ -9,14 +9,14 @@ use trunk::settings::Dtmf;
 use crate::base::identity::Identity;
 use crate::media::Media;
 use crate::media::digits::{has_digits, mode, takes_events};
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 use crate::wire::reject::{self, Answer};
 
 impl Media {
     /// Rebuilds the answer that went, or should have gone, into the callee's ACK: a retransmitted 2xx needs it again.
     pub fn restore_answer(&mut self, identity: &Identity, sdp: &Bytes) {
         let offer = self.theirs(Side::Egress);
-        let answer = self.describe(identity, Side::Egress, sdp, Said::Answer(&offer));
+        let answer = self.describe(identity, Side::Egress, sdp, SdpRole::Answer(&offer));
         self.sent(Side::Egress, answer.unwrap_or_default());
     }
 
@@ -29,13 +29,14 @@ impl Media {
         offer: &Bytes,
         before: &Bytes,
     ) -> Result<Bytes, Answer> {
-        let is_active = |it: &Bytes| {
-            Session::parse(it).is_ok_and(|it| it.media().iter().any(sdp::Media::is_active))
+        let is_active = |body: &Bytes| {
+            Session::parse(body)
+                .is_ok_and(|session| session.media().iter().any(sdp::Media::is_active))
         };
         match self.own_answer(identity, to, offer, before) {
             Ok(answer) if is_active(&answer) => Ok(answer),
             _ if self.ports.is_some() => self.own_answer(identity, to, offer, &[]),
-            _ => self.describe(identity, to, before, Said::Answer(offer)),
+            _ => self.describe(identity, to, before, SdpRole::Answer(offer)),
         }
     }
 
@@ -48,7 +49,8 @@ impl Media {
         offer: &Bytes,
         far: &[u8],
     ) -> Result<Bytes, Answer> {
-        let session = Session::parse(offer).map_err(|e| reject::malformed(format!("SDP: {e}")))?;
+        let session =
+            Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
         if self.ports.is_none() {
             // Media is direct, and the new SDP cannot be sent to the other end.
             return Err(Answer::new(
@@ -58,19 +60,17 @@ impl Media {
         }
         self.follow_family(identity, to, offer);
         let narrowed = match Session::parse(far) {
-            Ok(far) => self.narrowed(identity, to, &far, Said::Answer(offer))?,
+            Ok(far) => self.narrowed(identity, to, &far, SdpRole::Answer(offer))?,
             Err(_) => None,
         };
         let far = narrowed.as_deref().unwrap_or(far);
         let translated = Session::parse(far)
             .ok()
-            .and_then(|far| self.translated(identity, to, &far, Said::Answer(offer)));
+            .and_then(|far| self.translated(identity, to, &far, SdpRole::Answer(offer)));
         let far = Session::parse(translated.as_deref().unwrap_or(far)).ok();
         let mut refused = self.refused_by(identity, to, &session)?;
-        let (mut directions, mut payloads) = (
-            SmallVec::<[Direction; 2]>::new(),
-            SmallVec::<[u8; 16]>::new(),
-        );
+        let mut directions = SmallVec::<[Direction; 2]>::new();
+        let mut payloads = SmallVec::<[u8; 16]>::new();
         for (index, media) in session.media().iter().enumerate() {
             let theirs = far.as_ref().and_then(|far| far.media().get(index));
             let theirs =
@@ -78,34 +78,36 @@ impl Media {
             if far.is_some() && theirs.is_none() {
                 refused.insert(index);
             }
-            let way = theirs.map_or(Direction::SendRecv, sdp::Media::direction);
+            let direction = theirs.map_or(Direction::SendRecv, sdp::Media::direction);
             let asked = media.direction();
             directions.push(Direction::new(
-                way.sends() && asked.receives(),
-                way.receives() && asked.sends(),
+                direction.sends() && asked.receives(),
+                direction.receives() && asked.sends(),
             ));
             let known: Option<SmallVec<[_; 8]>> = theirs.map(|theirs| theirs.codecs().collect());
             payloads.extend(media.codecs().filter_map(|codec| {
                 if codec.is_telephone_event() {
                     let has_far_digits = theirs.is_none_or(has_digits)
                         || mode(identity, to.other()) == Some(Dtmf::Info);
-                    let is_had = takes_events(identity.settings(to)) && has_far_digits;
-                    return is_had.then_some(codec.payload);
+                    let is_kept = takes_events(identity.settings(to)) && has_far_digits;
+                    return is_kept.then_some(codec.payload);
                 }
-                let same = |it: &sdp::Codec<'_>| it.payload == codec.payload && it.is(codec.name);
+                let same =
+                    |other: &sdp::Codec<'_>| other.payload == codec.payload && other.is(codec.name);
                 known
                     .as_ref()
                     .is_none_or(|known| known.iter().any(same))
                     .then_some(codec.payload)
             }));
         }
-        let security = self.securities(identity, to, &session, Said::Answer(offer))?;
-        let (codecs, slow_fax) = (Codecs::Only(&payloads), identity.has_slow_fax());
+        let security = self.securities(identity, to, &session, SdpRole::Answer(offer))?;
+        let codecs = Codecs::Only(&payloads);
+        let slow_fax = identity.has_slow_fax();
         let two_way = self.two_way(
             identity,
             to,
             directions.iter().copied(),
-            Said::Answer(offer),
+            SdpRole::Answer(offer),
         );
         let directions = if two_way.is_empty() {
             directions
@@ -124,7 +126,7 @@ impl Media {
     }
 
     /// An answer as the offer that its author got wants it: line by line, what it can't have refused. `None`: it answers
-    /// something else. With direct media it is the other end's business.
+    /// something else. Direct media is left to the other end.
     pub fn fit(&self, offer: &[u8], answer: Bytes) -> Option<Bytes> {
         if self.ports.is_none() || answer.is_empty() || offer.is_empty() {
             return Some(answer);
@@ -140,7 +142,9 @@ impl Media {
     pub fn refuse_all(&self, identity: &Identity, offer: &[u8]) -> Option<Vec<u8>> {
         let session = Session::parse(offer).ok()?;
         let mut refused = Streams::default();
-        (0..session.media().len()).for_each(|index| refused.insert(index));
+        for index in 0..session.media().len() {
+            refused.insert(index);
+        }
         let anchor = Some(Anchor {
             address: self.addresses(identity, Side::Egress).1,
             ports: &[],

@@ -13,7 +13,7 @@ use trunk::settings::{Dtmf, Settings};
 
 use crate::base::identity::Identity;
 use crate::media::playback::law_of;
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 use crate::media::transcoding::events_for;
 
 /// Whether digits may go to a party as events.
@@ -39,24 +39,25 @@ fn takes_info(settings: Option<&Settings>) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Events {
     /// Keep it as in the original SDP.
-    AsTheyAre,
+    Keep,
     /// Remove it.
-    Unsaid,
+    Remove,
     /// Add it in this format, although the original SDP has none.
-    Under(EventFormat),
+    Add(EventFormat),
 }
 
 impl Events {
-    /// Chooses the treatment for SDP sent to `to` when media goes through our relay. `told`: the event payload type in
+    /// Chooses the treatment for SDP sent to `to` when media goes through our relay. `our_events`: the event payload type in
     /// our current SDP to that side.
     pub fn of(
         identity: &Identity,
         to: Side,
         theirs: &Session<'_>,
-        said: Said<'_>,
-        told: impl Fn(u32) -> Option<EventFormat>,
+        role: SdpRole<'_>,
+        our_events: impl Fn(u32) -> Option<EventFormat>,
     ) -> Events {
-        let (own, far) = (mode(identity, to), mode(identity, to.other()));
+        let own = mode(identity, to);
+        let far = mode(identity, to.other());
         let known = theirs.audio().and_then(Media::events);
         let wanted = own.is_none_or(|mode| mode == Dtmf::Rfc4733);
         // INFO works with any codec. Tones in G.722 and Opus need transcoding, which only `inband` asks for.
@@ -66,30 +67,31 @@ impl Events {
             law_of(codec.name).is_some() || far == Some(Dtmf::Info) || has_tones(codec.name)
         };
         let has_both = || own.is_some() && far.is_some();
-        match (said, known) {
-            (Said::Offer, Some(_)) if wanted => Events::AsTheyAre,
-            (Said::Answer(offer), Some(_)) if wanted && has_events(offer) => Events::AsTheyAre,
-            (_, Some(_)) => Events::Unsaid,
-            (_, None) if !wanted || !has_both() => Events::AsTheyAre,
-            (Said::Offer, None) => {
-                let speech = theirs.media().iter().filter(|media| is_speech(media));
-                let codecs = speech.flat_map(Media::codecs).filter(Codec::is_primary);
+        match (role, known) {
+            (SdpRole::Offer, Some(_)) if wanted => Events::Keep,
+            (SdpRole::Answer(offer), Some(_)) if wanted && has_events(offer) => Events::Keep,
+            (_, Some(_)) => Events::Remove,
+            (_, None) if !wanted || !has_both() => Events::Keep,
+            (SdpRole::Offer, None) => {
+                let audio = theirs.media().iter().filter(|media| is_audio(media));
+                let codecs = audio.flat_map(Media::codecs).filter(Codec::is_primary);
                 // RFC 4733 §2.1: events have the clock rate of the audio. Of several rates, every peer takes 8 kHz.
                 let added = codecs
-                    .filter(|it| is_convertible(*it))
-                    .min_by_key(|it| it.clock_rate != 8_000)
+                    .filter(|codec| is_convertible(*codec))
+                    .min_by_key(|codec| codec.clock_rate != 8_000)
                     .and_then(|Codec { clock_rate, .. }| {
-                        let known = told(clock_rate).filter(|it| it.clock_rate == clock_rate);
+                        let known =
+                            our_events(clock_rate).filter(|format| format.clock_rate == clock_rate);
                         let usual = (clock_rate != 8_000).then_some(WIDEBAND_PAYLOAD);
-                        let payload = free(theirs, known.map(|it| it.payload).or(usual))?;
+                        let payload = free(theirs, known.map(|format| format.payload).or(usual))?;
                         Some(EventFormat {
                             payload,
                             clock_rate,
                         })
                     });
-                added.map_or(Events::AsTheyAre, Events::Under)
+                added.map_or(Events::Keep, Events::Add)
             }
-            (Said::Answer(offer), None) => {
+            (SdpRole::Answer(offer), None) => {
                 let in_use = theirs
                     .audio()
                     .and_then(Media::codec)
@@ -97,11 +99,15 @@ impl Events {
                 let offered = |codec: Codec<'_>| {
                     events_for(Session::parse(offer).ok()?.audio()?, codec.clock_rate)
                 };
-                let added = in_use.filter(|_| has_events(offer)).and_then(offered);
-                let is_free = |it: &EventFormat| free(theirs, Some(it.payload)) == Some(it.payload);
-                added
-                    .filter(is_free)
-                    .map_or(Events::AsTheyAre, Events::Under)
+                let added = if in_use.is_some() && has_events(offer) {
+                    in_use.and_then(offered)
+                } else {
+                    None
+                };
+                let is_free = |format: &EventFormat| {
+                    free(theirs, Some(format.payload)) == Some(format.payload)
+                };
+                added.filter(is_free).map_or(Events::Keep, Events::Add)
             }
         }
     }
@@ -109,23 +115,23 @@ impl Events {
     /// The payload type and clock rate that are added.
     pub fn added(self) -> Option<(u8, u32)> {
         match self {
-            Events::Under(it) => Some((it.payload, it.clock_rate)),
-            Events::AsTheyAre | Events::Unsaid => None,
+            Events::Add(format) => Some((format.payload, format.clock_rate)),
+            Events::Keep | Events::Remove => None,
         }
     }
 
     /// Whether `ours`, built from the same original SDP `theirs`, already has this treatment.
     pub fn are_in(self, theirs: &[u8], ours: &[u8]) -> bool {
         let expected = match self {
-            Events::AsTheyAre => has_events(theirs),
-            Events::Unsaid => false,
-            Events::Under(_) => true,
+            Events::Keep => has_events(theirs),
+            Events::Remove => false,
+            Events::Add(_) => true,
         };
         has_events(ours) == expected
     }
 }
 
-fn is_speech(media: &Media<'_>) -> bool {
+fn is_audio(media: &Media<'_>) -> bool {
     media.is_active() && media.kind() == MediaKind::Audio && media.transport().is_rtp()
 }
 
@@ -134,7 +140,7 @@ pub(crate) fn without_events(session: &Session<'_>) -> SmallVec<[u8; 16]> {
     let codecs = session
         .media()
         .iter()
-        .filter(|it| it.kind() == MediaKind::Audio)
+        .filter(|media| media.kind() == MediaKind::Audio)
         .flat_map(Media::codecs);
     codecs
         .filter(|codec| !codec.is_telephone_event())
@@ -148,7 +154,7 @@ fn free(session: &Session<'_>, known: Option<u8>) -> Option<u8> {
         session
             .media()
             .iter()
-            .any(|media| media.payloads().any(|it| it == *payload))
+            .any(|media| media.payloads().any(|used| used == *payload))
     };
     known
         .into_iter()
@@ -162,7 +168,7 @@ fn has_events(body: &[u8]) -> bool {
     const NAME: &[u8] = b"telephone-event";
     body.split(|octet| *octet == b' ').any(|word| {
         word.get(..NAME.len())
-            .is_some_and(|it| it.eq_ignore_ascii_case(NAME))
+            .is_some_and(|prefix| prefix.eq_ignore_ascii_case(NAME))
     })
 }
 
@@ -174,55 +180,57 @@ pub(crate) fn has_digits(media: &Media<'_>) -> bool {
             .is_some_and(|codec| law_of(codec.name).is_some())
 }
 
-/// The DTMF conversion between two peers, given the stream in each peer's last SDP; `None` if none is needed. `told`:
+/// The DTMF conversion between two peers, given the stream in each peer's last SDP; `None` if none is needed. `our_events`:
 /// the event payload type in our last SDP to a side, if there is one.
 pub(crate) fn conversion(
     identity: &Identity,
     (caller, callee): (Option<&Media<'_>>, Option<&Media<'_>>),
-    told: impl Fn(Side, u32) -> Option<Option<EventFormat>>,
+    our_events: impl Fn(Side, u32) -> Option<Option<EventFormat>>,
 ) -> Option<Digits> {
-    let (caller, callee) = (
-        caller.filter(|it| is_speech(it))?,
-        callee.filter(|it| is_speech(it))?,
-    );
-    let way = |side: Side, media: &Media<'_>| {
+    let caller = caller.filter(|media| is_audio(media))?;
+    let callee = callee.filter(|media| is_audio(media))?;
+    let leg_mode = |side: Side, media: &Media<'_>| {
         let settings = identity.settings(side);
-        match media.events().filter(|_| takes_events(settings)) {
-            Some(said) => Way::Events {
-                heard: said,
-                said,
+        match media.events() {
+            Some(payload) if takes_events(settings) => LegMode::Events {
+                inbound: payload,
+                outbound: payload,
                 clock_rate: 8_000,
             },
-            None if takes_info(settings) => Way::Info,
-            None => Way::Tones,
+            _ if takes_info(settings) => LegMode::Info,
+            _ => LegMode::Tones,
         }
     };
     // The modes usually match, and then our own SDP need not be parsed.
-    let differ = |ways: &(Way, Way)| discriminant(&ways.0) != discriminant(&ways.1);
-    let ways = Some((way(Side::Ingress, caller), way(Side::Egress, callee))).filter(differ)?;
+    let differ = |modes: &(LegMode, LegMode)| discriminant(&modes.0) != discriminant(&modes.1);
+    let modes = Some((
+        leg_mode(Side::Ingress, caller),
+        leg_mode(Side::Egress, callee),
+    ))
+    .filter(differ)?;
     let in_use = callee
         .codecs()
-        .find(|it| it.is_primary() && caller.codecs().any(|known| known.is(it.name)));
-    let audio_rate = in_use.map_or(8_000, |it| it.clock_rate);
-    let as_told = |side: Side, media: &Media<'_>, way: Way| {
-        let (Way::Events { .. }, Some(own)) = (way, events_for(media, audio_rate)) else {
-            return way;
+        .find(|codec| codec.is_primary() && caller.codecs().any(|known| known.is(codec.name)));
+    let audio_rate = in_use.map_or(8_000, |codec| codec.clock_rate);
+    let negotiated = |side: Side, media: &Media<'_>, leg_mode: LegMode| {
+        let (LegMode::Events { .. }, Some(own)) = (leg_mode, events_for(media, audio_rate)) else {
+            return leg_mode;
         };
-        match told(side, own.clock_rate).unwrap_or(Some(own)) {
+        match our_events(side, own.clock_rate).unwrap_or(Some(own)) {
             Some(EventFormat {
-                payload: heard,
+                payload: inbound,
                 clock_rate,
-            }) => Way::Events {
-                heard,
-                said: events_for(media, clock_rate).unwrap_or(own).payload,
+            }) => LegMode::Events {
+                inbound,
+                outbound: events_for(media, clock_rate).unwrap_or(own).payload,
                 clock_rate,
             },
-            None => Way::Tones,
+            None => LegMode::Tones,
         }
     };
-    let ways = Some((
-        as_told(Side::Ingress, caller, ways.0),
-        as_told(Side::Egress, callee, ways.1),
+    let modes = Some((
+        negotiated(Side::Ingress, caller, modes.0),
+        negotiated(Side::Egress, callee, modes.1),
     ))
     .filter(differ)?;
     // The codec in use is one that both have.
@@ -234,19 +242,19 @@ pub(crate) fn conversion(
                 .codecs()
                 .any(|codec| law_of(codec.name) == Some(*law))
         });
-    let digits = |side: Side, way: Way| {
-        Some(match way {
-            Way::Events {
-                heard,
-                said,
+    let digits = |side: Side, leg_mode: LegMode| {
+        Some(match leg_mode {
+            LegMode::Events {
+                inbound,
+                outbound,
                 clock_rate,
             } => DigitsAs::Events {
-                heard,
-                said,
+                heard: inbound,
+                said: outbound,
                 clock_rate,
             },
-            Way::Info => DigitsAs::Info,
-            Way::Tones => {
+            LegMode::Info => DigitsAs::Info,
+            LegMode::Tones => {
                 let relaxed = identity
                     .settings(side)
                     .is_some_and(|settings| settings.media.dtmf_relaxed);
@@ -255,13 +263,13 @@ pub(crate) fn conversion(
         })
     };
     Some(Digits {
-        ingress: digits(Side::Ingress, ways.0)?,
-        egress: digits(Side::Egress, ways.1)?,
+        ingress: digits(Side::Ingress, modes.0)?,
+        egress: digits(Side::Egress, modes.1)?,
     })
 }
 
 /// A bitmask of the payload types on which the relay receives the events that it converts.
-pub(crate) fn events_heard(digits: Option<Digits>) -> u128 {
+pub(crate) fn received_event_payloads(digits: Option<Digits>) -> u128 {
     let sides = digits
         .map(|digits| [digits.ingress, digits.egress])
         .into_iter()
@@ -274,11 +282,11 @@ pub(crate) fn events_heard(digits: Option<Digits>) -> u128 {
 
 /// The DTMF mode of a leg.
 #[derive(Clone, Copy)]
-enum Way {
+enum LegMode {
     /// As events: sent by the peer under the one payload type, and wanted under the other.
     Events {
-        heard: u8,
-        said: u8,
+        inbound: u8,
+        outbound: u8,
         clock_rate: u32,
     },
     Tones,
@@ -352,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_digit_is_read_as_telephones_write_it() {
+    fn dtmf_info_bodies_are_parsed() {
         for (body, digit) in [
             ("Signal=5\r\nDuration=250\r\n", Some(('5', 250))),
             ("signal = a\nduration = 100\n", Some(('A', 100))),

@@ -10,7 +10,7 @@ use sip::{Message, OwnedMessage};
 use crate::base::identity::Identity;
 use crate::base::scope::Scope;
 use crate::base::sides::Sides;
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 use crate::media::{Described, Media};
 use crate::wire::description::description;
 
@@ -38,20 +38,20 @@ impl Media {
     }
 
     /// The caller's current SDP.
-    pub fn caller_says(&self, index: usize) -> Bytes {
+    pub fn caller_sdp(&self, index: usize) -> Bytes {
         let later = self
             .early_session(index)
             .map(|session| &session.caller)
-            .filter(|said| !said.is_empty());
+            .filter(|sdp| !sdp.is_empty());
         later.cloned().unwrap_or_else(|| self.invited())
     }
 
     /// The caller's SDP as sent to the callee.
-    pub fn callee_got(&self, index: usize) -> Bytes {
+    pub fn sdp_sent_to_callee(&self, index: usize) -> Bytes {
         let later = self
             .early_session(index)
             .map(|session| &session.to_callee)
-            .filter(|said| !said.is_empty());
+            .filter(|sdp| !sdp.is_empty());
         later.cloned().unwrap_or_else(|| self.offer())
     }
 
@@ -68,7 +68,7 @@ impl Media {
             return false;
         }
         let theirs = Bytes::copy_from_slice(theirs);
-        let Some(theirs) = self.fit(&self.callee_got(early.index), theirs) else {
+        let Some(theirs) = self.fit(&self.sdp_sent_to_callee(early.index), theirs) else {
             return false;
         };
         // After a reliable answer the caller ignores further SDP (RFC 3261 §13.2.1).
@@ -86,7 +86,7 @@ impl Media {
 
     /// Keeps the SDP of both ends in the record of a changed session, so that a new owner can detect the change.
     pub fn keep_both_ends(&mut self, index: usize) {
-        let caller = self.caller_says(index);
+        let caller = self.caller_sdp(index);
         self.change_session(index, |session| session.caller = caller);
     }
 
@@ -108,13 +108,14 @@ impl Media {
         if !session.to_caller.is_empty() {
             return Some(session.to_caller.clone());
         }
-        let (callee, offer) = (session.callee.clone(), self.caller_says(index));
-        let said = if offer.is_empty() {
-            Said::Offer
+        let callee = session.callee.clone();
+        let offer = self.caller_sdp(index);
+        let role = if offer.is_empty() {
+            SdpRole::Offer
         } else {
-            Said::Answer(&offer)
+            SdpRole::Answer(&offer)
         };
-        let ours = self.describe(identity, Side::Ingress, &callee, said).ok()?;
+        let ours = self.describe(identity, Side::Ingress, &callee, role).ok()?;
         self.change_session(index, |session| session.to_caller = ours.clone());
         Some(ours)
     }
@@ -123,7 +124,7 @@ impl Media {
     pub fn relay_ringing(&mut self, cx: &mut Scope, flows: Sides<Flow>, index: Option<usize>) {
         let caller = match (self.described(Side::Ingress), index) {
             (Some(answered), _) => answered.theirs.clone(),
-            (None, Some(index)) => self.caller_says(index),
+            (None, Some(index)) => self.caller_sdp(index),
             (None, None) => self.invited(),
         };
         if self.agreed.is_some()
@@ -132,7 +133,7 @@ impl Media {
             offers.relayed = Some(Box::new((flows.egress, index)));
         }
         let callee = index
-            .map(|index| self.callee_says(index))
+            .map(|index| self.callee_sdp(index))
             .unwrap_or_default();
         self.set_relay(
             cx,
@@ -146,7 +147,7 @@ impl Media {
     }
 
     /// The callee's current SDP; empty if it has sent none.
-    pub fn callee_says(&self, index: usize) -> Bytes {
+    pub fn callee_sdp(&self, index: usize) -> Bytes {
         self.early_session(index)
             .map(|session| session.callee.clone())
             .unwrap_or_default()
@@ -158,7 +159,7 @@ impl Media {
         self.offers_mut()?.early = early
             .iter()
             .enumerate()
-            .map(|(index, it)| EarlySession::restored(index, it))
+            .map(|(index, recorded)| EarlySession::restored(index, recorded))
             .collect();
         if self.early().iter().any(|session| session.renewed) {
             self.skip_versions(Side::Ingress);
@@ -201,32 +202,38 @@ impl Media {
         self.under_tls.egress = flow.is_confidential();
     }
 
-    /// Completes offer/answer at the callee's 2xx. `None`: its SDP is invalid or not allowed. `told`: the caller
+    /// Completes offer/answer at the callee's 2xx. `None`: its SDP is invalid or not allowed. `caller_has_answer`: the caller
     /// already received the answer in a reliable 18x, which completed its offer.
     pub fn agree(
         &mut self,
         identity: &Identity,
         early: &Early,
         response: &Message<'_>,
-        told: bool,
+        caller_has_answer: bool,
     ) -> Option<Agreed> {
         let index = early.index;
-        let (invited, caller) = (self.invited(), self.caller_says(index));
-        let to_callee = self.callee_got(index);
+        let invited = self.invited();
+        let caller = self.caller_sdp(index);
+        let to_callee = self.sdp_sent_to_callee(index);
         let session = self.early_session(index);
         let renewed = session.is_some_and(|session| session.renewed);
-        let known = self.callee_says(index);
+        let known = self.callee_sdp(index);
         let to_caller = session
             .map(|session| session.to_caller.clone())
             .unwrap_or_default();
-        let said = description(response).filter(|_| early.meaning != Meaning::Repeated || !renewed);
+        let is_stale = early.meaning == Meaning::Repeated && renewed;
+        let received = if is_stale {
+            None
+        } else {
+            description(response)
+        };
         let mut delayed = invited.is_empty() && early.meaning == Meaning::Offer;
         if planted("late-offer-unanswered") {
             delayed = false;
         }
-        let callee = match said.filter(|said| **said != *known) {
-            Some(said) if delayed => Bytes::copy_from_slice(said),
-            Some(said) => self.fit(&to_callee, Bytes::copy_from_slice(said))?,
+        let callee = match received.filter(|sdp| **sdp != *known) {
+            Some(sdp) if delayed => Bytes::copy_from_slice(sdp),
+            Some(sdp) => self.fit(&to_callee, Bytes::copy_from_slice(sdp))?,
             None => known,
         };
         let to_callee = if delayed {
@@ -252,13 +259,13 @@ impl Media {
                 delayed,
             });
         }
-        let mut is_final = told;
+        let mut is_final = caller_has_answer;
         if planted("plain-answer-is-final") {
             is_final = true;
         }
         if is_final && !to_caller.is_empty() {
             // The answer was already sent: repeat it only if the callee does (RFC 6337 §3.1.1).
-            let body = if said.is_some() {
+            let body = if received.is_some() {
                 to_caller.clone()
             } else {
                 Bytes::new()
@@ -272,13 +279,13 @@ impl Media {
                 delayed,
             });
         }
-        let said = if invited.is_empty() {
-            Said::Offer
+        let role = if invited.is_empty() {
+            SdpRole::Offer
         } else {
-            Said::Answer(&caller)
+            SdpRole::Answer(&caller)
         };
         let version = self.versions.ingress;
-        let to_caller = self.describe(identity, Side::Ingress, &callee, said).ok()?;
+        let to_caller = self.describe(identity, Side::Ingress, &callee, role).ok()?;
         if self.agreed.is_some() {
             // A caller that is answered already is not sent this SDP.
             self.versions.ingress = version;
@@ -304,7 +311,7 @@ impl Media {
         if !to_callee.is_empty() || caller.is_empty() || callee.is_empty() {
             return to_callee;
         }
-        self.describe(identity, Side::Egress, caller, Said::Answer(callee))
+        self.describe(identity, Side::Egress, caller, SdpRole::Answer(callee))
             .unwrap_or_default()
     }
 }
@@ -371,7 +378,7 @@ impl EarlySession {
         // Some peers put v= after other lines. Then this is a single SDP, and the part before v= does not parse.
         let second = second.filter(|second| {
             both.get(..*second)
-                .is_some_and(|it| sdp::Session::parse(it).is_ok())
+                .is_some_and(|first| sdp::Session::parse(first).is_ok())
         });
         let (callee, caller) = second.map_or_else(
             || (both.clone(), Bytes::new()),

@@ -37,7 +37,7 @@ impl Media {
         }
     }
 
-    /// Whether a side's peer should be told a state that its SDP does not have.
+    /// Whether a side's peer should be sent a state that its SDP does not have.
     pub fn lacks_indication(&self, side: Side) -> bool {
         self.indication_for(side).is_some_and(|wanted| {
             let ours = self.ours(side);

@@ -32,7 +32,7 @@ use crate::media::early_session::EarlySession;
 use crate::media::latch::Latch;
 use crate::media::place::Fallback;
 use crate::media::samples::Samples;
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 use crate::media::timeout::Inactivity;
 use crate::wire::interface::MediaPlace;
 use crate::wire::reject::{self, Answer};
@@ -76,7 +76,7 @@ pub(crate) struct Media {
     is_emergency: bool,
     /// Whether each peer supports `record-aware`.
     is_record_aware: Sides<bool>,
-    /// The state that such a peer is told, from the first recording on.
+    /// The state that such a peer is sent, from the first recording on.
     indication: Option<indication::Indication>,
     /// A message that waits for ports.
     held: Option<Box<(OwnedMessage, Flow)>>,
@@ -150,7 +150,8 @@ impl Media {
             ingress: admit.ingress.is_confidential(),
             egress: false,
         };
-        let (asks_offer, is_emergency) = (offer.is_empty(), admit.emergency);
+        let asks_offer = offer.is_empty();
+        let is_emergency = admit.emergency;
         Media {
             ports: admit.ports.clone(),
             places: Sides {
@@ -177,7 +178,8 @@ impl Media {
         } else {
             Relay::Unset
         };
-        let (marks, refusals) = (record.marks.clone(), record.refusals());
+        let marks = record.marks.clone();
+        let refusals = record.refusals();
         let mut media = Media {
             relay,
             marks,
@@ -194,15 +196,16 @@ impl Media {
         let Phase::Answered { confirm, acked } = &record.phase else {
             return media;
         };
-        let (leg, is_in_flow) = (|side| confirm.leg(side), record.is_in_flow());
+        let leg = |side| confirm.leg(side);
+        let is_in_flow = record.is_in_flow();
         media.asks_offer = confirm.delayed_offer;
-        media.places = Sides::from_fn(|it| {
+        media.places = Sides::from_fn(|side| {
             identity
                 .context()
-                .media_place(leg(it).flow, c_address(&leg(it).remote_sdp))
+                .media_place(leg(side).flow, c_address(&leg(side).remote_sdp))
         });
-        media.under_tls = Sides::from_fn(|it| {
-            leg(it).flow.is_confidential() && !(it == Side::Egress && is_in_flow)
+        media.under_tls = Sides::from_fn(|side| {
+            leg(side).flow.is_confidential() && !(side == Side::Egress && is_in_flow)
         });
         if record.services.is_some() {
             media.is_record_aware =
@@ -214,12 +217,11 @@ impl Media {
             // That origin is the application's. A callee gets the one of its own interface.
             media.origins.egress = None;
         }
-        let latches = || Box::new(Sides::from_fn(|side| Latch::restored(leg(side).latched)));
-        media.latches = confirm
-            .ingress
-            .latched
-            .or(confirm.egress.latched)
-            .map(|_| latches());
+        if confirm.ingress.latched.or(confirm.egress.latched).is_some() {
+            media.latches = Some(Box::new(Sides::from_fn(|side| {
+                Latch::restored(leg(side).latched)
+            })));
+        }
         media.offers = None;
         media.agreed = Some(Box::new(Sides::from_fn(|side| {
             let LegState {
@@ -241,7 +243,8 @@ impl Media {
     }
 
     pub const fn end_setup(&mut self) {
-        (self.refusals, self.is_emergency) = (0, false);
+        self.refusals = 0;
+        self.is_emergency = false;
     }
 
     /// Whether media goes through the relay.
@@ -308,27 +311,31 @@ impl Media {
     /// The SDP last sent to a side's peer; empty before the callee's answer.
     pub fn ours(&self, side: Side) -> Bytes {
         self.described(side)
-            .map(|it| it.ours.clone())
+            .map(|described| described.ours.clone())
             .unwrap_or_default()
     }
 
     /// The SDP last received from a side's peer; empty before the callee's answer.
     pub fn theirs(&self, side: Side) -> Bytes {
         self.described(side)
-            .map(|it| it.theirs.clone())
+            .map(|described| described.theirs.clone())
             .unwrap_or_default()
     }
 
     /// Stores the SDP sent to a side's peer, unless it is empty.
     pub fn sent(&mut self, side: Side, ours: Bytes) {
-        if let Some(described) = self.described_mut(side).filter(|_| !ours.is_empty()) {
+        if !ours.is_empty()
+            && let Some(described) = self.described_mut(side)
+        {
             described.ours = ours;
         }
     }
 
     /// Stores a copy of the SDP received from a side's peer, unless it is empty.
     pub fn received(&mut self, side: Side, theirs: &[u8]) {
-        if let Some(described) = self.described_mut(side).filter(|_| !theirs.is_empty()) {
+        if !theirs.is_empty()
+            && let Some(described) = self.described_mut(side)
+        {
             described.theirs = Bytes::copy_from_slice(theirs);
         }
     }
@@ -426,12 +433,13 @@ impl Media {
         }
         self.places.egress = identity.context().media_place(flow, None);
         let offer = self.invited();
-        (self.asks_offer, self.under_tls.egress) = (offer.is_empty(), flow.is_confidential());
+        self.asks_offer = offer.is_empty();
+        self.under_tls.egress = flow.is_confidential();
         let ours = if self.asks_offer && self.needs_offer(identity, Side::Egress) {
             self.asks_offer = false;
             self.first_offer(identity)?
         } else {
-            self.describe(identity, Side::Egress, &offer, Said::Offer)?
+            self.describe(identity, Side::Egress, &offer, SdpRole::Offer)?
         };
         if self.may_be_costly(identity, &ours) && !self.take_capacity(identity) {
             return Err(reject::no_codec_capacity());
@@ -449,7 +457,7 @@ impl Media {
     }
 
     /// The telephone-event for a clock rate, if any, in the SDP last sent to a side's peer. Outer `None`: no SDP was sent.
-    fn events_told(&self, side: Side, clock_rate: u32) -> Option<Option<env::EventFormat>> {
+    fn events_sent(&self, side: Side, clock_rate: u32) -> Option<Option<env::EventFormat>> {
         Some(transcoding::events_for(
             Session::parse(self.last_sent(side)?).ok()?.audio()?,
             clock_rate,
@@ -475,7 +483,7 @@ impl Media {
     /// Whether a side's peer knows our media where it is.
     pub fn is_described(&self, identity: &Identity, side: Side) -> bool {
         self.anchor(identity, side)
-            .is_none_or(|it| names(&self.ours(side), it.address, it.ports))
+            .is_none_or(|anchor| names(&self.ours(side), anchor.address, anchor.ports))
     }
 
     /// Rebuilds our last SDP for this home. Direct media stays where it is.
@@ -486,8 +494,11 @@ impl Media {
 
     /// Our last SDP for a side with its present address and ports, the negotiated codecs and the next version.
     fn moved(&mut self, identity: &Identity, side: Side) -> Option<Bytes> {
+        if !self.is_anchored() {
+            return None;
+        }
         let known = self.ours(side);
-        let ours = Session::parse(&known).ok().filter(|_| self.is_anchored())?;
+        let ours = Session::parse(&known).ok()?;
         let payloads = negotiated(&ours, &self.theirs(side));
         let mut write = |codecs| {
             self.write(
@@ -526,8 +537,8 @@ fn negotiated(ours: &Session<'_>, theirs: &[u8]) -> SmallVec<[u8; 16]> {
         let audio = theirs.as_ref().and_then(|session| session.audio());
         audio.is_none_or(|audio| audio.codecs().any(|codec| codec.is(name)))
     };
-    let speech = ours.audio().into_iter().flat_map(|audio| audio.codecs());
-    speech
+    let codecs = ours.audio().into_iter().flat_map(|audio| audio.codecs());
+    codecs
         .filter(|codec| known(codec.name))
         .map(|codec| codec.payload)
         .collect()
@@ -536,10 +547,8 @@ fn negotiated(ours: &Session<'_>, theirs: &[u8]) -> SmallVec<[u8; 16]> {
 /// The caller's SDP, reduced to the negotiated codecs, since the caller gets no new offer.
 fn in_use(caller: &Described) -> Bytes {
     let narrowed = || {
-        let (ours, theirs) = (
-            Session::parse(&caller.ours).ok()?,
-            Session::parse(&caller.theirs).ok()?,
-        );
+        let ours = Session::parse(&caller.ours).ok()?;
+        let theirs = Session::parse(&caller.theirs).ok()?;
         let payloads: SmallVec<[u8; 4]> =
             ours.audio()?.codecs().map(|codec| codec.payload).collect();
         let codecs = Codecs::Only(&payloads);

@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 
 use crate::base::identity::Identity;
 use crate::media::Media;
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 use crate::wire::allowed::Choice;
 use crate::wire::reject::{self, Answer};
 
@@ -17,16 +17,20 @@ pub(super) type Directions = SmallVec<[Direction; 2]>;
 impl Media {
     /// Whether an INVITE to a side needs an offer of our own if the far side has made none.
     pub fn needs_offer(&self, identity: &Identity, to: Side) -> bool {
-        self.is_anchored() && identity.settings(to).is_some_and(|it| !it.media.late_offer)
+        self.is_anchored()
+            && identity
+                .settings(to)
+                .is_some_and(|settings| !settings.media.late_offer)
     }
 
     /// An offer for a callee whose caller has made none. The callee's answer becomes the offer to the caller.
     pub(super) fn first_offer(&mut self, identity: &Identity) -> Result<Bytes, Answer> {
-        let narrowed = self.narrowed(identity, Side::Egress, &parse(EVERY_CODEC)?, Said::Offer)?;
+        let narrowed =
+            self.narrowed(identity, Side::Egress, &parse(EVERY_CODEC)?, SdpRole::Offer)?;
         let session = parse(narrowed.as_deref().unwrap_or(EVERY_CODEC))?;
         // The caller has sent no SDP, so its list is all that is known of its codecs, in an emergency call too.
         let mut allowed = identity.allowed(Side::Egress, true);
-        if !allowed.keeps_speech(&session) {
+        if !allowed.keeps_audio_codec(&session) {
             allowed = self.allowed(identity, Side::Egress, &session);
         }
         let choice = allowed.choose(&session);
@@ -35,7 +39,7 @@ impl Media {
             Choice::These(payloads) => Codecs::Only(payloads),
             Choice::InOrder(list) => Codecs::Prefer(list),
         };
-        let security = self.securities(identity, Side::Egress, &session, Said::Offer)?;
+        let security = self.securities(identity, Side::Egress, &session, SdpRole::Offer)?;
         self.write(
             identity,
             Side::Egress,
@@ -52,7 +56,7 @@ impl Media {
     pub fn renewed_offer(&mut self, identity: &Identity, to: Side) -> Result<Bytes, Answer> {
         let ours = self.ours(to);
         let ours = self
-            .narrowed(identity, to, &parse(&ours)?, Said::Offer)?
+            .narrowed(identity, to, &parse(&ours)?, SdpRole::Offer)?
             .unwrap_or_else(|| ours.clone());
         let session = parse(&ours)?;
         let directions: Directions = session
@@ -60,7 +64,7 @@ impl Media {
             .iter()
             .map(|_| Direction::SendRecv)
             .collect();
-        let security = self.securities(identity, to, &session, Said::Offer)?;
+        let security = self.securities(identity, to, &session, SdpRole::Offer)?;
         self.write(
             identity,
             to,
@@ -79,28 +83,32 @@ impl Media {
         &self,
         identity: &Identity,
         to: Side,
-        ways: impl Iterator<Item = Direction>,
-        said: Said<'_>,
+        directions: impl Iterator<Item = Direction>,
+        role: SdpRole<'_>,
     ) -> Directions {
         if !self.is_anchored()
             || !identity
                 .settings(to)
-                .is_some_and(|it| it.media.hold_inactive)
+                .is_some_and(|settings| settings.media.hold_inactive)
         {
             return Directions::new();
         }
-        let offer = if let Said::Answer(offer) = said {
+        let offer = if let SdpRole::Answer(offer) = role {
             Session::parse(offer).ok()
         } else {
             None
         };
         let offered = |index: usize| Some(offer.as_ref()?.media().get(index)?.direction());
-        let two_way = |(index, way): (usize, Direction)| match way.sends() == way.receives() {
-            true => way,
-            false if offered(index) == Some(Direction::SendRecv) => Direction::SendRecv,
-            false => Direction::Inactive,
+        let two_way = |(index, direction): (usize, Direction)| {
+            if direction.sends() == direction.receives() {
+                direction
+            } else if offered(index) == Some(Direction::SendRecv) {
+                Direction::SendRecv
+            } else {
+                Direction::Inactive
+            }
         };
-        ways.enumerate().map(two_way).collect()
+        directions.enumerate().map(two_way).collect()
     }
 }
 

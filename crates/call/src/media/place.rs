@@ -38,7 +38,7 @@ impl Media {
     pub fn addresses(&self, identity: &Identity, side: Side) -> (IpAddr, IpAddr) {
         match self
             .fallback(side)
-            .filter(|it| it.is_in_use)
+            .filter(|fallback| fallback.is_in_use)
             .zip(identity.context().fallback.as_ref())
         {
             Some((fallback, own)) => own.media_addresses(fallback.place),
@@ -46,13 +46,13 @@ impl Media {
         }
     }
 
-    /// The address and ports that a side's peer is told, if media is anchored.
+    /// The address and ports that a side's peer is sent, if media is anchored.
     pub(super) fn anchor(&self, identity: &Identity, side: Side) -> Option<Anchor<'_>> {
         let own = self.ports.as_ref()?.of(side);
         let ports = self
             .fallback(side)
-            .filter(|it| it.is_in_use)
-            .map_or(own, |it| &it.ports);
+            .filter(|fallback| fallback.is_in_use)
+            .map_or(own, |fallback| &fallback.ports);
         Some(Anchor {
             address: self.addresses(identity, side).1,
             ports,
@@ -75,7 +75,7 @@ impl Media {
         let side = fitting.unwrap_or(track);
         let port = self
             .anchor(identity, side)
-            .and_then(|it| it.ports.get(usize::from(stream)).copied());
+            .and_then(|anchor| anchor.ports.get(usize::from(stream)).copied());
         (
             side,
             (
@@ -89,16 +89,16 @@ impl Media {
     /// A new leg has a side, along this flow and with this SDP.
     pub(super) fn place(&mut self, identity: &Identity, side: Side, flow: Flow, theirs: &[u8]) {
         *self.places.of_mut(side) = identity.context().media_place(flow, c_address(theirs));
-        self.fallbacks
-            .iter_mut()
-            .for_each(|it| *it.of_mut(side) = None);
+        if let Some(fallbacks) = &mut self.fallbacks {
+            *fallbacks.of_mut(side) = None;
+        }
     }
 
     /// An offer is answered in its own address family (RFC 6157 §4.1).
     pub(super) fn follow_family(&mut self, identity: &Identity, side: Side, offer: &[u8]) {
         let context = identity.context();
         if context.interfaces.len() > 1
-            && let Some(offered) = c_address(offer).filter(|it| !it.is_unspecified())
+            && let Some(offered) = c_address(offer).filter(|address| !address.is_unspecified())
         {
             *self.places.of_mut(side) = context.with_family(*self.places.of(side), offered);
         }
@@ -106,14 +106,14 @@ impl Media {
 
     /// Whether a side has its ports at the node's own address, or needs none. If not, they are requested.
     pub fn has_fallback(&self, cx: &mut Scope, side: Side) -> bool {
-        let streams = self
-            .ports
-            .as_ref()
-            .map(|ports| ports.of(side).len())
-            .filter(|_| self.fallback(side).is_none());
-        streams
-            .inspect(|streams| cx.relay(RelayChange::Borrow(side, *streams, cx.ranges())))
-            .is_none()
+        let Some(ports) = &self.ports else {
+            return true;
+        };
+        if self.fallback(side).is_some() {
+            return true;
+        }
+        cx.relay(RelayChange::Borrow(side, ports.of(side).len(), cx.ranges()));
+        false
     }
 
     /// Requests ports for so many further streams, for the sides that have some at the node's own address.
@@ -141,15 +141,14 @@ impl Media {
             return Some(self.ours(side));
         }
         let own = identity.context().fallback.as_ref()?;
-        let (place, (before, _)) = (
-            own.media_place(flow, c_address(&self.theirs(side))),
-            self.addresses(identity, side),
-        );
+        let place = own.media_place(flow, c_address(&self.theirs(side)));
+        let (before, _) = self.addresses(identity, side);
         if own.media_addresses(place).0.is_ipv4() != before.is_ipv4() {
             return None;
         }
         let fallback = self.fallback_mut(side)?;
-        (fallback.place, fallback.is_in_use) = (place, true);
+        fallback.place = place;
+        fallback.is_in_use = true;
         let offer = self.moved(identity, side);
         self.fallback_mut(side)?.is_in_use = false;
         offer
@@ -158,7 +157,8 @@ impl Media {
     /// Switches a side to the offered ports or back. With `trial`, its peer has until then to accept them.
     pub fn use_fallback(&mut self, side: Side, is_in_use: bool, trial: Option<Instant>) {
         if let Some(fallback) = self.fallback_mut(side) {
-            (fallback.is_in_use, fallback.trial) = (is_in_use, trial);
+            fallback.is_in_use = is_in_use;
+            fallback.trial = trial;
         }
     }
 

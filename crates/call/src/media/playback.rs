@@ -19,24 +19,24 @@ pub(crate) fn to(
     source: &[u8],
 ) -> Option<(u8, Speech)> {
     let crate::media::Described { ours, theirs, .. } = media.described(side)?;
-    let (ours, theirs) = (Session::parse(ours).ok()?, Session::parse(theirs).ok()?);
+    let ours = Session::parse(ours).ok()?;
+    let theirs = Session::parse(theirs).ok()?;
     let stream = ours
         .media()
         .iter()
-        .position(|it| it.is_active() && it.kind() == sdp::MediaKind::Audio)?;
-    let (ours, theirs) = (ours.audio()?, theirs.audio()?);
+        .position(|media| media.is_active() && media.kind() == sdp::MediaKind::Audio)?;
+    let ours = ours.audio()?;
+    let theirs = theirs.audio()?;
     let is_theirs = |name: &str| theirs.codecs().any(|codec| codec.is(name));
-    let (id, epoch) = (
-        identity.id().0.to_be_bytes(),
-        identity.context().epoch.0.to_be_bytes(),
-    );
-    let speech = Speech {
+    let id = identity.id().0.to_be_bytes();
+    let epoch = identity.context().epoch.0.to_be_bytes();
+    let playback = Speech {
         number,
         to: side.into(),
         law: ours
             .codecs()
-            .filter(|it| is_theirs(it.name))
-            .find_map(|it| AudioCodec::from_name(it.name))?
+            .filter(|codec| is_theirs(codec.name))
+            .find_map(|codec| AudioCodec::from_name(codec.name))?
             .law()
             .unwrap_or(Law::Mu),
         events: ours
@@ -52,7 +52,7 @@ pub(crate) fn to(
             .digest(&[b"speech", &id, &epoch, source]) as u32,
         sound,
     };
-    Some((u8::try_from(stream).ok()?, speech))
+    Some((u8::try_from(stream).ok()?, playback))
 }
 
 /// Whether the relay has the codec of a side's leg.
@@ -63,22 +63,23 @@ pub(crate) fn is_possible(media: &Media, side: Side) -> bool {
 /// The codec in which a side is sent our audio.
 pub(crate) fn codec(media: &Media, side: Side) -> Option<AudioCodec> {
     let leg = media.described(side)?;
-    let (ours, theirs) = (
-        Session::parse(&leg.ours).ok()?,
-        Session::parse(&leg.theirs).ok()?,
-    );
-    let (ours, theirs) = (audio_of(&ours)?.1, audio_of(&theirs)?.1);
+    let ours = Session::parse(&leg.ours).ok()?;
+    let theirs = Session::parse(&leg.theirs).ok()?;
+    let ours = audio_of(&ours)?.1;
+    let theirs = audio_of(&theirs)?.1;
     AudioCodec::from_name(
         theirs
             .codecs()
-            .find(|it| it.is_primary() && ours.codecs().any(|known| known.is(it.name)))?
+            .find(|codec| codec.is_primary() && ours.codecs().any(|known| known.is(codec.name)))?
             .name,
     )
 }
 
 /// The index of the caller's audio stream.
 pub(crate) fn stream(media: &Media) -> Option<u8> {
-    u8::try_from(audio_of(&Session::parse(&media.described(Side::Ingress)?.ours).ok()?)?.0).ok()
+    let ours = Session::parse(&media.described(Side::Ingress)?.ours).ok()?;
+    let (index, _) = audio_of(&ours)?;
+    u8::try_from(index).ok()
 }
 
 /// The law of a G.711 codec.

@@ -13,7 +13,7 @@ use crate::base::identity::Identity;
 use crate::base::io::{RelayChange, TakePorts};
 use crate::base::scope::{Scope, Waiting};
 use crate::base::sides::Sides;
-use crate::media::digits::{conversion, events_heard, to_convert};
+use crate::media::digits::{conversion, received_event_payloads, to_convert};
 use crate::media::transcoding::audio_of;
 use crate::media::{Media, Relay, latch, names};
 use crate::wire::description::description;
@@ -39,12 +39,10 @@ impl Media {
                 early,
             );
         }
-        let (ingress, egress) = (
-            self.theirs(Side::Ingress),
-            callee
-                .map(|_| self.theirs(Side::Egress))
-                .unwrap_or_default(),
-        );
+        let ingress = self.theirs(Side::Ingress);
+        let egress = callee
+            .map(|_| self.theirs(Side::Egress))
+            .unwrap_or_default();
         let flows = Sides {
             ingress: caller,
             egress: callee.unwrap_or(caller.of_application()),
@@ -64,7 +62,6 @@ impl Media {
 
     /// Configures the relay from the current SDP of both peers. `answered`: silence detection starts now.
     /// `flows`: the signalling flow of each side.
-    #[expect(clippy::too_many_lines)]
     pub(super) fn set_relay(
         &mut self,
         cx: &mut Scope,
@@ -74,58 +71,31 @@ impl Media {
     ) {
         let ports = Sides::from_fn(|side| {
             self.anchor(cx, side)
-                .map(|it| SmallVec::<[u16; 2]>::from_slice(it.ports))
+                .map(|anchor| SmallVec::<[u16; 2]>::from_slice(anchor.ports))
                 .unwrap_or_default()
         });
         if !self.holds_ports() {
             return;
         }
-        let (mut converts, mut transcodes) = (false, false);
-        let (near, far) = (
-            Session::parse(theirs.ingress).ok(),
-            Session::parse(theirs.egress).ok(),
-        );
+        let mut converts = false;
+        let mut transcodes = false;
+        let near = Session::parse(theirs.ingress).ok();
+        let far = Session::parse(theirs.egress).ok();
         let mut is_first = true;
         for (index, (in_port, out_port)) in ports.ingress.iter().zip(&ports.egress).enumerate() {
-            let (a, b) = (
-                media_facts(near.as_ref(), index, flows.ingress),
-                media_facts(far.as_ref(), index, flows.egress),
-            );
-            // Silence is expected on a stream that has ended.
-            let facts = b.or(a).or_else(|| {
-                (self.relay != Relay::Unset).then_some((
-                    None,
-                    Direction::Inactive,
-                    true,
-                    8000,
-                    false,
-                ))
-            });
-            let Some((_, _, is_rtp, clock_rate, _)) = facts else {
-                continue;
+            let caller = media_facts(near.as_ref(), index, flows.ingress);
+            let callee = media_facts(far.as_ref(), index, flows.egress);
+            let (is_rtp, clock_rate) = match callee.or(caller) {
+                Some(facts) => (facts.is_rtp, facts.clock_rate),
+                // A stream that has ended keeps its entry, and silence is expected on it.
+                None if self.relay != Relay::Unset => (true, 8000),
+                None => continue,
             };
-            let is_over = near.is_some() && far.is_some() && (a.is_none() || b.is_none());
+            let is_over = near.is_some() && far.is_some() && (caller.is_none() || callee.is_none());
             let kind = if is_rtp {
                 RelayKind::Rtp { clock_rate }
             } else {
                 RelayKind::Datagrams
-            };
-            let side = |port: u16, side: Side, flow: &Flow, media: Option<MediaFacts>| {
-                let config = side_config(
-                    self.addresses(cx, side).0,
-                    port,
-                    cx.nat(side),
-                    flow.remote.ip(),
-                    media,
-                );
-                // The first packet of a peer corrects a wrong guess, so there is none for a peer that does not send.
-                let named = config
-                    .remote
-                    .filter(|remote| config.sends && remote.rtp.ip() != flow.remote.ip());
-                SideConfig {
-                    learned: named.and_then(|named| latch::presume(cx, side, flow, named.rtp)),
-                    ..config
-                }
             };
             let keys = |side, session: Option<&Session<'_>>| {
                 self.keys(
@@ -135,7 +105,11 @@ impl Media {
                     session.and_then(|session| session.media().get(index)),
                 )
             };
-            let silence = cx.silence().filter(|_| answered && is_rtp && !is_over);
+            let silence = if answered && is_rtp && !is_over {
+                cx.silence()
+            } else {
+                None
+            };
             let streams = (media(&near, index), media(&far, index));
             let audio = self.audio(
                 cx,
@@ -145,27 +119,30 @@ impl Media {
                     egress: streams.1,
                 },
             );
-            let is_transcoded = audio.as_ref().is_some_and(|it| it.is_transcoded);
-            let digits = (!is_transcoded)
-                .then(|| conversion(cx, streams, |side, rate| self.events_told(side, rate)))
-                .flatten();
-            (converts, transcodes) = (converts || digits.is_some(), transcodes || is_transcoded);
+            let is_transcoded = audio.as_ref().is_some_and(|audio| audio.is_transcoded);
+            let digits = if is_transcoded {
+                None
+            } else {
+                conversion(cx, streams, |side, rate| self.events_sent(side, rate))
+            };
+            converts = converts || digits.is_some();
+            transcodes = transcodes || is_transcoded;
             let mut entry = RelayEntry {
                 kind,
                 ingress: SideConfig {
                     keys: keys(Side::Ingress, near.as_ref()),
-                    ..side(*in_port, Side::Ingress, &flows.ingress, a)
+                    ..self.relay_side(cx, Side::Ingress, *in_port, &flows.ingress, caller)
                 },
                 egress: SideConfig {
                     keys: keys(Side::Egress, far.as_ref()),
-                    ..side(*out_port, Side::Egress, &flows.egress, b)
+                    ..self.relay_side(cx, Side::Egress, *out_port, &flows.egress, callee)
                 },
                 unleased: false,
                 resumed: self.resumed(index),
                 silence,
                 tap: Tap {
                     call: cx.id().0,
-                    digits: typed([&near, &far], index) | events_heard(digits),
+                    digits: event_payloads([&near, &far], index) | received_event_payloads(digits),
                 },
                 digits,
                 audio,
@@ -181,6 +158,32 @@ impl Media {
         }
         self.note_transcoding(cx, transcodes);
         self.record_latches(cx);
+    }
+
+    /// The relay's configuration for one side of a stream, without its keys.
+    fn relay_side(
+        &self,
+        identity: &Identity,
+        side: Side,
+        port: u16,
+        flow: &Flow,
+        media: Option<MediaFacts>,
+    ) -> SideConfig {
+        let config = side_config(
+            self.addresses(identity, side).0,
+            port,
+            identity.nat(side),
+            flow.remote.ip(),
+            media,
+        );
+        // The first packet of a peer corrects a wrong guess, so there is none for a peer that does not send.
+        let named = config
+            .remote
+            .filter(|remote| config.sends && remote.rtp.ip() != flow.remote.ip());
+        SideConfig {
+            learned: named.and_then(|named| latch::presume(identity, side, flow, named.rtp)),
+            ..config
+        }
     }
 
     /// Keeps the result of a completed offer and answer.
@@ -229,9 +232,10 @@ impl Media {
 
     /// Whether a side's peer should be sending media to the relay.
     pub fn is_expected_from(&self, side: Side) -> bool {
-        let sends = |it: &sdp::Media<'_>| it.is_active() && it.direction().sends();
+        let sends = |media: &sdp::Media<'_>| media.is_active() && media.direction().sends();
         self.holds_ports()
-            && Session::parse(&self.theirs(side)).is_ok_and(|it| it.media().iter().any(sends))
+            && Session::parse(&self.theirs(side))
+                .is_ok_and(|session| session.media().iter().any(sends))
     }
 
     /// Whether it has ports, and has not given them back.
@@ -252,9 +256,9 @@ impl Media {
 
     /// The relay has learned where a side really sends from.
     pub fn latched(&mut self, cx: &mut Scope, side: Side, stream: u8, address: SocketAddr) {
-        self.latches
-            .iter_mut()
-            .for_each(|it| it.of_mut(side).learn(stream, address));
+        if let Some(latches) = &mut self.latches {
+            latches.of_mut(side).learn(stream, address);
+        }
         self.record_latches(cx);
         if cx.is_answered() {
             cx.note(CdrEvent::Latched);
@@ -288,17 +292,20 @@ impl Media {
         side: Side,
         request: &Message<'_>,
     ) -> Option<RelayChange> {
-        let (digit, ms) = to_convert(identity, side, request)
-            .filter(|_| self.relay == Relay::Set { converts: true })?;
+        if self.relay != (Relay::Set { converts: true }) {
+            return None;
+        }
+        let (digit, ms) = to_convert(identity, side, request)?;
         let theirs = if self.described(side).is_some() {
             self.theirs(side)
         } else {
             self.invited()
         };
-        let is_speech = |it: &sdp::Media<'_>| it.is_active() && it.kind() == sdp::MediaKind::Audio;
+        let is_audio =
+            |media: &sdp::Media<'_>| media.is_active() && media.kind() == sdp::MediaKind::Audio;
         let stream = Session::parse(&theirs)
             .ok()
-            .and_then(|it| u8::try_from(it.media().iter().position(is_speech)?).ok());
+            .and_then(|session| u8::try_from(session.media().iter().position(is_audio)?).ok());
         Some(RelayChange::Press(stream.unwrap_or(0), side, digit, ms))
     }
 
@@ -309,10 +316,10 @@ impl Media {
         message: OwnedMessage,
         flow: Flow,
     ) -> Option<OwnedMessage> {
-        let missing = self
-            .missing_streams(&message.view())
-            .filter(|_| cx.is_active() && self.held.is_none());
-        let Some(missing) = missing else {
+        if !cx.is_active() || self.held.is_some() {
+            return Some(message);
+        }
+        let Some(missing) = self.missing_streams(&message.view()) else {
             return Some(message);
         };
         // The reserve is for the audio of emergency calls, not for streams that are added to it.
@@ -338,13 +345,16 @@ impl Media {
         let is_first = message.is_request() && message.to_tag().ok().flatten().is_none();
         // Most SDP adds no stream and need not be parsed.
         let session = Session::parse(
-            description(message).filter(|it| !is_first && lines_of_media(it) > known)?,
+            description(message).filter(|body| !is_first && lines_of_media(body) > known)?,
         )
         .ok()?;
         let unrelayable = session.unrelayable();
-        let is_carried = |it: &usize| {
-            session.media().get(*it).is_some_and(sdp::Media::is_active)
-                && !unrelayable.contains(*it)
+        let is_carried = |stream: &usize| {
+            session
+                .media()
+                .get(*stream)
+                .is_some_and(sdp::Media::is_active)
+                && !unrelayable.contains(*stream)
         };
         (known..session.media().len().min(STREAMS_MAX))
             .rfind(is_carried)
@@ -353,11 +363,10 @@ impl Media {
 
     /// Proposes further ports. Gives whether the held message waits for that commit.
     pub fn add_ports(&mut self, cx: &mut Scope, more: Ports, local: SocketAddr) -> bool {
-        let Some(ports) = self
-            .ports
-            .as_mut()
-            .filter(|_| self.relay != Relay::Released)
-        else {
+        if self.relay == Relay::Released {
+            return false;
+        }
+        let Some(ports) = self.ports.as_mut() else {
             return false;
         };
         let streams = more.ingress.len();
@@ -388,7 +397,7 @@ impl Media {
         if cx.is_active()
             && !cx
                 .waiting()
-                .any(|waiting| matches!(waiting, Waiting::Mark(it) if *it == mark))
+                .any(|waiting| matches!(waiting, Waiting::Mark(proposed) if *proposed == mark))
         {
             cx.propose(Change::Mark(mark), Waiting::Mark(mark));
         }
@@ -400,8 +409,16 @@ impl Media {
     }
 }
 
-/// A stream's destination, direction, whether it is RTP, its clock rate, and whether the address is unconfirmed.
-type MediaFacts = (Option<sdp::Endpoint>, sdp::Direction, bool, u32, bool);
+/// What the relay needs to know of one stream of an SDP.
+#[derive(Clone, Copy)]
+struct MediaFacts {
+    endpoint: Option<sdp::Endpoint>,
+    direction: Direction,
+    is_rtp: bool,
+    clock_rate: u32,
+    /// Whether the address is unconfirmed, because the SDP has a host name.
+    is_guess: bool,
+}
 
 /// The relay's parameters for one stream of an SDP, if the stream is active.
 fn media_facts(session: Option<&Session<'_>>, index: usize, flow: Flow) -> Option<MediaFacts> {
@@ -412,13 +429,13 @@ fn media_facts(session: Option<&Session<'_>>, index: usize, flow: Flow) -> Optio
     let clock_rate = media.codec().map_or(8000, |codec| codec.clock_rate);
     // A host name (RFC 4566 §5.7) stands for the address of the peer's signalling.
     let named = media.named_endpoint(flow.remote.ip());
-    Some((
-        media.endpoint().or(named),
-        media.direction(),
-        media.transport().is_rtp(),
+    Some(MediaFacts {
+        endpoint: media.endpoint().or(named),
+        direction: media.direction(),
+        is_rtp: media.transport().is_rtp(),
         clock_rate,
-        named.is_some(),
-    ))
+        is_guess: named.is_some(),
+    })
 }
 
 /// One stream of an SDP.
@@ -427,7 +444,7 @@ fn media<'s, 'a>(session: &'s Option<Session<'a>>, index: usize) -> Option<&'s s
 }
 
 /// A bitmask of the telephone-event payload types in either SDP.
-fn typed(sessions: [&Option<Session<'_>>; 2], index: usize) -> u128 {
+fn event_payloads(sessions: [&Option<Session<'_>>; 2], index: usize) -> u128 {
     let media = sessions
         .into_iter()
         .flatten()
@@ -449,10 +466,10 @@ fn side_config(
     signalled_from: IpAddr,
     media: Option<MediaFacts>,
 ) -> SideConfig {
-    let endpoint = media.and_then(|(endpoint, ..)| endpoint);
-    let direction = media.map(|(_, direction, ..)| direction);
+    let endpoint = media.and_then(|media| media.endpoint);
+    let direction = media.map(|media| media.direction);
     // Latch only if the SDP and signalling addresses differ, and only to the signalling address (I-37).
-    let differs = media.is_some_and(|(.., is_guess)| is_guess)
+    let differs = media.is_some_and(|media| media.is_guess)
         || endpoint.is_some_and(|endpoint| endpoint.rtp.ip() != signalled_from);
     let latch = match nat {
         Nat::Never => None,
@@ -476,12 +493,12 @@ fn side_config(
 
 /// Whether a peer of a call sends to these ports of this home.
 fn is_received_at(identity: &Identity, record: &CallRecord, ports: &Ports) -> bool {
-    let is_told = |leg: &LegState, ports| {
+    let is_advertised = |leg: &LegState, ports| {
         let context = identity.context();
         let place = context.media_place(leg.flow, c_address(&leg.remote_sdp));
         names(&leg.local_sdp, context.media_addresses(place).1, ports)
     };
     !identity.is_stranded(record)
         || matches!(&record.phase, Phase::Answered { confirm, .. }
-            if is_told(&confirm.ingress, &ports.ingress) || is_told(&confirm.egress, &ports.egress))
+            if is_advertised(&confirm.ingress, &ports.ingress) || is_advertised(&confirm.egress, &ports.egress))
 }

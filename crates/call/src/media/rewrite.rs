@@ -9,7 +9,7 @@ use trunk::settings::Settings;
 use crate::base::identity::Identity;
 use crate::media::Media;
 use crate::media::digits::{Events, without_events};
-use crate::media::security::{Said, is_secured_as};
+use crate::media::security::{SdpRole, is_secured_as};
 use crate::media::transcoding::is_listed;
 use crate::wire::allowed::{Allowed, Choice};
 use crate::wire::reject::{self, Answer};
@@ -23,12 +23,12 @@ impl Media {
         identity: &Identity,
         to: Side,
         body: &Bytes,
-        said: Said<'_>,
+        role: SdpRole<'_>,
     ) -> Result<Bytes, Answer> {
-        if let Said::Answer(offer) = said {
+        if let SdpRole::Answer(offer) = role {
             self.follow_family(identity, to, offer);
         }
-        self.described_as(identity, to, body, (said, true))
+        self.described_as(identity, to, body, (role, true))
     }
 
     /// An offer of the far side's own codecs, or else of those that the relay can transcode them to.
@@ -38,8 +38,8 @@ impl Media {
         to: Side,
         body: &Bytes,
     ) -> Result<Bytes, Answer> {
-        self.described_as(identity, to, body, (Said::Offer, false))
-            .or_else(|_| self.describe(identity, to, body, Said::Offer))
+        self.described_as(identity, to, body, (SdpRole::Offer, false))
+            .or_else(|_| self.describe(identity, to, body, SdpRole::Offer))
     }
 
     fn described_as(
@@ -47,7 +47,7 @@ impl Media {
         identity: &Identity,
         to: Side,
         body: &Bytes,
-        how: (Said<'_>, bool),
+        how: (SdpRole<'_>, bool),
     ) -> Result<Bytes, Answer> {
         let ours = self.rewrite(identity, to, body, how)?;
 
@@ -64,10 +64,10 @@ impl Media {
         identity: &Identity,
         to: Side,
         body: &Bytes,
-        (said, may_translate): (Said<'_>, bool),
+        (role, may_translate): (SdpRole<'_>, bool),
     ) -> Result<Bytes, Answer> {
         let is_limited =
-            || matches!(said, Said::Offer) && !identity.allowed(to, false).is_everything();
+            || matches!(role, SdpRole::Offer) && !identity.allowed(to, false).is_everything();
         if body.is_empty()
             || (self.ports.is_none()
                 && !is_limited()
@@ -75,18 +75,21 @@ impl Media {
         {
             return Ok(body.clone()); // Direct media: there is nothing to change.
         }
-        let session = Session::parse(body).map_err(|e| reject::malformed(format!("SDP: {e}")))?;
-        if let Some(body) = self.as_many_lines(to, &session, said) {
-            return self.rewrite(identity, to, &body, (said, may_translate));
+        let session =
+            Session::parse(body).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
+        if let Some(body) = self.as_many_lines(to, &session, role) {
+            return self.rewrite(identity, to, &body, (role, may_translate));
         }
-        let narrowed = self.narrowed(identity, to, &session, said)?;
-        let narrowed = narrowed.as_deref().and_then(|it| Session::parse(it).ok());
+        let narrowed = self.narrowed(identity, to, &session, role)?;
+        let narrowed = narrowed
+            .as_deref()
+            .and_then(|body| Session::parse(body).ok());
         match &narrowed {
             Some(narrowed) => {
-                self.translate_and_rewrite(identity, to, (body, narrowed), (said, may_translate))
+                self.translate_and_rewrite(identity, to, (body, narrowed), (role, may_translate))
             }
             None => {
-                self.translate_and_rewrite(identity, to, (body, &session), (said, may_translate))
+                self.translate_and_rewrite(identity, to, (body, &session), (role, may_translate))
             }
         }
     }
@@ -96,19 +99,23 @@ impl Media {
         identity: &Identity,
         to: Side,
         (body, session): (&Bytes, &Session<'_>),
-        (said, may_translate): (Said<'_>, bool),
+        (role, may_translate): (SdpRole<'_>, bool),
     ) -> Result<Bytes, Answer> {
-        let translated = (may_translate && self.ports.is_some())
-            .then(|| self.translated(identity, to, session, said))
-            .flatten();
-        let parsed = translated.as_deref().and_then(|it| Session::parse(it).ok());
+        let translated = if may_translate && self.ports.is_some() {
+            self.translated(identity, to, session, role)
+        } else {
+            None
+        };
+        let parsed = translated
+            .as_deref()
+            .and_then(|body| Session::parse(body).ok());
         self.is_recoding |=
-            parsed.is_some() && matches!(said, Said::Offer) && self.offers().is_some();
+            parsed.is_some() && matches!(role, SdpRole::Offer) && self.offers().is_some();
         match &parsed {
             Some(translated) => {
-                self.rewrite_session(identity, to, (body, translated), (said, true))
+                self.rewrite_session(identity, to, (body, translated), (role, true))
             }
-            None => self.rewrite_session(identity, to, (body, session), (said, false)),
+            None => self.rewrite_session(identity, to, (body, session), (role, false)),
         }
     }
 
@@ -118,13 +125,13 @@ impl Media {
         identity: &Identity,
         to: Side,
         (body, session): (&Bytes, &Session<'_>),
-        (said, is_translated): (Said<'_>, bool),
+        (role, is_translated): (SdpRole<'_>, bool),
     ) -> Result<Bytes, Answer> {
         let allowed = self.allowed(identity, to, session);
-        let limited = matches!(said, Said::Offer) && !allowed.is_everything();
+        let limited = matches!(role, SdpRole::Offer) && !allowed.is_everything();
         let slow_fax = identity.has_slow_fax() && has_fax(body);
-        let mut refused = match said {
-            Said::Offer if self.ports.is_some() => {
+        let mut refused = match role {
+            SdpRole::Offer if self.ports.is_some() => {
                 self.refused_by(identity, to.other(), session)?
             }
             _ => Streams::default(),
@@ -133,14 +140,14 @@ impl Media {
             allowed.refuse_fax(session, &mut refused)?;
         }
         let security = match self.ports {
-            Some(_) => self.securities(identity, to, session, said)?,
+            Some(_) => self.securities(identity, to, session, role)?,
             None => SmallVec::new(), // Direct media: keys go from end to end.
         };
         let events = match self.ports {
-            Some(_) => Events::of(identity, to, session, said, |clock_rate| {
-                self.events_told(to, clock_rate).flatten()
+            Some(_) => Events::of(identity, to, session, role, |clock_rate| {
+                self.events_sent(to, clock_rate).flatten()
             }),
-            None => Events::AsTheyAre,
+            None => Events::Keep,
         };
         let is_same = |ours: &Bytes| {
             is_secured_as(ours, &security)
@@ -153,7 +160,7 @@ impl Media {
         let choice = match (limited, events) {
             _ if is_translated => Choice::All,
             (true, _) => allowed.choose(session),
-            (false, Events::Unsaid) => Choice::These(without_events(session)),
+            (false, Events::Remove) => Choice::These(without_events(session)),
             (false, _) => Choice::All,
         };
         if self.ports.is_none() && matches!(choice, Choice::All) && refused.is_empty() && !slow_fax
@@ -169,7 +176,7 @@ impl Media {
             identity,
             to,
             session.media().iter().map(sdp::Media::direction),
-            said,
+            role,
         );
         let rewrite = Rewrite {
             codecs,
@@ -196,7 +203,7 @@ impl Media {
             return allowed;
         }
         let allowed = allowed.without_sender_list();
-        if self.recipient_filter(identity, to).is_some() && allowed.keeps_speech(offer) {
+        if self.recipient_filter(identity, to).is_some() && allowed.keeps_audio_codec(offer) {
             allowed
         } else {
             allowed.without_lists()
@@ -249,18 +256,18 @@ impl Media {
 
     /// The far side's SDP with its `m=` lines adjusted, if needed: an answer has no more lines than the offer (RFC 3264
     /// §6), a new offer no fewer than the session had (§8).
-    fn as_many_lines(&self, to: Side, theirs: &Session<'_>, said: Said<'_>) -> Option<Bytes> {
+    fn as_many_lines(&self, to: Side, theirs: &Session<'_>, role: SdpRole<'_>) -> Option<Bytes> {
         self.ports.as_ref()?;
-        match said {
-            Said::Answer(offer) => {
+        match role {
+            SdpRole::Answer(offer) => {
                 if theirs.media().len() <= lines_of_media(offer) {
-                    return None; // Most answer what there is, and the offer need not be read for that.
+                    return None; // Most answers have no extra lines, which shows without parsing the offer.
                 }
                 let offered = Session::parse(offer).ok()?.media().len();
                 (theirs.media().len() > offered)
                     .then(|| Bytes::copy_from_slice(theirs.first(offered)))
             }
-            Said::Offer => {
+            SdpRole::Offer => {
                 let before = Session::parse(&self.described(to)?.ours).ok()?;
                 sdp::continued(theirs, &before).map(Bytes::from)
             }
@@ -297,7 +304,7 @@ fn stands_for(ours: &[u8], theirs: &Session<'_>) -> bool {
             let has_codec = ours
                 .payloads()
                 .next()
-                .is_none_or(|first| theirs.payloads().any(|it| it == first));
+                .is_none_or(|first| theirs.payloads().any(|payload| payload == first));
             (ours.kind(), ours.direction()) == (theirs.kind(), theirs.direction()) && has_codec
         })
 }

@@ -9,7 +9,7 @@ use trunk::settings::{Dtmf, RecordingFormat};
 use crate::base::identity::Identity;
 use crate::media::Media;
 use crate::media::offers::EVERY_CODEC;
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 use crate::media::transcoding::{audio_of, for_relay, is_listed};
 use crate::wire::reject::{self, Answer};
 
@@ -78,10 +78,8 @@ impl Media {
     pub fn is_decodable(&self) -> Option<bool> {
         let of_leg = |side| {
             let leg = self.described(side)?;
-            let (ours, theirs) = (
-                Session::parse(&leg.ours).ok()?,
-                Session::parse(&leg.theirs).ok()?,
-            );
+            let ours = Session::parse(&leg.ours).ok()?;
+            let theirs = Session::parse(&leg.theirs).ok()?;
             let codec = for_relay(audio_of(&theirs)?.1, Some(audio_of(&ours)?.1), None)?;
             Some(has_decoder(&codec))
         };
@@ -97,7 +95,7 @@ impl Media {
         identity: &Identity,
         to: Side,
         theirs: &Session<'_>,
-        said: Said<'_>,
+        role: SdpRole<'_>,
     ) -> Result<Option<Bytes>, Answer> {
         let samples = self.samples(identity);
         let is_futile = || self.codec_refusals(identity) > 0 || self.is_decodable() == Some(false);
@@ -107,10 +105,10 @@ impl Media {
         let Some(audio) = undecodable_audio(theirs) else {
             return Ok(None);
         };
-        if self.has_alternative(identity, to, audio, said) {
+        if self.has_alternative(identity, to, audio, role) {
             return Ok(without_undecodable(theirs));
         }
-        if samples == Samples::Required && matches!(said, Said::Offer) {
+        if samples == Samples::Required && matches!(role, SdpRole::Offer) {
             return Err(reject::media(
                 "recording.required: a file needs PCMA, PCMU, G.722 or Opus",
             ));
@@ -124,19 +122,20 @@ impl Media {
         identity: &Identity,
         to: Side,
         audio: &sdp::Media<'_>,
-        said: Said<'_>,
+        role: SdpRole<'_>,
     ) -> bool {
         let mut decodable = audio.codecs().filter(has_decoder);
-        if let Said::Answer(offer) = said {
+        if let SdpRole::Answer(offer) = role {
             let Ok(offer) = Session::parse(offer) else {
                 return false;
             };
             let Some((_, offered)) = audio_of(&offer) else {
                 return false;
             };
-            return decodable.any(|codec| offered.codecs().any(|it| it.is(codec.name)));
+            return decodable.any(|codec| offered.codecs().any(|known| known.is(codec.name)));
         }
-        let (own, far) = (identity.settings(to), identity.settings(to.other()));
+        let own = identity.settings(to);
+        let far = identity.settings(to.other());
         let can_transcode = self.may_transcode(identity)
             && AudioCodec::ALL
                 .iter()
@@ -165,7 +164,7 @@ impl Media {
                 .all(|side| is_listed(identity.settings(*side), codec.name))
         };
         audio.codecs().filter(lacks_decoder).any(is_allowed)
-            && self.has_alternative(identity, Side::Egress, audio, Said::Offer)
+            && self.has_alternative(identity, Side::Egress, audio, SdpRole::Offer)
     }
 
     /// Whether a callee that has sent 488 gets another INVITE, with the codecs that were withheld.
@@ -191,7 +190,7 @@ fn without_undecodable(session: &Session<'_>) -> Option<Bytes> {
     let codecs = session
         .media()
         .iter()
-        .filter(|it| it.kind() == MediaKind::Audio)
+        .filter(|media| media.kind() == MediaKind::Audio)
         .flat_map(sdp::Media::codecs);
     let payloads: Vec<u8> = codecs
         .filter(|codec| !lacks_decoder(codec))

@@ -11,7 +11,8 @@ impl Media {
         if legs.iter().all(Option::is_none) {
             return legs;
         }
-        let (caller, callee) = (self.theirs(Side::Ingress), self.theirs(Side::Egress));
+        let caller = self.theirs(Side::Ingress);
+        let callee = self.theirs(Side::Egress);
         let Some(codec) = common_codec(&caller, &callee) else {
             return legs;
         };
@@ -28,10 +29,11 @@ impl Media {
 
 /// The callee's first audio codec that the caller has too.
 fn common_codec<'a>(caller: &[u8], callee: &'a [u8]) -> Option<&'a str> {
-    let (caller, callee) = (Session::parse(caller).ok()?, Session::parse(callee).ok()?);
+    let caller = Session::parse(caller).ok()?;
+    let callee = Session::parse(callee).ok()?;
     let mut streams = caller.media().iter().zip(callee.media());
     let (near, far) = streams.find(|(_, far)| far.is_active() && far.kind() == MediaKind::Audio)?;
     far.codecs()
-        .find(|it| it.is_primary() && near.codecs().any(|own| own.is(it.name)))
-        .map(|it| it.name)
+        .find(|codec| codec.is_primary() && near.codecs().any(|own| own.is(codec.name)))
+        .map(|codec| codec.name)
 }

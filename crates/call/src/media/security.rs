@@ -27,13 +27,13 @@ impl Media {
         identity: &Identity,
         to: Side,
         theirs: &Session<'_>,
-        said: Said<'_>,
+        role: SdpRole<'_>,
     ) -> Result<Securities, Answer> {
-        let offer = match said {
-            Said::Offer => None,
+        let offer = match role {
+            SdpRole::Offer => None,
             // Keys travel under TLS alone: nothing else can have offered any.
-            Said::Answer(_) if !self.can_secure(to) => return Ok(in_clear(theirs)),
-            Said::Answer(offer) => Some(Session::parse(offer).ok()),
+            SdpRole::Answer(_) if !self.can_secure(to) => return Ok(in_clear(theirs)),
+            SdpRole::Answer(offer) => Some(Session::parse(offer).ok()),
         };
         let mut all = Securities::new();
         for (index, media) in theirs.media().iter().enumerate() {
@@ -44,7 +44,7 @@ impl Media {
                     identity,
                     to,
                     index,
-                    offer.as_ref().and_then(|o| o.media().get(index)),
+                    offer.as_ref().and_then(|offer| offer.media().get(index)),
                 )?,
             });
         }
@@ -92,39 +92,42 @@ impl Media {
         };
         let known = self
             .described(to)
-            .and_then(|it| Session::parse(&it.theirs).ok());
+            .and_then(|described| Session::parse(&described.theirs).ok());
         let known = known
             .as_ref()
             .and_then(|session| session.media().get(index));
         if let Some(known) = known.filter(|media| is_ours(media)) {
-            return Ok(match known.is_sdes() {
-                true => Security::Sdes(keys()),
-                false if self.uses_avp_keys(identity, to, index, known) => {
-                    Security::Opportunistic(keys())
-                }
-                false => Security::Plain,
+            return Ok(if known.is_sdes() {
+                Security::Sdes(keys())
+            } else if self.uses_avp_keys(identity, to, index, known) {
+                Security::Opportunistic(keys())
+            } else {
+                Security::Plain
             });
         }
         let can = self.can_secure(to);
-        let is_secured = match self.wish(identity, to) {
+        let is_secured = match self.srtp_policy(identity, to) {
             Srtp::Required if !can => return Err(reject::media(NEEDS_TLS)),
             Srtp::Required => true,
             Srtp::Optional => can && !(to == Side::Egress && self.refusals > 0),
             Srtp::Off => false,
         };
-        Ok(match is_secured {
-            true if identity.settings(to).is_some_and(|it| it.media.srtp_as_avp) => {
-                Security::Opportunistic(keys())
-            }
-            true => Security::Sdes(keys()),
-            false => Security::Plain,
-        })
+        if !is_secured {
+            return Ok(Security::Plain);
+        }
+        if identity
+            .settings(to)
+            .is_some_and(|settings| settings.media.srtp_as_avp)
+        {
+            return Ok(Security::Opportunistic(keys()));
+        }
+        Ok(Security::Sdes(keys()))
     }
 
     /// Whether keys that a side offers with RTP/AVP are accepted. An older node would relay such a call as plain RTP.
     fn accepts_avp_keys(&self, identity: &Identity, side: Side) -> bool {
         self.can_secure(side)
-            && self.wish(identity, side) != Srtp::Off
+            && self.srtp_policy(identity, side) != Srtp::Off
             && identity.context().bindings.has_numbered_fields()
     }
 
@@ -147,33 +150,37 @@ impl Media {
             return self.accepts_avp_keys(identity, side);
         };
         // A peer without SRTP may copy the lines of our offer into its answer.
-        let is_copied = |ours: Crypto| theirs.cryptos().any(|it| it.key == ours.key);
+        let is_copied = |ours: Crypto| theirs.cryptos().any(|crypto| crypto.key == ours.key);
         ours.media()
             .get(index)
             .is_some_and(|ours| ours.has_keys() && !ours.cryptos().any(is_copied))
     }
 
-    pub(super) fn wish(&self, identity: &Identity, side: Side) -> Srtp {
+    pub(super) fn srtp_policy(&self, identity: &Identity, side: Side) -> Srtp {
         if identity.is_internal(side) {
             Srtp::Optional
         } else {
-            wish(identity.settings(side), self.can_secure(side))
+            srtp_policy(identity.settings(side), self.can_secure(side))
         }
     }
 
     /// Whether the leg of a side has SRTP.
     pub fn is_secured(&self, identity: &Identity, side: Side) -> bool {
-        let (ours, theirs) = (self.ours(side), self.theirs(side));
+        let ours = self.ours(side);
+        let theirs = self.theirs(side);
         let has_avp_keys = |theirs: Session<'_>| {
             theirs
                 .media()
                 .iter()
                 .enumerate()
-                .any(|(index, it)| self.uses_avp_keys(identity, side, index, it))
+                .any(|(index, media)| self.uses_avp_keys(identity, side, index, media))
         };
-        Session::parse(&ours)
-            .is_ok_and(|it| it.media().iter().any(|it| it.is_active() && it.is_sdes()))
-            || Session::parse(&theirs).is_ok_and(has_avp_keys)
+        Session::parse(&ours).is_ok_and(|session| {
+            session
+                .media()
+                .iter()
+                .any(|media| media.is_active() && media.is_sdes())
+        }) || Session::parse(&theirs).is_ok_and(has_avp_keys)
     }
 
     /// The media state for a new leg's first offer or answer. `may_secure`: keys may be sent on it.
@@ -209,9 +216,9 @@ impl Media {
         *self.under_tls.of_mut(side) = flow.is_confidential();
         *self.is_record_aware.of_mut(side) = false;
         self.marks.retain(|mark| mark.side != side);
-        self.latches
-            .iter_mut()
-            .for_each(|latches| *latches.of_mut(side) = Latch::default());
+        if let Some(latches) = &mut self.latches {
+            *latches.of_mut(side) = Latch::default();
+        }
         if let Some(known) = self.described_mut(side) {
             *known = described;
         }
@@ -225,7 +232,7 @@ impl Media {
     /// Whether a callee has refused an offer of RTP/SAVP (488) that is now made in clear.
     pub fn retry_in_clear(&mut self, identity: &Identity, status: u16) -> bool {
         let may = status == 488
-            && self.wish(identity, Side::Egress) == Srtp::Optional
+            && self.srtp_policy(identity, Side::Egress) == Srtp::Optional
             && is_secured(&self.offer());
         let retries = may && self.refusals == 0;
         self.refusals += u8::from(retries);
@@ -245,16 +252,20 @@ impl Media {
         offer: &Session<'_>,
     ) -> Result<Streams, Answer> {
         // A session that was admitted with plain RTP may continue with it.
-        let wish = match self.wish(identity, from) {
-            Srtp::Required if self.described(from).is_some_and(|it| !is_secured(&it.ours)) => {
+        let srtp_policy = match self.srtp_policy(identity, from) {
+            Srtp::Required
+                if self
+                    .described(from)
+                    .is_some_and(|described| !is_secured(&described.ours)) =>
+            {
                 Srtp::Optional
             }
-            wish => wish,
+            srtp_policy => srtp_policy,
         };
         let bindings = &*identity.context().bindings;
         let mut refused = refused(
             offer,
-            wish,
+            srtp_policy,
             self.can_secure(from),
             self.is_emergency,
             bindings,
@@ -267,13 +278,15 @@ impl Media {
         {
             return Err(reject::no_ports());
         }
-        (ports..offer.media().len()).for_each(|index| refused.insert(index));
+        for index in ports..offer.media().len() {
+            refused.insert(index);
+        }
         Ok(refused)
     }
 
     /// Whether a callee's answer is as secure as its party's settings demand.
     pub fn is_secure_enough(&self, identity: &Identity, answer: &[u8]) -> bool {
-        let demanded = self.wish(identity, Side::Egress) == Srtp::Required;
+        let demanded = self.srtp_policy(identity, Side::Egress) == Srtp::Required;
         let is_in_clear = |(index, media): (usize, &sdp::Media<'_>)| {
             media.is_active()
                 && media.transport() == sdp::Transport::Rtp
@@ -282,7 +295,7 @@ impl Media {
         !demanded
             || self.ports.is_none()
             || !Session::parse(answer)
-                .is_ok_and(|it| it.media().iter().enumerate().any(is_in_clear))
+                .is_ok_and(|session| session.media().iter().enumerate().any(is_in_clear))
     }
 
     /// The SRTP keys that the relay needs for one stream of a side.
@@ -303,7 +316,8 @@ impl Media {
             });
         }
         // A peer that answers with plain RTP where SRTP is required gets no media.
-        let demanded = self.wish(identity, side) == Srtp::Required && self.has_said_keys(side);
+        let demanded =
+            self.srtp_policy(identity, side) == Srtp::Required && self.has_sent_keys(side);
         let is_closed = demanded && theirs.transport() == sdp::Transport::Rtp;
         is_closed.then_some(SideKeys {
             receive: None,
@@ -311,9 +325,9 @@ impl Media {
         })
     }
 
-    fn has_said_keys(&self, side: Side) -> bool {
+    fn has_sent_keys(&self, side: Side) -> bool {
         (side == Side::Egress || !self.is_offering(side))
-            && self.last_sent(side).is_some_and(|it| is_secured(it))
+            && self.last_sent(side).is_some_and(|body| is_secured(body))
     }
 
     /// Our key for a stream of a side: another for each attempt, since each is a session of its own.
@@ -335,7 +349,7 @@ impl Media {
 
 /// The offer/answer role of an SDP that we send.
 #[derive(Clone, Copy)]
-pub(crate) enum Said<'a> {
+pub(crate) enum SdpRole<'a> {
     /// An offer.
     Offer,
     /// Our answer to this offer of the same peer.
@@ -354,7 +368,7 @@ const OFFERED: [SrtpSuite; 3] = [
 
 /// Whether a caller that offers nothing yet may be called back by the callee's offer. `can`: keys may be agreed on this leg.
 pub(crate) fn check_late_offer(settings: Option<&Settings>, can: bool) -> Result<(), Answer> {
-    if wish(settings, can) == Srtp::Required && !can {
+    if srtp_policy(settings, can) == Srtp::Required && !can {
         Err(reject::media(NEEDS_TLS))
     } else {
         Ok(())
@@ -368,31 +382,34 @@ pub(crate) fn check_late_offer(settings: Option<&Settings>, can: bool) -> Result
 /// No stream is left; the error gives the reason.
 pub(crate) fn refused(
     offer: &Session<'_>,
-    wish: Srtp,
+    srtp_policy: Srtp,
     can: bool,
     is_emergency: bool,
     bindings: &dyn Bindings,
 ) -> Result<Streams, Answer> {
     offer
         .check_relayable()
-        .map_err(|e| reject::media(format!("media.mode: {e}")))?;
+        .map_err(|error| reject::media(format!("media.mode: {error}")))?;
     let unrelayable = offer.unrelayable();
-    let (mut refused, mut why, mut taken) = (unrelayable, None, SmallVec::<[_; 2]>::new());
+    let mut refused = unrelayable;
+    let mut why = None;
+    let mut taken = SmallVec::<[_; 2]>::new();
     let active = offer
         .media()
         .iter()
         .enumerate()
         .filter(|(_, media)| media.is_active());
     for (index, media) in active.filter(|(index, _)| !unrelayable.contains(*index)) {
-        let way = (media.kind(), media.port());
+        let kind_and_port = (media.kind(), media.port());
         let has_avp_keys = can && media.is_opportunistic() && bindings.has_numbered_fields();
-        match if has_avp_keys {
+        let checked = if has_avp_keys {
             Ok(())
         } else {
-            check(media, wish, can)
-        } {
-            Ok(()) if taken.contains(&way) => refused.insert(index),
-            Ok(()) => taken.push(way),
+            check(media, srtp_policy, can)
+        };
+        match checked {
+            Ok(()) if taken.contains(&kind_and_port) => refused.insert(index),
+            Ok(()) => taken.push(kind_and_port),
             Err(answer) => {
                 refused.insert(index);
                 why.get_or_insert(answer);
@@ -408,9 +425,9 @@ pub(crate) fn refused(
 }
 
 /// Whether a stream is secured as its author's settings want it.
-fn check(media: &sdp::Media<'_>, wish: Srtp, can: bool) -> Result<(), Answer> {
+fn check(media: &sdp::Media<'_>, srtp_policy: Srtp, can: bool) -> Result<(), Answer> {
     let is_clear = media.transport() == sdp::Transport::Rtp;
-    match (media.is_sdes(), wish) {
+    match (media.is_sdes(), srtp_policy) {
         (false, Srtp::Required) if is_clear && !can => Err(reject::media(NEEDS_TLS)),
         (false, Srtp::Required) if is_clear => Err(reject::media(
             "media.srtp: required, and RTP/AVP was offered",
@@ -432,7 +449,7 @@ fn no_usable_key() -> Answer {
 }
 
 /// A party's effective SRTP policy on a leg. `can`: keys may be exchanged on that leg.
-pub(crate) fn wish(settings: Option<&Settings>, can: bool) -> Srtp {
+pub(crate) fn srtp_policy(settings: Option<&Settings>, can: bool) -> Srtp {
     match settings.map(|settings| &settings.media) {
         Some(media) if media.srtp == Srtp::Optional && media.srtp_with_tls && can => Srtp::Required,
         Some(media) => media.srtp,
@@ -459,8 +476,9 @@ fn in_clear(session: &Session<'_>) -> Securities {
 
 /// Whether an SDP has SRTP keys.
 fn is_secured(body: &[u8]) -> bool {
-    Session::parse(body).is_ok_and(|it| {
-        it.media()
+    Session::parse(body).is_ok_and(|session| {
+        session
+            .media()
             .iter()
             .any(|media| media.is_active() && media.has_keys())
     })

@@ -34,29 +34,33 @@ impl Inactivity {
 impl Media {
     /// Starts the timeout again after an offer and answer, or stops it. `is_bridged`: the call has two peers.
     pub(super) fn restart_timeout(&mut self, cx: &mut Scope, is_bridged: bool) {
-        let applies = |_: &Duration| {
-            is_bridged && self.may_time_out && self.holds_ports() && !self.is_on_hold()
-        };
-        self.inactivity = cx.media_timeout().filter(applies).map(|limit| {
-            let limit = limit.clamp(LIMIT_MIN, LIMIT_MAX);
-            Box::new(Inactivity {
-                limit,
+        self.inactivity = None;
+        if let Some(limit) = cx.media_timeout()
+            && is_bridged
+            && self.may_time_out
+            && self.holds_ports()
+            && !self.is_on_hold()
+        {
+            self.inactivity = Some(Box::new(Inactivity {
+                limit: limit.clamp(LIMIT_MIN, LIMIT_MAX),
                 last_alive: cx.now(),
                 observed: Duration::ZERO,
-            })
-        });
+            }));
+        }
         match &self.inactivity {
-            Some(it) => cx.set_timer(CallTimer::MediaTimeout, it.interval()),
+            Some(inactivity) => cx.set_timer(CallTimer::MediaTimeout, inactivity.interval()),
             None => cx.timers().clear(CallTimer::MediaTimeout),
         }
     }
 
     /// Forgets the time without media, because packets may not have reached this node.
     pub fn interrupt_timeout(&mut self, cx: &mut Scope, now: Instant) {
-        if let Some(it) = self.inactivity.as_mut().filter(|_| cx.is_answered()) {
-            it.observed = Duration::ZERO;
+        if cx.is_answered()
+            && let Some(inactivity) = &mut self.inactivity
+        {
+            inactivity.observed = Duration::ZERO;
             cx.timers()
-                .set(CallTimer::MediaTimeout, now + it.interval());
+                .set(CallTimer::MediaTimeout, now + inactivity.interval());
         }
     }
 
@@ -71,20 +75,23 @@ impl Media {
 
     /// Takes the relay's answer to a check. The hangup is dated back to the last packet.
     pub fn last_packet(&mut self, cx: &mut Scope, last: Option<Instant>) -> Option<Hangup> {
-        let it = self.inactivity.as_mut().filter(|_| cx.is_answered())?;
-        it.observed = match last.filter(|last| *last > it.last_alive) {
+        if !cx.is_answered() {
+            return None;
+        }
+        let inactivity = self.inactivity.as_mut()?;
+        inactivity.observed = match last.filter(|last| *last > inactivity.last_alive) {
             Some(last) => {
-                it.last_alive = last;
-                cx.now().since(last).min(it.limit / CHECKS)
+                inactivity.last_alive = last;
+                cx.now().since(last).min(inactivity.limit / CHECKS)
             }
-            None => it.observed + it.interval(),
+            None => inactivity.observed + inactivity.interval(),
         };
-        if it.observed < it.limit {
-            cx.set_timer(CallTimer::MediaTimeout, it.interval());
+        if inactivity.observed < inactivity.limit {
+            cx.set_timer(CallTimer::MediaTimeout, inactivity.interval());
             return None;
         }
         Some(Hangup {
-            at: Some(cx.wall_at(it.last_alive)),
+            at: Some(cx.wall_at(inactivity.last_alive)),
             ..Hangup::ours("media.timeout")
         })
     }

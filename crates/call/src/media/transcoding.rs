@@ -13,7 +13,7 @@ use crate::base::identity::Identity;
 use crate::base::sides::Sides;
 use crate::media::Media;
 use crate::media::digits::takes_events;
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 
 impl Media {
     /// Whether the call may be transcoded at all. No setting forbids it in an emergency call (I-27).
@@ -21,7 +21,7 @@ impl Media {
         let forbids = |side| {
             identity
                 .settings(side)
-                .is_some_and(|it| it.media.transcode == Transcode::Never)
+                .is_some_and(|settings| settings.media.transcode == Transcode::Never)
         };
         self.is_anchored()
             && (identity.is_emergency() || !Side::BOTH.into_iter().any(forbids))
@@ -34,22 +34,23 @@ impl Media {
         identity: &Identity,
         to: Side,
         theirs: &Session<'_>,
-        said: Said<'_>,
+        role: SdpRole<'_>,
     ) -> Option<Bytes> {
         let (index, audio) = audio_of(theirs)?;
-        let (own, far) = (identity.settings(to), identity.settings(to.other()));
+        let own = identity.settings(to);
+        let far = identity.settings(to.other());
         let far_filter = identity.codec_filter(to.other());
-        let is_usable = |it: &Codec<'_>| {
-            is_listed(far_filter, it.name) && AudioCodec::from_name(it.name).is_some()
+        let is_usable = |codec: &Codec<'_>| {
+            is_listed(far_filter, codec.name) && AudioCodec::from_name(codec.name).is_some()
         };
-        let codecs = match said {
-            Said::Offer => self.offered(identity, to, audio)?,
-            Said::Answer(offer) => {
+        let codecs = match role {
+            SdpRole::Offer => self.offered(identity, to, audio)?,
+            SdpRole::Answer(offer) => {
                 let is_strict = self.is_recoding || wants_all([own, far]);
                 answered(own, identity.codec_filter(to), audio, offer, is_strict)?
             }
         };
-        (audio.codecs().any(|it| is_usable(&it)) && self.may_transcode(identity))
+        (audio.codecs().any(|codec| is_usable(&codec)) && self.may_transcode(identity))
             .then(|| theirs.with_codecs(index, &codecs).into())
     }
 
@@ -60,27 +61,26 @@ impl Media {
         to: Side,
         audio: &sdp::Media<'_>,
     ) -> Option<Vec<Codec<'static>>> {
-        let (own, far) = (identity.settings(to), identity.settings(to.other()));
-        let (own_filter, far_filter) = (
-            self.recipient_filter(identity, to),
-            identity.codec_filter(to.other()),
-        );
-        let is_shared = |it: &Codec<'_>| {
-            it.is_primary() && is_listed(own_filter, it.name) && is_listed(far_filter, it.name)
+        let own = identity.settings(to);
+        let far = identity.settings(to.other());
+        let own_filter = self.recipient_filter(identity, to);
+        let far_filter = identity.codec_filter(to.other());
+        let is_shared = |codec: &Codec<'_>| {
+            codec.is_primary()
+                && is_listed(own_filter, codec.name)
+                && is_listed(far_filter, codec.name)
         };
         let is_first = self.offers().is_some();
-        let (is_retry, adds) = (
-            is_first && self.is_retry(identity),
-            is_first && wants_all([own, far]),
-        );
+        let is_retry = is_first && self.is_retry(identity);
+        let adds = is_first && wants_all([own, far]);
         let keeps = self.is_recoding && !is_first;
-        if !is_retry && !adds && !keeps && audio.codecs().any(|it| is_shared(&it)) {
+        if !is_retry && !adds && !keeps && audio.codecs().any(|codec| is_shared(&codec)) {
             return None;
         }
         let is_offered = |codec: AudioCodec| {
             audio
                 .codecs()
-                .any(|it| is_shared(&it) && it.is(codec.name()))
+                .any(|offered| is_shared(&offered) && offered.is(codec.name()))
         };
         let listed = own?
             .media
@@ -92,16 +92,16 @@ impl Media {
         } else {
             listed.collect()
         };
-        let before = self.described(to).and_then(|it| {
-            Session::parse(&it.theirs)
+        let before = self.described(to).and_then(|described| {
+            Session::parse(&described.theirs)
                 .ok()
-                .zip(Session::parse(&it.ours).ok())
+                .zip(Session::parse(&described.ours).ok())
         });
         let before = before
             .as_ref()
             .and_then(|(theirs, ours)| Some((audio_of(theirs)?.1, audio_of(ours)?.1)));
         // A peer keeps the codec that it has, with its payload type (RFC 3264 §8.3.2).
-        if let Some((theirs, ours)) = before.filter(|_| keeps) {
+        if keeps && let Some((theirs, ours)) = before {
             let used = in_use(theirs, Some(ours), own)?;
             return Some(with_events(
                 vec![named(AudioCodec::from_name(used.name)?, used.payload)],
@@ -109,9 +109,11 @@ impl Media {
                 &[ours, audio],
             ));
         }
-        wanted.retain(|it| !is_retry || !is_offered(*it));
-        wanted.sort_by_key(|it| !is_offered(*it));
-        if adds && wanted.first().is_some_and(|it| is_offered(*it)) && !self.has_capacity(identity)
+        wanted.retain(|codec| !is_retry || !is_offered(*codec));
+        wanted.sort_by_key(|codec| !is_offered(*codec));
+        if adds
+            && wanted.first().is_some_and(|codec| is_offered(*codec))
+            && !self.has_capacity(identity)
         {
             return None;
         }
@@ -119,8 +121,8 @@ impl Media {
         for codec in wanted {
             let known = audio
                 .codecs()
-                .find(|it| it.is(codec.name()))
-                .map(|it| it.payload);
+                .find(|offered| offered.is(codec.name()))
+                .map(|offered| offered.payload);
             let payload = known
                 .or(static_payload(codec))
                 .or_else(|| free_payload(&codecs, &[audio], 111))?;
@@ -137,8 +139,8 @@ impl Media {
 
     /// The number of offers that the current target has refused for their codecs. A first refusal of SRTP is about that.
     pub(super) fn codec_refusals(&self, identity: &Identity) -> u8 {
-        let offers_keys =
-            self.can_secure(Side::Egress) && self.wish(identity, Side::Egress) == Srtp::Optional;
+        let offers_keys = self.can_secure(Side::Egress)
+            && self.srtp_policy(identity, Side::Egress) == Srtp::Optional;
         self.refusals.saturating_sub(u8::from(offers_keys))
     }
 
@@ -147,10 +149,11 @@ impl Media {
         if self.is_retry(identity) || self.is_recoding {
             return false;
         }
-        let (refusals, invited) = (std::mem::replace(&mut self.refusals, 3), self.invited());
+        let refusals = std::mem::replace(&mut self.refusals, 3);
+        let invited = self.invited();
         let offer = Session::parse(&invited)
             .ok()
-            .and_then(|it| self.translated(identity, Side::Egress, &it, Said::Offer));
+            .and_then(|session| self.translated(identity, Side::Egress, &session, SdpRole::Offer));
         if offer.is_none() || wants_all(Side::BOTH.map(|side| identity.settings(side))) {
             self.refusals = refusals;
         }
@@ -185,16 +188,16 @@ impl Media {
         let modes = Side::BOTH.map(|side| {
             identity
                 .settings(side)
-                .is_some_and(|it| it.media.dtmf == Dtmf::Inband)
+                .is_some_and(|settings| settings.media.dtmf == Dtmf::Inband)
         });
         let is_costly = |body: &[u8]| {
-            let first = Session::parse(body).ok().and_then(|it| {
-                audio_of(&it)?
+            let first = Session::parse(body).ok().and_then(|session| {
+                audio_of(&session)?
                     .1
                     .codecs()
-                    .find_map(|it| AudioCodec::from_name(it.name))
+                    .find_map(|codec| AudioCodec::from_name(codec.name))
             });
-            first.is_some_and(|it| it.law().is_none())
+            first.is_some_and(|codec| codec.law().is_none())
         };
         (self.is_recoding && is_costly(&self.invited()))
             || ((self.is_recoding || modes == [true, false] || modes == [false, true])
@@ -213,13 +216,13 @@ impl Media {
         index: usize,
         theirs: Sides<Option<&sdp::Media<'_>>>,
     ) -> Option<Box<Audio>> {
-        let theirs = Sides::from_fn(|side| theirs.of(side).filter(|it| is_audio(it)));
+        let theirs = Sides::from_fn(|side| theirs.of(side).filter(|media| is_audio(media)));
         let settings = Sides::from_fn(|side| identity.settings(side));
         let filters = Sides::from_fn(|side| identity.codec_filter(side));
         let has_tones = |side| {
             settings
                 .of(side)
-                .is_some_and(|it| it.media.dtmf == Dtmf::Inband)
+                .is_some_and(|settings| settings.media.dtmf == Dtmf::Inband)
         };
         let mixes_digits = has_tones(Side::Ingress) != has_tones(Side::Egress);
         let is_plain = || {
@@ -238,13 +241,13 @@ impl Media {
             return None;
         }
         let sent = Sides::from_fn(|side| self.last_sent(side));
-        let sent = Sides::from_fn(|side| sent.of(side).and_then(|it| Session::parse(it).ok()));
+        let sent = Sides::from_fn(|side| sent.of(side).and_then(|body| Session::parse(body).ok()));
         let ours = Sides::from_fn(|side| {
             sent.of(side)
                 .as_ref()?
                 .media()
                 .get(index)
-                .filter(|it| is_audio(it))
+                .filter(|media| is_audio(media))
         });
         let format = |side| {
             format(
@@ -254,10 +257,11 @@ impl Media {
                 *filters.of(side),
             )
         };
-        let (ingress, egress) = (format(Side::Ingress), format(Side::Egress));
+        let ingress = format(Side::Ingress);
+        let egress = format(Side::Egress);
         let is_foreign = |side: Side, codec: AudioCodec| {
             let known = ours.of(side).or(*theirs.of(side));
-            !known.is_some_and(|it| it.codecs().any(|it| it.is(codec.name())))
+            !known.is_some_and(|media| media.codecs().any(|other| other.is(codec.name())))
                 || (ours.of(side).is_none() && !is_listed(*filters.of(side), codec.name()))
         };
         let is_transcoded = match (&ingress, &egress) {
@@ -308,8 +312,8 @@ fn answered(
     }
     let offer = Session::parse(offer).ok()?;
     let (_, offered) = audio_of(&offer)?;
-    let is_shared = |it: Codec<'_>| {
-        is_listed(filter, it.name) && offered.codecs().any(|known| known.is(it.name))
+    let is_shared = |codec: Codec<'_>| {
+        is_listed(filter, codec.name) && offered.codecs().any(|known| known.is(codec.name))
     };
     if answer
         .codecs()
@@ -320,7 +324,11 @@ fn answered(
         return None;
     }
     let chosen = in_use(offered, None, filter)?;
-    let events = events_for(offered, chosen.clock_rate).filter(|_| takes_events(own));
+    let events = if takes_events(own) {
+        events_for(offered, chosen.clock_rate)
+    } else {
+        None
+    };
     let codec = named(AudioCodec::from_name(chosen.name)?, chosen.payload);
     Some([codec].into_iter().chain(events.map(event)).collect())
 }
@@ -343,7 +351,7 @@ fn lists_payload(body: &[u8], word: &[u8]) -> bool {
     line.trim_ascii()
         .split(|byte| *byte == b' ')
         .skip(3)
-        .any(|it| it == word)
+        .any(|listed| listed == word)
 }
 
 /// Whether `answer` has only codecs of `offer`, and begins with one that both parties allow.
@@ -352,14 +360,14 @@ fn is_answer(
     offer: &sdp::Media<'_>,
     settings: Sides<Option<&Settings>>,
 ) -> bool {
-    let is_allowed = answer.codec().is_none_or(|it| {
-        is_listed(settings.ingress, it.name) && is_listed(settings.egress, it.name)
+    let is_allowed = answer.codec().is_none_or(|codec| {
+        is_listed(settings.ingress, codec.name) && is_listed(settings.egress, codec.name)
     });
     is_allowed
         && answer
             .codecs()
             .filter(Codec::is_primary)
-            .all(|it| offer.codecs().any(|known| known.is(it.name)))
+            .all(|codec| offer.codecs().any(|known| known.is(codec.name)))
 }
 
 /// The first codec of a peer that is in our SDP for it, or else that the relay knows and its party allows.
@@ -371,9 +379,9 @@ fn in_use<'a>(
     theirs
         .codecs()
         .filter(Codec::is_primary)
-        .find(|it| match ours {
-            Some(ours) => ours.codecs().any(|known| known.is(it.name)),
-            None => AudioCodec::from_name(it.name).is_some() && is_listed(settings, it.name),
+        .find(|codec| match ours {
+            Some(ours) => ours.codecs().any(|known| known.is(codec.name)),
+            None => AudioCodec::from_name(codec.name).is_some() && is_listed(settings, codec.name),
         })
 }
 
@@ -405,17 +413,19 @@ fn format(
             .chain([theirs])
             .flat_map(sdp::Media::codecs)
     };
-    let is_agreed = |it: &Codec<'_>| {
-        theirs.codecs().any(|known| known.is(it.name))
-            && ours.map_or(it.is(used.name), |ours| {
-                ours.codecs().any(|known| known.is(it.name))
+    let is_agreed = |codec: &Codec<'_>| {
+        theirs.codecs().any(|known| known.is(codec.name))
+            && ours.map_or(codec.is(used.name), |ours| {
+                ours.codecs().any(|known| known.is(codec.name))
             })
     };
-    let has_events = takes_events(settings) && ours.is_none_or(|it| it.events().is_some());
-    let digits = match events_for(theirs, used.clock_rate).filter(|_| has_events) {
-        Some(events) => DigitMethod::Events(events),
-        None if settings.is_some_and(|it| it.media.dtmf == Dtmf::Info) => DigitMethod::Info,
-        None => DigitMethod::Tones,
+    let has_events = takes_events(settings) && ours.is_none_or(|media| media.events().is_some());
+    let digits = match events_for(theirs, used.clock_rate) {
+        Some(events) if has_events => DigitMethod::Events(events),
+        _ if settings.is_some_and(|settings| settings.media.dtmf == Dtmf::Info) => {
+            DigitMethod::Info
+        }
+        _ => DigitMethod::Tones,
     };
     let opus = match (codec, theirs.format_parameters(used.payload)) {
         (AudioCodec::Opus, Some(text)) => OpusParameters::parse(text),
@@ -428,14 +438,14 @@ fn format(
         opus,
         received: all()
             .filter(is_agreed)
-            .filter_map(|it| Some((it.payload, AudioCodec::from_name(it.name)?)))
+            .filter_map(|codec| Some((codec.payload, AudioCodec::from_name(codec.name)?)))
             .collect(),
         received_events: all()
             .filter(Codec::is_telephone_event)
             .map(event_format)
             .collect(),
         digits,
-        is_relaxed: settings.is_some_and(|it| it.media.dtmf_relaxed),
+        is_relaxed: settings.is_some_and(|settings| settings.media.dtmf_relaxed),
     })
 }
 
@@ -444,7 +454,7 @@ pub(crate) fn events_for(media: &sdp::Media<'_>, clock_rate: u32) -> Option<Even
     media
         .codecs()
         .filter(Codec::is_telephone_event)
-        .min_by_key(|it| it.clock_rate != clock_rate)
+        .min_by_key(|codec| codec.clock_rate != clock_rate)
         .map(event_format)
 }
 
@@ -455,21 +465,22 @@ fn with_events(
     known: &[&sdp::Media<'_>],
 ) -> Vec<Codec<'static>> {
     for (clock_rate, usual) in [(8_000, 101), (48_000, 110)] {
-        if takes_events(to) && codecs.iter().any(|it| it.clock_rate == clock_rate) {
-            let is_free = |it: &EventFormat| {
-                it.clock_rate == clock_rate && codecs.iter().all(|used| used.payload != it.payload)
+        if takes_events(to) && codecs.iter().any(|codec| codec.clock_rate == clock_rate) {
+            let is_free = |format: &EventFormat| {
+                format.clock_rate == clock_rate
+                    && codecs.iter().all(|used| used.payload != format.payload)
             };
             let before = known
                 .iter()
-                .find_map(|it| events_for(it, clock_rate).filter(is_free))
-                .map(|it| it.payload);
+                .find_map(|media| events_for(media, clock_rate).filter(is_free))
+                .map(|format| format.payload);
             let payload = before.or_else(|| free_payload(&codecs, known, usual));
-            codecs.extend(payload.map(|payload| {
-                event(EventFormat {
+            if let Some(payload) = payload {
+                codecs.push(event(EventFormat {
                     payload,
                     clock_rate,
-                })
-            }));
+                }));
+            }
         }
     }
     codecs
@@ -479,13 +490,13 @@ fn free_payload(codecs: &[Codec<'_>], known: &[&sdp::Media<'_>], usual: u8) -> O
     let used = || {
         codecs
             .iter()
-            .map(|it| it.payload)
-            .chain(known.iter().flat_map(|it| it.payloads()))
+            .map(|codec| codec.payload)
+            .chain(known.iter().flat_map(|media| media.payloads()))
     };
     [usual]
         .into_iter()
         .chain(96..=127)
-        .find(|payload| used().all(|it| it != *payload))
+        .find(|payload| used().all(|taken| taken != *payload))
 }
 
 /// RFC 3551 §6.
@@ -525,16 +536,18 @@ fn wants_all(settings: [Option<&Settings>; 2]) -> bool {
     settings
         .into_iter()
         .flatten()
-        .any(|it| it.media.transcode == Transcode::Always)
+        .any(|settings| settings.media.transcode == Transcode::Always)
 }
 
 /// Whether a party allows a codec.
 pub(crate) fn is_listed(settings: Option<&Settings>, name: &str) -> bool {
-    let is_it = |it: &String| {
-        it.eq_ignore_ascii_case(name)
-            || (it.eq_ignore_ascii_case("G729A") && name.eq_ignore_ascii_case("G729"))
+    let is_match = |listed: &String| {
+        listed.eq_ignore_ascii_case(name)
+            || (listed.eq_ignore_ascii_case("G729A") && name.eq_ignore_ascii_case("G729"))
     };
-    settings.is_none_or(|it| it.media.codecs.is_empty() || it.media.codecs.iter().any(is_it))
+    settings.is_none_or(|settings| {
+        settings.media.codecs.is_empty() || settings.media.codecs.iter().any(is_match)
+    })
 }
 
 fn is_audio(media: &sdp::Media<'_>) -> bool {
@@ -547,5 +560,5 @@ pub(crate) fn audio_of<'s, 'a>(session: &'s Session<'a>) -> Option<(usize, &'s s
         .media()
         .iter()
         .enumerate()
-        .find(|(_, it)| is_audio(it))
+        .find(|(_, media)| is_audio(media))
 }

@@ -1,4 +1,4 @@
-//! Tells the parties that support `record-aware` whether their call is being recorded (RFC 7866 §6.1.2, §7.1.2).
+//! Indicates to the parties that support `record-aware` whether their call is being recorded (RFC 7866 §6.1.2, §7.1.2).
 
 use record::Side;
 use sip::Method;

@@ -22,7 +22,8 @@ pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>, recorder: &Record
         .as_deref()
         .map(|data| extension("userToUser", data))
         .unwrap_or_default();
-    let (session, began) = (id(identity, "session"), offer.record.began_at.to_rfc3339());
+    let session = id(identity, "session");
+    let began = offer.record.began_at.to_rfc3339();
     let participants = Side::BOTH.map(|side| {
         participant(
             identity,
@@ -42,7 +43,7 @@ pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>, recorder: &Record
             "<participant participant_id=\"{id}\"><nameID aor=\"{}\"/>",
             escaped(aor)
         );
-        // The other leg's Call-ID may name a host that is not this party's business.
+        // The other leg's Call-ID may name a host that this party must not learn.
         if identity
             .party_of(side)
             .is_some_and(|party| *party.name() == recorder.party)
@@ -72,10 +73,14 @@ pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>, recorder: &Record
         .zip([(first, second), (second, first)])
     {
         // On hold a participant stops sending or receiving (RFC 8068 §3.2.2).
-        let way = direction(offer, side);
+        let direction = direction(offer, side);
         xml += &format!("<participantstreamassoc participant_id=\"{id}\">");
-        xml.extend(way.sends().then(|| format!("<send>{own}</send>")));
-        xml.extend(way.receives().then(|| format!("<recv>{other}</recv>")));
+        if direction.sends() {
+            xml += &format!("<send>{own}</send>");
+        }
+        if direction.receives() {
+            xml += &format!("<recv>{other}</recv>");
+        }
         xml += "</participantstreamassoc>";
     }
     xml + "</recording>"
@@ -90,7 +95,7 @@ fn participant(
     tenant: Option<&trunk::Name>,
 ) -> (String, String) {
     let leg = offer.dialogs.legs().with_role(Role::of(side));
-    let added = identity.added(side).map_or(0, |it| it.number);
+    let added = identity.added(side).map_or(0, |added| added.number);
     // The user of another owner's leg may be its extension, or the number that it forwards to.
     let is_foreign = tenant.is_some_and(|tenant| {
         identity.reaches_another_owner(tenant)
@@ -100,19 +105,21 @@ fn participant(
                 != Some(tenant)
     });
     let names_user = added > 0 || (side == Side::Egress && !is_foreign);
-    let remote = if names_user { leg } else { None }.and_then(|it| {
-        let address = sip::NameAddr::parse(it.dialog().state().remote.as_bytes())?;
-        Some(crate::wire::user::named(&address).into_owned())
-    });
+    let remote = match leg {
+        Some(leg) if names_user => sip::NameAddr::parse(leg.dialog().state().remote.as_bytes())
+            .map(|address| crate::wire::user::named(&address).into_owned()),
+        _ => None,
+    };
     let is_hidden = side == Side::Ingress && added == 0 && identity.is_withheld();
     let user = remote.unwrap_or_else(|| identity.number(side).to_owned());
-    let aor = match user.is_empty() || is_hidden {
-        true => "sip:anonymous@anonymous.invalid".to_owned(),
-        false => format!(
+    let aor = if user.is_empty() || is_hidden {
+        "sip:anonymous@anonymous.invalid".to_owned()
+    } else {
+        format!(
             "sip:{}@{}",
             trunk::escaped(&user),
             identity.context().domain
-        ),
+        )
     };
     (
         id(identity, &format!("{side:?} {added} {}", leg.is_some())),
@@ -124,13 +131,14 @@ fn direction(offer: &Offer<'_>, side: Side) -> Direction {
     let of = |body: &[u8]| {
         Session::parse(body)
             .ok()
-            .and_then(|it| Some(it.audio()?.direction()))
+            .and_then(|session| Some(session.audio()?.direction()))
             .unwrap_or(Direction::SendRecv)
     };
     let Some(leg) = offer.media.described(side) else {
         return Direction::SendRecv;
     };
-    let (theirs, ours) = (of(&leg.theirs), of(&leg.ours));
+    let theirs = of(&leg.theirs);
+    let ours = of(&leg.ours);
     Direction::new(
         theirs.sends() && ours.receives(),
         theirs.receives() && ours.sends(),

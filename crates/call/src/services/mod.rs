@@ -119,7 +119,8 @@ impl Services {
             .iter()
             .map(|leg| Recorder::restore(cx, leg.clone()))
             .collect();
-        let (stream, clock) = (playback::stream(media).unwrap_or(0), (cx.now(), passed));
+        let stream = playback::stream(media).unwrap_or(0);
+        let clock = (cx.now(), passed);
         Box::new(Services {
             record,
             clock,
@@ -135,11 +136,13 @@ impl Services {
 
     /// The next deadline. There is none while a commit is awaited.
     pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
+        if is_committing(cx) {
+            return None;
+        }
         self.recorders
             .iter()
             .filter_map(Recorder::poll_timeout)
             .min()
-            .filter(|_| !is_committing(cx))
     }
 
     /// The state that was last proposed, with any changes since.
@@ -154,15 +157,15 @@ impl Services {
 
     /// The host of a recorder's name has been looked up.
     pub fn located(&mut self, name: &str, hops: &[Hop]) {
-        self.recorders
-            .iter_mut()
-            .for_each(|it| it.located(name, hops));
+        for recorder in &mut self.recorders {
+            recorder.located(name, hops);
+        }
     }
 
     pub fn unreachable(&mut self, now: Instant, flow: Flow) {
-        self.recorders
-            .iter_mut()
-            .for_each(|it| it.unreachable(now, flow));
+        for recorder in &mut self.recorders {
+            recorder.unreachable(now, flow);
+        }
     }
 
     fn passed(&self, now: Instant) -> Duration {
@@ -273,17 +276,18 @@ impl Serving<'_> {
             self.record_to_file(*file, tenant.as_ref(), is_required);
         }
         // A tenant's recorder does not stand in for one that the provider requires.
-        let has_providers = is_required && siprec.iter().any(|it| !it.is_restricted);
+        let has_providers = is_required && siprec.iter().any(|siprec| !siprec.is_restricted);
         let (added, main): (Vec<_>, Vec<_>) = siprec
             .iter()
             .cloned()
-            .partition(|it| has_providers && it.is_restricted);
+            .partition(|siprec| has_providers && siprec.is_restricted);
         for (list, is_required) in [(main, is_required), (added, false)] {
-            for uris in list.chunks(if *siprec_mode == SiprecMode::All {
+            let group_size = if *siprec_mode == SiprecMode::All {
                 1
             } else {
                 usize::MAX
-            }) {
+            };
+            for uris in list.chunks(group_size) {
                 self.add_recorder(party.name(), uris, (is_required, *siprec_srtp));
             }
         }
@@ -334,21 +338,20 @@ impl Serving<'_> {
                 extension,
             )
         };
-        let (stem, name) = (name(""), name(format.word()));
+        let stem = name("");
+        let name = name(format.word());
         if let Some(known) = self
             .state
             .record
             .files
             .iter_mut()
-            .find(|it| it.name.starts_with(&stem))
+            .find(|file| file.name.starts_with(&stem))
         {
             known.is_required |= is_required;
             return;
         }
-        let (number, began_ms) = (
-            self.state.next_number(),
-            millis(self.state.passed(self.cx.now())),
-        );
+        let number = self.state.next_number();
+        let began_ms = millis(self.state.passed(self.cx.now()));
         let file = RecordedFile {
             number,
             name,
@@ -374,7 +377,7 @@ impl Serving<'_> {
 
     fn attach_listener(&mut self, listener: &Listener) {
         let from = Some(self.cx.number(Side::Ingress))
-            .filter(|it| !it.is_empty() && !self.cx.is_withheld());
+            .filter(|number| !number.is_empty() && !self.cx.is_withheld());
         let numbers = [
             from.unwrap_or(Facts::WITHHELD),
             self.cx.number(Side::Egress),
@@ -424,12 +427,10 @@ impl Serving<'_> {
         let Some((uri, fallbacks)) = uris.split_first() else {
             return;
         };
-        let (number, party, uri, fallbacks) = (
-            self.state.next_number(),
-            party.clone(),
-            uri.clone(),
-            fallbacks.to_vec(),
-        );
+        let number = self.state.next_number();
+        let party = party.clone();
+        let uri = uri.clone();
+        let fallbacks = fallbacks.to_vec();
         let leg = RecorderLeg {
             number,
             party,
@@ -460,11 +461,12 @@ impl Serving<'_> {
         {
             self.prepare();
         }
-        record.files.iter().for_each(|file| self.attach_file(file));
-        record
-            .listeners
-            .iter()
-            .for_each(|listener| self.attach_listener(listener));
+        for file in &record.files {
+            self.attach_file(file);
+        }
+        for listener in &record.listeners {
+            self.attach_listener(listener);
+        }
         self.play();
     }
 
@@ -476,14 +478,14 @@ impl Serving<'_> {
         );
         let sound = Sound::Prompt {
             name: playing.name,
-            tenant: playing.tenant.map(|it| it.to_string()),
+            tenant: playing.tenant.map(|tenant| tenant.to_string()),
             from,
         };
         let number = PLAYBACKS + u32::from(playing.number);
-        let (stream, speech) =
+        let (stream, playback) =
             playback::to(self.cx, self.media, playing.to, (number, sound), b"order")?;
         self.cx
-            .relay(RelayChange::Speak(stream, Some(Box::new(speech))));
+            .relay(RelayChange::Speak(stream, Some(Box::new(playback))));
         Some(())
     }
 
@@ -493,7 +495,7 @@ impl Serving<'_> {
             .state
             .record
             .playing
-            .take_if(|it| PLAYBACKS + u32::from(it.number) == number)
+            .take_if(|playing| PLAYBACKS + u32::from(playing.number) == number)
             .is_some()
         {
             if !is_in_menu {
@@ -512,7 +514,7 @@ impl Serving<'_> {
             .state
             .recorders
             .iter_mut()
-            .find(|it| it.leg().is_some_and(|leg| leg.number == number));
+            .find(|recorder| recorder.leg().is_some_and(|leg| leg.number == number));
         if let (Some(recorder), AttachmentEvent::Failed(why)) = (recorder, event) {
             return recorder.fail(why);
         }
@@ -521,8 +523,8 @@ impl Serving<'_> {
             .record
             .files
             .iter()
-            .find(|it| it.number == number)
-            .map(|it| it.is_required);
+            .find(|file| file.number == number)
+            .map(|file| file.is_required);
         let tenant = self
             .state
             .record
@@ -558,7 +560,7 @@ impl Serving<'_> {
                     .record
                     .listeners
                     .iter()
-                    .position(|it| it.number == number)
+                    .position(|listener| listener.number == number)
                 else {
                     return;
                 };
@@ -580,7 +582,7 @@ impl Serving<'_> {
             .state
             .recorders
             .iter_mut()
-            .find(|it| it.owns(self.cx, &view))
+            .find(|recorder| recorder.owns(self.cx, &view))
         else {
             return Some(message);
         };
@@ -590,19 +592,20 @@ impl Serving<'_> {
             record: &self.state.record,
             stream: self.state.stream,
         };
-        match view.is_request() {
-            true => recorder.serve(self.cx, &offer, &message, flow),
-            false => recorder.receive(self.cx, &view, flow, is_committing(self.cx)),
+        if view.is_request() {
+            recorder.serve(self.cx, &offer, &message, flow);
+        } else {
+            recorder.receive(self.cx, &view, flow, is_committing(self.cx));
         }
         None
     }
 
     /// Does whatever is due, and commits what has changed. Gives a reason to end the call, if there is one.
-    pub fn tend(&mut self) -> Option<Hangup> {
+    pub fn drive(&mut self) -> Option<Hangup> {
         self.check_codecs();
         if !is_committing(self.cx) || self.cx.has_ended() {
             self.send_digits();
-            self.tend_recorders();
+            self.drive_recorders();
             self.indicate_recording();
         }
         let legs: Vec<RecorderLeg> = self
@@ -622,11 +625,8 @@ impl Serving<'_> {
                 Waiting::Services,
             );
         }
-        self.state
-            .lost
-            .take()
-            .filter(|_| self.cx.is_active())
-            .map(Hangup::ours)
+        let reason = self.state.lost.take()?;
+        self.cx.is_active().then(|| Hangup::ours(reason))
     }
 
     /// Reports whether the negotiated codecs give the files and listeners any audio, and keeps later offers to those that do.
@@ -646,9 +646,9 @@ impl Serving<'_> {
                 }
             }
             Some(false) => {
-                let files = record.files.iter().map(|it| it.number);
+                let files = record.files.iter().map(|file| file.number);
                 let numbers: Vec<u16> = files
-                    .chain(record.listeners.iter().map(|it| it.number))
+                    .chain(record.listeners.iter().map(|listener| listener.number))
                     .collect();
                 for number in numbers {
                     self.attachment_event(number, AttachmentEvent::UNDECODABLE);
@@ -658,7 +658,7 @@ impl Serving<'_> {
         }
     }
 
-    fn tend_recorders(&mut self) {
+    fn drive_recorders(&mut self) {
         let Services {
             record,
             recorders,
@@ -679,10 +679,10 @@ impl Serving<'_> {
                     .leg()
                     .is_none_or(|leg| record.recorders.contains(leg))
             {
-                failed.extend(recorder.tend(self.cx, &offer));
+                failed.extend(recorder.drive(self.cx, &offer));
             }
         }
-        recorders.retain(|it| !it.is_over());
+        recorders.retain(|recorder| !recorder.is_over());
         let answered = recorders.iter().filter(|recorder| recorder.is_answered());
         let tenants: Vec<Option<Name>> = answered
             .map(|recorder| record.tenant_of(&recorder.leg()?.party).cloned())
@@ -715,7 +715,7 @@ impl Serving<'_> {
                     .recorders
                     .iter()
                     .filter_map(Recorder::leg)
-                    .any(|it| it.party == leg.party && it.is_required)
+                    .any(|other| other.party == leg.party && other.is_required)
             {
                 self.state.lost = Some("recording.required: no recorder takes the call");
             }

@@ -14,7 +14,7 @@ use crate::media::playback::law_of;
 use crate::media::security::our_key;
 use crate::media::transcoding::audio_of;
 
-/// The state of a call that its recorders are told.
+/// The state of a call that its recorders are sent.
 pub(super) struct Offer<'a> {
     pub media: &'a Media,
     pub dialogs: &'a Dialogs,
@@ -25,10 +25,8 @@ pub(super) struct Offer<'a> {
 impl Offer<'_> {
     /// The multipart body of an INVITE.
     pub fn body(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow) -> Vec<u8> {
-        let (sdp, xml) = (
-            self.sdp(identity, leg, flow, leg.version, None),
-            metadata::snapshot(identity, self, leg),
-        );
+        let sdp = self.sdp(identity, leg, flow, leg.version, None);
+        let xml = metadata::snapshot(identity, self, leg);
         format!(
             "--{BOUNDARY}\r\nContent-Type: application/sdp\r\n\r\n{sdp}\r\n--{BOUNDARY}\r\n\
              Content-Type: application/rs-metadata+xml\r\nContent-Disposition: recording-session\r\n\r\n{xml}\r\n--{BOUNDARY}--\r\n"
@@ -38,10 +36,8 @@ impl Offer<'_> {
 
     /// Changes whenever the recorder needs a new INVITE.
     pub fn digest(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow) -> u64 {
-        let (sdp, xml) = (
-            self.sdp(identity, leg, flow, 0, None),
-            metadata::snapshot(identity, self, leg),
-        );
+        let sdp = self.sdp(identity, leg, flow, 0, None);
+        let xml = metadata::snapshot(identity, self, leg);
         identity.secret().digest(&[
             sdp.as_bytes(),
             xml.as_bytes(),
@@ -99,11 +95,14 @@ impl Offer<'_> {
                 at.port(),
                 if key.is_some() { "RTP/SAVP" } else { "RTP/AVP" }
             );
-            sdp.extend((at.ip() != first.ip()).then(|| format!("c={}\r\n", address(at))));
+            if at.ip() != first.ip() {
+                sdp += &format!("c={}\r\n", address(at));
+            }
             sdp += &format!("{maps}a={direction}\r\na=label:{label}\r\n");
             let mut line = Vec::new();
-            key.into_iter()
-                .for_each(|key| Crypto { tag: 1, key }.write(&mut line));
+            if let Some(key) = key {
+                Crypto { tag: 1, key }.write(&mut line);
+            }
             sdp += &String::from_utf8_lossy(&line);
         }
         sdp
@@ -112,26 +111,29 @@ impl Offer<'_> {
     /// The caller's codec first, if it is G.711 or is passed unchanged, then the two laws.
     fn codecs(&self) -> Vec<(u8, String)> {
         let leg = self.media.described(Side::Ingress);
-        let sessions = leg.and_then(|it| {
-            Session::parse(&it.ours)
+        let sessions = leg.and_then(|leg| {
+            Session::parse(&leg.ours)
                 .ok()
-                .zip(Session::parse(&it.theirs).ok())
+                .zip(Session::parse(&leg.theirs).ok())
         });
         let used = sessions.as_ref().and_then(|(ours, theirs)| {
-            let (ours, theirs) = (audio_of(ours)?.1, audio_of(theirs)?.1);
-            ours.codecs()
-                .find(|it| it.is_primary() && theirs.codecs().any(|known| known.is(it.name)))
+            let ours = audio_of(ours)?.1;
+            let theirs = audio_of(theirs)?.1;
+            ours.codecs().find(|codec| {
+                codec.is_primary() && theirs.codecs().any(|known| known.is(codec.name))
+            })
         });
-        let used = used.filter(|it| it.payload < 96 && it.clock_rate == 8_000 && !it.is("G722"));
+        let used = used
+            .filter(|codec| codec.payload < 96 && codec.clock_rate == 8_000 && !codec.is("G722"));
         let mut codecs: Vec<_> = used
-            .map(|it| (it.payload, it.name.to_ascii_uppercase()))
+            .map(|codec| (codec.payload, codec.name.to_ascii_uppercase()))
             .into_iter()
             .collect();
         codecs.extend(
             [(8, "PCMA"), (0, "PCMU")]
                 .into_iter()
-                .filter(|(it, _)| used.is_none_or(|used| used.payload != *it))
-                .map(|(it, name)| (it, name.to_owned())),
+                .filter(|(payload, _)| used.is_none_or(|used| used.payload != *payload))
+                .map(|(payload, name)| (payload, name.to_owned())),
         );
         codecs
     }
@@ -144,7 +146,8 @@ impl Offer<'_> {
         flow: Flow,
         theirs: &[u8],
     ) -> Option<[Option<ForkTrack>; 2]> {
-        let (session, codecs) = (Session::parse(theirs).ok()?, self.codecs());
+        let session = Session::parse(theirs).ok()?;
+        let codecs = self.codecs();
         let passed = codecs
             .first()
             .filter(|(_, name)| law_of(name).is_none())
@@ -172,16 +175,16 @@ impl Offer<'_> {
                     rtp: endpoint.rtp,
                     rtcp: endpoint.rtcp,
                 },
-                law: media.codecs().find_map(|it| law_of(it.name)),
-                passed: passed.filter(|it| media.payloads().any(|known| known == *it)),
+                law: media.codecs().find_map(|codec| law_of(codec.name)),
+                passed: passed.filter(|payload| media.payloads().any(|known| known == *payload)),
                 key,
             });
         }
-        let is_usable = |it: &sdp::Media<'_>| {
-            it.is_active()
-                && it
+        let is_usable = |media: &sdp::Media<'_>| {
+            media.is_active()
+                && media
                     .payloads()
-                    .any(|it| codecs.iter().any(|(ours, _)| *ours == it))
+                    .any(|payload| codecs.iter().any(|(ours, _)| *ours == payload))
         };
         session.media().iter().any(is_usable).then_some(tracks)
     }

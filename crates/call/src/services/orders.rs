@@ -34,7 +34,7 @@ impl Serving<'_> {
             None
         };
         let orders = &mut self.state.record.orders;
-        let number = orders.last().map_or(1, |it| it.number + 1);
+        let number = orders.last().map_or(1, |order| order.number + 1);
         orders.drain(..orders.len().saturating_sub(ORDERS_MAX - 1));
         orders.push(DoneOrder {
             id: order,
@@ -88,9 +88,13 @@ impl Serving<'_> {
                 self.state.record.listeners.push(listener);
             }
             Action::StopListening => {
-                let is_own = |it: &mut Listener| tenant.is_none() || it.tenant.as_ref() == tenant;
+                let is_own = |listener: &mut Listener| {
+                    tenant.is_none() || listener.tenant.as_ref() == tenant
+                };
                 let stopped: Vec<_> = self.state.record.listeners.extract_if(.., is_own).collect();
-                stopped.iter().for_each(|it| self.attach(it.number, None));
+                for listener in &stopped {
+                    self.attach(listener.number, None);
+                }
             }
             Action::Transfer(_) | Action::TransferFor(..) | Action::Connect(_) => {}
         }
@@ -129,10 +133,8 @@ impl Serving<'_> {
         let tenant = tenant
             .cloned()
             .or_else(|| Side::BOTH.into_iter().find_map(of_trunk));
-        let (number, began_ms) = (
-            self.state.next_number(),
-            millis(self.state.passed(self.cx.now())),
-        );
+        let number = self.state.next_number();
+        let began_ms = millis(self.state.passed(self.cx.now()));
         self.state.record.playing = Some(Playing {
             number,
             to,
@@ -146,21 +148,22 @@ impl Serving<'_> {
     fn takes_info(&self, side: Side) -> bool {
         self.cx
             .settings(side)
-            .is_some_and(|it| it.media.dtmf == Dtmf::Info)
+            .is_some_and(|settings| settings.media.dtmf == Dtmf::Info)
     }
 
     /// Sends the digits whose order is committed.
     pub(super) fn send_digits(&mut self) {
         for (to, digits) in std::mem::take(&mut self.state.digits) {
             for digit in digits.chars() {
-                match self.takes_info(to) {
-                    true => self.dialogs.send_digit(self.cx, to, digit, DIGIT_MS),
-                    false => self.cx.relay(RelayChange::SendDigit(
+                if self.takes_info(to) {
+                    self.dialogs.send_digit(self.cx, to, digit, DIGIT_MS);
+                } else {
+                    self.cx.relay(RelayChange::SendDigit(
                         self.state.stream,
                         to,
                         digit,
                         DIGIT_MS,
-                    )),
+                    ));
                 }
             }
         }

@@ -87,7 +87,8 @@ impl Serving<'_> {
     /// Gives the relay the pause. A copy that is attached later is paused, until this is called again.
     pub(super) fn relay_pause(&mut self) {
         self.state.unpaused = self.unpaused();
-        let (stream, is_paused) = (self.state.stream, self.state.record.is_paused);
+        let stream = self.state.stream;
+        let is_paused = self.state.record.is_paused;
         self.cx.relay(RelayChange::Pause(
             stream,
             is_paused,

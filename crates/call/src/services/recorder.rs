@@ -1,6 +1,6 @@
 //! The dialog with one SIPREC recorder (RFC 7866 §6): its INVITE, the re-INVITEs that follow the call, probes, and BYE.
 //!
-//! Its owner does not call [`Recorder::tend`] while the leg has a change that is not committed.
+//! Its owner does not call [`Recorder::drive`] while the leg has a change that is not committed.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use crate::wire::description::description;
 pub(super) struct Recorder {
     leg: RecorderLeg,
     state: State,
-    /// Our request that has no final response yet, and the digest of what it tells.
+    /// Our request that has no final response yet, and the digest of its SDP and metadata.
     request: Option<(Client, u64)>,
     /// The CSeq of a 2xx whose ACK waits for a commit.
     unacknowledged: Option<u32>,
@@ -54,9 +54,9 @@ enum State {
     Locating(Instant),
     /// These hosts are left. The current one must answer by then.
     Inviting(Vec<Hop>, Instant),
-    /// The dialog stands. No re-INVITE is sent before `calm_at`, and a probe is due at `probe_at`.
+    /// The dialog stands. No re-INVITE is sent before `reinvite_at`, and a probe is due at `probe_at`.
     Up {
-        calm_at: Option<Instant>,
+        reinvite_at: Option<Instant>,
         probe_at: Instant,
     },
     /// The CSeq for a request is being committed.
@@ -68,15 +68,15 @@ enum State {
 
 impl Recorder {
     pub fn new(cx: &Scope, mut leg: RecorderLeg) -> Recorder {
-        leg.session.iter_mut().for_each(|it| {
-            it.flow = Flow {
+        if let Some(session) = &mut leg.session {
+            session.flow = Flow {
                 connection: 0,
-                ..cx.flow_here(it.flow).unwrap_or(it.flow)
-            }
-        });
+                ..cx.flow_here(session.flow).unwrap_or(session.flow)
+            };
+        }
         let state = if leg.session.is_some() {
             State::Up {
-                calm_at: None,
+                reinvite_at: None,
                 probe_at: cx.now() + PROBE,
             }
         } else {
@@ -147,20 +147,29 @@ impl Recorder {
             State::New(at) | State::Locating(at) | State::Inviting(_, at) | State::Closing(at) => {
                 Some(at)
             }
-            State::Up { calm_at, probe_at } if self.request.is_none() => {
-                Some(calm_at.map_or(probe_at, |it| it.min(probe_at)))
+            State::Up {
+                reinvite_at,
+                probe_at,
+            } if self.request.is_none() => {
+                Some(reinvite_at.map_or(probe_at, |at| at.min(probe_at)))
             }
             _ => None,
         };
         own.into_iter()
-            .chain(self.request.as_ref().and_then(|(it, _)| it.poll_timeout()))
+            .chain(
+                self.request
+                    .as_ref()
+                    .and_then(|(client, _)| client.poll_timeout()),
+            )
             .min()
     }
 
     /// Whether a message is of this dialog. A request must have our tag, which can't be guessed.
     pub fn owns(&self, cx: &Scope, message: &Message<'_>) -> bool {
         let requests = Requests::of(cx, &self.leg);
-        message.call_id().is_ok_and(|it| *it == requests.call_id())
+        message
+            .call_id()
+            .is_ok_and(|call_id| *call_id == requests.call_id())
             && (!message.is_request()
                 || message.to_tag().ok().flatten() == Some(&requests.tag()[..]))
     }
@@ -177,13 +186,17 @@ impl Recorder {
     }
 
     pub fn unreachable(&mut self, now: Instant, flow: Flow) {
-        if let Some((client, _)) = self.request.as_mut().filter(|(it, _)| it.goes_along(flow)) {
+        if let Some((client, _)) = self
+            .request
+            .as_mut()
+            .filter(|(client, _)| client.goes_along(flow))
+        {
             client.handle(now, ClientInput::TransportError);
         }
     }
 
     /// Does whatever is due. Gives its leg and the reason once, when it has failed.
-    pub fn tend(
+    pub fn drive(
         &mut self,
         cx: &mut Scope,
         offer: &Offer<'_>,
@@ -192,20 +205,19 @@ impl Recorder {
             cx.send(flow, response);
         }
         if let Some(cseq) = self.unacknowledged.take() {
-            Requests::of(cx, &self.leg)
-                .ack(cseq)
-                .into_iter()
-                .for_each(|(flow, ack)| cx.send(flow, ack));
+            self.send_ack(cx, cseq);
         }
         self.pump(cx);
         if self.leg().is_some() && self.failure.is_none() && !cx.has_ended() {
             self.failure = self.advance(cx, offer).err();
             self.pump(cx);
         }
-        let failure = self
-            .failure
-            .take()
-            .filter(|_| self.leg().is_some() && !cx.has_ended());
+        let failure = self.failure.take();
+        let failure = if self.leg().is_some() && !cx.has_ended() {
+            failure
+        } else {
+            None
+        };
         if self.leg().is_some() && (failure.is_some() || cx.has_ended()) {
             self.close(cx, offer.stream);
         }
@@ -247,10 +259,10 @@ impl Recorder {
                     connection: 0,
                 };
                 *until = now
-                    + if hops.first().is_some_and(|it| it.address == remote) {
-                        SIZE_PATIENCE
+                    + if hops.first().is_some_and(|hop| hop.address == remote) {
+                        TCP_ANSWER_TIMEOUT
                     } else {
-                        PATIENCE
+                        ANSWER_TIMEOUT
                     };
                 let invite = Requests::of(cx, &self.leg).invite(
                     cx.now(),
@@ -260,14 +272,15 @@ impl Recorder {
                 self.is_proceeding = false;
                 self.request = Some((invite.ok_or(why)?, offer.digest(cx, &self.leg, flow)));
             }
-            State::Up { calm_at, probe_at } if self.request.is_none() => {
-                calm_at.take_if(|at| now >= *at);
-                let is_told = self
-                    .leg
-                    .session
-                    .as_ref()
-                    .is_none_or(|it| it.told == offer.digest(cx, &self.leg, it.flow));
-                let changes = !is_told && calm_at.is_none();
+            State::Up {
+                reinvite_at,
+                probe_at,
+            } if self.request.is_none() => {
+                reinvite_at.take_if(|at| now >= *at);
+                let is_current = self.leg.session.as_ref().is_none_or(|session| {
+                    session.told == offer.digest(cx, &self.leg, session.flow)
+                });
+                let changes = !is_current && reinvite_at.is_none();
                 let may_skip_commit = !self.is_inherited && self.uncommitted < uncommitted_max(cx);
                 if !changes && now >= *probe_at && may_skip_commit {
                     self.uncommitted += 1;
@@ -277,12 +290,10 @@ impl Recorder {
                         std::mem::take(&mut self.uncommitted) + 1 + u32::from(self.is_inherited);
                     self.is_inherited = false;
                     self.leg.version += u32::from(changes);
-                    // Until the response, a successor can't know what the recorder has been told.
-                    self.leg
-                        .session
-                        .iter_mut()
-                        .filter(|_| changes)
-                        .for_each(|it| it.told = 0);
+                    // Until the response, a successor can't know which state the recorder has.
+                    if changes && let Some(session) = &mut self.leg.session {
+                        session.told = 0;
+                    }
                     self.state = State::Due(if changes {
                         Method::Invite
                     } else {
@@ -309,7 +320,7 @@ impl Recorder {
             Requests::of(cx, &self.leg).in_dialog(cx.now(), method, cseq, body.as_deref());
         self.request = request.map(|request| (request, offer.digest(cx, &self.leg, flow)));
         self.state = State::Up {
-            calm_at: None,
+            reinvite_at: None,
             probe_at: cx.now() + PROBE,
         };
         Ok(())
@@ -339,11 +350,12 @@ impl Recorder {
                 )
             }
             (Host::Name(_), wanted) => {
-                let (name, draw) = (target.to_string().into(), cx.seed());
-                wanted.into_iter().zip([name]).for_each(|(wanted, name)| {
-                    cx.output(Output::LocatePeer { name, wanted, draw })
-                });
-                State::Locating(cx.now() + PATIENCE)
+                let name = target.to_string().into();
+                let draw = cx.seed();
+                if let Some(wanted) = wanted {
+                    cx.output(Output::LocatePeer { name, wanted, draw });
+                }
+                State::Locating(cx.now() + ANSWER_TIMEOUT)
             }
         };
     }
@@ -379,9 +391,9 @@ impl Recorder {
         {
             if matches!(output, Tx::TimedOut(_) | Tx::TransportFailed) {
                 self.request = None;
-                self.failure = self
-                    .failure
-                    .or(matches!(self.state, State::Up { .. }).then_some("no-answer"));
+                if matches!(self.state, State::Up { .. }) {
+                    self.failure.get_or_insert("no-answer");
+                }
             }
         }
         // A recorder that is gone must not cost the 32 s of a transaction.
@@ -396,13 +408,19 @@ impl Recorder {
         if self.attached.take().is_some() && !cx.has_ended() {
             cx.relay(RelayChange::Attach(stream, self.leg.number, None));
         }
-        self.state = State::Closing(cx.now() + CLOSES);
+        self.state = State::Closing(cx.now() + CLOSE_TIMEOUT);
         match (&self.leg.session, &mut self.request) {
             (Some(_), _) => self.send_bye(cx),
             (None, Some((client, _))) => client.handle(cx.now(), ClientInput::Cancel),
             (None, None) => {}
         }
         self.pump(cx);
+    }
+
+    fn send_ack(&self, cx: &mut Scope, cseq: u32) {
+        if let Some((flow, ack)) = Requests::of(cx, &self.leg).ack(cseq) {
+            cx.send(flow, ack);
+        }
     }
 
     fn send_bye(&mut self, cx: &Scope) {
@@ -428,13 +446,11 @@ impl Recorder {
         }
         let Some((mut client, told)) = self
             .request
-            .take_if(|(it, _)| it.receive(cx.now(), response) && status >= 200)
+            .take_if(|(client, _)| client.receive(cx.now(), response) && status >= 200)
         else {
             // A 2xx is retransmitted until its ACK, also to a successor.
-            if is_accepted && self.leg.session.is_some() {
-                self.unacknowledged = Some(cseq)
-                    .filter(|_| !is_committing)
-                    .or(self.unacknowledged);
+            if is_accepted && self.leg.session.is_some() && !is_committing {
+                self.unacknowledged = Some(cseq);
             }
             return;
         };
@@ -442,10 +458,7 @@ impl Recorder {
             self.accepted(cx, (client.invite(), told), response, flow);
             self.unacknowledged = Some(cseq);
             if matches!(self.state, State::Closing(_)) {
-                Requests::of(cx, &self.leg)
-                    .ack(cseq)
-                    .into_iter()
-                    .for_each(|(flow, ack)| cx.send(flow, ack));
+                self.send_ack(cx, cseq);
                 self.unacknowledged = None;
                 self.send_bye(cx);
             }
@@ -457,12 +470,14 @@ impl Recorder {
             (State::Inviting(..), _) => self.failure = Some("refused"),
             (State::Up { .. }, 408 | 481) => self.failure = Some(DIALOG_GONE),
             // RFC 3261 §14.1.
-            (State::Up { calm_at, .. }, 491 | 500) if method == Method::Invite => {
-                *calm_at = Some(cx.now() + Duration::from_millis(2_100))
+            (State::Up { reinvite_at, .. }, 491 | 500) if method == Method::Invite => {
+                *reinvite_at = Some(cx.now() + Duration::from_millis(2_100))
             }
             // It keeps the session that it has, and is not asked again.
             (State::Up { .. }, _) if method == Method::Invite => {
-                self.leg.session.iter_mut().for_each(|it| it.told = told)
+                if let Some(session) = &mut self.leg.session {
+                    session.told = told;
+                }
             }
             _ => {}
         }
@@ -484,7 +499,7 @@ impl Recorder {
                 + if hops.is_empty() && self.leg.fallbacks.is_empty() {
                     PROCEEDING
                 } else {
-                    PATIENCE
+                    ANSWER_TIMEOUT
                 };
         }
     }
@@ -503,11 +518,12 @@ impl Recorder {
             return;
         }
         let invite = invite.map(OwnedMessage::view);
-        let dialog = invite.as_ref().and_then(|it| {
-            Dialog::from_response(&invite_sent(it, None)?, ok, dialog::Settings::default()).ok()
+        let dialog = invite.as_ref().and_then(|invite| {
+            Dialog::from_response(&invite_sent(invite, None)?, ok, dialog::Settings::default()).ok()
         });
-        let Some(dialog) = dialog.map(|it| it.state().clone()) else {
-            return self.failure = Some("unusable-answer");
+        let Some(dialog) = dialog.map(|dialog| dialog.state().clone()) else {
+            self.failure = Some("unusable-answer");
+            return;
         };
         let told = if self.is_repeated { 0 } else { told };
         self.leg.session = Some(Box::new(RecorderSession {
@@ -518,7 +534,7 @@ impl Recorder {
         }));
         if self.leg().is_some() {
             self.state = State::Up {
-                calm_at: None,
+                reinvite_at: None,
                 probe_at: cx.now() + PROBE,
             };
         }
@@ -530,8 +546,10 @@ impl Recorder {
         let is_changing = self
             .request
             .as_ref()
-            .is_some_and(|(it, _)| it.invite().is_some());
-        let (method, sdp, is_open) = (view.method(), description(&view), self.leg().is_some());
+            .is_some_and(|(client, _)| client.invite().is_some());
+        let method = view.method();
+        let sdp = description(&view);
+        let is_open = self.leg().is_some();
         let has_session =
             method == Some(Method::Invite) || (method == Some(Method::Update) && sdp.is_some());
         let was_received = self
@@ -630,11 +648,11 @@ const RESTART: Duration = Duration::from_secs(2);
 /// The time that the last recorder has to answer after a provisional response.
 const PROCEEDING: Duration = Duration::from_secs(30);
 /// The time that a recorder has to answer the first INVITE.
-const PATIENCE: Duration = Duration::from_secs(3);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The same over TCP, where UDP is tried next.
-const SIZE_PATIENCE: Duration = Duration::from_secs(1);
+const TCP_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between OPTIONS in the dialog.
 const PROBE: Duration = Duration::from_secs(20);
 /// A request in the dialog that has no final response at its first retransmission after this time has failed.
 const SILENT: Duration = Duration::from_secs(7);
-const CLOSES: Duration = Duration::from_secs(32);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(32);

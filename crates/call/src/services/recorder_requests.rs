@@ -63,11 +63,9 @@ impl<'a> Requests<'a> {
 
     /// The first INVITE.
     pub fn invite(&self, now: Instant, flow: Flow, body: &[u8]) -> Option<Client> {
-        let (uri, branch, mut out) = (
-            self.leg.uri.target.uri(""),
-            self.branch(Method::Invite, 1),
-            Vec::new(),
-        );
+        let uri = self.leg.uri.target.uri("");
+        let branch = self.branch(Method::Invite, 1);
+        let mut out = Vec::new();
         let mut writer = Writer::request(&mut out, Method::Invite, uri.as_bytes());
         self.identity
             .push_via(writer.buffer(), Side::Egress, &flow, &branch);
@@ -111,35 +109,32 @@ impl<'a> Requests<'a> {
     }
 
     fn write(&self, method: Method<'_>, cseq: u32, body: Option<&[u8]>) -> Option<(Flow, Vec<u8>)> {
-        let (session, context, kind) = (
-            self.leg.session.as_ref()?,
-            self.identity.context(),
-            content_type(),
-        );
-        let named = Uri::parse(session.dialog.next_hop())
-            .ok()
-            .filter(|_| !self.leg.uri.is_restricted);
+        let session = self.leg.session.as_ref()?;
+        let context = self.identity.context();
+        let kind = content_type();
+        let named = if self.leg.uri.is_restricted {
+            None
+        } else {
+            Uri::parse(session.dialog.next_hop()).ok()
+        };
         // A tenant's recorder gets every request at the address that has been checked.
         let flow = named.map_or(session.flow, |uri| {
             Heard::of(context, None, session.flow).request(context, &uri, None)
         });
-        let (via, contact) = (
-            self.identity
-                .via_value(Side::Egress, &flow, &self.branch(method, cseq)),
-            self.contact(flow),
-        );
+        let via = self
+            .identity
+            .via_value(Side::Egress, &flow, &self.branch(method, cseq));
+        let contact = self.contact(flow);
         let (contact, extra) = if body.is_some() {
             (Some(&contact[..]), INVITE_LINES)
         } else {
             (None, &b""[..])
         };
-        let (body, mut out) = (
-            body.map(|bytes| Body {
-                content_type: kind.as_bytes(),
-                bytes,
-            }),
-            Vec::new(),
-        );
+        let body = body.map(|bytes| Body {
+            content_type: kind.as_bytes(),
+            bytes,
+        });
+        let mut out = Vec::new();
         session.dialog.write_request(
             &mut out,
             &InDialog {
@@ -161,7 +156,8 @@ impl<'a> Requests<'a> {
         flow: Flow,
         request: Vec<u8>,
     ) -> Option<Client> {
-        let (times, bytes) = (self.identity.times(), Bytes::from(request));
+        let times = self.identity.times();
+        let bytes = Bytes::from(request);
         if method != Method::Invite {
             return Some(Client::Other(
                 NonInviteClient::start(now, times, flow.is_reliable(), bytes),
@@ -262,9 +258,13 @@ impl Client {
         };
         match self {
             Client::Invite(invite) => invite.has_branch(of.branch) && invite.receive(now, &of),
-            Client::Other(client, _, branch) => (*branch == of.branch)
-                .then(|| client.handle(now, ClientInput::Response { status }))
-                .is_some(),
+            Client::Other(client, _, branch) => {
+                if *branch != of.branch {
+                    return false;
+                }
+                client.handle(now, ClientInput::Response { status });
+                true
+            }
         }
     }
 

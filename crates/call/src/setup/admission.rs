@@ -159,7 +159,6 @@ fn admit(
     }
 }
 
-#[expect(clippy::too_many_lines)]
 fn examine(
     context: &Context,
     wall: WallTime,
@@ -170,58 +169,40 @@ fn examine(
     let resources = &context.resources;
     let settings = settings(resources, &arrival.party);
     let is_too_large = is_too_large(message, arrival, resources);
-    let ruled = header_rules::received(
-        settings.filter(|_| !is_too_large && !arrival.flow.is_internal()),
-        message,
-    );
+    let rules = if is_too_large || arrival.flow.is_internal() {
+        None
+    } else {
+        settings
+    };
+    let ruled = header_rules::received(rules, message);
     let ruled = ruled.as_ref().map(sip::OwnedMessage::view);
     let message = ruled.as_ref().unwrap_or(message);
     let called = called_number(message, &arrival.party, arrival.strip, resources);
     gather(message, &called, settings, facts);
-    let voucher = arrival
-        .flow
-        .is_internal()
-        .then(|| Voucher::read(&context.secret, message))
-        .flatten();
+    let voucher = if arrival.flow.is_internal() {
+        Voucher::read(&context.secret, message)
+    } else {
+        None
+    };
     let transferred = || Some(route::call_of_tag(message.from_tag().ok()??)?.0);
-    facts.link = voucher.as_ref().and_then(|it| {
+    facts.link = voucher.as_ref().and_then(|voucher| {
         Some(Link {
             call: transferred()?,
-            depth: it.depth,
+            depth: voucher.depth,
         })
     });
     if is_too_large {
         return Err(reject::too_large());
     }
-    let priced = priced_caller(context, message, &arrival.party);
-    let lookups = Lookups::Done(&arrival.findings.numbers);
-    facts
-        .warnings
-        .extend(portability::failures(&arrival.findings.numbers));
-    let routing = Routing {
-        caller: &priced,
-        lookups,
-        ..Routing::new(arrival.seed, &*context.bindings, wall)
-    };
-    let plan = match voucher.as_ref().and_then(|_| placing::target(message)) {
-        Some((spec, is_restricted)) => trunk::Chosen {
-            spec: &spec,
-            is_restricted,
-        }
-        .plan(resources, &arrival.party, routing),
-        None => resources.plan_with(&arrival.party, &called, routing),
-    };
-    let mut plan = plan.map_err(|reject| reject::policy(&reject))?;
-    let written = portability::apply(lookups, &called, &plan, facts);
-    number_parameters::pass_called(resources, &arrival.party, &written, &mut plan);
-    facts.to.clone_from(&plan.called);
-    facts.rating = plan.rating.take();
-    if is_psap_callback(context, message, arrival, &plan) {
-        facts.psap_callback = Some(());
-        facts
-            .warnings
-            .push("psap-callback: marked as the callback of an emergency service".to_owned());
-    }
+    let mut plan = plan_call(
+        context,
+        wall,
+        message,
+        arrival,
+        &called,
+        voucher.is_some(),
+        facts,
+    )?;
     let mut caller = match &voucher {
         Some(voucher) if voucher.shows_transferee && !plan.emergency => {
             with_identities(message, |received| {
@@ -237,7 +218,7 @@ fn examine(
         free_transferor(&mut plan, &arrival.party, resources, is_placed);
     } else {
         trunk::Blocklists::check_caller(resources, &arrival.party, &plan, &caller)
-            .map_err(|it| reject::policy(&it))?;
+            .map_err(|refusal| reject::policy(&refusal))?;
     }
     if !plan.emergency {
         resources
@@ -257,7 +238,8 @@ fn examine(
         charge_to_trunk(resources, &arrival.party, facts);
     }
     warn_of_missing_payer(settings, &caller.number, facts);
-    check_session(message, settings.filter(|_| voucher.is_none()))?;
+    let timers = if voucher.is_none() { settings } else { None };
+    check_session(message, timers)?;
     let streams = streams(message, arrival, &plan, context)?;
     facts.warnings.extend(region::keep_to(
         context,
@@ -277,6 +259,54 @@ fn examine(
         streams,
         ranges,
     })
+}
+
+/// Routes an INVITE, and notes the results in `facts`. `has_voucher`: the cluster has made it, and may have named its target.
+fn plan_call(
+    context: &Context,
+    wall: WallTime,
+    message: &Message<'_>,
+    arrival: &Arrival,
+    called: &str,
+    has_voucher: bool,
+    facts: &mut Facts,
+) -> Result<Plan, Answer> {
+    let resources = &context.resources;
+    let priced = priced_caller(context, message, &arrival.party);
+    let lookups = Lookups::Done(&arrival.findings.numbers);
+    facts
+        .warnings
+        .extend(portability::failures(&arrival.findings.numbers));
+    let routing = Routing {
+        caller: &priced,
+        lookups,
+        ..Routing::new(arrival.seed, &*context.bindings, wall)
+    };
+    let chosen = if has_voucher {
+        placing::target(message)
+    } else {
+        None
+    };
+    let plan = match chosen {
+        Some((spec, is_restricted)) => trunk::Chosen {
+            spec: &spec,
+            is_restricted,
+        }
+        .plan(resources, &arrival.party, routing),
+        None => resources.plan_with(&arrival.party, called, routing),
+    };
+    let mut plan = plan.map_err(|reject| reject::policy(&reject))?;
+    let written = portability::apply(lookups, called, &plan, facts);
+    number_parameters::pass_called(resources, &arrival.party, &written, &mut plan);
+    facts.to.clone_from(&plan.called);
+    facts.rating = plan.rating.take();
+    if is_psap_callback(context, message, arrival, &plan) {
+        facts.psap_callback = Some(());
+        facts
+            .warnings
+            .push("psap-callback: marked as the callback of an emergency service".to_owned());
+    }
+    Ok(plan)
 }
 
 fn is_too_large(message: &Message<'_>, arrival: &Arrival, resources: &Resources) -> bool {
@@ -326,14 +356,14 @@ fn is_psap_callback(
 /// A call that the cluster makes for a trunk is charged to that trunk's number.
 fn charge_to_trunk(resources: &trunk::Resources, party: &trunk::Party, facts: &mut Facts) {
     if let Some(trunk) = party.trunk().and_then(|name| resources.trunks.get(name)) {
-        facts.charge_number =
-            Some(resources.default_caller_id(trunk).into_owned()).filter(|it| !it.is_empty());
+        facts.charge_number = Some(resources.default_caller_id(trunk).into_owned())
+            .filter(|number| !number.is_empty());
     }
 }
 
 fn warn_of_missing_payer(settings: Option<&trunk::Settings>, caller_id: &str, facts: &mut Facts) {
-    let has_payer =
-        facts.charge_number.is_some() || !settings.is_some_and(|it| it.identity.charge_info);
+    let has_payer = facts.charge_number.is_some()
+        || !settings.is_some_and(|settings| settings.identity.charge_info);
     if !has_payer && trunk::is_toll_free(caller_id) {
         facts
             .warnings
@@ -364,7 +394,7 @@ pub(super) fn priced_caller(context: &Context, message: &Message<'_>, party: &Pa
                 .filter(|caller| !caller.private)
         }
     });
-    caller.map(|it| it.number).unwrap_or_default()
+    caller.map(|caller| caller.number).unwrap_or_default()
 }
 
 /// A trunk is billed on the number in P-Charge-Info only if that is its own.
@@ -518,7 +548,9 @@ pub(crate) fn record_answer_tag(cx: &mut Scope, answer: &Message<'_>) {
         return;
     };
     cx.lazy(Change::Tagged(tag));
-    if let Some(warning) = warning.filter(|_| cx.context().bindings.has_numbered_fields()) {
+    if let Some(warning) = warning
+        && cx.context().bindings.has_numbered_fields()
+    {
         cx.lazy(Change::Warned(warning));
     }
 }
@@ -533,8 +565,8 @@ fn asserted<'a>(message: &Message<'a>) -> Option<NameAddr<'a>> {
             .filter_map(Result::ok)
             .take(2)
     };
-    let has_number = |it: &NameAddr<'_>| {
-        named(it)
+    let has_number = |address: &NameAddr<'_>| {
+        named(address)
             .trim_start_matches('+')
             .starts_with(|c: char| c.is_ascii_digit())
     };
@@ -558,7 +590,8 @@ pub(crate) fn with_identities<R>(
         preferred.next(),
         preferred.next(),
     ];
-    let shown = identities.map(|address| address.map(|it| (named(&it), it.display_text())));
+    let shown =
+        identities.map(|address| address.map(|address| (named(&address), address.display_text())));
     let given = |place: usize| {
         let (user, display) = shown.get(place)?.as_ref()?;
         let display = str::from_utf8(display)
@@ -574,10 +607,10 @@ pub(crate) fn with_identities<R>(
     let hides = rpid
         .as_ref()
         .and_then(|rpid| rpid.params.get(b"privacy"))
-        .is_some_and(|it| {
+        .is_some_and(|privacy| {
             [&b"full"[..], b"uri"]
                 .iter()
-                .any(|kind| it.eq_ignore_ascii_case(kind))
+                .any(|kind| privacy.eq_ignore_ascii_case(kind))
         });
     let privacy = privacy.or(hides.then_some("id"));
     then(&Received {
@@ -661,7 +694,8 @@ mod tests {
         };
         gateway.accounts = vec![account("acct-1"), account("+31201110009")];
         let number = |e164| {
-            let (e164, trunk) = (name(e164), name("desk"));
+            let e164 = name(e164);
+            let trunk = name("desk");
             Resource::Number(Number::new(e164, trunk))
         };
         let set = vec![
@@ -699,9 +733,9 @@ mod tests {
     }
 
     #[test]
-    fn p_called_party_id_says_more_than_to() {
-        let said = "P-Called-Party-ID: <sip:+31201110009@carrier.example>\r\n";
-        assert_eq!(called(true, OURS, TO, said), "+31201110009");
+    fn p_called_party_id_takes_precedence_over_to() {
+        let header = "P-Called-Party-ID: <sip:+31201110009@carrier.example>\r\n";
+        assert_eq!(called(true, OURS, TO, header), "+31201110009");
     }
 
     #[test]

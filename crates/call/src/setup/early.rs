@@ -32,15 +32,19 @@ impl Ringing<'_> {
     pub(super) fn prack(&self) -> Prack {
         self.invitation
             .as_ref()
-            .map(|it| it.prack())
+            .map(|invitation| invitation.prack())
             .unwrap_or_default()
     }
 
     /// Takes an 18x of the current attempt. Gives whether early media has begun.
     pub fn progress(&mut self, status: u16, message: &OwnedMessage, flow: Flow) -> bool {
-        let (view, prack) = (message.view(), self.prack());
+        let view = message.view();
+        let prack = self.prack();
         let is_wanted = self.dialer.is_calling(self.cx)
-            && !self.invitation.as_ref().is_some_and(|it| it.is_cancelled());
+            && !self
+                .invitation
+                .as_ref()
+                .is_some_and(|invitation| invitation.is_cancelled());
         if !is_wanted {
             return false;
         }
@@ -52,12 +56,10 @@ impl Ringing<'_> {
                 .take_early(self.cx, self.media, self.dialogs.early_mut(), &view)
         else {
             // Without a tag it opens no dialog, so the caller could not acknowledge it (RFC 3262 §3).
-            let invitation = self
-                .invitation
-                .as_mut()
-                .filter(|_| prack != Prack::Required);
-            if let Some(it) = invitation {
-                it.send_provisional(self.cx, status);
+            if prack != Prack::Required
+                && let Some(invitation) = &mut self.invitation
+            {
+                invitation.send_provisional(self.cx, status);
             }
             return false;
         };
@@ -110,20 +112,18 @@ impl Ringing<'_> {
     /// Commits the RSeq of an 18x before that is relayed. It is the callee's own RSeq where possible, per early dialog,
     /// so that a new owner continues the same sequence.
     fn propose_reliable(&mut self, attempt: u16, fork: usize, message: OwnedMessage, flow: Flow) {
-        let (status, theirs) = (
-            message.view().status().unwrap_or(180),
-            callee_rseq(&message.view()),
-        );
-        let caller = self
-            .dialogs
-            .early()
-            .get(Side::Ingress, fork)
-            .filter(|_| self.prack() == Prack::Required);
+        let status = message.view().status().unwrap_or(180);
+        let theirs = callee_rseq(&message.view());
+        let caller = if self.prack() == Prack::Required {
+            self.dialogs.early().get(Side::Ingress, fork)
+        } else {
+            None
+        };
         let rseq = if self.lacks_offer(fork, &message.view()) {
             None
         } else {
             caller
-                .map(|dialog| dialog.upcoming_rseq(chance_of(theirs)))
+                .map(|dialog| dialog.upcoming_rseq(draw_for(theirs)))
                 .or(theirs)
         };
         self.media
@@ -145,10 +145,8 @@ impl Ringing<'_> {
             return;
         };
         let session = self.media.early_session(fork);
-        let (rseq, sdp) = (
-            session.and_then(|it| it.rseq),
-            session.and_then(EarlySession::recorded),
-        );
+        let rseq = session.and_then(|session| session.rseq);
+        let sdp = session.and_then(EarlySession::recorded);
         let progress = Progress {
             attempt,
             dialog: dialog.state().clone(),
@@ -169,28 +167,28 @@ impl Ringing<'_> {
         if !self.dialer.is_calling(self.cx) || self.dialer.attempt() != Some(attempt) {
             return;
         }
-        let can = self.prack() >= Prack::Supported;
+        let caller_can_prack = self.prack() >= Prack::Supported;
         match callee_rseq(&message.view()) {
             // The callee sent it unreliably; only the caller's leg needs PRACK.
             None => {}
-            Some(_) if planted("prack-left-to-the-caller") && !can => {}
+            Some(_) if planted("prack-left-to-the-caller") && !caller_can_prack => {}
             // The caller has answered this offer already, when it came in an unreliable 18x.
             Some(_)
                 if self.media.invited().is_empty()
-                    && !self.media.caller_says(fork).is_empty()
+                    && !self.media.caller_sdp(fork).is_empty()
                     && self
                         .dialogs
                         .early()
                         .get(Side::Egress, fork)
                         .is_some_and(Dialog::owes_answer) =>
             {
-                self.answer_callee(fork, &self.media.caller_says(fork))
+                self.answer_callee(fork, &self.media.caller_sdp(fork))
             }
             Some(_) if !self.dialogs.wants_answer_by_prack(self.media, fork) => {
                 self.dialogs.send_prack(self.cx, fork, flow, &[])
             }
             // The caller's PRACK brings the answer.
-            Some(_) if can => {}
+            Some(_) if caller_can_prack => {}
             Some(_) => self.answer_callee(fork, &Bytes::new()),
         }
         self.relay_progress(fork, &message);
@@ -198,12 +196,16 @@ impl Ringing<'_> {
 
     /// Relays an 18x to the caller: reliably if the caller requires it, or supports it and the callee sent it reliably.
     pub(super) fn relay_progress(&mut self, fork: usize, message: &OwnedMessage) -> Option<()> {
-        let (view, prack) = (message.view(), self.prack());
+        let view = message.view();
+        let prack = self.prack();
         let lacks_offer = self.lacks_offer(fork, &view);
         if lacks_offer && prack == Prack::Required {
             return None;
         }
-        let invitation = self.invitation.as_mut().filter(|it| !it.is_cancelled())?;
+        let invitation = self
+            .invitation
+            .as_mut()
+            .filter(|invitation| !invitation.is_cancelled())?;
         // Unparsable SDP is not relayed; the 2xx may carry a valid one.
         let body = if description(&view).is_some() {
             self.media.early_body(self.cx, fork)?
@@ -217,10 +219,12 @@ impl Ringing<'_> {
         let must_be_reliable = prack == Prack::Required
             || (is_reliable && self.dialogs.wants_answer_by_prack(self.media, fork));
         let caller = self.dialogs.early_mut().get_mut(Side::Ingress, fork)?;
-        match is_reliable
-            .then(|| caller.next_rseq(chance_of(theirs)).ok())
-            .flatten()
-        {
+        let rseq = if is_reliable {
+            caller.next_rseq(draw_for(theirs)).ok()
+        } else {
+            None
+        };
+        match rseq {
             Some(rseq) => {
                 let extra = format!("Require: 100rel\r\nRSeq: {rseq}\r\n");
                 let bytes =
@@ -229,12 +233,12 @@ impl Ringing<'_> {
                 invitation.proceed();
                 self.dialogs
                     .early_mut()
-                    .pump(self.cx, invitation.way_back(self.cx));
+                    .pump(self.cx, invitation.response_flow(self.cx));
             }
             // Not before the PRACK of the one before (RFC 3262 §3).
-            None if must_be_reliable => self
-                .media
-                .change_session(fork, |it| it.held = Some(Box::new(message.clone()))),
+            None if must_be_reliable => self.media.change_session(fork, |session| {
+                session.held = Some(Box::new(message.clone()))
+            }),
             None => invitation.respond(
                 self.cx,
                 view.status()?,
@@ -246,7 +250,8 @@ impl Ringing<'_> {
 
     /// If an exchange is a PRACK that is answered, commits the 18x that waited for it, and gives the 2xx that did.
     pub fn release(&mut self, index: usize) -> Option<(OwnedMessage, Flow)> {
-        let (fork, mut held) = (self.dialogs.answered_prack(index)?, None);
+        let fork = self.dialogs.answered_prack(index)?;
+        let mut held = None;
         self.media
             .change_session(fork, |session| held = session.held.take());
         if let (Some(held), Some(attempt), Some(flow)) =
@@ -264,7 +269,7 @@ impl Ringing<'_> {
         };
         match self.media.convert_info(self.cx, side, request) {
             // A conversion needs the sender's RTP, which many peers don't send before the answer.
-            Some(RelayChange::Press(stream, ..)) if is_decodable(&self.media.callee_says(fork)) => {
+            Some(RelayChange::Press(stream, ..)) if is_decodable(&self.media.callee_sdp(fork)) => {
                 if self.media.describe_audio() {
                     self.dialer.relay_early(
                         self.cx,
@@ -283,7 +288,7 @@ impl Ringing<'_> {
     /// Sends a digit by INFO in an early dialog; without `fork`, in the last one that has early media.
     pub fn send_digit(&mut self, to: Side, fork: Option<usize>, digit: char, ms: u16) {
         let with_media = || {
-            (0..self.dialogs.early().len()).rfind(|fork| !self.media.callee_says(*fork).is_empty())
+            (0..self.dialogs.early().len()).rfind(|fork| !self.media.callee_sdp(*fork).is_empty())
         };
         if let Some((fork, flow)) = fork.or_else(with_media).zip(self.flow(to))
             && self.dialer.is_calling(self.cx)
@@ -295,7 +300,7 @@ impl Ringing<'_> {
 
     pub(super) fn flow(&self, side: Side) -> Option<Flow> {
         match side {
-            Side::Ingress => self.invitation.as_ref().map(|it| it.flow()),
+            Side::Ingress => self.invitation.as_ref().map(|invitation| invitation.flow()),
             Side::Egress => self.dialer.invite().map(ClientInvite::flow),
         }
     }
@@ -303,7 +308,8 @@ impl Ringing<'_> {
     /// Restores the early dialogs of the resumed attempt, and their SDP.
     pub fn restore(&mut self, record: &CallRecord, early: &[Progress]) {
         let described = self.media.restore_early(early);
-        let (cx, media) = (&*self.cx, &*self.media);
+        let cx = &*self.cx;
+        let media = &*self.media;
         let pairs = early.iter().enumerate().filter_map(|(index, progress)| {
             let mut caller = self.dialer.mirror(
                 cx,
@@ -312,9 +318,9 @@ impl Ringing<'_> {
                 progress.dialog.remote_tag.as_bytes(),
             )?;
             // The 18x may have been sent reliably with this RSeq, so accept its PRACK.
-            let _ = progress
-                .rseq
-                .map(|rseq| caller.next_rseq(chance_of(Some(rseq))));
+            if let Some(rseq) = progress.rseq {
+                let _ = caller.next_rseq(draw_for(Some(rseq)));
+            }
             let mut callee = Dialog::restore(
                 cx.now(),
                 progress.dialog.clone(),
@@ -323,7 +329,7 @@ impl Ringing<'_> {
             );
             if self.prack() >= Prack::Supported
                 && callee.has_exchanged()
-                && media.caller_says(index).is_empty()
+                && media.caller_sdp(index).is_empty()
             {
                 callee.owe_answer();
             }
@@ -344,18 +350,17 @@ impl Ringing<'_> {
             .map(|progress| progress.dialog.cseq.reserved_to())
             .max()
         {
-            Dialogs::reserve_numbers(self.cx, Side::Egress, last);
+            Dialogs::reserve_cseqs(self.cx, Side::Egress, last);
         }
     }
 }
 
 /// The number of an 18x that its callee wants acknowledged (RFC 3262 §3).
 pub(crate) fn callee_rseq(response: &Message<'_>) -> Option<u32> {
-    response
-        .rseq()
-        .ok()
-        .flatten()
-        .filter(|_| response.has_token(Name::Require, b"100rel"))
+    if !response.has_token(Name::Require, b"100rel") {
+        return None;
+    }
+    response.rseq().ok().flatten()
 }
 
 /// Whether the relay can generate packets for the audio of an SDP.
@@ -370,7 +375,7 @@ fn is_decodable(sdp: &[u8]) -> bool {
 }
 
 /// The draw that makes our first RSeq equal to the callee's.
-fn chance_of(theirs: Option<u32>) -> u64 {
+fn draw_for(theirs: Option<u32>) -> u64 {
     theirs.map_or(0, |rseq| u64::from(rseq.saturating_sub(1)))
 }
 
@@ -378,9 +383,10 @@ fn chance_of(theirs: Option<u32>) -> u64 {
 pub(crate) fn with_tag(message: OwnedMessage) -> OwnedMessage {
     let view = message.view();
     let lacks_tag = view.to_tag().is_ok_and(|tag| tag.is_none()) && description(&view).is_some();
-    let to = view
-        .get(Name::To)
-        .filter(|_| lacks_tag && callee_rseq(&view).is_none());
+    if !lacks_tag || callee_rseq(&view).is_some() {
+        return message;
+    }
+    let to = view.get(Name::To);
     let tagged = to.and_then(|to| {
         let end = (to.as_ptr() as usize).checked_sub(message.bytes().as_ptr() as usize)? + to.len();
         let (before, after) = message.bytes().split_at_checked(end)?;

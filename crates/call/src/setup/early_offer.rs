@@ -9,7 +9,7 @@ use sip::{Method, OwnedMessage};
 
 use crate::base::scope::Waiting;
 use crate::dialogs::exchange::Step;
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 use crate::setup::early::Ringing;
 use crate::setup::invitation::Prack;
 use crate::wire::description::{described, description};
@@ -22,7 +22,7 @@ impl Ringing<'_> {
             .dialogs
             .exchanges()
             .request(index)
-            .map(|it| described(it.1))
+            .map(|(_, request, _)| described(request))
         else {
             return;
         };
@@ -30,19 +30,21 @@ impl Ringing<'_> {
         // A predecessor had recorded the answer, and its 200 was lost.
         let is_recorded = self.media.is_resumed()
             && self.media.invited().is_empty()
-            && session.is_some_and(|it| it.caller == body);
+            && session.is_some_and(|session| session.caller == body);
         // The PRACK of the previous 18x does not answer an offer that is still held back.
-        if session.is_none_or(|it| it.held.is_none())
+        if session.is_none_or(|session| session.held.is_none())
             && self.dialogs.wants_answer_by_prack(self.media, fork)
         {
             self.media.change_session(fork, |session| {
-                (session.caller, session.renewed) = (body.clone(), true)
+                session.caller = body.clone();
+                session.renewed = true;
             });
             self.commit(index, fork, Step::Answering(body), Bytes::new());
         } else if meaning == Meaning::Answer && self.media.invited().is_empty() {
             // The callee has answered an offer of ours, or has sent its own unreliably and gets this answer in its ACK.
             self.media.change_session(fork, |session| {
-                (session.caller, session.renewed) = (body.clone(), true)
+                session.caller = body.clone();
+                session.renewed = true;
             });
             self.dialer.relay_early(
                 self.cx,
@@ -65,14 +67,14 @@ impl Ringing<'_> {
 
     /// A reliable 18x came again: its PRACK was lost, perhaps with a predecessor that had recorded it.
     pub(super) fn acknowledge_again(&mut self, fork: usize, message: &OwnedMessage, flow: Flow) {
-        let can = self.prack() >= Prack::Supported;
-        if planted("prack-left-to-the-caller") && !can {
+        let caller_can_prack = self.prack() >= Prack::Supported;
+        if planted("prack-left-to-the-caller") && !caller_can_prack {
             return;
         }
         if self
             .cx
             .waiting()
-            .any(|it| matches!(it, Waiting::Progress(it) if it.1 == fork))
+            .any(|waiting| matches!(waiting, Waiting::Progress(progress) if progress.1 == fork))
             || self.dialogs.is_sending_prack()
         {
             return; // Its PRACK is on its way, or will be.
@@ -80,8 +82,8 @@ impl Ringing<'_> {
         if !self.media.invited().is_empty() || description(&message.view()).is_none() {
             return self.dialogs.send_prack(self.cx, fork, flow, &[]);
         }
-        if !can || !self.dialogs.wants_answer_by_prack(self.media, fork) {
-            return self.answer_callee(fork, &self.media.caller_says(fork));
+        if !caller_can_prack || !self.dialogs.wants_answer_by_prack(self.media, fork) {
+            return self.answer_callee(fork, &self.media.caller_sdp(fork));
         }
         // The unanswered offer is relayed again, with the committed RSeq. A new owner cannot know whether the caller
         // received it; a caller that did sees a retransmission (RFC 3262 §4).
@@ -89,11 +91,15 @@ impl Ringing<'_> {
             .dialogs
             .early_mut()
             .get_mut(Side::Ingress, fork)
-            .filter(|it| !it.awaits_prack())
+            .filter(|dialog| !dialog.awaits_prack())
         else {
             return;
         };
-        if let Some(rseq) = self.media.early_session(fork).and_then(|it| it.rseq) {
+        if let Some(rseq) = self
+            .media
+            .early_session(fork)
+            .and_then(|session| session.rseq)
+        {
             caller.repeat_rseq(rseq);
         }
         self.media
@@ -114,14 +120,15 @@ impl Ringing<'_> {
 
     /// Sends PRACK with the answer to the offer in the callee's 18x, or with a local answer if the caller gave none.
     pub(super) fn answer_callee(&mut self, fork: usize, answer: &Bytes) {
-        let (Some(flow), offer) = (self.flow(Side::Egress), self.media.callee_says(fork)) else {
+        let Some(flow) = self.flow(Side::Egress) else {
             return;
         };
+        let offer = self.media.callee_sdp(fork);
         let theirs = self
             .media
-            .describe(self.cx, Side::Egress, answer, Said::Answer(&offer))
+            .describe(self.cx, Side::Egress, answer, SdpRole::Answer(&offer))
             .ok()
-            .filter(|it| !it.is_empty());
+            .filter(|body| !body.is_empty());
         let answer = theirs
             .or_else(|| {
                 self.media
@@ -142,21 +149,28 @@ impl Ringing<'_> {
             .dialogs
             .exchanges()
             .request(index)
-            .map(|it| (it.0.other(), described(it.1)))
+            .map(|(side, request, _)| (side.other(), described(request)))
         else {
             return;
         };
-        let may = |it: &Dialog| {
-            it.state().cseq.left() > 0
-                && it.takes_update()
-                && it.may_send(Method::Update, true).is_ok()
+        let takes_update = |dialog: &Dialog| {
+            dialog.state().cseq.left() > 0
+                && dialog.takes_update()
+                && dialog.may_send(Method::Update, true).is_ok()
         };
-        let may = self.dialogs.early().get(far, fork).is_some_and(may)
+        let may_update = self
+            .dialogs
+            .early()
+            .get(far, fork)
+            .is_some_and(takes_update)
             && self.cx.party_serves(far, Method::Update);
-        let Some(flow) = self.flow(far).filter(|_| may) else {
+        if !may_update {
+            return self.answer_here(index, fork);
+        }
+        let Some(flow) = self.flow(far) else {
             return self.answer_here(index, fork);
         };
-        match self.media.describe(self.cx, far, &offer, Said::Offer) {
+        match self.media.describe(self.cx, far, &offer, SdpRole::Offer) {
             Ok(ours) => self
                 .dialogs
                 .send_update(self.cx, index, (far, fork, flow), &ours),
@@ -170,11 +184,13 @@ impl Ringing<'_> {
             .dialogs
             .exchanges()
             .request(index)
-            .map(|it| (it.0, described(it.1)))
+            .map(|(side, request, _)| (side, described(request)))
         else {
             return;
         };
-        let (view, said, draw) = (message.view(), described(message), self.cx.draw());
+        let view = message.view();
+        let received = described(message);
+        let draw = self.cx.draw();
         let Some((fork, sent)) = self
             .dialogs
             .early()
@@ -183,30 +199,31 @@ impl Ringing<'_> {
         else {
             return self.dialogs.pass_back(self.cx, index, &view);
         };
-        // A malformed response changes nothing.
-        let dialog = self.dialogs.early_mut().get_mut(near.other(), fork);
-        let _ = dialog.map(|it| it.receive_response(self.cx.now(), &view, !said.is_empty(), draw));
+        if let Some(dialog) = self.dialogs.early_mut().get_mut(near.other(), fork) {
+            // A malformed response changes nothing.
+            let _ = dialog.receive_response(self.cx.now(), &view, !received.is_empty(), draw);
+        }
         match status {
             ..200 => return,
-            200..300 if !said.is_empty() => {}
+            200..300 if !received.is_empty() => {}
             // The peer keeps its previous SDP, or does not support UPDATE, whatever it advertised.
             200..300 | 405 | 501 => return self.answer_here(index, fork),
             _ => return self.dialogs.pass_back(self.cx, index, &view),
         }
-        let said = self.media.fit(&sent, said);
-        let answer = said.as_ref().and_then(|it| {
+        let received = self.media.fit(&sent, received);
+        let answer = received.as_ref().and_then(|body| {
             self.media
-                .describe(self.cx, near, it, Said::Answer(&offered))
+                .describe(self.cx, near, body, SdpRole::Answer(&offered))
                 .ok()
         });
-        let Some((said, answer)) = said.zip(answer) else {
+        let Some((received, answer)) = received.zip(answer) else {
             return self.dialogs.refuse(
                 self.cx,
                 index,
                 &reject::media("the far side's answer is unusable"),
             );
         };
-        self.note(fork, near.other(), said, sent);
+        self.note(fork, near.other(), received, sent);
         self.note(fork, near, offered, answer.clone());
         self.commit(
             index,
@@ -222,9 +239,17 @@ impl Ringing<'_> {
             return;
         }
         self.media.keep_both_ends(fork);
-        self.media.change_session(fork, |it| match side {
-            Side::Ingress => (it.caller, it.to_caller, it.renewed) = (received, sent, true),
-            Side::Egress => (it.callee, it.to_callee, it.renewed) = (received, sent, true),
+        self.media.change_session(fork, |session| match side {
+            Side::Ingress => {
+                session.caller = received;
+                session.to_caller = sent;
+                session.renewed = true;
+            }
+            Side::Egress => {
+                session.callee = received;
+                session.to_callee = sent;
+                session.renewed = true;
+            }
         });
         self.dialer.relay_early(
             self.cx,
@@ -239,14 +264,14 @@ impl Ringing<'_> {
             .dialogs
             .exchanges()
             .request(index)
-            .map(|it| (it.0, described(it.1)))
+            .map(|(side, request, _)| (side, described(request)))
         else {
             return;
         };
         let far = if side == Side::Ingress {
-            self.media.callee_says(fork)
+            self.media.callee_sdp(fork)
         } else {
-            self.media.caller_says(fork)
+            self.media.caller_sdp(fork)
         };
         let answer = match self.media.own_answer(self.cx, side, &offer, &far) {
             Ok(answer) => answer,

@@ -55,19 +55,17 @@ enum State {
 impl Invitation {
     pub fn new(cx: &Scope, invite: OwnedMessage, flow: Flow, challenge: Vec<u8>) -> Invitation {
         let view = invite.view();
-        let prack = match view.has_token(Name::Require, b"100rel") {
-            true => Prack::Required,
-            false if view.has_token(Name::Supported, b"100rel") && cx.takes_100rel() => {
-                Prack::Supported
-            }
-            false => Prack::Unsupported,
+        let prack = if view.has_token(Name::Require, b"100rel") {
+            Prack::Required
+        } else if view.has_token(Name::Supported, b"100rel") && cx.takes_100rel() {
+            Prack::Supported
+        } else {
+            Prack::Unsupported
         };
         let seconds = view.expires().ok().flatten().filter(|seconds| *seconds > 0);
         let expires_at = seconds.map(|seconds| cx.now() + Duration::from_secs(seconds.into()));
-        let (server, state) = (
-            InviteServer::new(cx.times(), flow.is_reliable()),
-            State::New(challenge),
-        );
+        let server = InviteServer::new(cx.times(), flow.is_reliable());
+        let state = State::New(challenge);
         Invitation {
             invite,
             flow,
@@ -112,13 +110,13 @@ impl Invitation {
     pub fn is_named_by(&self, request: &Message<'_>) -> bool {
         let invite = self.invite.view();
         if request.method() == Some(Method::Cancel) {
-            return invite
-                .top_via()
-                .is_ok_and(|via| via.branch == request.top_via().ok().and_then(|it| it.branch));
+            return invite.top_via().is_ok_and(|via| {
+                via.branch == request.top_via().ok().and_then(|other| other.branch)
+            });
         }
         invite
             .cseq()
-            .is_ok_and(|(number, _)| request.cseq().is_ok_and(|it| it.0 == number))
+            .is_ok_and(|(number, _)| request.cseq().is_ok_and(|(other, _)| other == number))
             && invite.from_tag().ok().flatten() == request.from_tag().ok().flatten()
     }
 
@@ -156,11 +154,11 @@ impl Invitation {
 
     /// Sends the failure response, if one is decided and unsent.
     pub fn send_verdict(&mut self, cx: &mut Scope) {
-        if let Some(verdict) = self.verdict().filter(|_| !self.server.is_final()) {
-            let (status, message) = (
-                verdict.status(),
-                cx.final_response(&self.invite.view(), self.flow, verdict),
-            );
+        if let Some(verdict) = self.verdict()
+            && !self.server.is_final()
+        {
+            let status = verdict.status();
+            let message = cx.final_response(&self.invite.view(), self.flow, verdict);
             self.respond(cx, status, message);
         }
     }
@@ -270,8 +268,8 @@ impl Invitation {
     }
 
     /// The flow for responses.
-    pub fn way_back(&self, identity: &Identity) -> Flow {
-        identity.way_back(Side::Ingress, &self.invite.view(), self.flow)
+    pub fn response_flow(&self, identity: &Identity) -> Flow {
+        identity.response_flow(Side::Ingress, &self.invite.view(), self.flow)
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
@@ -307,7 +305,7 @@ impl Invitation {
     fn pump(&mut self, cx: &mut Scope) {
         while let Some(output) = self.server.poll_output() {
             match output {
-                Tx::Send(bytes) => cx.send(self.way_back(cx), bytes),
+                Tx::Send(bytes) => cx.send(self.response_flow(cx), bytes),
                 Tx::TimedOut(_) | Tx::Acknowledged | Tx::Terminated => {
                     self.state = match std::mem::replace(&mut self.state, State::Proceeding) {
                         State::Refusing(verdict) => State::Refused(verdict),

@@ -38,8 +38,10 @@ impl Lookup {
 
     /// Proposes the results once both are there, and writes them into `admit`. Returns whether it did.
     pub fn propose(&self, cx: &mut Scope, admit: &mut Arc<Admit>) -> bool {
-        let is_ready = !self.arrival.findings.is_pending && cx.is_trying();
-        let Some(target) = self.target.filter(|_| is_ready) else {
+        if self.arrival.findings.is_pending || !cx.is_trying() {
+            return false;
+        }
+        let Some(target) = self.target else {
             return false;
         };
         let identified = verification::identified(cx.context(), &self.arrival, admit);

@@ -13,15 +13,18 @@ use crate::wire::header_rules;
 
 /// The look-ups that must end before a call is admitted, since its price depends on them.
 pub fn number_queries(context: &Context, wall: WallTime, arrival: &Arrival) -> Vec<NumberQuery> {
-    let (resources, party) = (&context.resources, &arrival.party);
+    let resources = &context.resources;
+    let party = &arrival.party;
     if !NumberQuery::is_any_service(resources) {
         return Vec::new();
     }
     let message = arrival.invite.view();
-    let ruled = header_rules::received(
-        settings(resources, party).filter(|_| !arrival.flow.is_internal()),
-        &message,
-    );
+    let rules = if arrival.flow.is_internal() {
+        None
+    } else {
+        settings(resources, party)
+    };
+    let ruled = header_rules::received(rules, &message);
     let ruled = ruled.as_ref().map(sip::OwnedMessage::view);
     let message = ruled.as_ref().unwrap_or(&message);
     let caller = priced_caller(context, message, party);
@@ -64,7 +67,7 @@ pub(super) fn apply<'a>(
     if plan
         .targets
         .iter()
-        .all(|it| it.party.trunk().is_none() && it.forwarded.is_none())
+        .all(|target| target.party.trunk().is_none() && target.forwarded.is_none())
     {
         facts.routing_number = lookups.routing_number(&plan.called).map(Box::from);
     }

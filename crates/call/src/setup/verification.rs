@@ -41,7 +41,8 @@ impl Inquiry {
     /// The lookups needed for a new INVITE; none for customers, which are known. `verifies`: whether CAs for signing
     /// certificates are configured.
     pub fn about(context: &Context, arrival: &Arrival, verifies: bool) -> Option<Inquiry> {
-        let (resources, party) = (&context.resources, &arrival.party);
+        let resources = &context.resources;
+        let party = &arrival.party;
         let Party::Gateway { .. } = party else {
             return None;
         };
@@ -63,15 +64,21 @@ impl Inquiry {
             && !caller.private
             && resources.looks_up_names(&called)
             && resources.stored_name(&caller.number).is_none();
-        let name_of = trunk::international(&caller.number)
-            .filter(|_| asks_name)
-            .map(|it| it.into_owned());
+        let name_of = if asks_name {
+            trunk::international(&caller.number).map(|number| number.into_owned())
+        } else {
+            None
+        };
         let claim = verifies.then(|| {
             let to = message
                 .to()
                 .map(|to| identity.number(&named(&to)).into_owned())
                 .unwrap_or_default();
-            let owner = |number: &str| resources.number(number).and_then(|it| it.trunk.as_ref());
+            let owner = |number: &str| {
+                resources
+                    .number(number)
+                    .and_then(|number| number.trunk.as_ref())
+            };
             let is_alias =
                 to != called && (owner(&called).is_none() || owner(&called) == owner(&to));
             let dest = std::iter::once(called.to_string())
@@ -123,7 +130,7 @@ fn tokens(message: &Message<'_>) -> Vec<String> {
 
 /// A gateway's information on the calling line, under one of `names`: a parameter of the number, of the URI or of the
 /// header field, or a header field with the first name.
-fn said_of_line(arrival: &Arrival, names: &[&str]) -> Option<String> {
+fn line_parameter(arrival: &Arrival, names: &[&str]) -> Option<String> {
     let Party::Gateway { .. } = arrival.party else {
         return None;
     };
@@ -153,7 +160,8 @@ pub(crate) fn note(
     signed: Option<Attestation>,
     caller: &mut Caller,
 ) -> Option<Box<Details>> {
-    let (resources, findings) = (&context.resources, &arrival.findings);
+    let resources = &context.resources;
+    let findings = &arrival.findings;
     let known = resources
         .stored_name(&caller.number)
         .or(findings.name.as_deref());
@@ -164,17 +172,22 @@ pub(crate) fn note(
         return None;
     }
     let is_shown = !caller.private && caller.display.as_deref() == known;
+    let cnam = if is_shown {
+        known.map(str::to_owned)
+    } else {
+        None
+    };
     let (verstat, attestation) = verified(context, arrival, caller);
     let details = Details {
-        cnam: known.filter(|_| is_shown).map(str::to_owned),
+        cnam,
         attestation: if verstat == Some(Verstat::Passed) {
             attestation
         } else {
             signed
         },
         verstat,
-        isup_oli: said_of_line(arrival, &["isup-oli", "oli"]),
-        jip: said_of_line(arrival, &["jip", "rn"]),
+        isup_oli: line_parameter(arrival, &["isup-oli", "oli"]),
+        jip: line_parameter(arrival, &["jip", "rn"]),
     };
     details.filled()
 }
@@ -194,7 +207,8 @@ fn verified(
         let Party::Gateway { .. } = arrival.party else {
             return None;
         };
-        let gateway = settings(&context.resources, &arrival.party).map(|it| &it.identity)?;
+        let gateway =
+            settings(&context.resources, &arrival.party).map(|settings| &settings.identity)?;
         let is_wanted = gateway.trust_verstat && matches!(verstat, None | Some(Verstat::Unchecked));
         is_wanted.then(|| verstat::received(&arrival.invite.view(), gateway, &caller.number))?
     };
@@ -243,7 +257,9 @@ mod tests {
     /// A carrier, and a trunk with two numbers: calls to the first show names.
     fn context(has_cnam: bool) -> Context {
         let number = |e164, cnam: Option<&str>, cnam_lookup| {
-            let (e164, trunk, cnam) = (name(e164), name("desk"), cnam.map(str::to_owned));
+            let e164 = name(e164);
+            let trunk = name("desk");
+            let cnam = cnam.map(str::to_owned);
             Resource::Number(Number {
                 cnam,
                 cnam_lookup,
@@ -260,10 +276,8 @@ mod tests {
             number("+12065550201", None, true),
             number("+12065550202", Some("ACME"), false),
         ];
-        let (url, timeout) = (
-            "http://names/{number}".to_owned(),
-            std::time::Duration::ZERO,
-        );
+        let url = "http://names/{number}".to_owned();
+        let timeout = std::time::Duration::ZERO;
         set.extend(has_cnam.then_some(Resource::Cnam(Cnam { url, timeout })));
         let mut resources = Resources::default();
         resources.apply(set).unwrap();
@@ -363,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_asked_about_customers_and_emergencies_or_before_every_node_can_read_it() {
+    fn no_lookup_for_customers_emergency_calls_or_a_cluster_with_older_nodes() {
         let about = |arrival: &Arrival| Inquiry::about(&context(true), arrival, true);
         let mut call = arrival(CALLER, "+12065550201", "");
         assert!(about(&call).is_some());
@@ -386,27 +400,27 @@ mod tests {
 
     /// FR22: behind the number or behind the host; without it nothing is invented.
     #[test]
-    fn fr22_what_is_said_of_a_callers_line_is_read() {
-        let said = |from: &str, lines: &str| {
+    fn fr22_oli_and_jip_are_read() {
+        let read = |from: &str, lines: &str| {
             let arrival = arrival(from, "+12065550201", lines);
-            [&["isup-oli", "oli"], &["jip", "rn"]].map(|names| said_of_line(&arrival, names))
+            [&["isup-oli", "oli"], &["jip", "rn"]].map(|names| line_parameter(&arrival, names))
         };
         let both = [Some("62".to_owned()), Some("206641".to_owned())];
         assert_eq!(
-            said(
+            read(
                 CALLER,
                 "P-Asserted-Identity: <sip:+1206@p;isup-oli=62;jip=206641>\r\n"
             ),
             both
         );
-        assert_eq!(said("+1206;oli=62;rn=+206641", ""), both);
+        assert_eq!(read("+1206;oli=62;rn=+206641", ""), both);
         assert_eq!(
-            said(
+            read(
                 "+1206;oli=x%0d",
                 "P-Asserted-Identity: <tel:+1206;rn=206641>\r\n"
             ),
             [None, both[1].clone()]
         );
-        assert_eq!(said(CALLER, ""), [None, None]);
+        assert_eq!(read(CALLER, ""), [None, None]);
     }
 }

@@ -41,11 +41,12 @@ impl Transferring<'_> {
     /// Takes an INVITE outside a dialog if it replaces a leg of this call.
     pub(super) fn receive_invite(&mut self, invite: &OwnedMessage, flow: Flow) -> bool {
         let view = invite.view();
-        let voucher = Voucher::read(self.cx.secret(), &view);
-        let Some(voucher) = voucher.filter(|_| super::replaced_call(&view) == Some(self.cx.id()))
-        else {
+        let Some(voucher) = Voucher::read(self.cx.secret(), &view) else {
             return false;
         };
+        if super::replaced_call(&view) != Some(self.cx.id()) {
+            return false;
+        }
         let is_early =
             is_committing(self.cx) || self.dialogs.awaits_ack() || self.cx.is_confirming();
         if let Some(side) = self.leg_made_by(&view) {
@@ -80,13 +81,14 @@ impl Transferring<'_> {
 
     /// The side whose leg this INVITE has made already.
     fn leg_made_by(&self, invite: &Message<'_>) -> Option<Side> {
-        let (call_id, tag) = (invite.call_id().ok()?, invite.from_tag().ok()??);
-        let is_its = |leg: &&Leg| {
+        let call_id = invite.call_id().ok()?;
+        let tag = invite.from_tag().ok()??;
+        let is_match = |leg: &&Leg| {
             let dialog = leg.dialog().state();
             self.cx.added(leg.side()).is_some()
                 && (dialog.call_id.as_bytes(), dialog.remote_tag.as_bytes()) == (call_id, tag)
         };
-        self.dialogs.legs().iter().find(is_its).map(Leg::side)
+        self.dialogs.legs().iter().find(is_match).map(Leg::side)
     }
 
     pub(super) fn replace(&mut self, invite: &OwnedMessage, flow: Flow, voucher: &Voucher) {
@@ -104,28 +106,28 @@ impl Transferring<'_> {
         let view = invite.view();
         let side = self.replaced_side(&view, voucher)?;
         self.check_replaceable(side, None)?;
-        let transferred = view
-            .from_tag()
-            .ok()
-            .flatten()
-            .and_then(route::call_of_tag)
-            .filter(|_| flow.is_internal());
+        let transferred = match view.from_tag() {
+            Ok(Some(tag)) if flow.is_internal() => route::call_of_tag(tag),
+            _ => None,
+        };
         if let Some((other, _)) = transferred {
             self.check_pause(side, other)?;
         }
         let theirs = Bytes::copy_from_slice(&described(invite));
-        let own_flow = self.cx.flow_here(flow).filter(|_| !theirs.is_empty());
+        let own_flow = if theirs.is_empty() {
+            None
+        } else {
+            self.cx.flow_here(flow)
+        };
         let own_flow = own_flow
             .ok_or_else(|| reject::media("transfer: an INVITE with Replaces needs an offer"))?;
         let number = self.state.legs_added + 1;
         let added = AddedLeg {
             number,
-            party: Some(voucher.party.clone()).filter(|_| !flow.is_internal()),
+            party: (!flow.is_internal()).then(|| voucher.party.clone()),
         };
-        let (remaining, is_secured) = (
-            self.media.theirs(side.other()),
-            self.media.is_secured(self.cx, side.other()),
-        );
+        let remaining = self.media.theirs(side.other());
+        let is_secured = self.media.is_secured(self.cx, side.other());
         let (ours, settings) = self.for_new_leg(
             (side, own_flow),
             added.clone(),
@@ -187,7 +189,7 @@ impl Transferring<'_> {
                 .state
                 .former
                 .iter()
-                .filter_map(|it| self.dialogs.legs().by_id(it.leg()))
+                .filter_map(|former| self.dialogs.legs().by_id(former.leg()))
                 .any(|leg| replaces.names(leg.dialog().state()));
             return Err(Answer::new(if has_ended { 603 } else { 481 }, ""));
         };
@@ -234,12 +236,12 @@ impl Transferring<'_> {
 
     fn send_ok(&mut self, side: Side, invite: &Message<'_>, flow: Flow) {
         if let Some(ok) = self.write_ok(side, invite, flow) {
-            self.cx.send(self.cx.way_back(side, invite, flow), ok);
+            self.cx.send(self.cx.response_flow(side, invite, flow), ok);
         }
     }
 
     /// Sends the 200 until its ACK. Without one the call ends (RFC 3261 §13.3.1.4).
-    pub(super) fn tend_acceptance(&mut self) -> Option<Hangup> {
+    pub(super) fn drive_acceptance(&mut self) -> Option<Hangup> {
         let mut acceptance = self.state.acceptance.take()?;
         let Acceptance {
             side,
@@ -268,7 +270,7 @@ impl Transferring<'_> {
             self.state
                 .acceptance
                 .as_ref()
-                .is_some_and(|it| it.side == *side)
+                .is_some_and(|acceptance| acceptance.side == *side)
         }) else {
             return false;
         };

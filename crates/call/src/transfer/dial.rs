@@ -16,7 +16,7 @@ use crate::base::io::RelayChange;
 use crate::base::order::{Order, Target};
 use crate::dialogs::leg::Leg;
 use crate::dialogs::message::invite_sent;
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 use crate::media::{Described, playback};
 use crate::wire::description::described;
 use crate::wire::reject;
@@ -88,8 +88,10 @@ impl Transferring<'_> {
                 }
             }
         };
-        self.dial(*side, transferor, &destination)
-            .inspect_err(|_| self.cx.note(CdrEvent::TransferRefused))?;
+        if let Err(answer) = self.dial(*side, transferor, &destination) {
+            self.cx.note(CdrEvent::TransferRefused);
+            return Err(answer);
+        }
         self.commit();
         Ok(())
     }
@@ -123,7 +125,7 @@ impl Transferring<'_> {
             .replaces
             .as_deref()
             .and_then(Replaces::parse)
-            .and_then(|it| it.call());
+            .and_then(|replaces| replaces.call());
         if replaced == Some(self.cx.id()) {
             return Err(Answer::new(
                 403,
@@ -149,7 +151,7 @@ impl Transferring<'_> {
                 .trunk()
                 .and_then(|name| context.resources.trunks.get(name));
             let caller = payer
-                .map(|it| context.resources.default_caller_id(it))
+                .map(|trunk| context.resources.default_caller_id(trunk))
                 .unwrap_or_default();
             let routing = trunk::Routing::new(self.cx.seed(), &*context.bindings, self.cx.wall());
             let routing = trunk::Routing {
@@ -180,7 +182,7 @@ impl Transferring<'_> {
                 party: None,
             },
             is_secure,
-            |media, identity| media.describe(identity, side, &remaining, Said::Offer),
+            |media, identity| media.describe(identity, side, &remaining, SdpRole::Offer),
         )?;
         let invite = write_invite(self.cx, (side, number), party, to, &offer);
         let dialer = invite.and_then(|invite| {
@@ -200,10 +202,11 @@ impl Transferring<'_> {
         Ok(())
     }
 
-    pub(super) fn tend_dialer(&mut self) -> Option<Hangup> {
+    pub(super) fn drive_dialer(&mut self) -> Option<Hangup> {
         let dialer = self.state.dialer.as_mut()?;
-        let (dialling, is_new) = (dialer.record(), dialer.is_new());
-        let dialled = dialer.tend(self.cx);
+        let dialling = dialer.record();
+        let is_new = dialer.is_new();
+        let dialled = dialer.drive(self.cx);
         if is_new {
             self.ringback(dialling.side.other(), Some(dialling.number));
         }
@@ -263,11 +266,12 @@ impl Transferring<'_> {
     /// Makes a leg of the target's 2xx, and replaces the transferor's by it.
     fn join(&mut self, dialling: &Dialling, ok: &OwnedMessage) -> Option<()> {
         let invite = OwnedMessage::parse(dialling.invite.clone(), Framing::Datagram).ok()?;
-        let (ours, view) = (Bytes::copy_from_slice(&described(&invite)), ok.view());
+        let ours = Bytes::copy_from_slice(&described(&invite));
+        let view = ok.view();
         let theirs = self
             .media
             .fit(&ours, Bytes::copy_from_slice(&described(ok)))
-            .filter(|it| !it.is_empty())?;
+            .filter(|body| !body.is_empty())?;
         let mut dialog = Dialog::from_response(
             &invite_sent(&invite.view(), None)?,
             &view,
@@ -277,7 +281,7 @@ impl Transferring<'_> {
         dialog
             .receive_response(self.cx.now(), &view, true, 0)
             .ok()
-            .filter(|it| *it == Answered::Success)?;
+            .filter(|answered| *answered == Answered::Success)?;
         let flow = self.cx.internal_flow()?;
         let leg = Leg::new(dialling.side, dialog, flow);
         self.report(200);
@@ -299,9 +303,9 @@ impl Transferring<'_> {
     pub(super) fn receive_dialled(&mut self, response: &OwnedMessage) -> bool {
         let view = response.view();
         let shown = view.top_via().ok().and_then(|via| via.branch);
-        let is_its =
+        let is_our_branch =
             |number: u16| shown == Some(&branch(self.cx, Method::Invite, number.into())[..]);
-        if !(1..=self.state.legs_added).rev().any(is_its) {
+        if !(1..=self.state.legs_added).rev().any(is_our_branch) {
             return false;
         }
         let is_ok = matches!(
@@ -358,15 +362,14 @@ impl Transferring<'_> {
 
     /// Notes the running transfer's status for its subscription, if it has one.
     fn report(&mut self, status: u16) {
-        self.state
-            .notifiers
-            .iter_mut()
-            .for_each(|notifier| notifier.report(status));
+        for notifier in &mut self.state.notifiers {
+            notifier.report(status);
+        }
     }
 
     /// Plays the ringing tone of the transfer with this number to a side; `None` stops it.
     fn ringback(&mut self, side: Side, number: Option<u16>) {
-        if playback::codec(self.media, side).is_some_and(|it| it.law().is_none())
+        if playback::codec(self.media, side).is_some_and(|codec| codec.law().is_none())
             && self.media.describe_audio()
         {
             self.dialogs.relay_answered(self.cx, self.media);
@@ -376,10 +379,15 @@ impl Transferring<'_> {
             self.media,
             side,
             (0, Sound::Ringing),
-            number.map(u16::to_be_bytes).as_ref().map_or(&[], |it| it),
+            number
+                .map(u16::to_be_bytes)
+                .as_ref()
+                .map_or(&[], |bytes| bytes),
         );
-        if let Some((stream, speech)) = playback.filter(|_| self.media.holds_ports()) {
-            let change = RelayChange::Speak(stream, number.map(|_| Box::new(speech)));
+        if let Some((stream, playback)) = playback
+            && self.media.holds_ports()
+        {
+            let change = RelayChange::Speak(stream, number.map(|_| Box::new(playback)));
             self.cx.relay(change);
         }
     }
@@ -409,10 +417,14 @@ fn write_invite(
     let domain = &identity.context().domain;
     let own = &transferor_number(identity, side, &party);
     let is_withheld = identity.is_withheld() && side == Side::Egress;
-    let transferee =
-        Some(identity.number(side.other())).filter(|it| !is_withheld && it.starts_with('+'));
+    let transferee = Some(identity.number(side.other()))
+        .filter(|number| !is_withheld && number.starts_with('+'));
     // Both targets of a placed call see its caller ID, and it is nobody's diversion.
-    let transferee = transferee.filter(|_| !identity.is_placed());
+    let transferee = if identity.is_placed() {
+        None
+    } else {
+        transferee
+    };
     let address = |number: &str| {
         format!(
             "<sip:{}@{domain}>",
@@ -428,10 +440,8 @@ fn write_invite(
     } else {
         &to.user
     };
-    let (uri, from) = (
-        format!("sip:{user}@{domain}"),
-        address(transferee.unwrap_or(own)),
-    );
+    let uri = format!("sip:{user}@{domain}");
+    let from = address(transferee.unwrap_or(own));
     let tag = route::tag(
         identity.secret(),
         identity.id(),
@@ -445,7 +455,7 @@ fn write_invite(
         .header(
             Name::To,
             &[to.name()
-                .map_or_else(|| format!("<{uri}>"), |it| address(&it))
+                .map_or_else(|| format!("<{uri}>"), |name| address(&name))
                 .as_bytes()],
         );
     writer.header(Name::PAssertedIdentity, &[from.as_bytes()]);
@@ -473,13 +483,14 @@ fn write_invite(
         writer.named(b"Replaces", &[replaces]);
     }
     writer.buffer().extend_from_slice(&to.lines);
-    writer.buffer().extend(
-        to.target
-            .iter()
-            .flat_map(|(spec, it)| placing::target_line(spec, *it).into_bytes()),
-    );
+    if let Some((spec, is_restricted)) = &to.target {
+        writer
+            .buffer()
+            .extend(placing::target_line(spec, *is_restricted).into_bytes());
+    }
     writer.body(b"application/sdp", offer);
-    let (depth, shows_transferee) = (identity.transfers_before() + 1, transferee.is_some());
+    let depth = identity.transfers_before() + 1;
+    let shows_transferee = transferee.is_some();
     let voucher = Voucher {
         depth,
         shows_transferee,
@@ -500,7 +511,8 @@ pub(super) fn begin_request<'o>(
     (method, number): (Method<'_>, u64),
     uri: &str,
 ) -> Option<Writer<'o>> {
-    let (flow, branch) = (identity.internal_flow()?, branch(identity, method, number));
+    let flow = identity.internal_flow()?;
+    let branch = branch(identity, method, number);
     let mut writer = Writer::request(out, method, uri.as_bytes());
     identity.push_via(writer.buffer(), Side::Ingress, &flow, &branch);
     identity.push_contact(writer.buffer(), Side::Ingress, &flow, false);

@@ -89,7 +89,7 @@ impl Dialer {
     }
 
     /// Sends what is due. Gives the result once there is one.
-    pub fn tend(&mut self, cx: &mut Scope) -> Option<Dialled> {
+    pub fn drive(&mut self, cx: &mut Scope) -> Option<Dialled> {
         let now = cx.now();
         if self.is_new() {
             self.state = State::Calling {

@@ -76,23 +76,23 @@ impl Former {
         if record.has_left {
             leg.dialog_mut().end();
         }
-        let (leg, notifiers) = (
-            legs.add_replaced(leg),
-            record.subscriptions.iter().copied().map(Notifier::new),
-        );
+        let leg = legs.add_replaced(leg);
+        let notifiers = record.subscriptions.iter().copied().map(Notifier::new);
         Former::new(legs, leg, record.party.clone(), notifiers.collect())
     }
 
     pub fn record(&self, now: Instant, legs: &Legs) -> Option<FormerLeg> {
-        legs.by_id(self.leg)
-            .filter(|_| !self.is_closed())
-            .map(|leg| FormerLeg {
-                side: leg.side(),
-                party: self.party.clone(),
-                leg: leg.state(now, &Described::default()),
-                has_left: leg.dialog().is_ended(),
-                subscriptions: self.notifiers.iter().map(Notifier::record).collect(),
-            })
+        if self.is_closed() {
+            return None;
+        }
+        let leg = legs.by_id(self.leg)?;
+        Some(FormerLeg {
+            side: leg.side(),
+            party: self.party.clone(),
+            leg: leg.state(now, &Described::default()),
+            has_left: leg.dialog().is_ended(),
+            subscriptions: self.notifiers.iter().map(Notifier::record).collect(),
+        })
     }
 
     pub const fn leg(&self) -> LegId {
@@ -138,34 +138,37 @@ impl Former {
             .min()
     }
 
-    pub fn tend(&mut self, cx: &mut Scope, legs: &mut Legs) {
-        let (Some(leg), now) = (legs.by_id_mut(self.leg), cx.now()) else {
+    pub fn drive(&mut self, cx: &mut Scope, legs: &mut Legs) {
+        let Some(leg) = legs.by_id_mut(self.leg) else {
             return;
         };
-        self.notifiers
-            .iter_mut()
-            .for_each(|notifier| notifier.tend(cx, leg));
+        let now = cx.now();
+        for notifier in &mut self.notifiers {
+            notifier.drive(cx, leg);
+        }
         self.notifiers.retain(Notifier::is_sending);
         let closed = State::Closed(now + cx.times().give_up());
         self.state = match &mut self.state {
             State::Closed(_) => return,
             State::Reporting if !self.notifiers.is_empty() => return,
             _ if leg.dialog().is_ended() => closed,
-            State::Reporting => State::Waiting(now + BYE_PATIENCE),
+            State::Reporting => State::Waiting(now + BYE_TIMEOUT),
             State::Waiting(until) if now < *until => return,
-            State::Waiting(_) | State::Due => leg.dialog_mut().take_cseq().map_or(closed, |cseq| {
-                let extra = b"Reason: SIP;cause=200;text=\"transferred\"\r\n";
-                let bye = Request {
-                    method: Method::Bye,
-                    cseq,
-                    extra,
-                    body: None,
-                };
-                let mut bye = Outbound::new(leg.start_request(cx, &bye));
-                bye.tend(cx);
-                State::Closing(Box::new(bye))
-            }),
-            State::Closing(bye) => match bye.tend(cx) {
+            State::Waiting(_) | State::Due => match leg.dialog_mut().take_cseq() {
+                Ok(cseq) => {
+                    let bye = Request {
+                        method: Method::Bye,
+                        cseq,
+                        extra: b"Reason: SIP;cause=200;text=\"transferred\"\r\n",
+                        body: None,
+                    };
+                    let mut bye = Outbound::new(leg.start_request(cx, &bye));
+                    bye.drive(cx);
+                    State::Closing(Box::new(bye))
+                }
+                Err(_) => closed,
+            },
+            State::Closing(bye) => match bye.drive(cx) {
                 Some(_) => closed,
                 None => return,
             },
@@ -202,10 +205,10 @@ impl Former {
         };
         let is_peer =
             flow.remote.ip() == leg.flow().remote.ip() || self.party.as_ref().is_some_and(is_party);
-        let (cseq, method) = request
-            .cseq()
-            .ok()
-            .filter(|_| is_peer && leg.dialog().owns(request))?;
+        let (cseq, method) = request.cseq().ok()?;
+        if !is_peer || !leg.dialog().owns(request) {
+            return None;
+        }
         leg.follow_connection(flow);
         let is_open =
             !leg.dialog().is_ended() && !matches!(self.state, State::Closing(_) | State::Closed(_));
@@ -228,4 +231,4 @@ impl Former {
     }
 }
 
-const BYE_PATIENCE: Duration = Duration::from_secs(2);
+const BYE_TIMEOUT: Duration = Duration::from_secs(2);

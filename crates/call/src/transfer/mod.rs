@@ -74,16 +74,16 @@ pub(crate) struct Transfers {
 impl Transfers {
     /// The next deadline. There is none while a commit is awaited.
     pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
+        if is_committing(cx) {
+            return None;
+        }
         let dialer = self.dialer.iter().filter_map(Dialer::poll_timeout);
         let own = dialer.chain(self.query.iter().filter_map(Query::poll_timeout));
         let own = own.chain(self.acceptance.iter().filter_map(Acceptance::poll_timeout));
         let own = own.chain(self.waiting_join.iter().map(WaitingJoin::poll_timeout));
         let reports = self.notifiers.iter().filter_map(Notifier::poll_timeout);
         let former = self.former.iter().filter_map(Former::poll_timeout);
-        own.chain(reports)
-            .chain(former)
-            .min()
-            .filter(|_| !is_committing(cx))
+        own.chain(reports).chain(former).min()
     }
 
     /// The side whose replacement by the leg to another party's call is being committed.
@@ -108,7 +108,7 @@ impl Transfers {
     pub fn is_busy(&self) -> bool {
         self.dialer.is_some()
             || !self.notifiers.is_empty()
-            || self.former.iter().any(|it| !it.is_closed())
+            || self.former.iter().any(|former| !former.is_closed())
     }
 }
 
@@ -133,23 +133,23 @@ pub(crate) struct Transferring<'a> {
 impl Transferring<'_> {
     /// Does whatever is due. Nothing is sent while a change of the transfer state is being committed. Gives a reason to end
     /// the call, if there is one.
-    pub fn tend(&mut self) -> Option<Hangup> {
+    pub fn drive(&mut self) -> Option<Hangup> {
         if is_committing(self.cx) {
             return None;
         }
         self.accept_refer();
         self.finish_swap();
-        self.tend_query();
-        self.tend_passing();
+        self.drive_query();
+        self.drive_passing();
         if is_committing(self.cx) {
             return None;
         }
-        let hangup = self.tend_dialer().or_else(|| self.tend_acceptance());
+        let hangup = self.drive_dialer().or_else(|| self.drive_acceptance());
         if is_committing(self.cx) {
             return hangup;
         }
         let is_changed = [
-            self.tend_reports(),
+            self.drive_reports(),
             self.renegotiate(),
             self.dialogs.note_resent_refers(),
         ];
@@ -160,31 +160,35 @@ impl Transferring<'_> {
     }
 
     /// Sends the NOTIFYs and BYEs that are due. Gives whether a subscription or a former leg has ended.
-    fn tend_reports(&mut self) -> bool {
+    fn drive_reports(&mut self) -> bool {
         let Transferring {
             state, cx, dialogs, ..
         } = self;
         let open = |state: &Transfers| {
-            state.notifiers.len() + state.former.iter().filter(|it| !it.is_closed()).count()
+            state.notifiers.len()
+                + state
+                    .former
+                    .iter()
+                    .filter(|former| !former.is_closed())
+                    .count()
         };
         let before = open(state);
         for notifier in &mut state.notifiers {
             let Some(leg) = dialogs.legs_mut().get_mut(notifier.side()) else {
                 break;
             };
-            notifier.tend(cx, leg);
+            notifier.drive(cx, leg);
             if cx.is_answered() {
-                dialogs.keep_numbers(cx, notifier.side());
+                dialogs.replenish_cseqs(cx, notifier.side());
             }
         }
         // No further CSeqs are reserved for a call that has ended.
         state
             .notifiers
-            .retain(|it| !it.is_over() && (cx.is_answered() || it.is_sending()));
-        state
-            .former
-            .iter_mut()
-            .for_each(|former| former.tend(cx, dialogs.legs_mut()));
+            .retain(|notifier| !notifier.is_over() && (cx.is_answered() || notifier.is_sending()));
+        for former in &mut state.former {
+            former.drive(cx, dialogs.legs_mut());
+        }
         for former in state
             .former
             .extract_if(.., |former| former.is_forgotten(cx.now()))
@@ -210,7 +214,8 @@ impl Transferring<'_> {
     }
 
     fn receive_response(&mut self, message: &OwnedMessage, flow: Flow) -> bool {
-        let (now, view) = (self.cx.now(), message.view());
+        let now = self.cx.now();
+        let view = message.view();
         self.state
             .notifiers
             .iter_mut()
@@ -276,7 +281,7 @@ impl Transferring<'_> {
             .state
             .dialer
             .as_mut()
-            .filter(|it| it.side() == side && self.cx.is_answered());
+            .filter(|dialer| dialer.side() == side && self.cx.is_answered());
         let Some(dialer) = dialer else { return false };
         dialer.transferor_left();
         self.cx.set_bye_reason(Vec::new());
@@ -291,13 +296,16 @@ impl Transferring<'_> {
     pub fn abort(&mut self) {
         self.state.query = None;
         self.cancel_dialer();
-        self.state.former.iter_mut().for_each(Former::close_soon);
-        self.tend_reports();
+        for former in &mut self.state.former {
+            former.close_soon();
+        }
+        self.drive_reports();
     }
 
     /// A proposal of the transfer was applied. `replacing` is an INVITE whose digest it counted.
     pub fn applied(&mut self, replacing: Option<Box<(OwnedMessage, Flow)>>, is_replayed: bool) {
-        if let Some((message, flow)) = replacing.map(|it| *it) {
+        if let Some(replacing) = replacing {
+            let (message, flow) = *replacing;
             self.proof_applied(&message, flow, is_replayed);
         } else if self.cx.is_answered() && !is_committing(self.cx) {
             // The BYE of a transferor that has left.

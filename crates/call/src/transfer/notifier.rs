@@ -84,9 +84,9 @@ impl Notifier {
     }
 
     /// Sends what is due. A refused NOTIFY ends the subscription, but not the dialog (RFC 5057 §5.1).
-    pub fn tend(&mut self, cx: &mut Scope, leg: &mut Leg) {
+    pub fn drive(&mut self, cx: &mut Scope, leg: &mut Leg) {
         if let State::Reporting(reported, request) = &mut self.state {
-            self.state = match request.tend(cx) {
+            self.state = match request.drive(cx) {
                 None => return,
                 Some(200..300) if *reported < 200 => State::Reported(*reported),
                 // A later request of the dialog may have overtaken it (RFC 3261 §12.2.2).
@@ -121,7 +121,7 @@ impl Notifier {
             body,
         };
         let mut request = Outbound::new(leg.start_request(cx, &request));
-        request.tend(cx);
+        request.drive(cx);
         self.state = State::Reporting(status, Box::new(request));
     }
 }

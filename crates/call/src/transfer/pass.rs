@@ -23,7 +23,7 @@ impl Transferring<'_> {
     }
 
     /// Sends the queued REFERs whose CSeqs are committed, and proposes a CSeq for the next one.
-    pub(super) fn tend_passing(&mut self) {
+    pub(super) fn drive_passing(&mut self) {
         let held = self.dialogs.end_hold_for_refer();
         self.send_refers(held.is_some());
         if let Some(side) = held {
@@ -35,9 +35,11 @@ impl Transferring<'_> {
     fn send_refers(&mut self, mut is_unsent: bool) {
         while let Some(&number) = self.state.passing.first() {
             let exchanges = &self.dialogs.exchanges();
-            let index = exchanges
-                .find(number)
-                .filter(|it| exchanges.get(*it).is_some_and(|it| it.is_unanswered()));
+            let index = exchanges.find(number).filter(|index| {
+                exchanges
+                    .get(*index)
+                    .is_some_and(|exchange| exchange.is_unanswered())
+            });
             if let Some((index, (from, refer, _))) =
                 index.and_then(|index| Some((index, exchanges.request(index)?)))
             {
@@ -60,12 +62,12 @@ impl Transferring<'_> {
     }
 
     fn propose_passed(&mut self, from: Side, received: u32) {
-        let far = self
-            .dialogs
-            .legs_mut()
-            .get_mut(from.other())
-            .filter(|_| self.cx.is_answered());
-        let Some(far) = far else { return };
+        if !self.cx.is_answered() {
+            return;
+        }
+        let Some(far) = self.dialogs.legs_mut().get_mut(from.other()) else {
+            return;
+        };
         if let Ok(sent) = far.dialog_mut().take_cseq() {
             self.dialogs.note_passed(PassedRefer {
                 from,
@@ -75,6 +77,6 @@ impl Transferring<'_> {
             self.dialogs.hold_for_refer(from.other());
             self.commit();
         }
-        self.dialogs.keep_numbers(self.cx, from.other());
+        self.dialogs.replenish_cseqs(self.cx, from.other());
     }
 }

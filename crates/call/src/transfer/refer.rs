@@ -47,7 +47,7 @@ impl Transferring<'_> {
         let exchanges = self.dialogs.exchanges();
         let request = exchanges
             .get(index)
-            .filter(|it| it.is_unanswered())
+            .filter(|exchange| exchange.is_unanswered())
             .and(exchanges.request(index));
         let Some((side, refer, number)) =
             request.map(|(side, refer, number)| (side, refer.clone(), number))
@@ -66,7 +66,8 @@ impl Transferring<'_> {
             return self.pass_on((index, number), side, &destination);
         }
         self.dial(side, None, &destination)?;
-        (self.state.last_refer, self.state.accepted) = (Some((side, id)), Some(number));
+        self.state.last_refer = Some((side, id));
+        self.state.accepted = Some(number);
         if !suppresses_subscription(&view) {
             self.state.notifiers.push(Notifier::new(Subscription {
                 side,
@@ -92,7 +93,7 @@ impl Transferring<'_> {
             .dialogs
             .exchanges()
             .request(index)
-            .is_some_and(|it| suppresses_subscription(&it.1.view()));
+            .is_some_and(|(_, refer, _)| suppresses_subscription(&refer.view()));
         let extra: &[u8] = if is_suppressed {
             b"Refer-Sub: false\r\n"
         } else {
@@ -122,17 +123,21 @@ impl Transferring<'_> {
             Party::Gateway { name } => resources
                 .gateways
                 .get(name)
-                .is_some_and(|it| it.tariff.is_some()),
+                .is_some_and(|gateway| gateway.tariff.is_some()),
         };
         let far = self.cx.settings(side.other());
-        match self.cx.settings(side).map(|it| it.transfer.mode) {
+        match self
+            .cx
+            .settings(side)
+            .map(|settings| settings.transfer.mode)
+        {
             _ if far.is_none() => true,
             Some(TransferMode::Local) | None => true,
             Some(TransferMode::Pass) => false,
             Some(TransferMode::Auto) if self.must_stay(side) => true,
             Some(TransferMode::Auto) => {
                 self.cx.party_of(side).is_some_and(pays)
-                    || !far.is_some_and(|it| it.access.serves("REFER"))
+                    || !far.is_some_and(|settings| settings.access.serves("REFER"))
             }
         }
     }
@@ -149,7 +154,7 @@ impl Transferring<'_> {
         };
         self.cx
             .settings(side)
-            .is_some_and(|it| it.recording.required)
+            .is_some_and(|settings| settings.recording.required)
             || tenant(side)
                 .zip(tenant(side.other()))
                 .is_some_and(|(own, far)| own != far)
@@ -179,7 +184,7 @@ impl Transferring<'_> {
             .into_iter()
             .find(named_replaces)
             .and_then(|field| field.get(9..))
-            .map(|it| decode(it).into_owned());
+            .map(|value| decode(value).into_owned());
         if replaces
             .as_deref()
             .is_some_and(|value| Replaces::parse(value).is_none())
@@ -193,10 +198,10 @@ impl Transferring<'_> {
         let is_of_refer = |name: &[u8]| {
             ["Refer-Sub", "Event", "Expires", "Accept"]
                 .iter()
-                .any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+                .any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
         };
-        let mut lines = header_lines(refer, |it| {
-            passage.lets(it) && !is_refer_to(it) && !is_of_refer(it.name)
+        let mut lines = header_lines(refer, |header| {
+            passage.lets(header) && !is_refer_to(header) && !is_of_refer(header.name)
         });
         for (name, value) in crate::wire::redirect::embedded(&uri).fields {
             let is_data = name.eq_ignore_ascii_case("User-to-User")
@@ -227,24 +232,24 @@ impl Transferring<'_> {
                 "transfer.mode: the other party is not served REFER",
             ));
         }
-        let replaces = to
-            .replaces
-            .as_deref()
-            .filter(|it| Replaces::parse(it).and_then(|it| it.call()).is_some());
+        let replaces = to.replaces.as_deref().filter(|value| {
+            Replaces::parse(value)
+                .and_then(|replaces| replaces.call())
+                .is_some()
+        });
         let Some(replaces) = replaces else {
             return self.pass(index);
         };
-        if Replaces::parse(replaces).and_then(|it| it.call()) == Some(self.cx.id()) {
+        if Replaces::parse(replaces).and_then(|replaces| replaces.call()) == Some(self.cx.id()) {
             return Err(Answer::new(
                 403,
                 "transfer: a call can't be transferred to itself",
             ));
         }
-        let request = self
-            .write_query(side, replaces)
-            .filter(|_| self.state.query.is_none());
-        let request =
-            request.ok_or_else(|| Answer::new(491, "transfer: another one is in progress"))?;
+        let request = match self.write_query(side, replaces) {
+            Some(request) if self.state.query.is_none() => request,
+            _ => return Err(Answer::new(491, "transfer: another one is in progress")),
+        };
         self.state.query = Some(Query {
             exchange: number,
             request,
@@ -254,7 +259,8 @@ impl Transferring<'_> {
     }
 
     fn write_query(&mut self, side: Side, replaces: &[u8]) -> Option<Outbound> {
-        let (number, identity) = (self.cx.draw(), &*self.cx);
+        let number = self.cx.draw();
+        let identity = &*self.cx;
         let uri = format!("sip:{}", identity.context().domain);
         let mut out = Vec::with_capacity(512);
         let mut writer = begin_request(&mut out, identity, (Method::Options, number), &uri)?;
@@ -280,11 +286,8 @@ impl Transferring<'_> {
             )?
             .bytes()
             .clone();
-
-        let (flow, branch) = (
-            identity.internal_flow()?,
-            branch(identity, Method::Options, number),
-        );
+        let flow = identity.internal_flow()?;
+        let branch = branch(identity, Method::Options, number);
         let key = (Method::Options, 1, branch);
         Some(Outbound::new(Sent::start(
             identity.now(),
@@ -325,17 +328,16 @@ impl Transferring<'_> {
             let is_same_peer = self
                 .peer(far)
                 .is_some_and(|peer| view.find(PEER) == Some(peer.as_bytes()));
-            self.dialogs
-                .legs()
-                .get(far)
-                .filter(|_| is_same_peer)
-                .ok_or(Answer::new(488, ""))
+            match self.dialogs.legs().get(far) {
+                Some(leg) if is_same_peer => Ok(leg),
+                _ => Err(Answer::new(488, "")),
+            }
         });
         let mut out = Vec::with_capacity(512);
         let mut writer = response_to(
             &mut out,
             &view,
-            far.as_ref().map_or_else(|it| it.status, |_| 200),
+            far.as_ref().map_or_else(|refusal| refusal.status, |_| 200),
             b"",
             None,
             flow.remote,
@@ -360,19 +362,19 @@ impl Transferring<'_> {
         let Some(query) = self.state.query.as_mut() else {
             return false;
         };
-        let is_its = query.request.receive(self.cx.now(), response);
-        if let Some(refer_to) = response.find(b"Refer-To").filter(|_| is_its) {
+        let is_match = query.request.receive(self.cx.now(), response);
+        if is_match && let Some(refer_to) = response.find(b"Refer-To") {
             query.refer_to = Bytes::copy_from_slice(refer_to);
         }
-        is_its
+        is_match
     }
 
-    pub(super) fn tend_query(&mut self) {
+    pub(super) fn drive_query(&mut self) {
         let Some(status) = self
             .state
             .query
             .as_mut()
-            .and_then(|query| query.request.tend(self.cx))
+            .and_then(|query| query.request.drive(self.cx))
         else {
             return;
         };

@@ -48,7 +48,10 @@ impl<'a> Replaces<'a> {
         let mut all = request
             .headers()
             .filter(|header| header.name.eq_ignore_ascii_case(b"Replaces"));
-        let first = all.next().filter(|_| all.next().is_none())?;
+        let first = all.next()?;
+        if all.next().is_some() {
+            return None;
+        }
         Replaces::parse(first.value)
     }
 
@@ -67,7 +70,7 @@ impl<'a> Replaces<'a> {
 
     pub fn names(&self, dialog: &DialogState) -> bool {
         [self.call_id, self.to_tag, self.from_tag]
-            == [&dialog.call_id, &dialog.local_tag, &dialog.remote_tag].map(|it| it.as_bytes())
+            == [&dialog.call_id, &dialog.local_tag, &dialog.remote_tag].map(|part| part.as_bytes())
     }
 }
 
@@ -84,9 +87,13 @@ pub fn has_valid_replaces(request: &Message<'_>) -> bool {
 /// Whether a party's INVITE replaces a leg. Without REFER or the `replaces` extension, the field is ignored.
 pub fn takes_replaces(context: &Context, party: &Party, invite: &Message<'_>) -> bool {
     let is_on = |access: &trunk::settings::Access| {
-        access.serves("REFER") || access.extensions.iter().any(|it| it == "replaces")
+        access.serves("REFER")
+            || access
+                .extensions
+                .iter()
+                .any(|extension| extension == "replaces")
     };
-    settings(&context.resources, party).is_some_and(|it| is_on(&it.access))
+    settings(&context.resources, party).is_some_and(|settings| is_on(&settings.access))
         && invite.find(b"Replaces").is_some()
         && context.bindings.has_numbered_fields()
 }

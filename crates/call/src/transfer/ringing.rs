@@ -51,7 +51,8 @@ impl Transferring<'_> {
         flow: Flow,
         voucher: &Voucher,
     ) -> bool {
-        let (view, expires) = (invite.view(), self.cx.now() + REPEATED_WITHIN);
+        let view = invite.view();
+        let expires = self.cx.now() + REPEATED_WITHIN;
         let is_ready = self.is_ready_to_join();
         if let Some(join) = &mut self.state.waiting_join {
             if join.invite.view().call_id() != view.call_id() {
@@ -106,7 +107,7 @@ impl Transferring<'_> {
     /// Asks for the waiting INVITE again once the call is answered, or fails it with `final_status` once the call is over.
     ///
     /// Its CANCEL does not reach this call. So only a copy that arrives after the answer shows that it still holds.
-    pub fn tend_waiting_join(&mut self, final_status: Option<u16>) {
+    pub fn drive_waiting_join(&mut self, final_status: Option<u16>) {
         let Some(mut join) = self.state.waiting_join.take() else {
             return;
         };
@@ -129,7 +130,8 @@ impl Transferring<'_> {
     }
 
     fn respond_to_join(&mut self, invite: &OwnedMessage, flow: Flow, status: u16) {
-        let (tag, mut out) = (self.cx.ingress_tag(&[b"join"]), Vec::new());
+        let tag = self.cx.ingress_tag(&[b"join"]);
+        let mut out = Vec::new();
         let mut writer = response_to(
             &mut out,
             &invite.view(),

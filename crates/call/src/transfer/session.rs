@@ -6,7 +6,7 @@ use sdp::{Codecs, Direction, Rewrite, Session};
 
 use crate::base::identity::Identity;
 use crate::media::Media;
-use crate::media::security::Said;
+use crate::media::security::SdpRole;
 use crate::wire::reject;
 use crate::wire::reject::Answer;
 
@@ -52,24 +52,24 @@ fn common_codec(own: &Session<'_>, other: &Session<'_>) -> Option<u8> {
     let is_common = |name| {
         other
             .audio()
-            .is_some_and(|audio| audio.codecs().any(|it| it.is(name)))
+            .is_some_and(|audio| audio.codecs().any(|codec| codec.is(name)))
     };
     own.audio()?
         .codecs()
-        .find(|it| it.is_primary() && is_common(it.name))
-        .map(|it| it.payload)
+        .find(|codec| codec.is_primary() && is_common(codec.name))
+        .map(|codec| codec.payload)
 }
 
 /// A description whose audio has one codec, and its telephone events and comfort noise.
-fn narrowed(session: &Session<'_>, codec: u8) -> Option<Bytes> {
-    let is_kept = |media: &sdp::Media<'_>, it: &sdp::Codec<'_>| {
-        media.kind() != sdp::MediaKind::Audio || it.payload == codec || !it.is_primary()
+fn narrowed(session: &Session<'_>, payload: u8) -> Option<Bytes> {
+    let is_kept = |media: &sdp::Media<'_>, codec: &sdp::Codec<'_>| {
+        media.kind() != sdp::MediaKind::Audio || codec.payload == payload || !codec.is_primary()
     };
     let kept = session
         .media()
         .iter()
-        .flat_map(|media| media.codecs().filter(move |it| is_kept(media, it)));
-    let payloads: Vec<u8> = kept.map(|it| it.payload).collect();
+        .flat_map(|media| media.codecs().filter(move |codec| is_kept(media, codec)));
+    let payloads: Vec<u8> = kept.map(|codec| codec.payload).collect();
     session
         .rewritten(&Rewrite {
             codecs: Codecs::Only(&payloads),
@@ -91,7 +91,7 @@ pub(super) fn answer(
         Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
     let remaining = resumed(remaining);
     let decodable = match Session::parse(&remaining) {
-        Ok(far) => media.narrowed(identity, side, &far, Said::Answer(offer))?,
+        Ok(far) => media.narrowed(identity, side, &far, SdpRole::Answer(offer))?,
         Err(_) => None,
     };
     let remaining = decodable.unwrap_or(remaining);
@@ -106,9 +106,9 @@ pub(super) fn answer(
     }
     let has = |test: fn(&sdp::Media<'_>) -> bool| offered.media().iter().any(test);
     let fits = if is_secured {
-        has(|it| it.has_keys())
+        has(|stream| stream.has_keys())
     } else {
-        !has(|it| it.is_sdes())
+        !has(|stream| stream.is_sdes())
     };
     if !fits {
         return Err(reject::media(
@@ -122,7 +122,7 @@ pub(super) fn answer(
         identity,
         side,
         &fitted.map_or(far, Bytes::from),
-        Said::Answer(offer),
+        SdpRole::Answer(offer),
     )
 }
 
@@ -136,18 +136,23 @@ pub(super) fn offer_for(media: &Media, side: Side, in_any_case: bool) -> Option<
     ];
     let [ours, theirs, far_ours, far_theirs] =
         bodies.each_ref().map(|body| Session::parse(body).ok());
-    let (ours, theirs, far_ours, far_theirs) = (ours?, theirs?, far_ours?, far_theirs?);
+    let ours = ours?;
+    let theirs = theirs?;
+    let far_ours = far_ours?;
+    let far_theirs = far_theirs?;
     let codec = common_codec(&far_theirs, &far_ours);
     let shape = |session: &Session<'_>| {
-        let active = session.media().iter().filter(|it| it.is_active());
+        let active = session.media().iter().filter(|stream| stream.is_active());
         active
-            .map(|it| {
+            .map(|stream| {
                 (
-                    it.kind(),
-                    it.direction(),
-                    it.endpoint()
-                        .filter(|_| !media.is_anchored())
-                        .map(|it| it.rtp),
+                    stream.kind(),
+                    stream.direction(),
+                    if media.is_anchored() {
+                        None
+                    } else {
+                        stream.endpoint().map(|endpoint| endpoint.rtp)
+                    },
                 )
             })
             .collect::<Vec<_>>()

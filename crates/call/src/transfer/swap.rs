@@ -54,14 +54,11 @@ impl Transferring<'_> {
         side: Side,
         transferor: Option<&Party>,
     ) -> Result<Party, Answer> {
-        let placer =
-            Some(self.cx.caller()).filter(|_| side == Side::Ingress && self.cx.is_placed());
-        let party = transferor
-            .or(self.cx.party_of(side))
-            .or(placer)
-            .filter(|_| !self.is_in_flow && self.state.legs_added < LEGS_MAX);
-        let party =
-            party.ok_or_else(|| Answer::new(403, "transfer: this leg can't be replaced"))?;
+        let placer = (side == Side::Ingress && self.cx.is_placed()).then(|| self.cx.caller());
+        let party = match transferor.or(self.cx.party_of(side)).or(placer) {
+            Some(party) if !self.is_in_flow && self.state.legs_added < LEGS_MAX => party,
+            _ => return Err(Answer::new(403, "transfer: this leg can't be replaced")),
+        };
         let is_busy = self.state.dialer.is_some()
             || self.state.acceptance.is_some()
             || is_committing(self.cx);
@@ -123,7 +120,8 @@ impl Transferring<'_> {
         if let Some(reserved_to) = self.cx.reserving(side) {
             leg.dialog_mut().reserve_cseq(reserved_to);
         }
-        let (state, flow) = (leg.state(self.cx.now(), &described), leg.flow());
+        let state = leg.state(self.cx.now(), &described);
+        let flow = leg.flow();
         let old = self.dialogs.legs_mut().replace(self.cx, leg)?;
         let notifiers = self
             .state
@@ -141,13 +139,11 @@ impl Transferring<'_> {
 
         self.state.is_swapped_for_own = false;
         self.state.last_refer.take_if(|(from, _)| *from == side);
-        (self.state.swapped, self.state.stale) = (
-            Some(side),
-            Stale {
-                sides: vec![side.other(), side],
-                first: Step::Unchecked,
-            },
-        );
+        self.state.swapped = Some(side);
+        self.state.stale = Stale {
+            sides: vec![side.other(), side],
+            first: Step::Unchecked,
+        };
         let replacement = Replacement {
             side,
             leg: state,

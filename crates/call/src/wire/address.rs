@@ -12,12 +12,12 @@ pub(crate) struct Addresses<'a> {
 impl<'a> Addresses<'a> {
     /// The form for a party with these settings. `domain` is the cluster's.
     pub fn to(settings: Option<&'a Settings>, domain: &'a str) -> Addresses<'a> {
-        let outbound = settings.map(|it| &it.outbound);
+        let outbound = settings.map(|settings| &settings.outbound);
         Addresses {
             domain: outbound
-                .and_then(|it| it.from_domain.as_deref())
+                .and_then(|outbound| outbound.from_domain.as_deref())
                 .unwrap_or(domain),
-            user_phone: outbound.is_some_and(|it| it.user_phone),
+            user_phone: outbound.is_some_and(|outbound| outbound.user_phone),
         }
     }
 
@@ -67,9 +67,9 @@ impl<'a> Addresses<'a> {
         out.extend_from_slice(name.as_bytes());
         out.extend_from_slice(b": ");
         self.push(out, address.0, address.1, address.2);
-        parameters
-            .iter()
-            .for_each(|it| out.extend_from_slice(it.as_bytes()));
+        for parameter in parameters {
+            out.extend_from_slice(parameter.as_bytes());
+        }
         out.extend_from_slice(b"\r\n");
     }
 }

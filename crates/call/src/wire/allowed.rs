@@ -23,15 +23,17 @@ impl<'a> Allowed<'a> {
         from: Option<&'a settings::Media>,
         converts: bool,
     ) -> Allowed<'a> {
-        let names =
-            |media: Option<&'a settings::Media>| media.map(|it| &it.codecs[..]).unwrap_or_default();
+        let names = |media: Option<&'a settings::Media>| {
+            media.map(|media| &media.codecs[..]).unwrap_or_default()
+        };
         let both =
             |allows: fn(&settings::Media) -> bool| [to, from].into_iter().flatten().all(allows);
         Allowed {
             names: [names(to), names(from)],
-            events: match converts {
-                true => to.is_none_or(|media| media.dtmf == Dtmf::Rfc4733),
-                false => both(|media| media.dtmf != Dtmf::Inband),
+            events: if converts {
+                to.is_none_or(|media| media.dtmf == Dtmf::Rfc4733)
+            } else {
+                both(|media| media.dtmf != Dtmf::Inband)
             },
             fax: both(|media| media.t38),
         }
@@ -50,7 +52,7 @@ impl<'a> Allowed<'a> {
     }
 
     /// Whether an offer keeps a speech codec in its first audio stream.
-    pub fn keeps_speech(&self, offer: &Session<'_>) -> bool {
+    pub fn keeps_audio_codec(&self, offer: &Session<'_>) -> bool {
         let is_kept = |codec: Codec<'_>| codec.is_primary() && self.rank(&codec).is_some();
         offer
             .audio()
@@ -82,7 +84,9 @@ impl<'a> Allowed<'a> {
         if !fax.is_empty() && others.iter().all(|(index, _)| refused.contains(*index)) {
             return Err(reject::media("media.t38: off; fax goes as G.711 audio"));
         }
-        fax.iter().for_each(|(index, _)| refused.insert(*index));
+        for (index, _) in &fax {
+            refused.insert(*index);
+        }
         Ok(())
     }
 
@@ -97,7 +101,10 @@ impl<'a> Allowed<'a> {
         let (Some(first), None) = (audio().next(), audio().nth(1)) else {
             return self.in_order(offer);
         };
-        let (mut payloads, mut last, mut all, mut speech) = (SmallVec::new(), 0, true, false);
+        let mut payloads = SmallVec::new();
+        let mut last = 0;
+        let mut all = true;
+        let mut speech = false;
         for codec in first.codecs() {
             let Some(rank) = self.rank(&codec) else {
                 all = false;
@@ -150,7 +157,7 @@ impl<'a> Allowed<'a> {
             return Choice::These(
                 codecs
                     .filter(|codec| self.rank(codec).is_some())
-                    .map(|it| it.payload)
+                    .map(|codec| codec.payload)
                     .collect(),
             );
         }

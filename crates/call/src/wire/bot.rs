@@ -1,4 +1,4 @@
-//! The description of a WebSocket stream, as its peer is told it.
+//! The description of a WebSocket stream that its peer is sent.
 
 use env::MediaStream;
 use record::CallId;
@@ -32,7 +32,8 @@ impl StreamFacts<'_> {
             .parameters()
             .map(|(name, value)| (decoded(name), decoded(value)))
             .collect();
-        let ([from, to], id) = (self.numbers, self.call.to_string());
+        let [from, to] = self.numbers;
+        let id = self.call.to_string();
         for (name, value) in [
             ("call_id", id.as_str()),
             ("from_number", from),

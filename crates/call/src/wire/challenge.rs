@@ -79,7 +79,7 @@ pub(crate) fn push_counted(
         uri,
         cnonce,
     } = *asked;
-    let Ok(said) = auth::respond(
+    let Ok(digest) = auth::respond(
         username,
         password,
         &offered,
@@ -91,17 +91,19 @@ pub(crate) fn push_counted(
         return;
     };
     let answer = Authorization {
-        username: said.username.as_bytes(),
-        realm: &said.realm,
-        nonce: &said.nonce,
+        username: digest.username.as_bytes(),
+        realm: &digest.realm,
+        nonce: &digest.nonce,
         uri,
-        response: &said.response,
-        algorithm: said.algorithm.map(|algorithm| algorithm.name().as_bytes()),
-        counted: said
+        response: &digest.response,
+        algorithm: digest
+            .algorithm
+            .map(|algorithm| algorithm.name().as_bytes()),
+        counted: digest
             .counted
             .as_ref()
             .map(|(count, cnonce)| (*count, cnonce.as_slice())),
-        opaque: said.opaque.as_deref(),
+        opaque: digest.opaque.as_deref(),
     };
     answer.write(
         writer,
@@ -146,14 +148,14 @@ pub(crate) fn topmost(
 /// Describes the first challenge of a response, if none of its challenges is supported.
 pub(crate) fn unsupported(response: &Message<'_>) -> Option<String> {
     let (lines, by_proxy) = lines(response.status()?)?;
-    let first = response
-        .credentials(lines)
-        .next()
-        .filter(|_| topmost(response, lines, by_proxy, None).is_none())?;
+    let first = response.credentials(lines).next()?;
+    if topmost(response, lines, by_proxy, None).is_some() {
+        return None;
+    }
     let text = |name: &[u8]| {
         first
             .get(name)
-            .map(|it| trunk::clipped(&String::from_utf8_lossy(&it)))
+            .map(|value| trunk::clipped(&String::from_utf8_lossy(&value)))
     };
     Some(match (first.is_digest(), text(b"qop")) {
         (false, _) => "a scheme other than Digest".to_owned(),
@@ -171,9 +173,10 @@ pub(crate) fn unsupported(response: &Message<'_>) -> Option<String> {
 pub(crate) fn read(line: &Credentials<'_>, by_proxy: bool) -> Option<Challenged> {
     let text = |name: &[u8]| {
         line.get(name)
-            .and_then(|it| String::from_utf8(it.into_owned()).ok())
+            .and_then(|value| String::from_utf8(value.into_owned()).ok())
     };
-    let (algorithm, qop) = (text(b"algorithm"), text(b"qop"));
+    let algorithm = text(b"algorithm");
+    let qop = text(b"qop");
     Scheme::of(algorithm.as_deref().map(str::as_bytes))?;
     let counts = match &qop {
         None => false,
@@ -182,7 +185,8 @@ pub(crate) fn read(line: &Credentials<'_>, by_proxy: bool) -> Option<Challenged>
             .any(|word| word.trim().eq_ignore_ascii_case("auth"))
             .then_some(true)?,
     };
-    let (realm, nonce) = (text(b"realm")?, text(b"nonce")?);
+    let realm = text(b"realm")?;
+    let nonce = text(b"nonce")?;
     let fits = line.is_digest() && realm.len() + nonce.len() <= FIELDS_MAX;
     fits.then(|| Challenged {
         by_proxy,

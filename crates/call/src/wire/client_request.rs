@@ -194,7 +194,7 @@ impl ClientRequest<'_> {
         });
         self.push_our_host(via);
         via.extend_from_slice(b";branch=");
-        via.extend_from_slice(&route::errand_branch(&self.context.secret, self.id));
+        via.extend_from_slice(&route::client_request_branch(&self.context.secret, self.id));
         via.extend_from_slice(b";rport\r\n");
         writer.number(Name::MaxForwards, 70);
         writer
@@ -257,7 +257,7 @@ pub fn granted(response: &Message<'_>, contact: &str, former: &[String], asked_s
     let own = Uri::parse(contact.as_bytes()).ok();
     let former: Vec<Uri<'_>> = former
         .iter()
-        .filter_map(|it| Uri::parse(it.as_bytes()).ok())
+        .filter_map(|contact| Uri::parse(contact.as_bytes()).ok())
         .collect();
     let mut best: Option<(Likeness, u32)> = None;
     for listed in response.contacts().filter_map(Result::ok) {
@@ -270,14 +270,14 @@ pub fn granted(response: &Message<'_>, contact: &str, former: &[String], asked_s
         let likeness = own
             .as_ref()
             .map_or(Likeness::None, |own| likeness(own, &uri));
-        let said = lasts(&address);
-        let seconds = match (said, header.filter(|seconds| *seconds > 0)) {
-            (Some(said), Some(header)) if likeness != Likeness::Same => said.min(header),
-            (said, _) => said.or(header).unwrap_or(asked_s),
+        let listed_s = contact_expires(&address);
+        let seconds = match (listed_s, header.filter(|seconds| *seconds > 0)) {
+            (Some(listed_s), Some(header)) if likeness != Likeness::Same => listed_s.min(header),
+            (listed_s, _) => listed_s.or(header).unwrap_or(asked_s),
         };
         let is_former = former
             .iter()
-            .any(|it| self::likeness(it, &uri) == Likeness::Same);
+            .any(|former| self::likeness(former, &uri) == Likeness::Same);
         // Skip expired and former bindings, unless they match ours exactly.
         if likeness != Likeness::Same && (seconds == 0 || is_former) {
             continue;
@@ -344,11 +344,11 @@ fn is_tls(uri: &Uri<'_>) -> bool {
     uri.scheme == sip::Scheme::Sips
         || uri
             .param(b"transport")
-            .is_some_and(|it| it.eq_ignore_ascii_case(b"tls"))
+            .is_some_and(|transport| transport.eq_ignore_ascii_case(b"tls"))
 }
 
 /// The `expires` of a Contact. Some write it in quotes, as RFC 2543 §6.13 had it.
-fn lasts(address: &NameAddr<'_>) -> Option<u32> {
+fn contact_expires(address: &NameAddr<'_>) -> Option<u32> {
     let digits = std::str::from_utf8(address.params.get(b"expires")?)
         .ok()?
         .trim_matches('"')
@@ -422,7 +422,8 @@ mod tests {
     /// The REGISTER with this number, as text.
     fn register(cseq: u32, expires_s: u32, answers: Option<(&Challenged, &str)>) -> String {
         let at = |text: &str| text.parse().expect("an address");
-        let (local, remote) = (at("192.0.2.9:5060"), at("192.0.2.1:5080"));
+        let local = at("192.0.2.9:5060");
+        let remote = at("192.0.2.1:5080");
         let flow = Flow {
             transport: Transport::Udp,
             local,
@@ -430,7 +431,9 @@ mod tests {
             connection: 0,
         };
         let target = SipTarget::parse("sip:ignored@192.0.2.1:5080").expect("a URI");
-        let (context, series, id) = (context(), CallId(3), CallId(u64::from(cseq)));
+        let context = context();
+        let series = CallId(3);
+        let id = CallId(u64::from(cseq));
         let request = ClientRequest {
             context: &context,
             id,
@@ -462,7 +465,7 @@ mod tests {
 
     /// RFC 3261 §10.2: no user in the Request-URI, the account in From and To, one Call-ID, the given CSeq.
     #[test]
-    fn a_register_says_who_is_where_and_who_is_no_more() {
+    fn a_register_adds_its_contact_and_removes_former_ones() {
         let first = register(1, 600, None);
         assert!(
             first.starts_with("REGISTER sip:192.0.2.1:5080 SIP/2.0\r\n"),
@@ -495,7 +498,8 @@ mod tests {
     #[test]
     fn an_options_asks_the_target_itself() {
         let at = |text: &str| text.parse().expect("an address");
-        let (local, remote) = (at("192.0.2.9:5060"), at("192.0.2.1:5080"));
+        let local = at("192.0.2.9:5060");
+        let remote = at("192.0.2.1:5080");
         let flow = Flow {
             transport: Transport::Tcp,
             local,
@@ -503,7 +507,8 @@ mod tests {
             connection: 0,
         };
         let target = SipTarget::parse("sip:desk@192.0.2.1:5080;transport=tcp").expect("a URI");
-        let (context, id) = (context(), CallId(3));
+        let context = context();
+        let id = CallId(3);
         let bytes = ClientRequest {
             context: &context,
             id,
@@ -552,32 +557,38 @@ mod tests {
     fn a_challenge_is_answered_for_its_realm_and_no_other() {
         let asked = answer("401 Unauthorized", ASKS);
         let (challenge, stale) =
-            with(&asked, |it| challenged(it, None)).expect("it can be answered");
+            with(&asked, |response| challenged(response, None)).expect("it can be answered");
         assert!(!stale);
         let text = register(2, 600, Some((&challenge, "canary")));
-        let said = line(&text, "Authorization");
+        let listed_s = line(&text, "Authorization");
         assert!(
-            said.contains("username=\"acct-1\"") && said.contains("uri=\"sip:192.0.2.1:5080\""),
-            "{said}"
+            listed_s.contains("username=\"acct-1\"")
+                && listed_s.contains("uri=\"sip:192.0.2.1:5080\""),
+            "{listed_s}"
         );
         assert!(!text.contains("canary"), "{text}");
         // I-35: the realm of the first challenge, and none beside it.
-        assert!(with(&asked, |it| challenged(it, Some("carrier"))).is_some());
-        assert!(with(&asked, |it| challenged(it, Some("another"))).is_none());
+        assert!(with(&asked, |response| challenged(response, Some("carrier"))).is_some());
+        assert!(with(&asked, |response| challenged(response, Some("another"))).is_none());
         // A challenge in another answer is none.
-        assert!(with(&answer("403 Forbidden", ASKS), |it| challenged(it, None)).is_none());
+        assert!(
+            with(&answer("403 Forbidden", ASKS), |response| challenged(
+                response, None
+            ))
+            .is_none()
+        );
     }
 
     /// The lifetime that a 200 with these lines grants `CONTACT`, after a request for 600 seconds.
     fn lasts_by(lines: &str) -> u32 {
-        with(&answer("200 OK", lines), |it| {
-            granted(it, CONTACT, &[FORMER.to_owned()], 600)
+        with(&answer("200 OK", lines), |response| {
+            granted(response, CONTACT, &[FORMER.to_owned()], 600)
         })
     }
 
     /// RFC 3261 §10.2.4: the Contact's parameter, else Expires, else the requested value, which is also the maximum.
     #[test]
-    fn a_registration_lasts_as_long_as_its_contact_says() {
+    fn the_contacts_expires_sets_the_registration_lifetime() {
         let others = "<sip:x@192.0.2.7>;expires=5, <sip:acct-1@192.0.2.7:5060>;expires=6";
         let own = "<sip:acct-1@192.0.2.9:5060>";
         assert_eq!(
@@ -637,7 +648,7 @@ mod tests {
 
     /// If our Contact cannot be identified, the shortest lifetime is the safe choice.
     #[test]
-    fn among_contacts_that_are_as_like_ours_the_first_to_run_out_counts() {
+    fn the_first_to_expire_counts_among_equally_similar_contacts() {
         let two = "Contact: <sip:acct-1@198.51.100.7:1024>;expires=300, <sip:acct-1@203.0.113.7:1024>;expires=60\r\n";
         assert_eq!(lasts_by(two), 60);
         assert_eq!(lasts_by(&format!("{two}Expires: 30\r\n")), 30);
@@ -679,7 +690,8 @@ mod tests {
             connection: 0,
         };
         let target = SipTarget::parse("sip:192.0.2.1").expect("a URI");
-        let (context, id) = (context(), CallId(3));
+        let context = context();
+        let id = CallId(3);
         let request = ClientRequest {
             context: &context,
             id,
@@ -689,7 +701,8 @@ mod tests {
             cseq: 1,
         };
         let asked = answer("401 Unauthorized", ASKS);
-        let (challenge, _) = with(&asked, |it| challenged(it, None)).expect("it can be answered");
+        let (challenge, _) =
+            with(&asked, |response| challenged(response, None)).expect("it can be answered");
         let username = "line 7@ims.example";
         let contact = contact(&context, username, flow);
         let answers = Some((&challenge, "secret"));
@@ -720,7 +733,7 @@ mod tests {
     }
 
     #[test]
-    fn a_contact_names_the_account_and_the_way() {
+    fn a_contact_has_the_account_and_the_transport() {
         let flow = |transport, local: &str| Flow {
             transport,
             local: local.parse().unwrap(),
@@ -729,7 +742,8 @@ mod tests {
         };
         let plain = contact(&context(), "+31 20", flow(Transport::Tcp, "192.0.2.9:5062"));
         assert_eq!(plain, "sip:+31%2020@192.0.2.9:5062;transport=tcp");
-        let (mut named, udp) = (context(), flow(Transport::Udp, "192.0.2.9:5060"));
+        let mut named = context();
+        let udp = flow(Transport::Udp, "192.0.2.9:5060");
         named.interfaces[0].advertise = Some("sip.example".into());
         assert_eq!(contact(&named, "a", udp), "sip:a@sip.example");
         named.interfaces[0].local_networks = vec!["10.0.0.0/8".parse().unwrap()];

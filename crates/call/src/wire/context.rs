@@ -52,7 +52,7 @@ impl Context {
             .chain(
                 self.interfaces
                     .iter()
-                    .filter_map(|it| it.advertise.as_ref()?.parse::<IpAddr>().ok()),
+                    .filter_map(|interface| interface.advertise.as_ref()?.parse::<IpAddr>().ok()),
             )
             .collect()
     }
@@ -77,8 +77,12 @@ impl Context {
     /// Nothing may be sent there for that tenant.
     pub fn check_owner(&self, party: &Party, at: SocketAddr) -> Result<(), Barred> {
         let ip = at.ip().to_canonical();
-        let is_advertised =
-            |it: &Interface| it.advertise.as_ref().is_some_and(|it| it.parse() == Ok(ip));
+        let is_advertised = |interface: &Interface| {
+            interface
+                .advertise
+                .as_ref()
+                .is_some_and(|advertised| advertised.parse() == Ok(ip))
+        };
         let is_ours = |own: &SocketAddr| {
             own.port() == at.port() && (own.ip() == ip || self.interfaces.iter().any(is_advertised))
         };
@@ -106,13 +110,13 @@ impl Context {
             return None;
         }
         let signalling = self.published();
-        let ours = |it: &Interface| Ours {
+        let ours = |interface: &Interface| Ours {
             signalling: &signalling,
-            media: is_anchored.then(|| it.public_media()),
+            media: is_anchored.then(|| interface.public_media()),
         };
         self.interfaces
             .iter()
-            .map(|it| ours(it).outside_region(party, &self.resources))
+            .map(|interface| ours(interface).outside_region(party, &self.resources))
             .min()
             .flatten()
     }

@@ -34,7 +34,8 @@ pub(crate) fn finish(writer: &mut Writer<'_>, like: &Message<'_>, ours: &[u8], p
         None => writer.body(b"application/sdp", ours),
         Some(theirs) => {
             let at = (theirs.as_ptr() as usize).saturating_sub(body.as_ptr() as usize);
-            let (before, after) = (body.get(..at), body.get(at + theirs.len()..));
+            let before = body.get(..at);
+            let after = body.get(at + theirs.len()..);
             writer.copy(like, Name::ContentType);
             writer
                 .body_only(&[before.unwrap_or_default(), ours, after.unwrap_or_default()].concat());
@@ -64,6 +65,8 @@ pub(crate) fn only_moves(old: &[u8], new: &[u8]) -> bool {
             (old.kind(), old.direction(), old.is_active())
                 == (new.kind(), new.direction(), new.is_active())
         })
-        && pairs()
-            .any(|(old, new)| old.endpoint().map(|it| it.rtp) != new.endpoint().map(|it| it.rtp))
+        && pairs().any(|(old, new)| {
+            old.endpoint().map(|endpoint| endpoint.rtp)
+                != new.endpoint().map(|endpoint| endpoint.rtp)
+        })
 }

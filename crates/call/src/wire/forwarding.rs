@@ -31,19 +31,22 @@ impl Redirection<'_> {
         let sender = history::Sender::new(self.resources, Some(&self.from.party));
         let named = history::read(self.response, sender)
             .pop()
-            .map(|it| it.forward);
+            .map(|entry| entry.forward);
         let trunk = self
             .settings
             .redirect
             .reauthorize_as
             .as_ref()
             .or(self.from.party.trunk());
-        let is_forwarded = target.redirected.as_ref().is_some_and(|it| it.reauthorized);
+        let is_forwarded = target
+            .redirected
+            .as_ref()
+            .is_some_and(|redirected| redirected.reauthorized);
         // A trusted Contact is another server of the same party, which gets back what it has named.
-        let Some(trunk) = trunk
-            .and_then(|it| self.resources.trunks.get(it))
-            .filter(|_| is_forwarded)
-        else {
+        if !is_forwarded {
+            return named.into_iter().collect();
+        }
+        let Some(trunk) = trunk.and_then(|name| self.resources.trunks.get(name)) else {
             return named.into_iter().collect();
         };
         let called = self.called();
@@ -58,7 +61,7 @@ impl Redirection<'_> {
             None if target
                 .forwarded
                 .as_ref()
-                .is_some_and(|it| it.called == called) =>
+                .is_some_and(|forwarded| forwarded.called == called) =>
             {
                 return Vec::new();
             }
@@ -76,15 +79,19 @@ impl Redirection<'_> {
         let own = self
             .resources
             .number(&self.settings.identity.number(self.from.user()))
-            .map(|it| it.e164.as_str());
-        own.or(self.from.forwarded.as_ref().map(|it| it.called.as_str()))
+            .map(|number| number.e164.as_str());
+        own.or(self
+            .from
+            .forwarded
+            .as_ref()
+            .map(|forwarded| forwarded.called.as_str()))
             .unwrap_or(self.dialled)
             .to_owned()
     }
 
     fn reason(&self) -> &'static str {
         let contact = self.response.contact().ok().flatten();
-        let cause = contact.and_then(|it| history::cause(&it.parse_uri().ok()?));
+        let cause = contact.and_then(|contact| history::cause(&contact.parse_uri().ok()?));
         cause.unwrap_or(if self.has_rung {
             "deflection"
         } else {

@@ -22,14 +22,17 @@ pub(crate) fn sent(
     bytes: Vec<u8>,
     placeholders: Placeholders<'_>,
 ) -> Vec<u8> {
-    let Some(rules) = to.map(|it| &it.headers.rule).filter(|it| !it.is_empty()) else {
+    let Some(rules) = to
+        .map(|settings| &settings.headers.rule)
+        .filter(|rules| !rules.is_empty())
+    else {
         return bytes;
     };
     let message = Message::parse(&bytes, Framing::Datagram).ok();
     let changed =
         message.and_then(|message| apply(rules, RuleDirection::Out, &message, placeholders));
     changed
-        .filter(|it| Message::parse(it, Framing::Datagram).is_ok())
+        .filter(|bytes| Message::parse(bytes, Framing::Datagram).is_ok())
         .unwrap_or(bytes)
 }
 
@@ -41,16 +44,18 @@ fn apply(
 ) -> Option<Vec<u8>> {
     rules.first()?;
     let kind = kind(message)?;
-    let applies = |it: &&HeaderRule| {
-        it.direction == direction
-            && it.messages.contains(&kind)
-            && HeaderRule::protection(&it.header).is_none()
-            && !it.from.as_deref().is_some_and(HeaderRule::is_secret)
+    let applies = |rule: &&HeaderRule| {
+        rule.direction == direction
+            && rule.messages.contains(&kind)
+            && HeaderRule::protection(&rule.header).is_none()
+            && !rule.from.as_deref().is_some_and(HeaderRule::is_secret)
     };
     let mut rules = rules.iter().filter(applies).peekable();
     rules.peek()?;
     let mut fields = Fields::of(message);
-    rules.for_each(|rule| fields.apply(rule, placeholders));
+    for rule in rules {
+        fields.apply(rule, placeholders);
+    }
     let mut out = Vec::with_capacity(message.length() + 256);
     let mut writer = match message.status() {
         Some(status) => Writer::response(&mut out, status, message.reason_phrase()),
@@ -99,11 +104,13 @@ struct Line<'a> {
 impl<'a> Fields<'a> {
     fn of(message: &Message<'a>) -> Fields<'a> {
         let text = String::from_utf8_lossy;
-        let headers = message.headers().filter(|it| it.id != Name::ContentLength);
-        let lines = headers.map(|it| Line {
-            name: text(it.name),
-            value: text(it.value),
-            raw: Some(it.line),
+        let headers = message
+            .headers()
+            .filter(|header| header.id != Name::ContentLength);
+        let lines = headers.map(|header| Line {
+            name: text(header.name),
+            value: text(header.value),
+            raw: Some(header.line),
         });
         Fields {
             uri: message.uri().map(text),
@@ -113,18 +120,18 @@ impl<'a> Fields<'a> {
     }
 
     fn apply(&mut self, rule: &'a HeaderRule, placeholders: Placeholders<'_>) {
-        let is_its = |line: &Line<'_>| is_same_header(&line.name, &rule.header);
+        let is_match = |line: &Line<'_>| is_same_header(&line.name, &rule.header);
         match (rule.action, &rule.from, &rule.matches) {
             (RuleAction::Remove, None, _) => self
                 .lines
-                .retain(|it| !(is_its(it) && rule.selects(&it.value))),
+                .retain(|line| !(is_match(line) && rule.selects(&line.value))),
             (RuleAction::Remove, Some(_), _) => {
-                if self.read(rule).any(|it| rule.selects(it)) {
-                    self.lines.retain(|it| !is_its(it));
+                if self.read(rule).any(|value| rule.selects(value)) {
+                    self.lines.retain(|line| !is_match(line));
                 }
             }
             (RuleAction::Set, None, Some(_)) => {
-                for line in self.lines.iter_mut().filter(|it| is_its(it)) {
+                for line in self.lines.iter_mut().filter(|line| is_match(line)) {
                     let value = rule.written(&line.value, placeholders);
                     if let Some(new) =
                         value.and_then(|value| Line::new(rule, value, &mut self.room))
@@ -143,16 +150,16 @@ impl<'a> Fields<'a> {
                     rule.written("", placeholders).into_iter().collect()
                 } else {
                     self.read(rule)
-                        .filter_map(|it| rule.written(it, placeholders))
+                        .filter_map(|value| rule.written(value, placeholders))
                         .take(count)
                         .collect()
                 };
                 let new: Vec<_> = values
                     .into_iter()
-                    .filter_map(|it| Line::new(rule, it, &mut self.room))
+                    .filter_map(|value| Line::new(rule, value, &mut self.room))
                     .collect();
                 if action != RuleAction::Add && !new.is_empty() {
-                    self.lines.retain(|it| !is_its(it));
+                    self.lines.retain(|line| !is_match(line));
                 }
                 self.lines.extend(new);
             }
@@ -162,15 +169,16 @@ impl<'a> Fields<'a> {
     /// The values that a rule reads.
     fn read(&self, rule: &HeaderRule) -> impl Iterator<Item = &str> {
         let name = rule.from.as_deref().unwrap_or(&rule.header);
-        let uri = self
-            .uri
-            .as_deref()
-            .filter(|_| name.eq_ignore_ascii_case("Request-URI"));
+        let uri = if name.eq_ignore_ascii_case("Request-URI") {
+            self.uri.as_deref()
+        } else {
+            None
+        };
         let lines = self
             .lines
             .iter()
-            .filter(move |it| is_same_header(&it.name, name));
-        uri.into_iter().chain(lines.map(|it| &*it.value))
+            .filter(move |line| is_same_header(&line.name, name));
+        uri.into_iter().chain(lines.map(|line| &*line.value))
     }
 }
 
@@ -178,7 +186,7 @@ impl<'a> Line<'a> {
     /// A line of a rule, unless it is empty or larger than `room`.
     fn new(rule: &'a HeaderRule, value: String, room: &mut usize) -> Option<Line<'a>> {
         let value = Some(value.replace(char::is_control, " ").trim().to_owned())
-            .filter(|it| !it.is_empty())?;
+            .filter(|value| !value.is_empty())?;
         *room = room.checked_sub(rule.header.len() + value.len() + 4)?;
         Some(Line {
             name: Cow::Borrowed(&rule.header),

@@ -9,7 +9,7 @@ use trunk::{DialPlan, Forward, NumberIn, Party, Resources};
 
 use crate::wire::address::{ANONYMOUS, Addresses};
 use crate::wire::context::settings;
-use crate::wire::passage::{Passage, asks, may_hear};
+use crate::wire::passage::{Passage, allows_header, asks};
 use crate::wire::user::named;
 
 /// One forwarding, as a header field has it.
@@ -57,21 +57,21 @@ impl<'a> Sender<'a> {
 /// The forwarders that a message of a party names, oldest first. Diversion counts if it has both fields.
 pub(crate) fn read(message: &Message<'_>, from: Sender<'_>) -> Vec<Entry> {
     let all = |name: Name| {
-        let is_heard = may_hear(from.settings, name.as_str());
-        message
-            .addresses(name)
-            .filter_map(Result::ok)
-            .filter(move |_| is_heard)
-            .take(READ_MAX)
+        let limit = if allows_header(from.settings, name.as_str()) {
+            READ_MAX
+        } else {
+            0
+        };
+        message.addresses(name).filter_map(Result::ok).take(limit)
     };
     let mut entries: Vec<Entry> = all(Name::Diversion)
-        .filter_map(|it| of_diversion(&it, from))
+        .filter_map(|address| of_diversion(&address, from))
         .collect();
     entries.reverse();
     if entries.is_empty() {
         let history: Vec<NameAddr<'_>> = all(Name::HistoryInfo).collect();
         let is_private = asks(message, &["history"]);
-        let read = |(at, it)| of_history(it, history.get(at + 1), is_private, from);
+        let read = |(at, address)| of_history(address, history.get(at + 1), is_private, from);
         entries.extend(history.iter().enumerate().filter_map(read));
     }
     entries
@@ -82,11 +82,11 @@ fn entry(address: &NameAddr<'_>, reason: &str, private: bool, from: Sender<'_>) 
     let is_converted = number.starts_with('+') && !named(address).starts_with(&number);
     let host = str::from_utf8(address.parse_uri().ok()?.host).ok();
     let host = host
-        .filter(|it| !it.is_empty() && !trunk::is_number(&number))
+        .filter(|host| !host.is_empty() && !trunk::is_number(&number))
         .map(str::to_owned);
     let display = String::from_utf8(address.display_text().into_owned())
         .ok()
-        .filter(|it| !it.is_empty());
+        .filter(|name| !name.is_empty());
     let reason = if is_token(reason) {
         reason.to_ascii_lowercase()
     } else {
@@ -97,7 +97,7 @@ fn entry(address: &NameAddr<'_>, reason: &str, private: bool, from: Sender<'_>) 
         reason,
         private,
     })
-    .filter(|it| !it.number.is_empty())?;
+    .filter(|forward| !forward.number.is_empty())?;
     Some(Entry {
         display,
         host,
@@ -113,7 +113,7 @@ fn of_diversion(address: &NameAddr<'_>, from: Sender<'_>) -> Option<Entry> {
             .trim_matches('"');
         is_token(value).then(|| value.to_ascii_lowercase())
     };
-    let private = value("privacy").is_some_and(|it| it != "off");
+    let private = value("privacy").is_some_and(|privacy| privacy != "off");
     let kept = ["counter", "limit", "privacy", "screen"].into_iter();
     let parameters = kept
         .filter_map(|name| Some(format!(";{name}={}", value(name)?)))
@@ -204,11 +204,12 @@ impl<'a> History<'a> {
         (is_carrier, passage): (bool, &Passage<'_>),
     ) -> Option<History<'a>> {
         let [had_diversion, had_history] =
-            [Name::Diversion, Name::HistoryInfo].map(|it| invite.get(it).is_some());
+            [Name::Diversion, Name::HistoryInfo].map(|name| invite.get(name).is_some());
         if own.is_empty() && !had_diversion && !had_history {
             return None;
         }
-        let (outbound, mut entries) = (&to.outbound, read(invite, from));
+        let outbound = &to.outbound;
+        let mut entries = read(invite, from);
         if to.identity.number_format == NumberFormat::PlusE164 {
             for entry in entries
                 .iter_mut()
@@ -232,9 +233,12 @@ impl<'a> History<'a> {
         }
         entries.extend(own.iter().cloned().map(Entry::of));
         if passage.hides_caller() {
-            entries
-                .retain(|it| !it.forward.private && !passage.reveals(it.forward.number.as_bytes()));
-            entries.iter_mut().for_each(|it| it.display = None);
+            entries.retain(|entry| {
+                !entry.forward.private && !passage.reveals(entry.forward.number.as_bytes())
+            });
+            for entry in &mut entries {
+                entry.display = None;
+            }
         }
         entries.drain(..entries.len().saturating_sub(Forward::CHAIN_MAX));
         let (diversion, history_info) = match outbound.forwarding {
@@ -244,8 +248,8 @@ impl<'a> History<'a> {
             Forwarding::Both => (true, true),
             Forwarding::None => (false, false),
         };
-        let diversion = diversion && may_hear(Some(to), "Diversion");
-        let history_info = history_info && may_hear(Some(to), "History-Info");
+        let diversion = diversion && allows_header(Some(to), "Diversion");
+        let history_info = history_info && allows_header(Some(to), "History-Info");
         Some(History {
             entries,
             diversion,
@@ -257,25 +261,28 @@ impl<'a> History<'a> {
 
     /// Writes the lines. `called` is the URI in To.
     pub fn write(&self, writer: &mut Writer<'_>, addresses: Addresses<'_>, called: &str) {
-        for entry in self.entries.iter().rev().filter(|_| self.diversion) {
-            let (reason, parameters) =
-                (entry.forward.reason.as_bytes(), entry.parameters.as_bytes());
-            writer.header(
-                Name::Diversion,
-                &[
-                    &self.address(entry, addresses, ""),
-                    b";reason=",
-                    reason,
-                    parameters,
-                ],
-            );
+        if self.diversion {
+            for entry in self.entries.iter().rev() {
+                let reason = entry.forward.reason.as_bytes();
+                let parameters = entry.parameters.as_bytes();
+                writer.header(
+                    Name::Diversion,
+                    &[
+                        &self.address(entry, addresses, ""),
+                        b";reason=",
+                        reason,
+                        parameters,
+                    ],
+                );
+            }
         }
         if !self.history_info || self.entries.is_empty() {
             return;
         }
         // Each entry has the cause of the forwarding that led to it (RFC 7544 §5).
-        let (mut index, mut parameters, mut cause) =
-            ("1".to_owned(), ";index=1".to_owned(), String::new());
+        let mut index = "1".to_owned();
+        let mut parameters = ";index=1".to_owned();
+        let mut cause = String::new();
         for entry in &self.entries {
             let privacy = if entry.forward.private && self.is_carrier {
                 "?Privacy=history"
@@ -310,11 +317,10 @@ impl<'a> History<'a> {
             domain: entry.host.as_deref().unwrap_or(addresses.domain),
             ..addresses
         };
-        let (mut out, number) = (
-            Vec::new(),
-            self.outbound
-                .number(NumberIn::Forwarder, &entry.forward.number),
-        );
+        let mut out = Vec::new();
+        let number = self
+            .outbound
+            .number(NumberIn::Forwarder, &entry.forward.number);
         addresses.push(&mut out, entry.display.as_deref(), &number, rest);
         out
     }
@@ -335,7 +341,7 @@ fn names_private(invite: &Message<'_>) -> bool {
             let text = String::from_utf8_lossy(&decode(value))
                 .to_ascii_lowercase()
                 .replace(['"', ' '], "");
-            marks.iter().any(|it| text.contains(it))
+            marks.iter().any(|mark| text.contains(mark))
         })
 }
 

@@ -1,4 +1,4 @@
-//! The interfaces of a home: which of its addresses a peer is sent from, and which it is told.
+//! The interfaces of a home: which of its addresses sends to a peer, and which is advertised to it.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub struct Interface {
     pub media: IpAddr,
     /// The address in SDP, if it differs.
     pub media_advertise: Option<IpAddr>,
-    /// Peers in these networks are told the bound addresses.
+    /// The bound addresses are advertised to peers in these networks.
     pub local_networks: Vec<IpNet>,
 }
 
@@ -56,7 +56,7 @@ impl Interface {
     }
 }
 
-/// The media address of a leg: an interface of a home, and whether the peer is told its bound address.
+/// The media address of a leg: an interface of a home, and whether its bound address is advertised to the peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MediaPlace {
     interface: u8,
@@ -70,11 +70,14 @@ impl Context {
             || self
                 .fallback
                 .as_ref()
-                .is_some_and(|it| it.has_socket(transport, local))
+                .is_some_and(|fallback| fallback.has_socket(transport, local))
     }
 
     fn interface_at(&self, local: IpAddr) -> Option<&Interface> {
-        let own = self.interfaces.iter().find(|it| it.bound == local);
+        let own = self
+            .interfaces
+            .iter()
+            .find(|interface| interface.bound == local);
         own.or_else(|| self.fallback.as_ref()?.interface_at(local))
     }
 
@@ -99,7 +102,7 @@ impl Context {
         }
         let local = sockets.clone().find(|at| {
             self.interface_at(at.ip())
-                .is_some_and(|it| it.is_local(peer.ip()))
+                .is_some_and(|interface| interface.is_local(peer.ip()))
         });
         let routed = || {
             let source = self.bindings.source_towards(peer)?;
@@ -119,17 +122,17 @@ impl Context {
     ) -> Option<SocketAddr> {
         let mut sockets = self.sockets_for(transport, peer);
         let named = settings(&self.resources, party)
-            .and_then(|it| it.access.interface.as_ref())
+            .and_then(|settings| settings.access.interface.as_ref())
             .and_then(|name| {
                 sockets.clone().find(|at| {
                     self.interface_at(at.ip())
-                        .is_some_and(|it| it.name.as_ref() == Some(name))
+                        .is_some_and(|interface| interface.name.as_ref() == Some(name))
                 })
             });
         let published = || {
             party
                 .region(&self.resources)
-                .and_then(|it| sockets.find(|at| it.signalling.contains(&at.ip())))
+                .and_then(|region| sockets.find(|at| region.signalling.contains(&at.ip())))
         };
         named
             .or_else(published)
@@ -159,14 +162,18 @@ impl Context {
 
     /// The media address for the peer of a flow: that of the flow's interface, in the family of the peer's SDP.
     pub(crate) fn media_place(&self, flow: Flow, signalled: Option<IpAddr>) -> MediaPlace {
-        let at = |local: SocketAddr| self.interfaces.iter().position(|it| it.bound == local.ip());
+        let at = |local: SocketAddr| {
+            self.interfaces
+                .iter()
+                .position(|interface| interface.bound == local.ip())
+        };
         let index = at(flow.local)
             .or_else(|| at(self.address(flow.transport, flow.remote)?))
             .unwrap_or(0);
         // The far end of an internal leg is a node of this cluster.
-        let peer = |it: &Interface| {
+        let peer = |interface: &Interface| {
             if flow.is_internal() {
-                it.media
+                interface.media
             } else {
                 flow.remote.ip()
             }
@@ -174,14 +181,14 @@ impl Context {
         let is_local = self
             .interfaces
             .get(index)
-            .is_some_and(|it| it.is_local(peer(it)));
+            .is_some_and(|interface| interface.is_local(peer(interface)));
         let place = MediaPlace {
             interface: u8::try_from(index).unwrap_or(0),
             is_local,
         };
         signalled
-            .filter(|it| !it.is_unspecified())
-            .map_or(place, |it| self.with_family(place, it))
+            .filter(|address| !address.is_unspecified())
+            .map_or(place, |address| self.with_family(place, address))
     }
 
     /// That media address if it has a peer's family; else another that has, of the same `[[interface]]` if possible.
@@ -189,15 +196,16 @@ impl Context {
         let name = self
             .interfaces
             .get(usize::from(place.interface))
-            .map(|it| &it.name);
+            .map(|interface| &interface.name);
         let fitting = (0..=u8::MAX)
             .zip(&self.interfaces)
-            .filter(|(_, it)| it.media.is_ipv4() == peer.is_ipv4());
-        match fitting.min_by_key(|(index, it)| (*index != place.interface, Some(&it.name) != name))
-        {
-            Some((interface, it)) if interface != place.interface => MediaPlace {
+            .filter(|(_, interface)| interface.media.is_ipv4() == peer.is_ipv4());
+        match fitting.min_by_key(|(index, interface)| {
+            (*index != place.interface, Some(&interface.name) != name)
+        }) {
+            Some((interface, fitted)) if interface != place.interface => MediaPlace {
                 interface,
-                is_local: it.is_local(peer),
+                is_local: fitted.is_local(peer),
             },
             _ => place,
         }
@@ -206,25 +214,26 @@ impl Context {
     /// The address that a leg's RTP sockets are bound to, and the one in its SDP.
     pub(crate) fn media_addresses(&self, place: MediaPlace) -> (IpAddr, IpAddr) {
         let unspecified = IpAddr::from([0; 4]);
-        self.interfaces
-            .get(usize::from(place.interface))
-            .map_or((unspecified, unspecified), |it| {
+        self.interfaces.get(usize::from(place.interface)).map_or(
+            (unspecified, unspecified),
+            |interface| {
                 (
-                    it.media,
+                    interface.media,
                     if place.is_local {
-                        it.media
+                        interface.media
                     } else {
-                        it.public_media()
+                        interface.public_media()
                     },
                 )
-            })
+            },
+        )
     }
 
     /// Whether the relay has an address of a peer's family.
     pub(crate) fn can_relay(&self, peer: IpAddr) -> bool {
         self.interfaces
             .iter()
-            .any(|it| it.media.is_ipv4() == peer.to_canonical().is_ipv4())
+            .any(|interface| interface.media.is_ipv4() == peer.to_canonical().is_ipv4())
     }
 }
 

@@ -45,10 +45,10 @@ impl Heard {
     /// The next hop of a request whose first Route, or else target, is `uri`. `found` is the DNS result for a name in
     /// it. Until that is known, and for an unresolvable URI, the request goes to the peer's last source address.
     pub fn request(self, context: &Context, uri: &Uri<'_>, found: Option<Hop>) -> Flow {
-        let hop = self
-            .literal(uri)
-            .or(found)
-            .filter(|_| !self.flow.is_internal());
+        if self.flow.is_internal() {
+            return self.flow;
+        }
+        let hop = self.literal(uri).or(found);
         let Some(Hop { transport, address }) = hop else {
             return self.flow;
         };
@@ -60,9 +60,11 @@ impl Heard {
         }
         let is_here =
             transport == self.flow.transport && address.is_ipv4() == self.flow.local.is_ipv4();
-        let local = Some(self.flow.local)
-            .filter(|_| is_here)
-            .or_else(|| context.address(transport, address));
+        let local = if is_here {
+            Some(self.flow.local)
+        } else {
+            context.address(transport, address)
+        };
         local.map_or(self.flow, |local| Flow {
             transport,
             local,
@@ -82,7 +84,7 @@ impl Heard {
     fn answer_to(self, via: &Via<'_>) -> Flow {
         let hidden = || {
             via.host_address()
-                .is_some_and(|said| self.is_behind_nat(said))
+                .is_some_and(|signalled| self.is_behind_nat(signalled))
         };
         let by_sent_by = self.flow.transport == Transport::Udp && via.rport == Rport::Absent;
         if planted("answer-to-the-source-port") {
@@ -100,17 +102,17 @@ impl Heard {
     /// The address to dial for a message whose stream connection is gone: the peer's listening address. For a response
     /// that is the port in its Via (RFC 3261 §18.2.2), for an in-dialog request its next hop.
     pub fn dialled(self, message: &Message<'_>) -> SocketAddr {
-        let seen = self.flow.remote;
+        let source = self.flow.remote;
         if planted("source-port-dialled") {
-            return seen;
+            return source;
         }
         if !message.is_request() {
-            return message.top_via().map_or(seen, |via| {
-                SocketAddr::new(seen.ip(), via.port_or_default())
+            return message.top_via().map_or(source, |via| {
+                SocketAddr::new(source.ip(), via.port_or_default())
             });
         }
         if !message.to().is_ok_and(|to| to.tag().is_some()) {
-            return seen;
+            return source;
         }
         let route = message
             .routes()
@@ -122,24 +124,25 @@ impl Heard {
             .or_else(|| message.request_uri().ok());
         let hop = uri.and_then(|uri| self.literal(&uri));
         hop.filter(|hop| !self.is_behind_nat(hop.address.ip()))
-            .map_or(seen, |hop| hop.address)
+            .map_or(source, |hop| hop.address)
     }
 
     /// Exception: a peer behind NAT is reached at its source address, not at the one that it signals. `Nat::Auto`
     /// assumes NAT if the signalled address differs from the source and is unreachable from the source's network.
-    pub(crate) fn is_behind_nat(self, said: IpAddr) -> bool {
-        let (said, seen) = (said.to_canonical(), self.flow.remote.ip().to_canonical());
+    pub(crate) fn is_behind_nat(self, signalled: IpAddr) -> bool {
+        let signalled = signalled.to_canonical();
+        let source = self.flow.remote.ip().to_canonical();
         match self.nat {
             Nat::Always => true,
-            Nat::Never => Realm::of(said) == Realm::Nowhere,
-            Nat::Auto => said != seen && !Realm::of(seen).reaches(Realm::of(said)),
+            Nat::Never => Realm::of(signalled) == Realm::Nowhere,
+            Nat::Auto => signalled != source && !Realm::of(source).reaches(Realm::of(signalled)),
         }
     }
 
     /// Whether a message has an address in its Contact or SDP that is unreachable from the network of its source.
     pub(crate) fn names_a_hidden_address(self, message: &Message<'_>) -> bool {
         let contact = || message.contact().ok()??.parse_uri().ok()?.socket_address(0);
-        let said = [
+        let signalled = [
             contact().map(|at| at.ip()),
             description(message).and_then(c_address),
         ];
@@ -148,11 +151,11 @@ impl Heard {
             ..self
         };
         // An unspecified address in SDP means hold.
-        let mut said = said
+        let mut signalled = signalled
             .into_iter()
             .flatten()
-            .filter(|said| Realm::of(*said) != Realm::Nowhere);
-        !self.flow.is_internal() && said.any(|said| by_itself.is_behind_nat(said))
+            .filter(|signalled| Realm::of(*signalled) != Realm::Nowhere);
+        !self.flow.is_internal() && signalled.any(|signalled| by_itself.is_behind_nat(signalled))
     }
 
     /// Exception: a dialog stays on the connection that carries it. Once that is gone, the peer is dialled at its
@@ -176,7 +179,7 @@ impl Heard {
 
     /// The hop that a URI names by its address (RFC 3263 §4.1, §4.2).
     fn literal(self, uri: &Uri<'_>) -> Option<Hop> {
-        let said = transport_of(uri);
+        let signalled = transport_of(uri);
         let usual = || {
             if self.is_at(uri) {
                 self.flow.transport
@@ -186,7 +189,7 @@ impl Heard {
         };
         let transport = match self.flow.transport {
             Transport::Tls => Transport::Tls,
-            _ => said.unwrap_or_else(usual),
+            _ => signalled.unwrap_or_else(usual),
         };
         Some(Hop {
             transport,
@@ -201,7 +204,10 @@ impl Heard {
 
     /// The DNS query for a URI with a host name.
     pub fn wanted(self, uri: &Uri<'_>) -> Option<Wanted> {
-        let Some(sip::Host::Name(host)) = uri.host().filter(|_| !self.flow.is_internal()) else {
+        if self.flow.is_internal() {
+            return None;
+        }
+        let Some(sip::Host::Name(host)) = uri.host() else {
             return None;
         };
         let secure = uri.scheme == Scheme::Sips || self.flow.transport == Transport::Tls;
@@ -288,22 +294,25 @@ impl Realm {
 
 /// A side's first Route, or else its Contact, and the resolved host of the name in it.
 #[derive(Debug, Default)]
-pub(crate) struct Aim {
-    pub said: Option<Arc<str>>,
+pub(crate) struct NextHopName {
+    pub entry: Option<Arc<str>>,
     /// Absent for an address, and until DNS has answered.
     pub hop: Option<Box<Hop>>,
 }
 
 /// The entry that decides a dialog's next hop: the first Route, or else the remote target.
-pub(crate) fn aim(dialog: &DialogState) -> &Arc<str> {
+pub(crate) fn next_hop_name(dialog: &DialogState) -> &Arc<str> {
     dialog.route_set.first().unwrap_or(&dialog.remote_target)
 }
 
 /// The Route of an INVITE to a target of a party with these settings: its outbound proxy, then an account's Path (RFC 3327
 /// §5.2) or our Service-Route (RFC 3608 §6.1).
 pub(crate) fn routes<'a>(settings: Option<&Settings>, target: &'a Target) -> Cow<'a, [String]> {
-    let registered = target.registered.as_ref().map_or(&[][..], |it| &it.route);
-    let proxy = settings.and_then(|it| it.outbound.proxy_of(target));
+    let registered = target
+        .registered
+        .as_ref()
+        .map_or(&[][..], |registered| &registered.route);
+    let proxy = settings.and_then(|settings| settings.outbound.proxy_of(target));
     proxy.map_or(registered.into(), |proxy| {
         proxy.route_before(registered).into()
     })
@@ -319,9 +328,10 @@ pub(crate) fn rings_at(
         .wanted(target)
         .is_none_or(|wanted| wanted.transport.is_some());
     let uri = sip::Uri::parse(dialog.next_hop()).ok()?;
-    let transport = transport_of(&uri)
-        .filter(|_| !given)
-        .unwrap_or(target.transport);
+    let transport = match transport_of(&uri) {
+        Some(transport) if !given => transport,
+        _ => target.transport,
+    };
     Some(Hop {
         transport,
         address: uri.socket_address(transport.default_port())?,
@@ -395,10 +405,8 @@ mod tests {
              Call-ID: c\r\nCSeq: 2 BYE\r\nMax-Forwards: 70\r\nContent-Length: 0\r\n\r\n"
         );
         let message = Message::parse(text.as_bytes(), Framing::Stream).expect("good SIP");
-        let (local, remote) = (
-            ([203, 0, 113, 1], 5060).into(),
-            ([192, 0, 2, 9], 40_000).into(),
-        );
+        let local = ([203, 0, 113, 1], 5060).into();
+        let remote = ([192, 0, 2, 9], 40_000).into();
         let flow = Flow {
             transport,
             local,
@@ -416,7 +424,7 @@ mod tests {
     const TO: &str = "To: <sip:b@x>;tag=2\r\n";
 
     #[test]
-    fn a_request_inside_a_dialog_finds_its_way_without_its_connection() {
+    fn an_in_dialog_request_without_a_connection_goes_to_its_next_hop() {
         // RFC 3261 §12.2.1.1, §19.1.2: the first Route, or the target; 5060, and 5061 for TLS.
         let bye = |uri: &str, lines: &str, transport| {
             dialled(&format!("BYE {uri} SIP/2.0"), lines, transport)
@@ -443,11 +451,11 @@ mod tests {
     }
 
     #[test]
-    fn any_other_request_goes_where_it_was_to_go() {
-        let seen = "192.0.2.9:40000";
+    fn an_out_of_dialog_request_keeps_its_destination() {
+        let source = "192.0.2.9:40000";
         assert_eq!(
             dialled("BYE sip:b@pbx.example.net SIP/2.0", TO, Transport::Tcp),
-            seen,
+            source,
             "a name"
         );
         assert_eq!(
@@ -456,15 +464,15 @@ mod tests {
                 "To: <sip:b@x>\r\n",
                 Transport::Tcp
             ),
-            seen
+            source
         );
         assert_eq!(
             dialled("BYE tel:+31201234567 SIP/2.0", TO, Transport::Tcp),
-            seen
+            source
         );
         assert_eq!(
             dialled("BYE sip:b@10.0.0.1 SIP/2.0", TO, Transport::Tcp),
-            seen,
+            source,
             "behind NAT"
         );
     }
@@ -479,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn private_networks_lead_nowhere_from_outside() {
+    fn private_networks_are_unreachable_from_outside() {
         // RFC 6890.
         let reaches = |from: &str, to: &str| {
             let of = |text: &str| Realm::of(text.parse().expect("an address"));

@@ -42,8 +42,8 @@ pub(crate) fn category(
         .chain([invite.from()])
         .filter_map(Result::ok);
     let written = addresses
-        .map(|it| named(&it))
-        .find(|it| it.to_ascii_lowercase().contains(";cpc="));
+        .map(|address| named(&address))
+        .find(|user| user.to_ascii_lowercase().contains(";cpc="));
     to.category(of_trunk(resources, sender), &written.unwrap_or_default())
 }
 

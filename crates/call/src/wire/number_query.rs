@@ -26,21 +26,14 @@ impl NumberInvite<'_> {
 
     /// The ACK of a final response, or the BYE that ends the dialog of a 2xx (§13.2.2.4, §17.1.1.3).
     pub fn after(&self, method: Method<'_>, response: &Message<'_>) -> Bytes {
-        let is_dialog = response.status().is_some_and(|status| status < 300);
-        let uri = first_contact(response)
-            .filter(|_| is_dialog)
-            .map_or_else(|| self.uri(), str::to_owned);
-        let mut route: Vec<&[u8]> = response
-            .values(Name::RecordRoute)
-            .filter(|_| is_dialog)
-            .collect();
+        let to = response.get(Name::To).unwrap_or_default();
+        if response.status().is_none_or(|status| status >= 300) {
+            return self.write(method, &self.uri(), to, &[]);
+        }
+        let uri = first_contact(response).map_or_else(|| self.uri(), str::to_owned);
+        let mut route: Vec<&[u8]> = response.values(Name::RecordRoute).collect();
         route.reverse();
-        self.write(
-            method,
-            &uri,
-            response.get(Name::To).unwrap_or_default(),
-            &route,
-        )
+        self.write(method, &uri, to, &route)
     }
 
     fn uri(&self) -> String {

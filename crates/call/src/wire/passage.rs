@@ -51,9 +51,10 @@ impl<'a> Passage<'a> {
 
     /// Whether a text has a number that is withheld from the recipient.
     pub(crate) fn reveals(&self, text: &[u8]) -> bool {
-        self.secrets
-            .iter()
-            .any(|digits| text.windows(digits.len()).any(|it| it == &digits[..]))
+        self.secrets.iter().any(|digits| {
+            text.windows(digits.len())
+                .any(|window| window == &digits[..])
+        })
     }
 
     /// Whether a header field goes on.
@@ -63,7 +64,7 @@ impl<'a> Passage<'a> {
             || header
                 .name
                 .get(..INTERNAL.len())
-                .is_some_and(|it| it.eq_ignore_ascii_case(INTERNAL))
+                .is_some_and(|prefix| prefix.eq_ignore_ascii_case(INTERNAL))
         {
             return false;
         }
@@ -71,19 +72,19 @@ impl<'a> Passage<'a> {
             return false;
         };
         trunk::fate(name, self.way) == Fate::Passes
-            && may_hear(self.from, name)
-            && may_hear(self.to, name)
-            && !(self.hides_caller() && self.gives_away(header))
+            && allows_header(self.from, name)
+            && allows_header(self.to, name)
+            && !(self.hides_caller() && self.reveals_withheld(header))
     }
 
     /// Whether a line reveals withheld data: it has the number itself, or is marked for carriers only (RFC 5806 §4, RFC
     /// 7044 §10.1).
-    fn gives_away(&self, header: &Header<'_>) -> bool {
+    fn reveals_withheld(&self, header: &Header<'_>) -> bool {
         let holds = |part: &[u8]| {
             header
                 .line
                 .windows(part.len())
-                .any(|it| it.eq_ignore_ascii_case(part))
+                .any(|window| window.eq_ignore_ascii_case(part))
         };
         let is_forwarder =
             header.id == Name::Diversion || header.name.eq_ignore_ascii_case(b"History-Info");
@@ -95,7 +96,7 @@ impl<'a> Passage<'a> {
                 b"privacy=history",
                 b"privacy%3dhistory",
             ];
-            is_forwarder && asks.iter().any(|it| holds(it))
+            is_forwarder && asks.iter().any(|ask| holds(ask))
         };
         self.reveals(header.line) || hides_itself()
     }
@@ -161,11 +162,11 @@ fn is_ours(header: &Header<'_>) -> bool {
 
 /// Whether a header of this name may pass to or from a party with these settings. The header that names a tenant is
 /// never relayed.
-pub(crate) fn may_hear(settings: Option<&Settings>, name: &str) -> bool {
+pub(crate) fn allows_header(settings: Option<&Settings>, name: &str) -> bool {
     settings.is_none_or(|settings| {
         let names_tenant = settings.access.account_header.as_deref();
         settings.headers.lets(name)
-            && !names_tenant.is_some_and(|it| trunk::is_same_header(it, name))
+            && !names_tenant.is_some_and(|header| trunk::is_same_header(header, name))
     })
 }
 

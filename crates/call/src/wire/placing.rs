@@ -41,14 +41,16 @@ impl Placing {
             context
                 .secret
                 .digest(&[b"placed", self.party.name().as_bytes(), self.key.as_bytes()]);
-        let (call_id, domain, [first, second]) =
-            (format!("{digest:032x}"), &context.domain, &self.targets);
+        let call_id = format!("{digest:032x}");
+        let domain = &context.domain;
+        let [first, second] = &self.targets;
         let user = if let TargetSpec::Number(number) = first {
             number
         } else {
             "placed"
         };
-        let (uri, mut out) = (format!("sip:{user}@{domain}"), Vec::with_capacity(1_024));
+        let uri = format!("sip:{user}@{domain}");
+        let mut out = Vec::with_capacity(1_024);
         let from = if self.caller_id.is_empty() {
             "anonymous".into()
         } else {
@@ -115,10 +117,8 @@ pub(crate) fn key_branch(secret: &Secret, via: &sip::Via<'_>, call_id: &[u8]) ->
         return None;
     }
     let digits = std::str::from_utf8(via.branch?.strip_prefix(b"z9hG4bK")?).ok()?;
-    let (found, plain) = (
-        u128::from_str_radix(digits, 16).ok()?,
-        branch(secret, call_id),
-    );
+    let found = u128::from_str_radix(digits, 16).ok()?;
+    let plain = branch(secret, call_id);
     if found == plain {
         return Some(InviteKey::PLACED);
     }

@@ -84,7 +84,8 @@ pub(crate) struct Embedded {
 /// §19.1.5).
 pub(crate) fn embedded(uri: &Uri<'_>) -> Embedded {
     let text = |escaped: &str| String::from_utf8(decode(escaped.as_bytes()).into_owned()).ok();
-    let (mut embedded, mut bytes) = (Embedded::default(), 0);
+    let mut embedded = Embedded::default();
+    let mut bytes = 0;
     for field in String::from_utf8_lossy(uri.headers.unwrap_or_default()).split('&') {
         let Some((name, value)) = field.split_once('=') else {
             continue;
@@ -171,7 +172,7 @@ mod tests {
         );
         let seen: Vec<_> = found
             .iter()
-            .map(|it| (it.uri.as_str(), it.port, it.transport, it.q))
+            .map(|target| (target.uri.as_str(), target.port, target.transport, target.q))
             .collect();
         let tcp = "sip:12035554433@193.148.210.22:5070;transport=TCP;user=phone";
         assert_eq!(
@@ -187,7 +188,10 @@ mod tests {
             ]
         );
         assert_eq!(
-            found.last().map(|it| it.host.to_string()).as_deref(),
+            found
+                .last()
+                .map(|target| target.host.to_string())
+                .as_deref(),
             Some("pbx.example.com")
         );
     }
@@ -197,7 +201,10 @@ mod tests {
         let found =
             contacts("Contact: <sip:1@192.0.2.9;method=REFER;user=phone?Route=%3Csip:evil%3E>\r\n");
         assert_eq!(
-            found.iter().map(|it| it.uri.as_str()).collect::<Vec<_>>(),
+            found
+                .iter()
+                .map(|target| target.uri.as_str())
+                .collect::<Vec<_>>(),
             ["sip:1@192.0.2.9;user=phone"]
         );
     }
@@ -210,7 +217,7 @@ mod tests {
         let found = contacts(&format!("Contact: <sip:1@192.0.2.9?{fields}>\r\n"));
         let headers: Vec<_> = found
             .iter()
-            .flat_map(|it| &it.headers)
+            .flat_map(|target| &target.headers)
             .map(|(n, v)| (n.as_str(), v.as_str()))
             .collect();
         assert_eq!(headers, [("Subject", "sales team"), ("X-Queue", "7")]);
@@ -229,7 +236,8 @@ mod tests {
 
     #[test]
     fn embedded_fields_pass_up_to_their_total_size() {
-        let (passport, rest) = ("p".repeat(1_500), "r".repeat(1_500));
+        let passport = "p".repeat(1_500);
+        let rest = "r".repeat(1_500);
         let found = contacts(&format!(
             "Contact: <sip:1@192.0.2.9?Identity={passport}&Identity={passport}&X-More={rest}&X-Last=1>\r\n"
         ));

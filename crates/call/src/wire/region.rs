@@ -36,7 +36,9 @@ pub(crate) fn keep_to(
             why = why.take().or(outside);
             stays
         });
-        why = why.filter(|_| plan.targets.is_empty());
+        if !plan.targets.is_empty() {
+            why = None;
+        }
     }
     why.map_or(Ok(Vec::new()), |why| Err(reject::outside_region(why)))
 }

@@ -154,15 +154,12 @@ pub fn replayed(challenge: Vec<u8>) -> Answer {
 /// The answer to a caller whose callee asks for credentials that this node has not, or does not take them. Its challenge
 /// would make the caller believe that its own password is wrong.
 pub fn challenged(who: &str, has_account: bool) -> Answer {
-    Answer::new(
-        403,
-        match has_account {
-            true => {
-                format!("account: {who} does not take the credentials that this node has for it")
-            }
-            false => format!("account: {who} asks for credentials, and this node has none for it"),
-        },
-    )
+    let text = if has_account {
+        format!("account: {who} does not take the credentials that this node has for it")
+    } else {
+        format!("account: {who} asks for credentials, and this node has none for it")
+    };
+    Answer::new(403, text)
 }
 
 /// The status with which a peer's refusal is passed on: its 503 would make the caller avoid us (RFC 3261
@@ -334,7 +331,8 @@ mod tests {
     fn ex9_a_full_trunk_answers_by_direction() {
         // A call to a full party gets 486 with cause 17, a call from it 503 with cause 34; neither has Retry-After.
         let usual = Answers::default();
-        let (to, from) = (full("carrier", true, &usual), full("easy", false, &usual));
+        let to = full("carrier", true, &usual);
+        let from = full("easy", false, &usual);
         assert_eq!(
             (to.status, to.q850, to.retry_after_s),
             (486, Some(17), None)
@@ -378,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn ex9_the_minute_says_when_and_the_day_says_never_mind() {
+    fn ex9_only_the_minute_limit_has_retry_after() {
         let over = |kind| {
             let hit = Limited {
                 kind,
@@ -406,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_money_hears_402() {
+    fn a_tenant_without_credit_gets_402() {
         let over = |kind| {
             let hit = Limited {
                 kind,
@@ -440,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_common_codec_learns_which_ones_were_looked_at() {
+    fn a_488_for_codecs_lists_the_offered_ones() {
         let body = "v=0\r\no=- 1 1 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\n\
                     m=audio 4000 RTP/AVP 97 4 98 101\r\na=rtpmap:97 iLBC/8000\r\na=rtpmap:98 \"x\"/8000\r\n\
                     a=rtpmap:101 telephone-event/8000\r\n";

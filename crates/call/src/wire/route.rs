@@ -10,7 +10,7 @@ use crate::wire::context::Secret;
 
 const BRANCH: &[u8] = b"z9hG4bKb";
 /// Requests that belong to no call.
-const ERRAND: &[u8] = b"z9hG4bKr";
+const CLIENT_REQUEST: &[u8] = b"z9hG4bKr";
 /// The number of attempts whose tags are recognised after the call is gone. Checking a forged tag costs a digest for
 /// each.
 const ATTEMPTS_KNOWN: u16 = 32;
@@ -105,11 +105,15 @@ pub fn branch(secret: &Secret, call: CallId, parts: &[&[u8]]) -> Branch {
 }
 
 /// The branch for an outgoing request outside any call.
-pub fn errand_branch(secret: &Secret, id: CallId) -> Branch {
+pub fn client_request_branch(secret: &Secret, id: CallId) -> Branch {
     let mut out = [0; 40];
     fill(
         &mut out,
-        [ERRAND, &hex(id.0), &hex(keyed(secret, b"errand", id, &[]))],
+        [
+            CLIENT_REQUEST,
+            &hex(id.0),
+            &hex(keyed(secret, b"errand", id, &[])),
+        ],
     );
     out
 }
@@ -117,8 +121,8 @@ pub fn errand_branch(secret: &Secret, id: CallId) -> Branch {
 /// The id in the branch of one of our requests outside any call, or of a response to it.
 pub fn client_request(secret: &Secret, message: &Message<'_>) -> Option<CallId> {
     let branch = message.top_via().ok()?.branch?;
-    let id = CallId::from_hex(branch.strip_prefix(ERRAND)?.get(..16)?)?;
-    (*branch == errand_branch(secret, id)).then_some(id)
+    let id = CallId::from_hex(branch.strip_prefix(CLIENT_REQUEST)?.get(..16)?)?;
+    (*branch == client_request_branch(secret, id)).then_some(id)
 }
 
 /// Our tag on one leg.
@@ -144,10 +148,8 @@ pub fn egress_tag(secret: &Secret, call: CallId, attempt: u16) -> Tag {
 pub fn call_id(secret: &Secret, call: CallId, seed: u64, attempt: u16) -> [u8; 32] {
     let mut out = [0; 32];
     let parts: [&[u8]; 2] = [&seed.to_be_bytes(), &attempt.to_be_bytes()];
-    let (first, second) = (
-        keyed(secret, b"call-id-1", call, &parts),
-        keyed(secret, b"call-id-2", call, &parts),
-    );
+    let first = keyed(secret, b"call-id-1", call, &parts);
+    let second = keyed(secret, b"call-id-2", call, &parts);
     fill(&mut out, [&hex(first), &hex(second), b""]);
     out
 }
@@ -161,7 +163,9 @@ pub type Tag = [u8; 33];
 /// Puts parts one after another.
 fn fill(out: &mut [u8], parts: [&[u8]; 3]) {
     let bytes = parts.into_iter().flatten();
-    out.iter_mut().zip(bytes).for_each(|(to, from)| *to = *from);
+    for (to, from) in out.iter_mut().zip(bytes) {
+        *to = *from;
+    }
 }
 
 fn keyed(secret: &Secret, purpose: &[u8], call: CallId, parts: &[&[u8]]) -> u64 {
@@ -193,8 +197,9 @@ mod tests {
     }
 
     #[test]
-    fn an_errand_is_known_by_its_branch_and_nobody_can_make_one_up() {
-        let (secret, id) = (Secret::new([1; 16]), CallId(7));
+    fn a_client_request_is_matched_by_an_unforgeable_branch() {
+        let secret = Secret::new([1; 16]);
+        let id = CallId(7);
         let found = |branch: &[u8]| {
             let branch = String::from_utf8_lossy(branch);
             let text = format!("SIP/2.0 200 OK\r\nVia: SIP/2.0/UDP p;branch={branch}\r\n\r\n");
@@ -203,17 +208,21 @@ mod tests {
                 &Message::parse(text.as_bytes(), Framing::Datagram).expect("good SIP"),
             )
         };
-        let branch = errand_branch(&secret, id);
+        let branch = client_request_branch(&secret, id);
         assert_eq!(found(&branch), Some(id));
-        assert_eq!(found(&errand_branch(&Secret::new([2; 16]), id)), None);
+        assert_eq!(
+            found(&client_request_branch(&Secret::new([2; 16]), id)),
+            None
+        );
         assert_eq!(found(&branch[..39]), None);
         // It is no call's, and a call's is none.
         assert_eq!(found(&super::branch(&secret, id, &[])), None);
     }
 
     #[test]
-    fn a_callee_is_known_by_our_tag_and_nobody_can_make_one_up() {
-        let (secret, call) = (Secret::new([1; 16]), CallId(7));
+    fn a_callee_is_matched_by_an_unforgeable_tag() {
+        let secret = Secret::new([1; 16]);
+        let call = CallId(7);
         let is_known = |tag: Tag| {
             let text = format!(
                 "BYE sip:us SIP/2.0\r\nTo: <sip:a@a>;tag={}\r\n\r\n",
@@ -233,12 +242,13 @@ mod tests {
     }
 
     #[test]
-    fn what_we_write_names_its_call() {
-        let (secret, call) = (Secret::new([1; 16]), CallId(0x0102_0304_0506_0708));
+    fn our_branches_and_tags_contain_the_call_id() {
+        let secret = Secret::new([1; 16]);
+        let call = CallId(0x0102_0304_0506_0708);
         let tag = tag(&secret, call, Side::Egress, &[b"x"]);
         assert_eq!(call_of_tag(&tag), Some((call, Side::Egress)));
         assert!(branch(&secret, call, &[b"x"]).starts_with(b"z9hG4bKb0102030405060708"));
-        assert!(errand_branch(&secret, call).starts_with(b"z9hG4bKr0102030405060708"));
+        assert!(client_request_branch(&secret, call).starts_with(b"z9hG4bKr0102030405060708"));
         assert_ne!(
             branch(&secret, call, &[b"x", b"y"]),
             branch(&secret, call, &[b"xy"])

@@ -19,16 +19,14 @@ impl Shown {
     pub fn to(callee: &Settings, admit: &Admit, caller: &Caller, is_carrier: bool) -> Shown {
         let mut who = callee.identity.present(caller, is_carrier);
         let mut parameters = String::new();
-        if let Some(details) = admit
-            .facts
-            .details
-            .as_ref()
-            .filter(|_| !is_carrier && !who.anonymous)
+        if !is_carrier
+            && !who.anonymous
+            && let Some(details) = &admit.facts.details
         {
             for (name, value) in [("isup-oli", &details.isup_oli), ("jip", &details.jip)] {
-                value
-                    .iter()
-                    .for_each(|value| parameters += &format!(";{name}={value}"));
+                if let Some(value) = &value {
+                    parameters += &format!(";{name}={value}");
+                }
             }
             if let Some(verstat) = crate::wire::verstat::shown(details, &callee.identity) {
                 // A parameter of the number, where that is asserted (3GPP TS 24.229 §7.2A.20); else in From.

@@ -13,7 +13,10 @@ pub(crate) const ATTESTATION_INFO: &str = "Attestation-Info";
 
 /// The value of `verstat` for a PBX, if it gets one.
 pub(crate) fn shown(details: &Details, callee: &Identity) -> Option<String> {
-    let verstat = details.verstat.filter(|_| callee.stir.verify)?;
+    if !callee.stir.verify {
+        return None;
+    }
+    let verstat = details.verstat?;
     Some(match (callee.show_attestation, level(details)) {
         (ShowAttestation::Suffix, Some(level)) => format!("{}-{}", verstat.word(), level.word()),
         (ShowAttestation::OnlyA, Some(Attestation::B | Attestation::C)) => {
@@ -25,9 +28,10 @@ pub(crate) fn shown(details: &Details, callee: &Identity) -> Option<String> {
 
 /// The attestation level of a call that has passed.
 pub(crate) fn level(details: &Details) -> Option<Attestation> {
-    details
-        .attestation
-        .filter(|_| details.verstat == Some(Verstat::Passed))
+    if details.verstat != Some(Verstat::Passed) {
+        return None;
+    }
+    details.attestation
 }
 
 /// A carrier's result for the number `caller`. A result beside another number does not count.
@@ -40,17 +44,19 @@ pub(crate) fn received(
         .addresses(Name::PAssertedIdentity)
         .filter_map(Result::ok)
         .chain(message.from());
-    let mut addresses = addresses.filter(|it| is_same_number(&gateway.number(&named(it)), caller));
+    let mut addresses =
+        addresses.filter(|address| is_same_number(&gateway.number(&named(address)), caller));
     let value = addresses
-        .find_map(|it| parameter(&it, &["verstat"]))
+        .find_map(|address| parameter(&address, &["verstat"]))
         .or_else(|| message.find(b"X-Twilio-VerStat"))?;
     let value = str::from_utf8(value).ok()?.trim().trim_matches('"');
     let (verstat, suffix) = [Verstat::Passed, Verstat::Failed, Verstat::Unchecked]
         .into_iter()
-        .find_map(|it| {
-            let (word, suffix) = value.split_at_checked(it.word().len())?;
-            (word.eq_ignore_ascii_case(it.word()) && (suffix.is_empty() || suffix.starts_with('-')))
-                .then_some((it, suffix))
+        .find_map(|verstat| {
+            let (word, suffix) = value.split_at_checked(verstat.word().len())?;
+            (word.eq_ignore_ascii_case(verstat.word())
+                && (suffix.is_empty() || suffix.starts_with('-')))
+            .then_some((verstat, suffix))
         })?;
     let in_header = |name: &str| {
         Attestation::from_word(str::from_utf8(message.find(name.as_bytes())?).ok()?.trim())
@@ -61,7 +67,12 @@ pub(crate) fn received(
     let level = level
         .or_else(|| in_header(ATTESTATION_INFO))
         .or_else(|| in_header("P-Attestation-Indicator"));
-    Some((verstat, level.filter(|_| verstat == Verstat::Passed)))
+    let level = if verstat == Verstat::Passed {
+        level
+    } else {
+        None
+    };
+    Some((verstat, level))
 }
 
 /// A parameter with one of these names: of the number, of the URI or of the header field.

@@ -45,7 +45,7 @@ impl Voucher {
         };
         let (issued, salt, nc) = self
             .proof
-            .map_or((0, 0, 0), |it| (it.issued.0, it.salt, it.nc));
+            .map_or((0, 0, 0), |proof| (proof.issued.0, proof.salt, proof.nc));
         let flags = [
             self.shows_transferee,
             self.names_call_only,
@@ -53,7 +53,8 @@ impl Voucher {
         ]
         .map(u8::from);
         let [transferee, call_only, has_proof] = flags;
-        let (depth, name) = (self.depth, self.party.name());
+        let depth = self.depth;
+        let name = self.party.name();
         let claim = format!(
             "{kind} {account} {depth} {transferee} {call_only} {has_proof} {issued} {salt} {nc} {name}"
         );
@@ -79,9 +80,10 @@ impl Voucher {
         let mut words = claim.splitn(10, ' ');
         let kind = words.next()?;
         let mut number = || words.next()?.parse::<u64>().ok();
-        let (account, depth) = (u8::try_from(number()?).ok()?, u8::try_from(number()?).ok()?);
+        let account = u8::try_from(number()?).ok()?;
+        let depth = u8::try_from(number()?).ok()?;
         let [shows_transferee, names_call_only, has_proof] =
-            [number()?, number()?, number()?].map(|it| it == 1);
+            [number()?, number()?, number()?].map(|flag| flag == 1);
         let proof = auth::Use {
             issued: ClusterTime(number()?),
             salt: number()?,
@@ -106,10 +108,8 @@ impl Voucher {
 }
 
 fn mac(secret: &Secret, request: &Message<'_>, claim: &str) -> Option<u128> {
-    let (call_id, replaces) = (
-        request.call_id().ok()?,
-        request.find(b"Replaces").unwrap_or_default(),
-    );
+    let call_id = request.call_id().ok()?;
+    let replaces = request.find(b"Replaces").unwrap_or_default();
     Some(secret.digest(&[
         VOUCHER,
         claim.as_bytes(),
@@ -149,8 +149,8 @@ mod tests {
             )
         };
         let message = Message::parse(invite.as_bytes(), Framing::Datagram).unwrap();
-        let vouched = voucher.attach(&Secret::new([1; 16]), &message).unwrap();
-        let text = std::str::from_utf8(vouched.bytes()).unwrap();
+        let digests = voucher.attach(&Secret::new([1; 16]), &message).unwrap();
+        let text = std::str::from_utf8(digests.bytes()).unwrap();
         assert_eq!(read(text, 1), Some(voucher));
         assert_eq!(read(text, 2), None);
         for (old, new) in [

@@ -59,32 +59,32 @@ impl Course {
             OwnedMessage::parse(bytes, Framing::Datagram).expect("the test writes good SIP")
         };
         let mut steps = vec![Step::Applied(Outcome::Target(0))];
-        let mut hear = |w: &mut World, from: &str, text: String| {
+        let mut receive = |w: &mut World, from: &str, text: String| {
             steps.push(Step::Received(Box::new(parse(&text)), ladder::flow(from)));
             w.receive(from, &text);
-            w.proposed
-                .iter()
-                .for_each(|_| steps.push(Step::Applied(Outcome::Done)));
+            for _ in &w.proposed {
+                steps.push(Step::Applied(Outcome::Done));
+            }
             w.commit_all();
             steps.len()
         };
         let invite = ladder::invited(&mut w);
-        hear(&mut w, CALLEE, response(&invite, "100 Trying", "", "", ""));
-        hear(
+        receive(&mut w, CALLEE, response(&invite, "100 Trying", "", "", ""));
+        receive(
             &mut w,
             CALLEE,
             response(&invite, "180 Ringing", "b1", CONTACT, ""),
         );
-        hear(
+        receive(
             &mut w,
             CALLEE,
             response(&invite, "200 OK", "b1", CONTACT, ladder::ANSWER),
         );
         let ok = w.take("SIP/2.0 200").pop().expect("the caller's 200");
-        let up = hear(&mut w, CALLER, from_caller(&ok, "ACK", 1, ""));
-        hear(&mut w, CALLER, from_caller(&ok, "BYE", 2, ""));
+        let up = receive(&mut w, CALLER, from_caller(&ok, "ACK", 1, ""));
+        receive(&mut w, CALLER, from_caller(&ok, "BYE", 2, ""));
         let bye = w.take("BYE").pop().expect("the callee's BYE");
-        hear(&mut w, CALLEE, response(&bye, "200 OK", "", "", ""));
+        receive(&mut w, CALLEE, response(&bye, "200 OK", "", "", ""));
         assert!(w.ended, "the course is whole");
         Course {
             context: w.context.clone(),
@@ -151,7 +151,8 @@ impl Course {
 }
 
 fn drain(call: &mut Call) -> usize {
-    let (mut sent, mut removed) = (0, false);
+    let mut sent = 0;
+    let mut removed = false;
     while let Some(output) = call.poll_output() {
         match output {
             Output::Send { .. } => sent += 1,

@@ -39,7 +39,8 @@ static ALLOCATOR: Counting = Counting;
 
 /// Returns the result of `work`, its number of allocations, and the bytes that it still holds.
 fn measured<T>(work: impl FnOnce() -> T) -> (T, usize, isize) {
-    let (count, held) = (COUNT.with(Cell::get), HELD.with(Cell::get));
+    let count = COUNT.with(Cell::get);
+    let held = HELD.with(Cell::get);
     let made = work();
     (
         made,

@@ -167,16 +167,16 @@ fn a_cancel_that_crosses_a_refusal_is_answered_when_the_end_is_committed() {
     w.commit_all();
     w.expect(CALLEE, "ACK");
     let answers = w.take("SIP/2.0");
-    let told: Vec<_> = answers
+    let responses: Vec<_> = answers
         .iter()
-        .map(|it| (it.start().to_owned(), it.get("CSeq")))
+        .map(|sent| (sent.start().to_owned(), sent.get("CSeq")))
         .collect();
-    let told: Vec<_> = told
+    let responses: Vec<_> = responses
         .iter()
         .map(|(start, cseq)| (start.as_str(), cseq.as_str()))
         .collect();
     assert_eq!(
-        told,
+        responses,
         [
             ("SIP/2.0 486 Busy Here", "1 INVITE"),
             ("SIP/2.0 200 OK", "1 CANCEL")
@@ -258,7 +258,7 @@ fn a_target_that_is_given_up_gets_no_more_copies_of_its_invite() {
 }
 
 #[test]
-fn a_busy_callee_is_not_hunted_past() {
+fn a_busy_callee_causes_no_failover() {
     // The default is `stop_on = ["486", "600", "603"]`.
     let mut w = World::new();
     w.commit();
@@ -307,7 +307,7 @@ fn a_5xx_goes_to_the_next_target_and_the_last_503_becomes_500() {
 }
 
 #[test]
-fn a_full_gateway_is_passed_over_and_all_full_is_refused() {
+fn a_full_gateway_is_skipped_and_the_call_refused_if_all_are_full() {
     let mut w = World::new();
     w.free = vec![false, true];
     w.commit();

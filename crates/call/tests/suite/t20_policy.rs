@@ -76,7 +76,7 @@ fn fr17_a_toll_free_caller_id_without_a_number_to_bill_is_flagged() {
 /// Source document 001: "Allows setting alternate billing number from the displayed Caller-ID Number." Twins: a call that names
 /// nobody, and one that names no number.
 #[test]
-fn fr16_p_charge_info_says_who_pays_and_leaves_the_caller_id_as_it_is() {
+fn fr16_p_charge_info_sets_the_billing_number_and_not_the_caller_id() {
     let tariff = trunk::Tariff {
         name: trunk::Name::new("us").unwrap(),
         currency: "USD".into(),
@@ -117,7 +117,7 @@ fn fr16_p_charge_info_says_who_pays_and_leaves_the_caller_id_as_it_is() {
         );
         let shown = [asked.get("From"), asked.get("P-Asserted-Identity")];
         assert!(
-            shown.iter().all(|it| it.contains("<sip:+18335550100@")),
+            shown.iter().all(|sent| sent.contains("<sip:+18335550100@")),
             "{shown:?}"
         );
         assert_eq!(cdr.facts.presented.as_deref(), Some("+18335550100"));
@@ -158,9 +158,10 @@ fn served(caller: Option<&str>, callee: Option<&str>, called: &str) -> (String, 
     let number = |e164: &str, delivery: &[&str]| {
         let delivery = delivery
             .iter()
-            .map(|it| trunk::TargetSpec::parse(it).unwrap())
+            .map(|spec| trunk::TargetSpec::parse(spec).unwrap())
             .collect();
-        let (e164, trunk) = (name(e164), name("desk"));
+        let e164 = name(e164);
+        let trunk = name("desk");
         trunk::Resource::Number(trunk::Number {
             delivery,
             ..trunk::Number::new(e164, trunk)
@@ -185,7 +186,7 @@ fn served(caller: Option<&str>, callee: Option<&str>, called: &str) -> (String, 
         .sent
         .iter()
         .find(|sent| !sent.start().contains("100 Trying"))
-        .expect("something is said");
+        .expect("a message is sent");
     let start = sent
         .start()
         .split(' ')
@@ -294,7 +295,7 @@ fn ex4_a_dropped_header_stays_here_and_an_added_one_is_ours() {
 }
 
 #[test]
-fn the_answer_to_one_call_too_many_is_what_the_limits_owner_wants_said() {
+fn a_call_over_the_limit_gets_the_status_that_the_limits_owner_set() {
     // `[trunk.answers]` overrides the response. Control: the default 486 without Retry-After.
     let refused = |own: bool| {
         let mut w = World::with(&invite(OFFER, ""), |_, gateway| {
@@ -309,7 +310,7 @@ fn the_answer_to_one_call_too_many_is_what_the_limits_owner_wants_said() {
         assert_eq!(
             refusal.start()[8..11].parse(),
             Ok(w.cdrs[0].sip_status),
-            "the record says the same"
+            "the record has the same"
         );
         (w.cdrs[0].sip_status, !refusal.get("Retry-After").is_empty())
     };

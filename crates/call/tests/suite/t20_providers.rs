@@ -85,9 +85,10 @@ fn fl18_after_a_failover_a_call_comes_from_published_addresses_or_is_flagged() {
         w.sent.clear();
         w.receive_by(from, CALLEE, &from_callee(&invite, "b1", "BYE", 1, ""));
         w.commit_all();
-        let said = w.take("BYE");
+        let observed = w.take("BYE");
         assert_eq!(
-            said.iter()
+            observed
+                .iter()
                 .map(|sent| sent.from.to_string())
                 .collect::<Vec<_>>(),
             [from]
@@ -238,10 +239,8 @@ fn fr23_fr24_the_tags_of_caller_and_callee_are_in_the_record() {
         }
         w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
         w.commit_all();
-        let (caller, callee) = (
-            w.cdrs[0].facts.tag.as_deref(),
-            w.cdrs[0].facts.tag_answer.as_deref(),
-        );
+        let caller = w.cdrs[0].facts.tag.as_deref();
+        let callee = w.cdrs[0].facts.tag_answer.as_deref();
         (caller.map(str::to_owned), callee.map(str::to_owned))
     };
     let both = (Some("deal-7".to_owned()), Some("agent-9".to_owned()));
@@ -300,7 +299,7 @@ fn fr33_a_method_that_is_not_served_gets_405_inside_of_a_call() {
 
 /// FR34: an extension that the caller only supports, and its trunk is not served, is left alone.
 #[test]
-fn fr34_what_a_caller_merely_supports_is_passed_over() {
+fn fr34_unknown_option_tags_in_supported_are_ignored() {
     let reliable = format!("{CONTACT}Require: 100rel\r\nRSeq: 77\r\n");
     for (is_plain, rseq) in [(true, ""), (false, "77")] {
         let mut w = World::with(&invite(OFFER, "Supported: 100rel\r\n"), |trunk, _| {
@@ -321,7 +320,7 @@ fn fr34_what_a_caller_merely_supports_is_passed_over() {
 
 /// FR36: a 6xx ends the search, and the Retry-After of a 503 is reported for its host.
 #[test]
-fn fr36_a_6xx_ends_the_search_and_retry_after_is_told() {
+fn fr36_a_6xx_ends_the_search_and_retry_after_is_relayed() {
     for (status, goes_on) in [
         ("604 Does Not Exist Anywhere", false),
         ("500 Server Internal Error", true),
@@ -364,13 +363,13 @@ fn ex5_call_leg_and_trunk_are_named_to_the_customer_and_keep_their_names() {
         }
     });
     let first = invited(&mut w);
-    let said = |sent: &Sent| names.map(|name| sent.get(name));
+    let observed = |sent: &Sent| names.map(|name| sent.get(name));
     assert_eq!(
-        said(&first),
+        observed(&first),
         ["0000010000000001", "0000010000000001-0", "desk"]
     );
     w.take_over();
-    assert_eq!(said(&w.expect(CALLEE, "INVITE")), said(&first));
+    assert_eq!(observed(&w.expect(CALLEE, "INVITE")), observed(&first));
     w.receive(
         CALLEE,
         &response(&first, "503 Service Unavailable", "b1", "", ""),
@@ -378,7 +377,7 @@ fn ex5_call_leg_and_trunk_are_named_to_the_customer_and_keep_their_names() {
     w.commit();
     w.expect(CALLEE, "ACK");
     assert_eq!(
-        said(&stand_in(&mut w)),
+        observed(&stand_in(&mut w)),
         ["0000010000000001", "0000010000000001-1", "desk"]
     );
 }
@@ -387,7 +386,7 @@ fn ex5_call_leg_and_trunk_are_named_to_the_customer_and_keep_their_names() {
 #[test]
 fn fl13_ex13_kw19_codecs_are_offered_in_the_order_of_the_trunk() {
     let offer = OFFER.replace("8 0 101", "9 0 18 8 101");
-    for (codecs, told) in [
+    for (codecs, expected) in [
         (&["PCMA", "PCMU"][..], "RTP/AVP 8 0 101"),
         (&["PCMU", "PCMA", "G729"], "RTP/AVP 0 8 18 101"),
         (&["G722", "PCMU"], "RTP/AVP 9 0 101"),
@@ -399,7 +398,7 @@ fn fl13_ex13_kw19_codecs_are_offered_in_the_order_of_the_trunk() {
             });
             let asked = invited(&mut w);
             assert!(
-                asked.body().contains(&format!("{told}\r\n")),
+                asked.body().contains(&format!("{expected}\r\n")),
                 "{}",
                 asked.text
             );
@@ -430,7 +429,7 @@ fn ex23_ex24_a_peers_longer_lists_are_tolerated_and_ours_stay_as_they_are() {
 /// KW32: only a phone that plays no ringback on a 183 gets 180 instead; a 183 with SDP stays a 183.
 #[test]
 fn kw32_a_quirk_changes_its_own_trunk_and_no_other() {
-    for (quirks, body, told) in [
+    for (quirks, body, expected) in [
         (vec!["ring-by-180".to_owned()], "", "SIP/2.0 180 Ringing"),
         (
             vec!["ring-by-180".to_owned()],
@@ -445,7 +444,7 @@ fn kw32_a_quirk_changes_its_own_trunk_and_no_other() {
             CALLEE,
             &response(&asked, "183 Session Progress", "b1", CONTACT, body),
         );
-        assert_eq!(w.expect(CALLER, "SIP/2.0 18").start(), told);
+        assert_eq!(w.expect(CALLER, "SIP/2.0 18").start(), expected);
     }
 }
 
@@ -460,7 +459,7 @@ fn fr29_kw32_fax_is_slow_and_redundant_where_the_trunk_wants_it() {
     };
     let slow = "a=T38FaxVersion:0\r\na=T38MaxBitRate:9600\r\na=T38FaxUdpEC:t38UDPRedundancy\r\n";
     for mode in [MediaMode::Anchored, MediaMode::Direct] {
-        for (rate, told) in [
+        for (rate, expected) in [
             ("a=T38MaxBitRate:14400\r\n", slow.to_owned()),
             ("", slow.to_owned()),
             ("a=T38MaxBitRate:4800\r\n", slow.replace("9600", "4800")),
@@ -472,14 +471,15 @@ fn fr29_kw32_fax_is_slow_and_redundant_where_the_trunk_wants_it() {
                     } else {
                         vec![]
                     };
-                    (trunk.settings.media.mode, gateway.settings.media.mode) = (mode, mode);
+                    trunk.settings.media.mode = mode;
+                    gateway.settings.media.mode = mode;
                 });
                 let (_, ok) = connected(&mut w);
                 w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &fax(rate)));
                 w.commit_all();
                 let asked = w.expect_reinvite(CALLER, CALLEE);
                 let expected = if is_slow {
-                    told.clone()
+                    expected.clone()
                 } else {
                     fax(rate).split("t38\r\n").nth(1).unwrap().to_owned()
                 };

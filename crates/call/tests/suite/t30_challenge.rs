@@ -24,8 +24,8 @@ const CHALLENGE: &str = "Proxy-Authenticate: Digest realm=\"carrier.example\", n
 
 /// A field of credentials, without quotes.
 fn field(line: &str, name: &str) -> String {
-    let found = line.split(", ").find_map(|it| {
-        it.trim_start_matches("Digest ")
+    let found = line.split(", ").find_map(|part| {
+        part.trim_start_matches("Digest ")
             .strip_prefix(name)?
             .strip_prefix('=')
     });
@@ -68,7 +68,8 @@ fn a_gateway_that_asks_for_credentials_gets_them_after_they_are_on_record() {
         opaque: None,
         stale: false,
     };
-    let (uri, cnonce) = (field(&line, "uri"), field(&line, "cnonce"));
+    let uri = field(&line, "uri");
+    let cnonce = field(&line, "cnonce");
     let expected = auth::respond(
         "acct-1",
         "canary",
@@ -85,7 +86,7 @@ fn a_gateway_that_asks_for_credentials_gets_them_after_they_are_on_record() {
     // A new owner resends the same INVITE, byte for byte; over UDP it has nothing else to retransmit here.
     let before = again.text.clone();
     w.take_over();
-    assert!(w.take("INVITE").iter().all(|it| it.text == before));
+    assert!(w.take("INVITE").iter().all(|sent| sent.text == before));
     w.receive(CALLEE, &response(&again, "200 OK", "b1", CONTACT, ANSWER));
     w.commit_all();
     w.expect(CALLEE, "ACK");
@@ -169,12 +170,12 @@ fn a_retry_is_the_same_call_and_another_target_another() {
         (third.get("Call-ID"), third.get("CSeq")),
         (first.get("Call-ID"), "3 INVITE".into())
     );
-    let counts = [&second, &third].map(|it| field(&it.get("Proxy-Authorization"), "nc"));
+    let counts = [&second, &third].map(|sent| field(&sent.get("Proxy-Authorization"), "nc"));
     assert_eq!(counts, ["00000001", "00000002"]);
     w.take_over();
     assert!(
-        w.take("INVITE").iter().all(|it| it.text == third.text),
-        "a successor says the same"
+        w.take("INVITE").iter().all(|sent| sent.text == third.text),
+        "a successor sends the same"
     );
     w.receive(
         CALLEE,
@@ -194,19 +195,15 @@ fn a_retry_is_the_same_call_and_another_target_another() {
 #[track_caller]
 fn proven(request: &Sent, method: &str, nonce: &str) -> String {
     let line = request.get("Proxy-Authorization");
-    let (uri, nc, cnonce) = (
-        field(&line, "uri"),
-        field(&line, "nc"),
-        field(&line, "cnonce"),
-    );
+    let uri = field(&line, "uri");
+    let nc = field(&line, "nc");
+    let cnonce = field(&line, "cnonce");
     let md5 = |parts: &[&str]| {
         let parts: Vec<&[u8]> = parts.iter().map(|part| part.as_bytes()).collect();
         String::from_utf8(auth::Algorithm::Md5.hash(&parts)).unwrap()
     };
-    let (ha1, ha2) = (
-        md5(&["acct-1", "carrier.example", "canary"]),
-        md5(&[method, &uri]),
-    );
+    let ha1 = md5(&["acct-1", "carrier.example", "canary"]);
+    let ha2 = md5(&[method, &uri]);
     assert_eq!(
         field(&line, "response"),
         md5(&[&ha1, nonce, &nc, &cnonce, "auth", &ha2]),
@@ -309,8 +306,8 @@ fn every_request_of_a_dialog_is_sent_again_with_credentials() {
             "00000003",
             "the very same nonce counts on"
         );
-        let number = |it: &Sent| {
-            it.get("CSeq")
+        let number = |sent: &Sent| {
+            sent.get("CSeq")
                 .split(' ')
                 .next()
                 .unwrap()
@@ -474,7 +471,7 @@ fn a_gateway_that_refuses_the_credentials_is_not_asked_again() {
         assert!(
             w.take("INVITE")
                 .iter()
-                .all(|it| it.to.to_string() != CALLEE),
+                .all(|sent| sent.to.to_string() != CALLEE),
             "asked once more"
         );
     }
@@ -500,7 +497,7 @@ fn i35_nobody_else_gets_credentials() {
     assert!(
         w.take("")
             .iter()
-            .all(|it| !it.text.contains("Authorization"))
+            .all(|sent| !sent.text.contains("Authorization"))
     );
     // Another realm, after the first was answered.
     let mut w = challenged_world();
@@ -535,9 +532,9 @@ fn i35_nobody_else_gets_credentials() {
     assert!(
         w.take("")
             .iter()
-            .all(|it| !it.text.contains("bank.example"))
+            .all(|sent| !sent.text.contains("bank.example"))
     );
-    // The caller, who is no gateway, of our BYE.
+    // The caller, which is not a gateway, challenges our BYE.
     let mut w = challenged_world();
     let (invite, _) = connected(&mut w);
     w.receive(CALLEE, &from_callee(&invite, "b1", "BYE", 1, ""));
@@ -550,7 +547,7 @@ fn i35_nobody_else_gets_credentials() {
     assert!(
         w.take("")
             .iter()
-            .all(|it| !it.text.contains("Authorization"))
+            .all(|sent| !sent.text.contains("Authorization"))
     );
 }
 

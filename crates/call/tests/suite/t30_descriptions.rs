@@ -26,7 +26,7 @@ fn progress(w: &mut World, asked: &Sent, how: &str, body: &str) -> Sent {
 
 /// The relay's destinations for the media of both sides.
 fn remotes(w: &World) -> [Option<String>; 2] {
-    let entry = w.entry.as_ref().expect("the relay was told");
+    let entry = w.entry.as_ref().expect("the relay is configured");
     [&entry.egress, &entry.ingress].map(|side| side.remote.map(|remote| remote.rtp.to_string()))
 }
 
@@ -68,12 +68,12 @@ fn an_answer_in_an_18x_counts_though_the_200_has_none() {
                 w.take_over();
             }
             let ok = answered_silently(&mut w, &asked);
-            let said = if in_the_200 || dies {
+            let expected = if in_the_200 || dies {
                 early.body()
             } else {
                 String::new()
             };
-            assert_eq!(ok.body(), said, "{lines} {how}");
+            assert_eq!(ok.body(), expected, "{lines} {how}");
             assert_eq!(remotes(&w), both_ways("198.51.100.1:6000"));
             w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
             w.commit_all();
@@ -305,7 +305,7 @@ fn a_new_offer_in_a_prack_gets_its_answer_in_the_200() {
 /// RFC 3262 §3: with `Require: 100rel` each provisional response but 100 is sent reliably, and none before the PRACK of the
 /// one before.
 #[test]
-fn a_caller_that_requires_100rel_hears_every_18x_reliably() {
+fn a_caller_that_requires_100rel_gets_every_18x_reliably() {
     let mut w = calling(OFFER, "Require: 100rel\r\n");
     let asked = invited(&mut w);
     w.receive(CALLEE, &response(&asked, "180 Ringing", "b1", CONTACT, ""));
@@ -408,7 +408,7 @@ const KEY: &str =
 
 /// RFC 3264 §6: each stream is taken or refused by itself, and a refused one has port 0.
 #[test]
-fn a_stream_that_cant_be_had_is_refused_alone() {
+fn an_unrelayable_stream_is_rejected_alone() {
     let head = OFFER.split("m=").next().unwrap();
     let offer = |more: &str| format!("{head}{more}m=audio 4000 RTP/AVP 8\r\n");
     for (more, line) in [
@@ -479,8 +479,8 @@ fn changed(w: &mut World, ok: &Sent, cseq: u32, offer: &str, answer: &str) -> (S
 
 /// RFC 3264 §8.4: each of four forms of hold is relayed as a direction attribute, then resumed.
 #[test]
-fn each_way_to_hold_is_told_and_ends_with_the_next_offer() {
-    for (from, to, told) in [
+fn each_form_of_hold_is_relayed_and_ends_with_the_next_offer() {
+    for (from, to, expected) in [
         ("c=IN IP4 192.0.2.1", "c=IN IP4 0.0.0.0", "a=sendonly\r\n"),
         ("101\r\n", "101\r\na=sendonly\r\n", "a=sendonly\r\n"),
         ("101\r\n", "101\r\na=inactive\r\n", "a=inactive\r\n"),
@@ -491,13 +491,13 @@ fn each_way_to_hold_is_told_and_ends_with_the_next_offer() {
         // The version is unchanged: the SDP's content counts, not its version.
         let (asked, _) = changed(&mut w, &ok, 2, &OFFER.replacen(from, to, 1), ANSWER);
         assert!(
-            asked.body().contains(told) && asked.body().contains("c=IN IP4 203.0.113.1"),
+            asked.body().contains(expected) && asked.body().contains("c=IN IP4 203.0.113.1"),
             "{}",
             asked.text
         );
         assert!(!w.entry.as_ref().unwrap().ingress.receives);
         let (asked, _) = changed(&mut w, &ok, 3, OFFER, ANSWER);
-        assert!(!asked.body().contains(told), "{}", asked.text);
+        assert!(!asked.body().contains(expected), "{}", asked.text);
         assert_eq!(remotes(&w), both_ways("198.51.100.1:6000"));
         assert!(w.entry.as_ref().unwrap().ingress.receives);
     }
@@ -521,7 +521,7 @@ fn fr27_a_fax_beside_a_stream_of_speech_that_is_over_gets_ports_of_its_own() {
     assert_eq!(
         w.starts(),
         Vec::<String>::new(),
-        "the ports are recorded before anybody hears of them"
+        "the ports are recorded before any SDP has them"
     );
     w.commit();
     assert_eq!(w.committed.last(), Some(&"Rehome"));
@@ -571,9 +571,10 @@ fn fr28_kw21_fax_by_t38_is_refused_where_a_party_takes_none() {
     for (trunk_takes, gateway_takes) in [(false, true), (true, false)] {
         for mode in [MediaMode::Anchored, MediaMode::Direct] {
             let mut w = World::with(&invite(OFFER, ""), |trunk, gateway| {
-                (trunk.settings.media.t38, gateway.settings.media.t38) =
-                    (trunk_takes, gateway_takes);
-                (trunk.settings.media.mode, gateway.settings.media.mode) = (mode, mode);
+                trunk.settings.media.t38 = trunk_takes;
+                gateway.settings.media.t38 = gateway_takes;
+                trunk.settings.media.mode = mode;
+                gateway.settings.media.mode = mode;
             });
             let (_, ok) = connected(&mut w);
             let head = OFFER.split("m=").next().unwrap();
@@ -685,7 +686,7 @@ fn an_answer_that_crosses_the_bye_is_still_one_of_ours() {
     let body = w
         .take("SIP/2.0 200")
         .iter()
-        .find(|it| it.get("CSeq") == "2 INVITE")
+        .find(|sent| sent.get("CSeq") == "2 INVITE")
         .expect("its answer")
         .body();
     assert!(

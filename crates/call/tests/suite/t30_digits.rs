@@ -34,7 +34,8 @@ fn with_events() -> String {
 /// The call is up between parties that want digits so. Gives what the callee is offered, and the caller's 200.
 fn up(offer: &str, answer: &str, [caller, callee]: [Dtmf; 2]) -> (World, Sent, Sent) {
     let mut w = World::with(&invite(offer, ""), |trunk, gateway| {
-        (trunk.settings.media.dtmf, gateway.settings.media.dtmf) = (caller, callee);
+        trunk.settings.media.dtmf = caller;
+        gateway.settings.media.dtmf = callee;
         trunk.settings.access.methods.push("INFO".into());
         gateway.settings.access.methods.push("INFO".into());
     });
@@ -50,7 +51,7 @@ fn up(offer: &str, answer: &str, [caller, callee]: [Dtmf; 2]) -> (World, Sent, S
 }
 
 fn converted(w: &World) -> Option<Digits> {
-    w.entry.as_ref().expect("the relay was told").digits
+    w.entry.as_ref().expect("the relay is configured").digits
 }
 
 /// FL15: by default the callee is offered telephone-event, whatever the caller supports.
@@ -118,7 +119,7 @@ fn fl16_no_events_are_negotiated_where_digits_go_in_band() {
         })
     );
 
-    for (codecs, told) in [
+    for (codecs, expected) in [
         (&["PCMA", "PCMU"][..], "RTP/AVP 8 0\r\n"),
         (&["PCMU", "PCMA"], "RTP/AVP 0 8\r\n"),
         (&[], "RTP/AVP 8 0\r\n"),
@@ -129,7 +130,7 @@ fn fl16_no_events_are_negotiated_where_digits_go_in_band() {
         });
         let asked = invited(&mut w);
         assert!(
-            asked.body().contains(told) && !asked.body().contains("telephone-event"),
+            asked.body().contains(expected) && !asked.body().contains("telephone-event"),
             "{}",
             asked.text
         );
@@ -138,7 +139,7 @@ fn fl16_no_events_are_negotiated_where_digits_go_in_band() {
 
 /// EX27: the relaxed limits apply only to tones from the trunk that enables them.
 #[test]
-fn ex27_the_tones_of_a_trunk_are_heard_by_its_limits() {
+fn ex27_tone_detection_follows_the_trunks_settings() {
     for is_relaxed in [false, true] {
         let mut w = World::with(&invite(&plain(OFFER), ""), |trunk, gateway| {
             trunk.settings.media.dtmf_relaxed = is_relaxed;
@@ -166,14 +167,14 @@ fn ex27_the_tones_of_a_trunk_are_heard_by_its_limits() {
 
 #[test]
 fn nothing_is_converted_where_both_sides_agree() {
-    for (offer, answer, wishes) in [
+    for (offer, answer, modes) in [
         (OFFER, with_events(), [Dtmf::Rfc4733; 2]),
         (&plain(OFFER), ANSWER.to_owned(), [Dtmf::Rfc4733; 2]),
         (OFFER, ANSWER.to_owned(), [Dtmf::Inband; 2]),
         (OFFER, ANSWER.to_owned(), [Dtmf::Info; 2]),
     ] {
-        let (w, ..) = up(offer, &answer, wishes);
-        assert_eq!(converted(&w), None, "{wishes:?}");
+        let (w, ..) = up(offer, &answer, modes);
+        assert_eq!(converted(&w), None, "{modes:?}");
     }
 }
 

@@ -68,7 +68,7 @@ fn answered(w: &mut World) -> Sent {
     w.commit_all();
     w.expect(CALLER, "SIP/2.0 100");
     let ok = w.expect(CALLER, "SIP/2.0 200");
-    assert!(w.speeches.is_empty(), "nothing is said before the ACK");
+    assert!(w.speeches.is_empty(), "nothing is played before the ACK");
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
     w.commit_all();
     ok
@@ -128,7 +128,7 @@ fn the_relay_gets_the_callers_parameters_for_opus() {
 }
 
 #[test]
-fn ex29_a_caller_hears_the_menu_presses_a_key_and_is_connected() {
+fn ex29_a_caller_is_played_the_menu_sends_a_digit_and_is_connected() {
     let mut w = menu();
     let ok = answered(&mut w);
     assert!(
@@ -151,7 +151,7 @@ fn ex29_a_caller_hears_the_menu_presses_a_key_and_is_connected() {
     w.input(Input::Said(speech.number, true));
     w.after(Duration::from_secs(2));
     w.input(Input::Digit('1'));
-    assert_eq!(last(&w).map(|it| &it.sound), Some(&Sound::Ringing));
+    assert_eq!(last(&w).map(|speech| &speech.sound), Some(&Sound::Ringing));
     w.expect_silence();
     w.commit_all();
     let invite = w.expect(CALLEE, "INVITE sip:agent@198.51.100.1:5060");
@@ -172,7 +172,7 @@ fn ex29_a_caller_hears_the_menu_presses_a_key_and_is_connected() {
     w.commit_all();
     w.expect(CALLEE, "ACK");
     w.expect_silence();
-    assert_eq!(w.speeches.last(), Some(&None), "we say no more");
+    assert_eq!(w.speeches.last(), Some(&None), "playback has stopped");
     let both = Some("0 Some(\"192.0.2.1:4000\") Some(\"198.51.100.1:6000\")");
     assert_eq!(w.relay.last().map(String::as_str), both);
 
@@ -194,7 +194,7 @@ fn ex29_a_caller_hears_the_menu_presses_a_key_and_is_connected() {
     let attempts: Vec<_> = cdr
         .attempts
         .iter()
-        .map(|it| (it.target.as_str(), it.status))
+        .map(|attempt| (attempt.target.as_str(), attempt.status))
         .collect();
     assert_eq!(
         attempts,
@@ -227,7 +227,7 @@ fn a_successor_goes_on_with_the_prompt_where_it_was() {
 }
 
 #[test]
-fn a_successor_calls_whom_the_flow_was_calling_by_the_same_invite() {
+fn a_successor_repeats_the_flows_pending_invite() {
     let mut w = menu();
     answered(&mut w);
     w.input(Input::Digit('1'));
@@ -275,13 +275,13 @@ fn fl20_fl21_a_call_that_nobody_takes_is_handed_back_to_the_main_queue() {
         .unwrap()
         .attempts
         .iter()
-        .map(|it| it.ended.map(|end| end.status))
+        .map(|attempt| attempt.ended.map(|end| end.status))
         .collect();
     assert_eq!(attempts, [Some(302), Some(486), Some(200)]);
 }
 
 #[test]
-fn ex28_a_flow_that_places_nobody_refuses_the_call_before_it_is_answered() {
+fn ex28_a_flow_without_a_target_refuses_the_call_before_the_answer() {
     let mut w = world(
         &invite(OFFER, ""),
         None,
@@ -325,7 +325,7 @@ fn an_answered_call_that_nobody_takes_ends_with_a_bye() {
 }
 
 #[test]
-fn a_caller_that_leaves_while_somebody_rings_is_let_go_and_so_is_the_callee() {
+fn a_callers_hangup_while_a_target_rings_ends_both_legs() {
     let mut w = menu();
     let ok = answered(&mut w);
     w.input(Input::Digit('1'));
@@ -362,7 +362,7 @@ fn a_caller_that_offers_nothing_is_offered_g711() {
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, &answer));
     w.commit_all();
     assert_eq!(
-        (last(&w).map(|it| it.law), prompt(&w)),
+        (last(&w).map(|speech| speech.law), prompt(&w)),
         (Some(Law::Mu), Some(("a.wav", 0)))
     );
 }
@@ -389,7 +389,7 @@ fn adopted(w: &mut World) {
     w.commit_all();
     assert!(
         w.speeches.is_empty(),
-        "the caller does not know yet from where it is spoken to"
+        "the caller does not have our new media address yet"
     );
     let again = w.expect(CALLER, "INVITE");
     let contact = "Contact: <sip:al@192.0.2.1:5060>\r\n";
@@ -415,7 +415,7 @@ fn a_flow_goes_on_in_another_home_once_the_caller_knows_it() {
 }
 
 #[test]
-fn whom_a_flow_was_calling_from_a_lost_home_is_called_again() {
+fn a_flows_target_is_called_again_from_the_new_home() {
     let steps = [
         table(&[("answer", table(&[]))]),
         table(&[("connect", text("sip:198.51.100.1:5060"))]),
@@ -477,7 +477,7 @@ fn a_refusal_of_the_quorum_ends_an_answered_call_with_a_bye() {
     let mut w = menu();
     answered(&mut w);
     w.input(Input::Digit('1'));
-    // The attempt is never committed: after 64·T1 the caller is let go.
+    // The attempt is never committed: after 64·T1 the caller gets BYE.
     w.after(Duration::from_secs(33));
     let byes = w.take("BYE");
     assert!(!byes.is_empty() && byes.iter().all(|bye| bye.to == CALLER.parse().unwrap()));

@@ -30,7 +30,7 @@ const ALL: &[&str] = &[
 
 /// RFC 3323 §5.3: no other header field may reveal an anonymous caller; its carrier may know the number (RFC 3325 §7).
 #[test]
-fn what_tells_of_a_caller_stays_here_if_its_number_is_withheld() {
+fn identifying_headers_are_dropped_if_the_number_is_withheld() {
     let mut w = World::with(&invite(OFFER, LINES), |_, _| {});
     let open = invited(&mut w);
     let all_but_agent: Vec<&str> = ALL
@@ -90,7 +90,7 @@ fn ex4_the_account_header_goes_no_further() {
 
 /// RFC 3326 §2: a telephone that rings no more wants to know why, or it lists a missed call.
 #[test]
-fn kw17_a_cancel_says_why_and_so_does_the_bye_that_it_becomes() {
+fn kw17_a_cancel_and_the_bye_that_replaces_it_carry_the_reason() {
     const WHY: &str = "Reason: SIP;cause=200;text=\"Call completed elsewhere\"\r\n";
     let cancel = invite("", WHY)
         .replace("INVITE sip", "CANCEL sip")
@@ -120,7 +120,10 @@ fn each_attempt_has_its_own_status() {
         let cdr = w.cdrs.last().unwrap();
         (
             cdr.sip_status,
-            cdr.attempts.iter().map(|it| it.status).collect::<Vec<_>>(),
+            cdr.attempts
+                .iter()
+                .map(|attempt| attempt.status)
+                .collect::<Vec<_>>(),
         )
     };
     let mut w = World::new();

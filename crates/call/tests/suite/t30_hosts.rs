@@ -35,7 +35,7 @@ fn unavailable(invite: &Sent) -> String {
 
 /// FR30: a host's 503 is acknowledged, and the next host is tried with another branch; then the next target.
 #[test]
-fn fr30_a_host_that_says_503_is_passed_over_within_the_call() {
+fn fr30_a_host_that_sends_503_is_skipped_within_the_call() {
     let mut w = world();
     located(&mut w, &[CALLEE, B]);
     let first = w.expect(
@@ -58,18 +58,18 @@ fn fr30_a_host_that_says_503_is_passed_over_within_the_call() {
 
 /// RFC 3263 §4.3: a timeout fails over too. Control: a host that has responded keeps ringing.
 #[test]
-fn fr30_a_silent_host_is_passed_over_and_one_that_was_heard_is_not() {
-    for heard in [false, true] {
+fn fr30_a_silent_host_is_skipped_and_one_that_responded_is_not() {
+    for has_responded in [false, true] {
         let mut w = world();
         located(&mut w, &[CALLEE, B]);
         let first = w.expect(CALLEE, "INVITE");
-        if heard {
+        if has_responded {
             w.receive(CALLEE, &response(&first, "100 Trying", "", "", ""));
         }
         // `no_response` defaults to 4 s.
         w.after(Duration::from_millis(4_100));
         w.take("INVITE");
-        if heard {
+        if has_responded {
             w.expect_silence();
             continue;
         }
@@ -82,7 +82,7 @@ fn fr30_a_silent_host_is_passed_over_and_one_that_was_heard_is_not() {
 
 /// A busy response applies to the whole target, not only to one host.
 #[test]
-fn fr30_another_refusal_is_the_targets_word() {
+fn fr30_any_other_refusal_causes_no_host_failover() {
     let mut w = world();
     located(&mut w, &[CALLEE, B]);
     let first = w.expect(CALLEE, "INVITE");
@@ -95,7 +95,7 @@ fn fr30_another_refusal_is_the_targets_word() {
 
 /// A successor goes on at the host that the record leaves it, and a host that rings keeps its call.
 #[test]
-fn fr30_a_takeover_passes_over_the_same_hosts_and_stays_where_it_rings() {
+fn fr30_a_successor_skips_the_same_hosts_and_keeps_the_ringing_one() {
     let mut w = world();
     located(&mut w, &[CALLEE, B, C]);
     let first = w.expect(CALLEE, "INVITE");

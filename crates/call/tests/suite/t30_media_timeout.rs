@@ -32,12 +32,14 @@ fn ends_after(w: &mut World, time: u64) -> u64 {
     w.commit_all();
     let byes = w.take("BYE");
     assert_eq!(
-        byes.iter().map(|it| it.to.to_string()).collect::<Vec<_>>(),
+        byes.iter()
+            .map(|bye| bye.to.to_string())
+            .collect::<Vec<_>>(),
         [CALLER, CALLEE]
     );
     assert!(
         byes.iter()
-            .all(|it| it.get("Reason").contains("media.timeout"))
+            .all(|bye| bye.get("Reason").contains("media.timeout"))
     );
     w.cdrs[0].duration_ms()
 }
@@ -89,8 +91,8 @@ fn ringing_and_direct_media_have_no_timeout() {
     assert!(w.proposed.is_empty() && w.sent.is_empty());
 
     let mut w = World::with(&invite(OFFER, ""), |trunk, _| {
-        (trunk.settings.media.timeout, trunk.settings.media.mode) =
-            (Some(seconds(20)), MediaMode::Direct);
+        trunk.settings.media.timeout = Some(seconds(20));
+        trunk.settings.media.mode = MediaMode::Direct;
     });
     connected(&mut w);
     w.after(seconds(600));

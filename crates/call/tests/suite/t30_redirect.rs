@@ -14,7 +14,7 @@ fn world() -> World {
         let redirect = &mut gateway.settings.redirect;
         redirect.follow = true;
         redirect.trusted = ["198.51.100.8/31", "pbx.example.com"]
-            .map(|it| HostPattern::parse(it).unwrap())
+            .map(|pattern| HostPattern::parse(pattern).unwrap())
             .into();
         redirect.deny = vec![HostPattern::parse("10.0.0.0/8").unwrap()];
     })
@@ -145,7 +145,8 @@ fn ps13_a_contact_that_waits_for_its_turn_is_not_called_twice() {
     for sent_on_again in [true, false] {
         let mut w = World::with(&invite(OFFER, ""), |_, gateway| {
             let redirect = &mut gateway.settings.redirect;
-            (redirect.follow, redirect.max_hops) = (true, 2);
+            redirect.follow = true;
+            redirect.max_hops = 2;
             redirect.trusted = vec![HostPattern::parse("198.51.100.8/31").unwrap()];
         });
         let first = invited(&mut w);
@@ -190,10 +191,10 @@ fn ps4_the_addresses_of_a_trusted_name_are_looked_at_too() {
         w.input(call::Input::Located(vec![hop]));
         w.commit_all();
         match called {
-            Some(pbx) => drop(w.expect(pbx, "INVITE sip:1@pbx.example.com")),
+            Some(pbx) => w.expect(pbx, "INVITE sip:1@pbx.example.com"),
             // The plan goes on with its next gateway.
-            None => drop(w.expect(SECOND, "INVITE")),
-        }
+            None => w.expect(SECOND, "INVITE"),
+        };
     }
 }
 
@@ -219,7 +220,8 @@ fn ps5_a_call_that_is_forwarded_is_another_call() {
     for untrusted in [Untrusted::Reauthorize, Untrusted::Reject] {
         let mut w = World::with(&invite(OFFER, ""), |_, gateway| {
             let redirect = &mut gateway.settings.redirect;
-            (redirect.follow, redirect.untrusted) = (true, untrusted);
+            redirect.follow = true;
+            redirect.untrusted = untrusted;
             redirect.reauthorize_as = Some(trunk::Name::new("pbx").unwrap());
         });
         let first = invited(&mut w);
@@ -263,7 +265,8 @@ fn ps15_embedded_header_fields_are_honoured_or_dropped() {
     ] {
         let mut w = World::with(&invite(OFFER, "s: mine\r\n"), |_, gateway| {
             let redirect = &mut gateway.settings.redirect;
-            (redirect.follow, redirect.embedded_headers) = (true, embedded_headers);
+            redirect.follow = true;
+            redirect.embedded_headers = embedded_headers;
             redirect.trusted = vec![HostPattern::parse("198.51.100.9").unwrap()];
         });
         let first = invited(&mut w);
@@ -300,7 +303,8 @@ fn fl3_a_call_that_is_handed_back_shows_the_original_caller_or_the_trunks_own_nu
     ] {
         let mut w = World::with(&invite(OFFER, ""), |pbx, gateway| {
             let redirect = &mut gateway.settings.redirect;
-            (redirect.follow, redirect.untrusted) = (true, Untrusted::Reauthorize);
+            redirect.follow = true;
+            redirect.untrusted = Untrusted::Reauthorize;
             redirect.reauthorize_as = Some(pbx.name.clone());
             pbx.default_caller_id = Some("+31207777777".into());
             pbx.settings.delivery.caller_id = caller_id;

@@ -150,7 +150,7 @@ fn a_reliable_18x_is_acknowledged_after_its_commit_and_the_200_waits_for_the_cal
 }
 
 #[test]
-fn a_caller_without_100rel_hears_the_18x_unreliably() {
+fn a_caller_without_100rel_gets_the_18x_unreliably() {
     // The twin: the callee's PRACK is our affair alone.
     let mut w = World::new();
     let invite = invited(&mut w);
@@ -168,7 +168,7 @@ fn a_caller_without_100rel_hears_the_18x_unreliably() {
 }
 
 #[test]
-fn a_caller_that_never_sends_prack_gets_504_and_its_callee_is_let_go() {
+fn a_caller_that_never_sends_prack_gets_504_and_the_callee_is_cancelled() {
     // RFC 3262 §3: after 64·T1 the request is rejected with a 5xx.
     let mut w = with_100rel();
     let invite = invited(&mut w);
@@ -328,7 +328,7 @@ fn a_delayed_answer_to_a_reinvite_is_committed_before_the_far_side_gets_it() {
 }
 
 #[test]
-fn fr20_a_422_to_a_request_that_was_sent_on_is_followed_without_the_askers_knowledge() {
+fn fr20_a_422_to_a_relayed_request_is_retried_and_not_passed_back() {
     // RFC 4028 §7.3: once more with the Min-SE that the peer demands. Session timers are each leg's own.
     let mut w = World::new();
     let (_, ok) = connected(&mut w);
@@ -476,14 +476,19 @@ fn fr21_fr35_a_party_that_excludes_update_is_refreshed_by_re_invite() {
         let by_setting =
             refreshed_by(|_, gateway| gateway.settings.timers.refresh = Refresh::Reinvite);
         assert_eq!(by_setting, ["UPDATE", "INVITE"]);
-        let by_methods =
-            refreshed_by(|trunk, _| trunk.settings.access.methods.retain(|it| it != "UPDATE"));
+        let by_methods = refreshed_by(|trunk, _| {
+            trunk
+                .settings
+                .access
+                .methods
+                .retain(|method| method != "UPDATE")
+        });
         assert_eq!(by_methods, ["INVITE", "UPDATE"]);
     }
 }
 
 #[test]
-fn fr20_a_caller_whose_session_interval_is_too_small_is_told_at_once() {
+fn fr20_a_caller_whose_session_interval_is_too_small_gets_422_at_once() {
     // RFC 4028 §9. Found out at the answer, it would be too late.
     let timer = "Supported: timer\r\nSession-Expires: 30\r\n";
     let mut w = World::with(&invite(OFFER, timer), |_, _| {});
@@ -526,7 +531,7 @@ fn an_info_is_sent_on_with_what_policy_lets_through_and_so_is_its_answer() {
 }
 
 #[test]
-fn an_answer_that_does_not_fit_the_offer_is_nonsense_where_the_relay_goes_by_it() {
+fn an_answer_that_does_not_fit_the_offer_is_rejected_if_media_is_anchored() {
     // RFC 3264 §6: an answer must use the offer's codecs. Otherwise the caller gets 502.
     let other_codec = ANSWER.replace("RTP/AVP 8", "RTP/AVP 18");
     let answered = |mode, answer: &str| {
@@ -540,14 +545,20 @@ fn an_answer_that_does_not_fit_the_offer_is_nonsense_where_the_relay_goes_by_it(
         let status = w.cdrs.first().map(|cdr| cdr.sip_status);
         (status, w.starts())
     };
-    let (status, said) = answered(MediaMode::Anchored, &other_codec);
+    let (status, starts) = answered(MediaMode::Anchored, &other_codec);
     assert_eq!(status, Some(502));
     assert!(
-        said.iter().any(|line| line.starts_with("SIP/2.0 502")),
-        "{said:?}"
+        starts.iter().any(|line| line.starts_with("SIP/2.0 502")),
+        "{starts:?}"
     );
-    assert!(said.iter().any(|line| line.starts_with("ACK")), "{said:?}");
-    assert!(said.iter().any(|line| line.starts_with("BYE")), "{said:?}");
+    assert!(
+        starts.iter().any(|line| line.starts_with("ACK")),
+        "{starts:?}"
+    );
+    assert!(
+        starts.iter().any(|line| line.starts_with("BYE")),
+        "{starts:?}"
+    );
     // The twin: media that goes directly is the peers' own business.
     assert_eq!(answered(MediaMode::Direct, &other_codec).0, None);
     // An extra `m=` line is tolerated: it answers nothing in the offer.
@@ -575,7 +586,7 @@ fn a_re_invite_while_it_rings_gets_500_and_the_call_is_answered_all_the_same() {
 }
 
 #[test]
-fn an_invitation_ends_when_its_caller_said_so() {
+fn an_invite_ends_at_its_expires() {
     // RFC 3261 §13.2.1, §13.3.1: 487 to the caller, and CANCEL to the ringing callee.
     let mut w = World::with(&invite(OFFER, "Expires: 20\r\n"), |_, _| {});
     let invite = ringing(&mut w);
@@ -602,7 +613,7 @@ fn an_invitation_that_was_answered_in_time_lasts() {
 }
 
 #[test]
-fn fr19_the_record_says_which_side_let_the_session_end() {
+fn fr19_the_cdr_names_the_side_whose_session_expired() {
     // RFC 4028 §10: without a refresh, the session ends a third of the interval, or 32 s, before it expires.
     let mut w = World::new();
     let invite = ringing(&mut w);
@@ -625,7 +636,7 @@ fn fr19_the_record_says_which_side_let_the_session_end() {
 }
 
 #[test]
-fn the_record_says_whose_audio_did_not_come() {
+fn the_cdr_names_the_side_that_sent_no_audio() {
     for (side, event) in [
         (Side::Ingress, "no-audio-from-caller"),
         (Side::Egress, "no-audio-from-callee"),

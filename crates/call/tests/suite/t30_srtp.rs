@@ -15,14 +15,15 @@ const SECURED: &str = "v=0\r\no=a 1 1 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.
 const ACCEPTED: &str = "v=0\r\no=b 1 1 IN IP4 198.51.100.1\r\ns=-\r\nc=IN IP4 198.51.100.1\r\nt=0 0\r\n\
     m=audio 6000 RTP/SAVP 8\r\na=crypto:1 AES_CM_128_HMAC_SHA1_80 inline:WVNfX19zZW1jdGwgKCkgewkyMjA7fQp9CnVubGVz\r\n";
 
-fn wishes(caller: Srtp, callee: Srtp) -> impl Fn(&mut Trunk, &mut Gateway) {
+fn policies(caller: Srtp, callee: Srtp) -> impl Fn(&mut Trunk, &mut Gateway) {
     move |trunk, gateway| {
-        (trunk.settings.media.srtp, gateway.settings.media.srtp) = (caller, callee);
+        trunk.settings.media.srtp = caller;
+        gateway.settings.media.srtp = callee;
     }
 }
 
 fn under_tls(offer: &str, caller: Srtp, callee: Srtp) -> World {
-    World::under_tls(&invite(offer, ""), wishes(caller, callee))
+    World::under_tls(&invite(offer, ""), policies(caller, callee))
 }
 
 /// The values of `a=crypto` in a message's body.
@@ -35,7 +36,7 @@ fn cryptos(sent: &Sent) -> Vec<String> {
 }
 
 fn keys(w: &World) -> [Option<SideKeys>; 2] {
-    let entry = w.entry.as_ref().expect("the relay was told");
+    let entry = w.entry.as_ref().expect("the relay is configured");
     [entry.ingress.keys, entry.egress.keys]
 }
 
@@ -86,16 +87,15 @@ fn ex11_each_leg_under_tls_has_keys_of_its_own() {
     let [Some(ingress), Some(egress)] = keys(&w) else {
         panic!("both are secured: {:?}", w.entry)
     };
-    let (theirs, ours) = (
-        ingress.receive.expect("theirs"),
-        ingress.send.expect("ours"),
-    );
+    let theirs = ingress.receive.expect("theirs");
+    let ours = ingress.send.expect("ours");
     assert_eq!(
         (theirs.suite(), ours.suite()),
         (SrtpSuite::AesCm32, SrtpSuite::AesCm32)
     );
     assert_eq!(theirs.key_and_salt(), b"=-n@%^x!Bjufr9)?,#5h\\`=&]{qiPQ");
-    let (theirs, ours) = (egress.receive.expect("theirs"), egress.send.expect("ours"));
+    let theirs = egress.receive.expect("theirs");
+    let ours = egress.send.expect("ours");
     assert_eq!(
         (theirs.suite(), ours.suite()),
         (SrtpSuite::AesCm80, SrtpSuite::AesCm80)
@@ -152,7 +152,7 @@ fn what_is_required_and_not_offered_is_refused_and_what_is_off_is_not_taken() {
         "a=crypto:5 AES_CM_128_HMAC_SHA1_32",
         "a=crypto:5 AES_192_CM_HMAC_SHA1_80",
     );
-    for (offer, wish, refused) in [
+    for (offer, policy, refused) in [
         (OFFER, Srtp::Required, true),
         (OFFER, Srtp::Optional, false),
         (OFFER, Srtp::Off, false),
@@ -161,13 +161,13 @@ fn what_is_required_and_not_offered_is_refused_and_what_is_off_is_not_taken() {
         (SECURED, Srtp::Off, true),
         (&unusable, Srtp::Required, true),
     ] {
-        let mut w = under_tls(offer, wish, Srtp::Off);
+        let mut w = under_tls(offer, policy, Srtp::Off);
         w.commit();
         let start = w.expect(CALLER, "SIP/2.0").text;
         assert_eq!(
             start.starts_with("SIP/2.0 488"),
             refused,
-            "{wish:?}: {start}"
+            "{policy:?}: {start}"
         );
         assert!(!refused || start.contains("media.srtp"), "{start}");
     }
@@ -181,7 +181,7 @@ fn keys_do_not_travel_in_clear() {
         (SECURED, Srtp::Optional, Srtp::Optional, "SIP/2.0 488"),
         (OFFER, Srtp::Optional, Srtp::Required, "SIP/2.0 100"),
     ] {
-        let mut w = World::with(&invite(offer, ""), wishes(caller, callee));
+        let mut w = World::with(&invite(offer, ""), policies(caller, callee));
         w.commit();
         w.expect(CALLER, expected);
         if expected == "SIP/2.0 100" && callee == Srtp::Required {
@@ -196,8 +196,8 @@ fn keys_do_not_travel_in_clear() {
 
 #[test]
 fn a_callee_that_takes_no_keys_is_asked_in_clear_where_that_will_do() {
-    for wish in [Srtp::Optional, Srtp::Required] {
-        let mut w = under_tls(OFFER, Srtp::Off, wish);
+    for policy in [Srtp::Optional, Srtp::Required] {
+        let mut w = under_tls(OFFER, Srtp::Off, policy);
         let invite = invited(&mut w);
         w.receive(
             CALLEE,
@@ -205,7 +205,7 @@ fn a_callee_that_takes_no_keys_is_asked_in_clear_where_that_will_do() {
         );
         w.commit();
         w.expect(CALLEE, "ACK");
-        if wish == Srtp::Required {
+        if policy == Srtp::Required {
             refuse_further_codecs(&mut w, 1);
             continue;
         }
@@ -252,12 +252,12 @@ fn an_answer_in_clear_will_do_where_security_is_optional() {
     answer(&mut w, &invite, ANSWER);
     assert_eq!(keys(&w), [None, None]);
     let stranger = ACCEPTED.replace("a=crypto:1", "a=crypto:7");
-    for (wish, body) in [(Srtp::Required, ANSWER), (Srtp::Optional, &stranger)] {
-        let mut w = under_tls(OFFER, Srtp::Off, wish);
+    for (policy, body) in [(Srtp::Required, ANSWER), (Srtp::Optional, &stranger)] {
+        let mut w = under_tls(OFFER, Srtp::Off, policy);
         let invite = invited(&mut w);
         w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, body));
         w.commit_all();
-        assert_eq!(w.take("SIP/2.0 502").len(), 1, "{wish:?}");
+        assert_eq!(w.take("SIP/2.0 502").len(), 1, "{policy:?}");
     }
 }
 
@@ -291,7 +291,7 @@ fn a_hold_and_a_successor_keep_the_keys() {
 }
 
 #[test]
-fn a_mark_is_recorded_then_told_and_a_successor_has_it() {
+fn an_srtp_mark_is_committed_before_the_relay_gets_it_and_is_restored() {
     let mut w = under_tls(SECURED, Srtp::Required, Srtp::Required);
     let invite = invited(&mut w);
     answer(&mut w, &invite, ACCEPTED);
@@ -313,14 +313,14 @@ fn a_mark_is_recorded_then_told_and_a_successor_has_it() {
     w.commit();
     w.take_over();
     let resumed = w.entry.as_ref().and_then(|entry| entry.resumed.clone());
-    let told = (
+    let expected = (
         env::RelaySide::Egress,
         SrtpMark {
             count: SrtpCount::Sent(7),
             value: 2,
         },
     );
-    assert_eq!(resumed, Some(vec![told]));
+    assert_eq!(resumed, Some(vec![expected]));
 }
 
 #[test]
@@ -366,12 +366,12 @@ fn keys_that_are_offered_with_rtp_avp_are_accepted_where_srtp_may_be_used() {
         );
         let chosen: Vec<bool> = cryptos(&ok)
             .iter()
-            .map(|it| it.starts_with("5 AES_CM_128_HMAC_SHA1_32 "))
+            .map(|line| line.starts_with("5 AES_CM_128_HMAC_SHA1_32 "))
             .collect();
         assert_eq!(chosen, vec![true; usize::from(is_secured)]);
         let before = keys(&w);
         assert_eq!(
-            before.map(|it| it.is_some_and(|it| it.receive.and(it.send).is_some())),
+            before.map(|keys| keys.is_some_and(|keys| keys.receive.and(keys.send).is_some())),
             [is_secured, false]
         );
         w.take_over();
@@ -379,12 +379,10 @@ fn keys_that_are_offered_with_rtp_avp_are_accepted_where_srtp_may_be_used() {
     }
 }
 
-fn offers_avp(wish: Srtp) -> (World, Sent) {
+fn offers_avp(policy: Srtp) -> (World, Sent) {
     let mut w = World::under_tls(&invite(OFFER, ""), |_, gateway| {
-        (
-            gateway.settings.media.srtp,
-            gateway.settings.media.srtp_as_avp,
-        ) = (wish, true);
+        gateway.settings.media.srtp = policy;
+        gateway.settings.media.srtp_as_avp = true;
     });
     let invite = invited(&mut w);
     assert!(
@@ -397,16 +395,16 @@ fn offers_avp(wish: Srtp) -> (World, Sent) {
 
 #[test]
 fn a_callee_that_is_offered_keys_with_rtp_avp_accepts_under_either_profile_or_declines() {
-    for (wish, body, profile, offered) in [
+    for (policy, body, profile, offered) in [
         (Srtp::Required, as_avp(ACCEPTED), "RTP/AVP", 3),
         (Srtp::Required, ACCEPTED.to_owned(), "RTP/SAVP", 3),
         (Srtp::Optional, ANSWER.to_owned(), "RTP/AVP", 0),
     ] {
-        let (mut w, invite) = offers_avp(wish);
+        let (mut w, invite) = offers_avp(policy);
         let ok = answer(&mut w, &invite, &body);
         assert!(cryptos(&ok).is_empty());
         assert_eq!(
-            keys(&w)[1].is_some_and(|it| it.receive.is_some()),
+            keys(&w)[1].is_some_and(|keys| keys.receive.is_some()),
             offered > 0,
             "{body}"
         );
@@ -472,7 +470,8 @@ fn keys_with_rtp_avp_are_declined_in_a_cluster_with_an_older_node() {
     }
 
     let mut w = under_tls(&as_avp(SECURED), Srtp::Optional, Srtp::Off);
-    let (bindings, modern) = (std::sync::Arc::new(Mixed), w.context.clone());
+    let bindings = std::sync::Arc::new(Mixed);
+    let modern = w.context.clone();
     w.context = std::sync::Arc::new(call::Context {
         bindings,
         ..call::Context::clone(&modern)

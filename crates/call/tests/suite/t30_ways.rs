@@ -79,7 +79,7 @@ fn a_loose_route_is_the_next_hop_and_a_strict_one_stands_in_the_request_uri() {
 }
 
 #[test]
-fn a_peer_behind_nat_is_asked_where_it_was_heard() {
+fn requests_to_a_peer_behind_nat_go_to_its_source_address() {
     // RFC 6890: none of these leads anywhere from the public address that the answer came from.
     for hidden in [
         "10.0.0.5",
@@ -108,7 +108,7 @@ fn a_peer_behind_nat_is_asked_where_it_was_heard() {
 }
 
 #[test]
-fn a_name_in_contact_is_looked_up_and_the_peer_asked_where_it_was_heard_until_then() {
+fn requests_go_to_the_source_address_until_the_contacts_name_resolves() {
     let contact = "Contact: <sip:gw@gw.carrier.example:5070>\r\n";
     let hop = |at: &str| Hop {
         transport: Transport::Udp,
@@ -145,7 +145,7 @@ fn ex22_a_contact_that_asks_for_tcp_gets_it_where_we_have_it() {
         let mut w = World::new();
         if has_tcp {
             let addresses = [Transport::Udp, Transport::Tcp]
-                .map(|it| (it, OURS.parse().unwrap()))
+                .map(|transport| (transport, OURS.parse().unwrap()))
                 .to_vec();
             w.context = Arc::new(Context {
                 addresses,
@@ -165,9 +165,9 @@ fn ex22_a_contact_that_asks_for_tcp_gets_it_where_we_have_it() {
 }
 
 #[test]
-fn a_request_that_comes_from_the_contacts_address_is_its_peers_and_a_strangers_is_nobodys() {
+fn a_request_is_accepted_from_the_contacts_address_and_not_from_others() {
     let contact = "Contact: <sip:gw@198.51.100.9:5070>\r\n";
-    for (from, heard) in [(GATEWAY, true), ("198.51.100.77:5060", false)] {
+    for (from, is_accepted) in [(GATEWAY, true), ("198.51.100.77:5060", false)] {
         let mut w = World::new();
         let invite = invited(&mut w);
         w.receive(CALLEE, &response(&invite, "200 OK", "b1", contact, ANSWER));
@@ -177,11 +177,11 @@ fn a_request_that_comes_from_the_contacts_address_is_its_peers_and_a_strangers_i
         w.commit_all();
         w.sent.clear();
         w.receive(from, &from_callee(&invite, "b1", "BYE", 1, ""));
-        assert_eq!(w.take("BYE").len(), usize::from(heard));
+        assert_eq!(w.take("BYE").len(), usize::from(is_accepted));
         w.commit_all();
         assert_eq!(
             w.take("SIP/2.0 200").len(),
-            usize::from(heard),
+            usize::from(is_accepted),
             "a stranger learns nothing"
         );
     }
@@ -204,7 +204,7 @@ fn answers(via: &str, nat: Nat) -> String {
 const SENDER: &str = "192.0.2.1:40123";
 
 #[test]
-fn ex21_an_answer_goes_where_the_via_says() {
+fn ex21_a_response_follows_the_via() {
     // RFC 3261 §18.2.2: the source's address, and the port of sent-by, or 5060.
     assert_eq!(
         answers("SIP/2.0/UDP 192.0.2.1:5070", Nat::Auto),
@@ -243,7 +243,7 @@ fn a_bye_is_answered_by_its_own_via() {
 }
 
 #[test]
-fn media_is_latched_where_signalling_was_heard_and_not_where_requests_go() {
+fn media_latches_to_the_signalling_source_and_not_to_the_next_hop() {
     // I-37: the SDP has a private address. The relay may latch onto `CALLEE`, the 200's source, but not the Contact.
     let mut w = World::new();
     let invite = invited(&mut w);

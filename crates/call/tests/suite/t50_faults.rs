@@ -11,16 +11,16 @@ fn cancel() -> String {
 }
 
 #[test]
-fn a_cancel_before_any_response_has_the_caller_hear_487_at_once() {
+fn a_cancel_before_any_response_gets_487_at_once() {
     // RFC 3261 §9.1 forbids the CANCEL until the callee responds; the caller need not wait for that.
     let mut w = World::new();
     let invite = invited(&mut w);
     w.receive(CALLER, &cancel());
     w.expect_silence();
     w.commit_all();
-    let mut heard = w.starts();
-    heard.sort();
-    assert_eq!(heard, ["SIP/2.0 200 OK", "SIP/2.0 487 Request Terminated"]);
+    let mut starts = w.starts();
+    starts.sort();
+    assert_eq!(starts, ["SIP/2.0 200 OK", "SIP/2.0 487 Request Terminated"]);
     assert_eq!((w.cdrs.len(), w.cdrs[0].sip_status), (1, 487));
     // The callee, woken late, is cancelled all the same.
     w.receive(CALLEE, &response(&invite, "180 Ringing", "b1", CONTACT, ""));
@@ -102,9 +102,9 @@ fn a_callee_whose_answer_never_came_through_and_who_hangs_up_is_given_up_for_the
     w.expect_silence();
     w.commit_all();
     w.take("CANCEL");
-    let mut heard = w.starts();
-    heard.sort();
-    assert_eq!(heard, ["SIP/2.0 200 OK", "SIP/2.0 408 Request Timeout"]);
+    let mut starts = w.starts();
+    starts.sort();
+    assert_eq!(starts, ["SIP/2.0 200 OK", "SIP/2.0 408 Request Timeout"]);
     assert_eq!((w.cdrs.len(), w.cdrs[0].sip_status), (1, 408));
 }
 
@@ -156,7 +156,7 @@ fn an_operator_may_end_the_call_at_every_stage() {
 }
 
 #[test]
-fn a_call_that_is_anothers_says_nothing_more() {
+fn a_call_with_another_owner_sends_nothing_more() {
     // I-7: a stale epoch neither sends nor commits.
     let mut w = World::new();
     let invite = ringing(&mut w);
@@ -186,7 +186,7 @@ fn a_relay_that_never_reports_does_not_keep_the_call_from_ending() {
 }
 
 #[test]
-fn a_copy_of_the_invite_after_a_takeover_is_told_that_the_call_is_known() {
+fn a_retransmitted_invite_after_a_takeover_gets_100() {
     // I-13. The predecessor's 100 may have been lost with it.
     let mut w = World::new();
     ringing(&mut w);
@@ -227,7 +227,7 @@ fn on_connection(w: &World, connection: u64, text: &str) -> Input {
 }
 
 #[test]
-fn i19_a_peer_that_speaks_on_another_connection_is_asked_there() {
+fn i19_requests_follow_a_peer_to_its_new_connection() {
     // Found by banyan-sim, seeds 9 and 193: requests, and ACKs of an answer that was repeated, went to a connection that
     // the peer had lost (OpenSIPS/opensips#3903).
     let mut w = World::new();

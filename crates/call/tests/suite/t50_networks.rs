@@ -25,7 +25,7 @@ fn hang_up(w: &mut World, ok: &Sent) {
 fn a_forwarded_leg_has_a_record_of_its_own_that_names_the_forwarder() {
     let targets = |list: &[&str]| {
         list.iter()
-            .map(|it| TargetSpec::parse(it).unwrap())
+            .map(|spec| TargetSpec::parse(spec).unwrap())
             .collect()
     };
     for delivery in ["number:+4930123456", "sip:+4930123456@198.51.100.1:5060"] {
@@ -106,7 +106,8 @@ fn a_refer_obeys_the_destination_rules_and_has_the_carriers_form() {
 
 #[test]
 fn requests_follow_a_caller_to_another_port_over_a_takeover() {
-    let (mut w, moved) = (behind_nat(), "192.0.2.1:42000");
+    let mut w = behind_nat();
+    let moved = "192.0.2.1:42000";
     let (invite, ok) = connected(&mut w);
     w.receive(moved, &from_caller(&ok, "OPTIONS", 2, ""));
     w.expect(moved, "SIP/2.0 200");
@@ -122,11 +123,13 @@ fn requests_follow_a_caller_to_another_port_over_a_takeover() {
 
 #[test]
 fn a_successor_sends_media_to_the_port_that_was_learned() {
-    let (mut w, learned) = (behind_nat(), "192.0.2.1:41002".parse().unwrap());
+    let mut w = behind_nat();
+    let learned = "192.0.2.1:41002".parse().unwrap();
     connected(&mut w);
     w.input(Input::Latched(Side::Ingress, 0, learned));
     w.commit_all();
-    let Some(Phase::Answered { confirm, .. }) = w.record.as_ref().map(|it| &it.phase) else {
+    let Some(Phase::Answered { confirm, .. }) = w.record.as_ref().map(|record| &record.phase)
+    else {
         panic!("not answered")
     };
     assert_eq!(confirm.ingress.latched, Some(learned));
@@ -134,7 +137,7 @@ fn a_successor_sends_media_to_the_port_that_was_learned() {
     assert_eq!(
         w.entry
             .as_ref()
-            .map(|it| (it.ingress.learned, it.egress.learned)),
+            .map(|entry| (entry.ingress.learned, entry.egress.learned)),
         Some((Some(learned), None))
     );
 }
@@ -192,7 +195,7 @@ fn fields_of_a_bye_and_of_the_answer_to_a_reinvite_pass() {
 }
 
 #[test]
-fn a_carrier_without_a_common_codec_is_passed_over() {
+fn a_carrier_without_a_common_codec_is_skipped() {
     let mut w = World::with(&invite(OFFER, ""), |_, gateway| {
         gateway.settings.media.codecs = vec!["G729".into()]
     });
@@ -214,7 +217,7 @@ fn early_media_without_a_tag_and_with_a_host_name_reaches_the_caller() {
     let callee = w.entry.as_ref().unwrap().egress;
     let host = "198.51.100.1".parse().ok();
     assert_eq!(
-        (callee.remote.map(|it| it.rtp.ip()), callee.latch),
+        (callee.remote.map(|remote| remote.rtp.ip()), callee.latch),
         (host, host)
     );
 }

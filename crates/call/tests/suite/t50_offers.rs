@@ -57,9 +57,9 @@ fn is_answered(w: &mut World, asked: &Sent) -> Sent {
 /// Checks the relay's destinations for the media of both sides.
 #[track_caller]
 fn assert_two_way_audio(w: &World) {
-    let entry = w.entry.as_ref().expect("the relay was told");
-    let remotes =
-        [&entry.egress, &entry.ingress].map(|side| side.remote.map(|it| it.rtp.to_string()));
+    let entry = w.entry.as_ref().expect("the relay is configured");
+    let remotes = [&entry.egress, &entry.ingress]
+        .map(|side| side.remote.map(|remote| remote.rtp.to_string()));
     assert_eq!(
         remotes,
         [
@@ -71,7 +71,7 @@ fn assert_two_way_audio(w: &World) {
 
 /// The callee awaits its answer in the PRACK, but the caller has not received the offer yet (RFC 3262 §5).
 #[test]
-fn an_offer_in_an_18x_that_its_node_told_nobody_is_told_by_the_successor() {
+fn a_successor_relays_an_18x_offer_that_was_not_relayed() {
     for recorded in [0, 1] {
         let (mut w, asked, offer) = offered_late("Supported: 100rel\r\n");
         w.receive(CALLEE, &offer);
@@ -268,7 +268,7 @@ fn a_caller_that_was_answered_by_the_dead_node_may_offer_anew() {
 /// RFC 3262 §3: a 481 to a PRACK means that no 18x awaits it, not that the dialog is gone. A retransmitted 18x may
 /// cross the PRACK of the dead node.
 #[test]
-fn a_prack_that_nobody_waits_for_ends_no_call() {
+fn an_unexpected_prack_does_not_end_the_call() {
     let (mut w, asked) = calling(OFFER, "");
     w.receive(
         CALLEE,

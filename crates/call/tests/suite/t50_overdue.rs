@@ -10,7 +10,7 @@ const ALMOST: Duration = Duration::from_millis(31_999);
 const THE_REST: Duration = Duration::from_millis(1);
 
 /// The callee answered and repeats it; nothing is committed.
-fn answered_in_vain(w: &mut World) -> (Sent, String) {
+fn answered_uncommitted(w: &mut World) -> (Sent, String) {
     let invite = ringing(w);
     let ok = response(&invite, "200 OK", "b1", CONTACT, ANSWER);
     w.receive(CALLEE, &ok);
@@ -39,9 +39,9 @@ fn ack_of(refusal: &Sent) -> String {
 }
 
 #[test]
-fn a_caller_whose_answer_cannot_be_recorded_hears_503_and_rings_no_more() {
+fn a_caller_gets_503_if_the_answer_cannot_be_committed() {
     let mut w = World::new();
-    let (_, ok) = answered_in_vain(&mut w);
+    let (_, ok) = answered_uncommitted(&mut w);
     w.after(THE_REST);
     // RFC 3261 §15: the caller's side may send BYE before its ACK, and the ACK waits for the commit.
     let bye = w.expect(CALLEE, "BYE");
@@ -73,7 +73,7 @@ fn a_caller_whose_answer_cannot_be_recorded_hears_503_and_rings_no_more() {
 fn an_answer_that_is_recorded_in_time_is_an_answer() {
     // The twin: one millisecond earlier.
     let mut w = World::new();
-    answered_in_vain(&mut w);
+    answered_uncommitted(&mut w);
     w.commit_all();
     w.expect(CALLEE, "ACK");
     let ok = w.expect(CALLER, "SIP/2.0 200");
@@ -86,7 +86,7 @@ fn an_answer_that_is_recorded_in_time_is_an_answer() {
 #[test]
 fn a_callee_that_repeats_its_answer_after_the_late_commit_gets_its_ack() {
     let mut w = World::new();
-    let (_, ok) = answered_in_vain(&mut w);
+    let (_, ok) = answered_uncommitted(&mut w);
     w.after(THE_REST);
     w.sent.clear();
     w.receive(CALLEE, &ok);
@@ -100,7 +100,7 @@ fn a_callee_that_repeats_its_answer_after_the_late_commit_gets_its_ack() {
 #[test]
 fn a_callee_that_hung_up_meanwhile_gets_no_bye_and_its_own_is_answered_at_the_end() {
     let mut w = World::new();
-    let (invite, _) = answered_in_vain(&mut w);
+    let (invite, _) = answered_uncommitted(&mut w);
     w.receive(CALLEE, &from_callee(&invite, "b1", "BYE", 1, ""));
     w.expect_silence();
     w.after(THE_REST);
@@ -112,9 +112,9 @@ fn a_callee_that_hung_up_meanwhile_gets_no_bye_and_its_own_is_answered_at_the_en
 }
 
 #[test]
-fn a_caller_that_cancelled_meanwhile_hears_487() {
+fn a_caller_that_cancelled_meanwhile_gets_487() {
     let mut w = World::new();
-    answered_in_vain(&mut w);
+    answered_uncommitted(&mut w);
     w.receive(CALLER, &invite("", "").replace("INVITE", "CANCEL"));
     w.expect(CALLER, "SIP/2.0 200");
     w.after(THE_REST);
@@ -125,7 +125,7 @@ fn a_caller_that_cancelled_meanwhile_hears_487() {
 }
 
 #[test]
-fn a_refusal_that_cannot_be_recorded_is_said_at_last() {
+fn a_refusal_that_cannot_be_committed_is_sent_when_overdue() {
     let mut w = World::new();
     let invite = ringing(&mut w);
     w.receive(CALLEE, &response(&invite, "486 Busy Here", "b1", "", ""));
@@ -143,7 +143,7 @@ fn a_refusal_that_cannot_be_recorded_is_said_at_last() {
 }
 
 #[test]
-fn a_caller_whose_next_target_cannot_be_recorded_hears_503_and_no_further_callee_is_woken() {
+fn a_caller_gets_503_if_the_next_attempt_cannot_be_committed() {
     let mut w = World::new();
     invited(&mut w);
     w.after(Duration::from_secs(4)); // `timers.no_response`: the next target's turn.
@@ -166,7 +166,7 @@ fn a_caller_whose_next_target_cannot_be_recorded_hears_503_and_no_further_callee
 }
 
 #[test]
-fn a_call_that_is_let_in_after_its_caller_gave_up_wakes_nobody() {
+fn a_call_admitted_after_its_caller_gave_up_sends_no_invite() {
     let mut w = World::new();
     w.after(ALMOST);
     w.expect_silence();
@@ -186,7 +186,7 @@ fn a_call_that_is_let_in_after_its_caller_gave_up_wakes_nobody() {
 }
 
 #[test]
-fn a_refused_call_that_cannot_be_recorded_hears_why_and_has_one_record() {
+fn a_refusal_that_cannot_be_committed_keeps_its_reason_and_has_one_cdr() {
     let mut w = World::with(&invite(OFFER, ""), |trunk, _| {
         trunk.settings.destinations.deny_prefixes = vec!["+3130".into()];
     });

@@ -68,7 +68,7 @@ fn line<'a>(body: &'a str, start: &str) -> &'a str {
 const CALLER_CONTACT: &str = "Contact: <sip:al@192.0.2.1:5060>\r\n";
 
 #[test]
-fn both_peers_are_told_by_an_offer_of_what_was_negotiated() {
+fn both_peers_get_a_reinvite_with_the_negotiated_codecs() {
     let mut w = World::new();
     let (invite, ok, near, far) = adopted(&mut w);
     for (again, before, media) in [
@@ -88,7 +88,8 @@ fn both_peers_are_told_by_an_offer_of_what_was_negotiated() {
         // lessons.md 4: above the predecessor's block (RFC 3261 §12.2.1.1).
         assert!(cseq(again) > 64, "{}", again.get("CSeq"));
         // RFC 3264 §8: the same o= line with the next version; a new address; the codec that was answered.
-        let (was, is) = (before.body(), again.body());
+        let was = before.body();
+        let is = again.body();
         let origin = line(&was, "o=").replace(" 1 IN", " 2 IN");
         assert_eq!(line(&is, "o="), origin);
         assert_eq!(line(&is, "c="), "c=IN IP4 203.0.113.2");
@@ -108,7 +109,7 @@ fn both_peers_are_told_by_an_offer_of_what_was_negotiated() {
 }
 
 #[test]
-fn nothing_is_said_before_the_numbers_are_committed() {
+fn nothing_is_sent_before_the_cseqs_are_committed() {
     let mut w = World::new();
     connected(&mut w);
     w.adopt_at(ELSEWHERE);
@@ -216,7 +217,7 @@ fn direct_media_stays_where_it_is() {
 }
 
 #[test]
-fn ex25_a_peer_that_forbids_re_invites_gets_none_and_can_still_be_told_the_end() {
+fn ex25_a_peer_that_forbids_reinvites_gets_none_but_gets_bye() {
     let never =
         |_: &mut trunk::Trunk, g: &mut trunk::Gateway| g.settings.media.reinvite = Reinvite::Never;
     let mut w = World::with(&crate::ladder::invite(OFFER, ""), never);
@@ -496,7 +497,7 @@ fn a_caller_whose_ack_is_lost_is_asked_by_re_invite() {
 }
 
 #[test]
-fn a_third_home_describes_itself_under_a_version_that_nobody_has_heard() {
+fn a_third_home_uses_an_unused_sdp_version() {
     // RFC 3264 §8: the caller received the second home's 200, and then that node died too.
     let mut w = World::new();
     picked_up(&mut w);
@@ -565,7 +566,7 @@ fn a_ringing_call_without_another_target_ends_with_503_and_a_cancelled_one_with_
         w.expect_silence();
         w.commit_all();
         // after_progress = "stop": once it rang no other target is tried.
-        let said = w.expect(
+        let sent = w.expect(
             CALLER,
             if cancelled {
                 "SIP/2.0 487"
@@ -573,7 +574,7 @@ fn a_ringing_call_without_another_target_ends_with_503_and_a_cancelled_one_with_
                 "SIP/2.0 503"
             },
         );
-        assert_eq!(said.from, ELSEWHERE.parse().unwrap());
+        assert_eq!(sent.from, ELSEWHERE.parse().unwrap());
         assert_eq!(w.cdrs.len(), 1);
     }
 }
@@ -595,7 +596,7 @@ fn a_reinvite_without_an_answer_is_repeated_until_the_bye_and_no_longer() {
         let again = w
             .take("INVITE")
             .into_iter()
-            .filter(|it| it.get("CSeq") == near.get("CSeq") && it.to == near.to);
+            .filter(|sent| sent.get("CSeq") == near.get("CSeq") && sent.to == near.to);
         assert_eq!(again.count(), usize::from(!ends));
     }
 }
@@ -617,7 +618,7 @@ fn a_ringing_call_whose_second_home_dies_too_is_cancelled_where_it_was() {
 }
 
 #[test]
-fn an_answer_to_the_lost_home_that_comes_through_is_let_go() {
+fn a_late_2xx_to_the_lost_home_gets_ack_and_bye() {
     // Its node came back and passes it on: the next target rings already.
     let mut w = World::new();
     w.free = vec![true, true];
@@ -663,7 +664,7 @@ fn what_comes_by_the_lost_home_is_answered_with_the_new_one() {
 }
 
 #[test]
-fn a_call_that_comes_back_to_its_first_home_is_told_again() {
+fn a_call_that_returns_to_its_first_home_is_reinvited_again() {
     let mut w = World::new();
     w.ports.keeps = false;
     let (_, _, near, _) = adopted(&mut w);
@@ -703,7 +704,7 @@ fn over(w: &mut World, change: impl Fn(&mut call::Flow)) {
 }
 
 #[test]
-fn homes_that_listen_on_every_address_are_told_apart_all_the_same() {
+fn homes_with_wildcard_addresses_are_distinguished() {
     for adopted in [true, false] {
         let direct = |w: &mut trunk::Trunk, g: &mut trunk::Gateway| {
             w.settings.media.mode = MediaMode::Direct;
@@ -749,7 +750,7 @@ fn a_peer_over_tcp_is_dialled_where_it_wants_requests() {
 }
 
 #[test]
-fn a_dialog_of_sips_uris_is_told_a_sips_uri() {
+fn a_sips_dialog_gets_a_sips_contact() {
     // RFC 3261 §8.1.1.8, §12.2.1.1: what follows in it must be secure, too.
     for (secure, contact) in [
         (true, "<sips:203.0.113.2:5060>"),
@@ -771,7 +772,7 @@ fn a_dialog_of_sips_uris_is_told_a_sips_uri() {
 }
 
 #[test]
-fn a_home_without_an_address_for_a_peer_ends_the_call_and_says_why() {
+fn a_home_without_an_address_for_a_peer_ends_the_call_with_a_reason() {
     let mut w = World::new();
     connected(&mut w);
     let record = w.record.as_mut().expect("a live call");

@@ -15,17 +15,15 @@ fn taken_over(transport: Transport) -> World {
     let mut w = World::new();
     connected(&mut w);
     let addresses = [Transport::Udp, Transport::Tcp]
-        .map(|it| (it, OURS.parse().unwrap()))
+        .map(|transport| (transport, OURS.parse().unwrap()))
         .to_vec();
     w.context = Arc::new(Context {
         addresses,
         ..Context::clone(&w.context)
     });
     if let Phase::Answered { confirm, .. } = &mut w.record.as_mut().unwrap().phase {
-        (
-            confirm.ingress.flow.transport,
-            confirm.egress.flow.transport,
-        ) = (transport, transport);
+        confirm.ingress.flow.transport = transport;
+        confirm.egress.flow.transport = transport;
     }
     w.take_over();
     w.expect_silence();
@@ -36,7 +34,8 @@ fn taken_over(transport: Transport) -> World {
 #[test]
 fn a_peer_over_a_stream_is_asked_whether_it_is_still_there() {
     let mut w = taken_over(Transport::Tcp);
-    let (near, far) = (w.expect(CALLER, "OPTIONS"), w.expect(CALLEE, "OPTIONS"));
+    let near = w.expect(CALLER, "OPTIONS");
+    let far = w.expect(CALLEE, "OPTIONS");
     for question in [&near, &far] {
         // I-12: above the predecessor's block of numbers; inside the dialog.
         let cseq: u32 = question
@@ -96,7 +95,7 @@ fn a_peer_that_can_not_be_asked_keeps_its_call() {
 }
 
 #[test]
-fn a_callee_that_answered_too_late_and_lost_its_connection_hears_ack_and_bye_again() {
+fn a_late_callee_that_lost_its_connection_gets_ack_and_bye_again() {
     for (transport, byes) in [(Transport::Tcp, 1), (Transport::Udp, 0)] {
         let mut w = World::new();
         let invite = ringing(&mut w);
@@ -130,7 +129,7 @@ fn a_callee_that_answered_too_late_and_lost_its_connection_hears_ack_and_bye_aga
 /// A callee answers over TCP, on connection 5. Gives its 200, and ours.
 fn answered_over_tcp(w: &mut World) -> (String, Sent) {
     let addresses = [Transport::Udp, Transport::Tcp]
-        .map(|it| (it, OURS.parse().unwrap()))
+        .map(|transport| (transport, OURS.parse().unwrap()))
         .to_vec();
     let (invite, ok) = picked_up(w);
     w.context = Arc::new(Context {
@@ -157,7 +156,7 @@ fn over_tcp(connection: u64) -> Flow {
 }
 
 #[test]
-fn a_callee_that_repeats_its_answer_on_another_connection_hears_the_bye_there_once() {
+fn a_callee_that_repeats_its_2xx_on_another_connection_gets_the_bye_there_once() {
     let mut w = World::new();
     let (answer, ok) = answered_over_tcp(&mut w);
     w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
@@ -174,7 +173,7 @@ fn a_callee_that_repeats_its_answer_on_another_connection_hears_the_bye_there_on
         assert_eq!(
             w.take("BYE")
                 .into_iter()
-                .map(|it| (it.connection, it.text))
+                .map(|sent| (sent.connection, sent.text))
                 .collect::<Vec<_>>(),
             byes
         );
@@ -182,7 +181,7 @@ fn a_callee_that_repeats_its_answer_on_another_connection_hears_the_bye_there_on
 }
 
 #[test]
-fn a_callee_has_time_to_repeat_its_answer_to_a_node_that_was_mute() {
+fn a_callee_has_time_to_repeat_its_2xx_after_a_pause_of_the_node() {
     // T2 + T1, 4.5 s: a 2xx comes again after T2 at the latest (RFC 3261 §13.3.1.4). `timers.ring` is 60 s.
     for was_mute in [true, false] {
         let mut w = World::new();
@@ -204,7 +203,7 @@ fn a_callee_has_time_to_repeat_its_answer_to_a_node_that_was_mute() {
 }
 
 #[test]
-fn a_caller_that_has_not_heard_how_its_call_was_refused_hears_it_from_whoever_comes_after() {
+fn a_successor_repeats_a_refusal_that_the_caller_missed() {
     let mut w = World::new();
     w.proposed.clear();
     w.input(Input::Applied(Outcome::Refused(486)));

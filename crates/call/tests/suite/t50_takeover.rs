@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::ladder::*;
 
 #[test]
-fn a_callee_that_was_not_heard_is_sent_the_identical_invite_by_a_successor() {
+fn a_successor_repeats_the_identical_invite_to_a_silent_callee() {
     let mut w = World::new();
     w.commit();
     w.expect(CALLER, "SIP/2.0 100");
@@ -18,7 +18,7 @@ fn a_callee_that_was_not_heard_is_sent_the_identical_invite_by_a_successor() {
 }
 
 #[test]
-fn a_ringing_call_is_taken_over_without_a_word_and_answered() {
+fn a_ringing_call_is_taken_over_without_messages_and_answered() {
     let mut w = World::new();
     let invite = ringing(&mut w);
     w.take_over();
@@ -75,7 +75,7 @@ fn up(w: &mut World, acked: bool) -> (Sent, Sent) {
 }
 
 #[test]
-fn an_answered_call_goes_on_without_a_word_and_ends_from_either_side() {
+fn an_answered_call_is_taken_over_without_messages_and_ends_from_either_side() {
     for from_the_caller in [true, false] {
         let mut w = World::new();
         let (invite, ok) = up(&mut w, true);
@@ -130,7 +130,7 @@ fn a_200_without_its_ack_is_repeated_by_the_successor_but_not_for_ever() {
 }
 
 #[test]
-fn a_successor_whose_civil_time_is_another_keeps_every_deadline() {
+fn a_successor_with_another_wall_clock_keeps_every_deadline() {
     // Found by the simulation (seed 24, a clock that leaps): a successor counted 64·T1 by its own civil time.
     for hour_ms in [3_600_000, -3_600_000] {
         let mut w = World::new();
@@ -163,7 +163,7 @@ fn a_callee_rings_no_longer_because_its_node_died() {
 }
 
 #[test]
-fn a_callee_whose_time_ran_out_while_nobody_heard_it_may_still_answer() {
+fn a_callee_whose_ring_timeout_passed_during_the_takeover_may_still_answer() {
     // A 2xx is repeated every T2, 4 s, at the latest (RFC 3261 §13.3.1.4).
     for answers in [true, false] {
         let mut w = World::new();
@@ -254,7 +254,7 @@ fn a_delayed_offer_is_answered_through_a_successor() {
 }
 
 #[test]
-fn a_fork_that_answers_late_is_let_go_by_a_successor_too() {
+fn a_successor_sends_ack_and_bye_to_a_late_fork() {
     let mut w = World::new();
     let (invite, _) = up(&mut w, true);
     w.take_over();
@@ -265,7 +265,7 @@ fn a_fork_that_answers_late_is_let_go_by_a_successor_too() {
 }
 
 #[test]
-fn a_successor_answers_the_offer_of_a_fork_that_it_lets_go() {
+fn a_successor_answers_the_offer_of_a_fork_that_it_ends() {
     // RFC 3261 §13.2.2.4: a valid answer in the ACK, and then BYE. RFC 3264 §6: port 0 refuses a stream.
     let mut w = World::with(&crate::ladder::invite("", ""), |_, _| {});
     let invite = ringing(&mut w);
@@ -307,7 +307,7 @@ fn a_prack_lost_with_the_node_is_sent_by_its_successor_under_a_new_number() {
 }
 
 #[test]
-fn numbers_that_were_reserved_stay_reserved_whatever_an_update_says() {
+fn an_update_does_not_undo_a_cseq_reservation() {
     // I-12 over two takeovers: the update was made before the reservation was known, and applied after it.
     let mut w = World::new();
     let (_, ok) = up(&mut w, true);

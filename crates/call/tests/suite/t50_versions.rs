@@ -29,7 +29,7 @@ fn version(sent: &Sent) -> u64 {
 
 /// A callee responds. Returns the response relayed to the caller; an 18x is not committed yet.
 #[track_caller]
-fn says(w: &mut World, asked: &Sent, status: &str, tag: &str, body: &str) -> Sent {
+fn responds(w: &mut World, asked: &Sent, status: &str, tag: &str, body: &str) -> Sent {
     w.receive(
         &asked.to.to_string(),
         &response(asked, status, tag, CONTACT, body),
@@ -39,7 +39,7 @@ fn says(w: &mut World, asked: &Sent, status: &str, tag: &str, body: &str) -> Sen
     }
     w.take(&format!("SIP/2.0 {status}"))
         .pop()
-        .expect("the caller hears it")
+        .expect("the caller receives it")
 }
 
 /// The node dies 300 ms later.
@@ -58,18 +58,18 @@ fn the_next_callee_of_an_adopted_call_is_described_under_a_higher_version() {
         });
         w.free = vec![true, true];
         let asked = invited(&mut w);
-        assert_eq!(version(&says(&mut w, &asked, EARLY, "b1", ANSWER)), 1);
+        assert_eq!(version(&responds(&mut w, &asked, EARLY, "b1", ANSWER)), 1);
         w.after(Duration::from_millis(700));
         w.adopt_after(recorded, ELSEWHERE);
         w.expect(CALLEE, "CANCEL");
         w.commit_all();
         let next = w.expect(SECOND, "INVITE");
         w.after(Duration::from_millis(100));
-        assert_eq!(version(&says(&mut w, &next, EARLY, "b2", ANSWER)), 701);
+        assert_eq!(version(&responds(&mut w, &next, EARLY, "b2", ANSWER)), 701);
         w.commit_all();
         dies(&mut w);
         assert_eq!(
-            version(&says(&mut w, &next, "200 OK", "b2", ANSWER)),
+            version(&responds(&mut w, &next, "200 OK", "b2", ANSWER)),
             10_000_401
         );
     }
@@ -79,10 +79,10 @@ fn the_next_callee_of_an_adopted_call_is_described_under_a_higher_version() {
 fn the_one_answer_on_record_is_repeated_as_it_was() {
     let mut w = World::new();
     let asked = ringing(&mut w);
-    let early = says(&mut w, &asked, EARLY, "b1", ANSWER);
+    let early = responds(&mut w, &asked, EARLY, "b1", ANSWER);
     w.commit_all();
     dies(&mut w);
-    let ok = says(&mut w, &asked, "200 OK", "b1", ANSWER);
+    let ok = responds(&mut w, &asked, "200 OK", "b1", ANSWER);
     assert_eq!((version(&ok), ok.body()), (1, early.body()));
 }
 
@@ -91,12 +91,15 @@ fn another_answer_has_a_higher_version_whether_the_first_is_on_record_or_not() {
     for (recorded, tag) in [(false, "b1"), (true, "b1"), (false, "b2"), (true, "b2")] {
         let mut w = World::new();
         let asked = invited(&mut w);
-        assert_eq!(version(&says(&mut w, &asked, EARLY, "b1", ANSWER)), 1);
+        assert_eq!(version(&responds(&mut w, &asked, EARLY, "b1", ANSWER)), 1);
         if recorded {
             w.commit_all();
         }
         dies(&mut w);
-        assert_eq!(version(&says(&mut w, &asked, "200 OK", tag, &other())), 301);
+        assert_eq!(
+            version(&responds(&mut w, &asked, "200 OK", tag, &other())),
+            301
+        );
     }
 }
 
@@ -109,11 +112,11 @@ fn a_second_description_on_record_does_not_pass_for_the_first() {
     ] {
         let mut w = World::new();
         let asked = invited(&mut w);
-        says(&mut w, &asked, EARLY, "b1", ANSWER);
-        assert_eq!(version(&says(&mut w, &asked, EARLY, tag, &other())), 2);
+        responds(&mut w, &asked, EARLY, "b1", ANSWER);
+        assert_eq!(version(&responds(&mut w, &asked, EARLY, tag, &other())), 2);
         w.commit_all();
         dies(&mut w);
-        let ok = says(&mut w, &asked, "200 OK", tag, &last);
+        let ok = responds(&mut w, &asked, "200 OK", tag, &last);
         assert_eq!(version(&ok), 301);
         assert!(
             ok.body()
@@ -129,9 +132,9 @@ fn each_successor_goes_on_above_the_one_before() {
     let mut w = World::new();
     let asked = ringing(&mut w);
     dies(&mut w);
-    assert_eq!(version(&says(&mut w, &asked, EARLY, "b1", ANSWER)), 301);
+    assert_eq!(version(&responds(&mut w, &asked, EARLY, "b1", ANSWER)), 301);
     dies(&mut w);
-    let ok = says(&mut w, &asked, "200 OK", "b1", &other());
+    let ok = responds(&mut w, &asked, "200 OK", "b1", &other());
     assert_eq!(version(&ok), 601);
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
     w.commit_all();

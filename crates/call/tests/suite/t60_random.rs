@@ -31,7 +31,7 @@ struct Sim {
     /// Since when there was always one.
     waiting_since: Option<Instant>,
     /// The caller's refusal went out before its commit, which was overdue.
-    told_early: bool,
+    refused_early: bool,
     /// The highest CSeq that we sent on a leg, and the branches and methods of all requests there.
     numbers: BTreeMap<String, (u32, BTreeSet<String>)>,
     /// The final answers of this process, by Via and CSeq of what they answer.
@@ -39,7 +39,7 @@ struct Sim {
     /// When their ACKs came: T4 later a copy of the INVITE is another request (RFC 3261 §17.2.1, timer I).
     acked_at: BTreeMap<String, Instant>,
     /// The callees' final responses that this process received and must acknowledge, by Call-ID and tag.
-    heard: BTreeSet<(String, String)>,
+    received_finals: BTreeSet<(String, String)>,
     /// Updates committed when a request inside a dialog arrived first, by its branch.
     asked_at: BTreeMap<String, usize>,
     /// The callee whose 2xx is the committed answer, by Call-ID and tag.
@@ -67,11 +67,11 @@ impl Sim {
             to_peers: VecDeque::new(),
             proposed_at: VecDeque::new(),
             waiting_since: None,
-            told_early: false,
+            refused_early: false,
             numbers: BTreeMap::new(),
             finals: BTreeMap::new(),
             acked_at: BTreeMap::new(),
-            heard: BTreeSet::new(),
+            received_finals: BTreeSet::new(),
             asked_at: BTreeMap::new(),
             winner: None,
             ends_proposed: 0,
@@ -242,11 +242,11 @@ impl Sim {
             }
             ("INVITE", 300..) if to_caller && number == 1 => {
                 let limited = self.w.record.is_none() && applied("Admit");
-                self.told_early |= self
+                self.refused_early |= self
                     .waiting_since
                     .is_some_and(|at| self.w.now >= at + OVERDUE);
                 assert!(
-                    over || limited || self.told_early,
+                    over || limited || self.refused_early,
                     "{status} before its commit"
                 );
             }
@@ -272,7 +272,7 @@ impl Sim {
 
     // The network.
 
-    fn say(&mut self, from: &str, texts: impl IntoIterator<Item = String>) {
+    fn send_from(&mut self, from: &str, texts: impl IntoIterator<Item = String>) {
         self.to_us
             .extend(texts.into_iter().map(|text| (from.to_owned(), text)));
     }
@@ -297,10 +297,8 @@ impl Sim {
             return self.answer_without_call(&from, &text);
         }
         if text.starts_with("ACK") {
-            let (via, cseq) = (
-                line_of(&text, "Via"),
-                line_of(&text, "CSeq").replace("ACK", "INVITE"),
-            );
+            let via = line_of(&text, "Via");
+            let cseq = line_of(&text, "CSeq").replace("ACK", "INVITE");
             let key = format!(
                 "{} {}",
                 via.trim_start_matches("Via: "),
@@ -335,7 +333,7 @@ impl Sim {
                 .iter()
                 .any(|command| name_of(command) == "Confirm");
             if !text.starts_with("SIP/2.0 1") && !confirming {
-                self.heard.insert((call_id, tag));
+                self.received_finals.insert((call_id, tag));
             }
         }
         self.w.receive_by(&to.to_string(), &from, &text);
@@ -380,8 +378,8 @@ impl Sim {
             return;
         };
         if sent.to == CALLER.parse().unwrap() {
-            let answers = self.caller.hear(&sent);
-            return self.say(CALLER, answers);
+            let answers = self.caller.receive(&sent);
+            return self.send_from(CALLER, answers);
         }
         let call_id = sent.get("Call-ID");
         let Some(callee) = self.callees.get_mut(&call_id) else {
@@ -391,8 +389,9 @@ impl Sim {
             }
             return;
         };
-        let (from, answers) = (callee.address(), callee.hear(&sent));
-        self.say(&from, answers);
+        let from = callee.address();
+        let answers = callee.receive(&sent);
+        self.send_from(&from, answers);
     }
 
     fn commit(&mut self) {
@@ -430,7 +429,7 @@ impl Sim {
             }
         }
         self.finals.clear();
-        self.heard.clear();
+        self.received_finals.clear();
         self.proposed_at.clear();
         self.waiting_since = None;
         match home {
@@ -472,14 +471,14 @@ impl Sim {
                 self.collect();
             }
             let again = self.caller.tick();
-            self.say(CALLER, again);
+            self.send_from(CALLER, again);
             let callees: Vec<_> = self
                 .callees
                 .values_mut()
                 .map(|c| (c.address(), c.tick()))
                 .collect();
             for (from, again) in callees {
-                self.say(&from, again);
+                self.send_from(&from, again);
             }
         }
     }
@@ -491,8 +490,12 @@ impl Sim {
         match what {
             0..=5 => self.deliver_to_us(pick(self.to_us.len())),
             6..=11 => self.deliver_to_peer(pick(self.to_peers.len())),
-            12 => drop(self.to_us.remove(pick(self.to_us.len()))),
-            13 => drop(self.to_peers.remove(pick(self.to_peers.len()))),
+            12 => {
+                self.to_us.remove(pick(self.to_us.len()));
+            }
+            13 => {
+                self.to_peers.remove(pick(self.to_peers.len()));
+            }
             14 => {
                 let twice = self.to_us.get(pick(self.to_us.len())).cloned();
                 self.to_us.extend(twice);
@@ -527,10 +530,10 @@ impl Sim {
             }
             self.tick(1);
         }
-        let told = OVERDUE + Duration::from_millis(1_000);
+        let refused_within = OVERDUE + Duration::from_millis(1_000);
         for (command, at) in self.w.proposed.iter().zip(&self.proposed_at) {
             let waits = matches!(name_of(command), "Confirm" | "Attempt" | "End")
-                && self.w.now > *at + told;
+                && self.w.now > *at + refused_within;
             assert!(
                 !waits || self.caller.phase != Phase::Ringing,
                 "it rings on without a commit"
@@ -542,8 +545,9 @@ impl Sim {
         let Some(callee) = self.callees.values_mut().next_back() else {
             return;
         };
-        let (from, text) = (callee.address(), callee.answer(which));
-        self.say(&from, text);
+        let from = callee.address();
+        let text = callee.answer(which);
+        self.send_from(&from, text);
     }
 
     fn caller_acts(&mut self, which: u8) {
@@ -555,7 +559,7 @@ impl Sim {
             (Phase::Up, 4) => self.caller.ask("OPTIONS", ""),
             _ => None,
         };
-        self.say(CALLER, text);
+        self.send_from(CALLER, text);
     }
 
     fn may_reinvite(&self) -> bool {
@@ -582,7 +586,7 @@ impl Sim {
             _ => None,
         };
         let from = callee.address();
-        self.say(&from, text);
+        self.send_from(&from, text);
     }
 
     /// False if it is gone, unknown to a successor (`orphaned`).
@@ -594,12 +598,10 @@ impl Sim {
             return false;
         };
         let tag = TAGS.into_iter().find(|tag| **tag == winner);
-        let (from, bye) = (
-            callee.address(),
-            tag.and_then(|tag| callee.ask(tag, "BYE", false)),
-        );
+        let from = callee.address();
+        let bye = tag.and_then(|tag| callee.ask(tag, "BYE", false));
         let asked = bye.is_some();
-        self.say(&from, bye);
+        self.send_from(&from, bye);
         asked
     }
 
@@ -618,11 +620,11 @@ impl Sim {
         sim
     }
 
-    // The dust settles.
+    // Settling.
 
-    /// No more faults and no more wishes: everything is delivered and committed, time passes.
+    /// No more faults and no more actions of the peers: everything is delivered and committed, time passes.
     fn settle(&mut self) {
-        let tired: Vec<_> = self.callees.values().map(Callee::is_tired).collect();
+        let waited_long: Vec<_> = self.callees.values().map(Callee::has_waited_long).collect();
         for _ in 0..700 {
             let mut rounds = 0;
             while !(self.to_us.is_empty()
@@ -637,7 +639,7 @@ impl Sim {
             }
             self.tick(1);
         }
-        if !tired.contains(&true) && self.moves == 0 {
+        if !waited_long.contains(&true) && self.moves == 0 {
             self.check_acknowledged();
         }
     }
@@ -645,11 +647,12 @@ impl Sim {
     /// Checks that, without further faults, no callee whose final response was received timed out waiting for the ACK.
     fn check_acknowledged(&self) {
         for (id, callee) in &self.callees {
-            let heard = |tag: &str| self.heard.contains(&(id.clone(), tag.to_owned()));
+            let was_received =
+                |tag: &str| self.received_finals.contains(&(id.clone(), tag.to_owned()));
             for (tag, fork) in &callee.forks {
                 let excused = self.excused.contains(&(id.clone(), *tag));
                 assert!(
-                    !fork.abandoned || excused || !heard(tag),
+                    !fork.abandoned || excused || !was_received(tag),
                     "a 2xx of {tag} got no ACK"
                 );
             }
@@ -657,7 +660,7 @@ impl Sim {
                 let tag = line_of(text, "To")
                     .rsplit_once(";tag=")
                     .map_or("", |(_, tag)| tag);
-                heard(tag) && self.takeovers == 0
+                was_received(tag) && self.takeovers == 0
             });
             assert!(!refused || callee.refusal_acked, "a refusal got no ACK");
         }
@@ -738,15 +741,17 @@ fn line_of<'a>(text: &'a str, name: &str) -> &'a str {
         .unwrap_or_default()
 }
 
-/// Plays a course, lets the dust settle, and has the caller or the callee hang up.
+/// Plays a course, lets the call settle, and has the caller or the callee hang up.
 fn play(sim: &mut Sim, steps: &[Step]) {
-    steps.iter().for_each(|step| sim.step(*step));
+    for step in steps.iter() {
+        sim.step(*step);
+    }
     sim.settle();
     sim.check_settled();
     if !sim.w.ended && sim.caller.phase == Phase::Up {
         if steps.len().is_multiple_of(2) || !sim.winner_hangs_up() {
             let bye = sim.caller.ask("BYE", "");
-            sim.say(CALLER, bye);
+            sim.send_from(CALLER, bye);
         }
         sim.settle();
         assert!(sim.w.ended, "a BYE ends the call");
@@ -763,12 +768,12 @@ fn courses() -> u32 {
 }
 
 #[test]
-fn whatever_happens_the_rules_hold_and_the_dust_settles() {
+fn random_events_keep_the_invariants_and_the_call_settles() {
     run(30, Sim::new);
 }
 
 #[test]
-fn whatever_happens_to_a_call_that_changes_homes_the_rules_hold_and_the_dust_settles() {
+fn random_events_with_changes_of_home_keep_the_invariants_and_the_call_settles() {
     run(31, Sim::new);
     run(31, Sim::connected);
 }
@@ -806,7 +811,10 @@ fn the_courses_reach_every_kind_of_change() {
     let mut runner =
         TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]));
     let steps = proptest::collection::vec((0u8..31, any::<u8>()), 10..160);
-    let (mut seen, mut takeovers, mut told_early, mut rehomed) = (BTreeSet::new(), 0, 0, 0);
+    let mut seen = BTreeSet::new();
+    let mut takeovers = 0;
+    let mut refused_early = 0;
+    let mut rehomed = 0;
     for course in 0..150 {
         let tree = steps.new_tree(&mut runner).expect("a course");
         let mut sim = if course % 3 == 0 {
@@ -814,7 +822,9 @@ fn the_courses_reach_every_kind_of_change() {
         } else {
             Sim::new()
         };
-        tree.current().iter().for_each(|step| sim.step(*step));
+        for step in tree.current() {
+            sim.step(step);
+        }
         seen.extend(sim.w.committed.iter().copied());
         takeovers += sim.takeovers - sim.moves;
         sim.settle();
@@ -824,7 +834,7 @@ fn the_courses_reach_every_kind_of_change() {
             .iter()
             .filter(|event| **event == call::Event::Rehomed)
             .count();
-        told_early += usize::from(sim.told_early);
+        refused_early += usize::from(sim.refused_early);
     }
     let all = [
         "Admit", "Attempt", "Progress", "Cancel", "Confirm", "Acked", "Update", "Advance", "End",
@@ -839,7 +849,7 @@ fn the_courses_reach_every_kind_of_change() {
     );
     assert!(takeovers > 30, "{takeovers} takeovers");
     assert!(
-        told_early > 5,
-        "{told_early} callers that were told before the commit"
+        refused_early > 5,
+        "{refused_early} callers that were refused before the commit"
     );
 }

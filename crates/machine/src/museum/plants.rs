@@ -440,13 +440,13 @@ pub static PLANTS: &[Plant] = &[
         "a lost connection is opened again to the port that it came from",
         "RFC 3261 section 18.2.2",
     )
-    .by_test("a_request_inside_a_dialog_finds_its_way_without_its_connection"),
+    .by_test("an_in_dialog_request_without_a_connection_goes_to_its_next_hop"),
     plant(
         "moved-sdp-uncommitted",
         "a call sends the SDP of its new home before that is committed",
         "RFC 3264 section 8",
     )
-    .by_test("a_third_home_describes_itself_under_a_version_that_nobody_has_heard"),
+    .by_test("a_third_home_uses_an_unused_sdp_version"),
     plant("newcomer-votes", "a node with an empty disk votes before it has the log", "I-32"),
     plant(
         "rehomed-before-the-attempt",
@@ -483,7 +483,7 @@ pub static PLANTS: &[Plant] = &[
         "a late 2xx that is repeated on a new connection gets ACK and no BYE",
         "I-15",
     )
-    .by_test("a_callee_that_answered_too_late_and_lost_its_connection_hears_ack_and_bye_again"),
+    .by_test("a_late_callee_that_lost_its_connection_gets_ack_and_bye_again"),
     plant(
         "timer-outlives-its-call",
         "a timer that is set while an earlier one is due is never cleared",

@@ -26,18 +26,14 @@ struct Routed {
 impl Dialer {
     /// Sends the question of the current attempt. A successor sends it again.
     pub(super) fn ask(&mut self, cx: &mut Scope, url: &ServiceUrl) -> Option<Dialled> {
-        let (attempt, trunk, admit) = (
-            self.attempt()?,
-            self.target()?.party.name().clone(),
-            &self.admit,
-        );
+        let attempt = self.attempt()?;
+        let trunk = self.target()?.party.name().clone();
+        let admit = &self.admit;
         let Some(owner) = cx.trunk(&trunk) else {
             return Some(Dialled::Failed(503));
         };
-        let (timeout, key) = (
-            owner.delivery.lookup_timeout,
-            cx.secret().lookup_key(owner, cx.resources()),
-        );
+        let timeout = owner.delivery.lookup_timeout;
+        let key = cx.secret().lookup_key(owner, cx.resources());
         let tenant = owner.tenant.clone();
         let body = json!({
             "id": cx.id().to_string(),
@@ -48,7 +44,8 @@ impl Dialer {
             "started_at": admit.started_at.to_rfc3339(),
             "headers": passed_headers(cx, &self.invite.view()),
         });
-        let (body, seconds) = (body.to_string().into_bytes(), cx.wall().0.div_euclid(1_000));
+        let body = body.to_string().into_bytes();
+        let seconds = cx.wall().0.div_euclid(1_000);
         let signature = auth::webhook_signature(key.as_bytes(), seconds, &body);
         self.current().respond_by = Some(cx.now() + timeout);
         let question = Question {
@@ -74,13 +71,13 @@ impl Dialer {
         };
         if let Some(status) = routed
             .refuse
-            .filter(|it| (400..700).contains(it) && ![401, 407].contains(it))
+            .filter(|status| (400..700).contains(status) && ![401, 407].contains(status))
         {
             let reason: String = routed
                 .reason
                 .unwrap_or_default()
                 .chars()
-                .filter(|it| !it.is_control())
+                .filter(|c| !c.is_control())
                 .take(100)
                 .collect();
             self.fail(cx, None);
@@ -120,18 +117,20 @@ impl Dialer {
 
     /// The targets of an answer that the trunk may call. A look-up can't lead to another.
     fn routed_targets(&self, cx: &mut Scope, routed: &Routed) -> Option<Vec<Target>> {
-        let (asked, admit) = (self.target()?, &self.admit);
+        let asked = self.target()?;
+        let admit = &self.admit;
         let call = InFlow {
-            ingress: Some(cx.caller()).filter(|_| !admit.ingress.is_internal()),
+            ingress: (!admit.ingress.is_internal()).then(|| cx.caller()),
             owner: asked.party.name(),
             called: &admit.plan.called,
             is_failover: asked.is_failover,
             is_before_queue: false,
             routing: cx.routing(&admit.facts),
         };
-        let (is_restricted, headers) = (asked.lookup()?.is_restricted, headers(routed, asked));
-        let is_ours = |it: &Target| {
-            target_address(it).is_some_and(|at| cx.context().has_socket(it.transport, at))
+        let is_restricted = asked.lookup()?.is_restricted;
+        let headers = headers(routed, asked);
+        let is_ours = |target: &Target| {
+            target_address(target).is_some_and(|at| cx.context().has_socket(target.transport, at))
         };
         let expand = |text: &String| {
             let targets = TargetSpec::parse(text).map(|spec| {
@@ -144,7 +143,7 @@ impl Dialer {
             targets
                 .unwrap_or_default()
                 .into_iter()
-                .filter(|it| it.lookup().is_none() && !is_ours(it))
+                .filter(|target| target.lookup().is_none() && !is_ours(target))
                 .collect::<Vec<_>>()
         };
         let lists: Vec<_> = routed
@@ -161,9 +160,9 @@ impl Dialer {
                 .into_iter()
                 .flatten()
                 .take(TARGETS_MAX)
-                .map(|it| Target {
+                .map(|target| Target {
                     headers: headers.clone(),
-                    ..it
+                    ..target
                 })
                 .collect(),
         )
@@ -179,18 +178,17 @@ fn is_of_application(name: &str) -> bool {
         && (name.eq_ignore_ascii_case("User-to-User")
             || name
                 .get(..2)
-                .is_some_and(|it| it.eq_ignore_ascii_case("X-")))
+                .is_some_and(|prefix| prefix.eq_ignore_ascii_case("X-")))
 }
 
 /// The application's fields of the INVITE that a callee of the trunk would get.
 fn passed_headers(cx: &Scope, invite: &Message<'_>) -> serde_json::Map<String, serde_json::Value> {
-    let (passage, text) = (cx.passage(invite, Side::Egress), |bytes: &[u8]| {
-        String::from_utf8_lossy(bytes).into_owned()
-    });
+    let passage = cx.passage(invite, Side::Egress);
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let passed = invite
         .headers()
-        .filter(|it| passage.lets(it))
-        .map(|it| (text(it.name), text(it.value).into()));
+        .filter(|header| passage.lets(header))
+        .map(|header| (text(header.name), text(header.value).into()));
     passed.filter(|(name, _)| is_of_application(name)).collect()
 }
 

@@ -51,17 +51,22 @@ impl Dialer {
         has_rung: bool,
         keeps_status: bool,
     ) -> Option<Verdict> {
-        let (number, target) = self.attempt.as_ref().map(|it| (it.number + 1, it.target))?;
-        if self.target().is_some_and(|it| it.lookup().is_some()) && status != 404 {
+        let (number, target) = self
+            .attempt
+            .as_ref()
+            .map(|attempt| (attempt.number + 1, attempt.target))?;
+        if self
+            .target()
+            .is_some_and(|target| target.lookup().is_some())
+            && status != 404
+        {
             cx.note(CdrEvent::LookupFailed);
         }
-        let (view, ended) = (
-            response.as_deref().map(OwnedMessage::view),
-            AttemptEnd {
-                status,
-                at: cx.wall(),
-            },
-        );
+        let view = response.as_deref().map(OwnedMessage::view);
+        let ended = AttemptEnd {
+            status,
+            at: cx.wall(),
+        };
         let mut next = Attempt::plain(number, target, ended);
         let mut unfollowed = None;
         if self.hunt.is_some() {
@@ -73,16 +78,15 @@ impl Dialer {
         } else if !self.retries(cx, media, view.as_ref())
             && !self.tries_next_host(status, view.is_some(), has_rung)
         {
-            let redirect = view
-                .as_ref()
-                .filter(|_| status / 100 == 3)
-                .and_then(|it| self.redirected(cx, target, it));
-            next.onward = redirect
-                .transpose()
-                .map_err(|why| unfollowed = Some(why))
-                .ok()
-                .flatten()
-                .unwrap_or_default();
+            if status / 100 == 3
+                && let Some(response) = &view
+            {
+                match self.redirected(cx, target, response) {
+                    Some(Ok(targets)) => next.onward = targets,
+                    Some(Err(why)) => unfollowed = Some(why),
+                    None => {}
+                }
+            }
             let after = if next.onward.is_empty() {
                 self.next_after_failure(cx, target, status, view.is_some())
             } else {
@@ -102,10 +106,10 @@ impl Dialer {
             return None;
         }
         let verdict = match response {
-            Some(it) if matches!(status, 401 | 407) => {
-                Verdict::Ours(cx.unanswered(cx.party_of(Side::Egress), &it.view()))
+            Some(response) if matches!(status, 401 | 407) => {
+                Verdict::Ours(cx.unanswered(cx.party_of(Side::Egress), &response.view()))
             }
-            Some(it) if status / 100 != 3 => Verdict::Theirs(it),
+            Some(response) if status / 100 != 3 => Verdict::Theirs(response),
             _ => Verdict::Ours(Answer {
                 recorded: unfollowed,
                 ..reject::unreached(status)
@@ -121,10 +125,11 @@ impl Dialer {
     /// (RFC 3261 §22.3), without SRTP, or with other codecs.
     fn retries(&mut self, cx: &Scope, media: &mut Media, response: Option<&Message<'_>>) -> bool {
         let status = response.and_then(Message::status).unwrap_or_default();
-        let demanded = response
-            .filter(|_| status == 422)
-            .and_then(|it| it.min_se().ok().flatten());
-        if let Some(mut challenge) = response.and_then(|it| self.challenged(cx, it)) {
+        let demanded = match response {
+            Some(response) if status == 422 => response.min_se().ok().flatten(),
+            _ => None,
+        };
+        if let Some(mut challenge) = response.and_then(|response| self.challenged(cx, response)) {
             if self.located.is_some() && cx.context().bindings.records_events() {
                 challenge.host = self
                     .invite()
@@ -136,7 +141,7 @@ impl Dialer {
         // A target that the operator wants after 488 comes before transcoding.
         let is_last = || {
             self.target_index()
-                .and_then(|it| self.next_target(cx, it, status, true))
+                .and_then(|index| self.next_target(cx, index, status, true))
                 .is_none()
         };
         if demanded > self.session_expires
@@ -146,9 +151,9 @@ impl Dialer {
                 && (media.retry_with_all_codecs(cx) || media.retry_transcoded(cx)))
         {
             self.session_expires = self.session_expires.max(demanded);
-            self.challenge
-                .iter_mut()
-                .for_each(|challenge| challenge.use_again());
+            if let Some(challenge) = &mut self.challenge {
+                challenge.use_again();
+            }
             return true;
         }
         self.challenge = None;
@@ -255,7 +260,8 @@ impl Dialer {
         {
             return Some(current + 1);
         }
-        next_device(targets, current).filter(|_| delivery.tries_next_device(outcome))
+        let device = next_device(targets, current)?;
+        delivery.tries_next_device(outcome).then_some(device)
     }
 
     /// The targets to which the current target's 3xx redirects the call, or why it is not followed, for the CDR.
@@ -270,10 +276,11 @@ impl Dialer {
         // Each target of a hunt is a new request: the redirects of earlier targets and rounds are no loop.
         let first = self
             .hunt
-            .and_then(|_| tried.iter().rposition(|it| it.redirected.is_none()))
+            .and_then(|_| tried.iter().rposition(|target| target.redirected.is_none()))
             .unwrap_or(0);
         tried = tried.get(first..)?;
-        let (target, resources) = (tried.last()?, cx.resources());
+        let target = tried.last()?;
+        let resources = cx.resources();
         if planted("redirect-waiting-contact-twice") {
             waiting = &[];
         }
@@ -293,11 +300,11 @@ impl Dialer {
                 .ok()?;
             pass_called(resources, &target.party, user, &mut forwarded);
             // Do not forward to a URI that is already in the plan.
-            forwarded.targets.retain(|it| {
+            forwarded.targets.retain(|target| {
                 plan.targets
                     .iter()
                     .skip(first)
-                    .all(|known| known.uri != it.uri)
+                    .all(|known| known.uri != target.uri)
             });
             Some(forwarded)
         };
@@ -305,9 +312,10 @@ impl Dialer {
         let offered = offered(response, settings.outbound.proxy.is_some());
         let contact = offered
             .first()
-            .map(|it| format!(" (Contact {})", trunk::clipped(&it.uri)))
+            .map(|target| format!(" (Contact {})", trunk::clipped(&target.uri)))
             .unwrap_or_default();
-        let (dialled, has_rung) = (plan.called.as_str(), self.has_progressed);
+        let dialled = plan.called.as_str();
+        let has_rung = self.has_progressed;
         let mut followed = settings.redirect.follow(
             response.status()?,
             has_rung,
@@ -328,7 +336,7 @@ impl Dialer {
             if target
                 .redirected
                 .as_ref()
-                .is_some_and(|it| !it.reauthorized)
+                .is_some_and(|redirected| !redirected.reauthorized)
             {
                 settings.outbound.send_to_proxy(target);
             }
@@ -336,18 +344,21 @@ impl Dialer {
                 redirection.note(target);
             }
         }
-        if let Ok(targets) = &followed {
-            note_dropped_headers(cx, &offered, targets);
-        }
-        Some(followed.map_err(|unfollowed| {
-            if let Some(event) = redirect_event(unfollowed) {
-                cx.note(event);
+        let unfollowed = match followed {
+            Ok(targets) => {
+                note_dropped_headers(cx, &offered, &targets);
+                return Some(Ok(targets));
             }
-            let reason = refusal
-                .into_inner()
-                .filter(|_| unfollowed == Unfollowed::Unauthorized);
-            reason.unwrap_or_else(|| unfollowed.reason().to_owned()) + &contact
-        }))
+            Err(unfollowed) => unfollowed,
+        };
+        if let Some(event) = redirect_event(unfollowed) {
+            cx.note(event);
+        }
+        let reason = match refusal.into_inner() {
+            Some(reason) if unfollowed == Unfollowed::Unauthorized => reason,
+            _ => unfollowed.reason().to_owned(),
+        };
+        Some(Err(reason + &contact))
     }
 }
 
@@ -396,9 +407,9 @@ fn next_device(targets: &[Target], current: u16) -> Option<u16> {
     let (tried, later) = targets.split_at_checked(usize::from(current) + 1)?;
     let account = &tried
         .last()
-        .filter(|it| {
+        .filter(|last| {
             matches!(
-                it.party,
+                last.party,
                 Party::Trunk {
                     account: Some(_),
                     ..
@@ -407,12 +418,18 @@ fn next_device(targets: &[Target], current: u16) -> Option<u16> {
         })?
         .party;
     let is_tried = |next: &Target| {
-        tried.iter().any(|it| {
-            (&it.party, &it.uri, &it.host, it.port) == (account, &next.uri, &next.host, next.port)
+        tried.iter().any(|earlier| {
+            (&earlier.party, &earlier.uri, &earlier.host, earlier.port)
+                == (account, &next.uri, &next.host, next.port)
         })
     };
-    let is_device =
-        |it: &Target| it.party == *account && it.registered.is_some() && it.redirected.is_none();
-    let found = later.iter().position(|it| is_device(it) && !is_tried(it))?;
+    let is_device = |candidate: &Target| {
+        candidate.party == *account
+            && candidate.registered.is_some()
+            && candidate.redirected.is_none()
+    };
+    let found = later
+        .iter()
+        .position(|candidate| is_device(candidate) && !is_tried(candidate))?;
     u16::try_from(tried.len() + found).ok()
 }

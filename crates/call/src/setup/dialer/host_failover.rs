@@ -87,7 +87,7 @@ mod tests {
 
     /// RFC 3263 §4.3: a 503 or a timeout fails over; a challenge or a busy response applies to the whole target.
     #[test]
-    fn only_silence_and_503_say_that_a_host_failed() {
+    fn only_a_timeout_or_503_counts_as_a_host_failure() {
         let party = Party::Gateway {
             name: Name::new("g").expect("a name"),
         };

@@ -209,8 +209,10 @@ impl Dialer {
             .attempts
             .last()
             .map(|tried| (tried.target, record.first_attempt()));
-        (self.session_expires, self.challenge) = (record.session_expires, record.challenge.clone());
-        (self.hosts, self.has_progressed) = (HostFailover::of(record), record.ringing_at.is_some());
+        self.session_expires = record.session_expires;
+        self.challenge = record.challenge.clone();
+        self.hosts = HostFailover::of(record);
+        self.has_progressed = record.ringing_at.is_some();
     }
 
     pub const fn admit(&self) -> &Arc<Admit> {
@@ -221,13 +223,13 @@ impl Dialer {
     pub fn open_attempt(&self) -> Option<u16> {
         self.attempt
             .as_ref()
-            .filter(|it| it.is_open())
-            .map(|it| it.number)
+            .filter(|attempt| attempt.is_open())
+            .map(|attempt| attempt.number)
     }
 
     /// The number of the current attempt.
     pub fn attempt(&self) -> Option<u16> {
-        self.attempt.as_ref().map(|it| it.number)
+        self.attempt.as_ref().map(|attempt| attempt.number)
     }
 
     /// The target of the current attempt.
@@ -240,7 +242,7 @@ impl Dialer {
 
     /// The index of that target in the plan.
     pub fn target_index(&self) -> Option<u16> {
-        self.attempt.as_ref().map(|it| it.target)
+        self.attempt.as_ref().map(|attempt| attempt.target)
     }
 
     pub fn invite(&self) -> Option<&ClientInvite> {
@@ -252,12 +254,14 @@ impl Dialer {
     }
 
     pub fn has_response(&self) -> bool {
-        self.attempt.as_ref().is_some_and(|it| it.has_response)
+        self.attempt
+            .as_ref()
+            .is_some_and(|attempt| attempt.has_response)
     }
 
     /// Whether the current attempt has ended with a 3xx.
     pub fn was_redirected(&self) -> bool {
-        matches!(&self.attempt, Some(Try { end: End::Response(it), .. }) if matches!(it.view().status(), Some(300..400)))
+        matches!(&self.attempt, Some(Try { end: End::Response(response), .. }) if matches!(response.view().status(), Some(300..400)))
     }
 
     /// Notes that an 18x is relayed. Gives whether it is the first.
@@ -434,7 +438,7 @@ impl Dialer {
         media.restart();
         if let Some(ring) = cx
             .settings(Side::Egress)
-            .map(|it| self.ring.unwrap_or(it.timers.ring))
+            .map(|settings| self.ring.unwrap_or(settings.timers.ring))
         {
             let ring = self
                 .hunt
@@ -546,7 +550,7 @@ impl Dialer {
         let attempt = self
             .attempt
             .as_mut()
-            .filter(|it| it.invite.is_none() && it.is_open())?;
+            .filter(|attempt| attempt.invite.is_none() && attempt.is_open())?;
         let (target, later) = self
             .admit
             .plan
@@ -564,7 +568,7 @@ impl Dialer {
             transport,
             local,
             remote,
-            connection: way_to(target),
+            connection: connection_to(target),
         };
         let first = self.series.map_or(attempt.number, |(_, first)| first);
         let offer = match media.egress_offer(cx, flow, attempt.number - first) {
@@ -577,17 +581,16 @@ impl Dialer {
             }
             Ok(offer) => offer,
             Err(answer)
-                if answer.status == 488 && later.iter().any(|it| it.party != target.party) =>
+                if answer.status == 488
+                    && later.iter().any(|other| other.party != target.party) =>
             {
                 return Some(Dialled::Failed(488));
             }
             Err(answer) => return Some(self.refuse(answer)),
         };
-        let (number, session_expires, challenge) = (
-            attempt.number,
-            self.session_expires,
-            self.challenge.as_deref(),
-        );
+        let number = attempt.number;
+        let session_expires = self.session_expires;
+        let challenge = self.challenge.as_deref();
         let branch = cx.attempt_branch(number);
         let leg = Outgoing {
             number,
@@ -600,10 +603,8 @@ impl Dialer {
             at: attempt.began,
         };
         let bytes = new_invite::write(cx, &self.admit, &self.invite.view(), &leg, &offer);
-        let (rings, is_outgrown) = (
-            std::mem::take(&mut attempt.rings),
-            attempt.outgrown == Some(remote),
-        );
+        let rings = std::mem::take(&mut attempt.rings);
+        let is_outgrown = attempt.outgrown == Some(remote);
         if !rings && !is_outgrown && cx.outgrows_udp(target, flow, bytes.len()) {
             hops.insert_many(
                 0,
@@ -618,19 +619,19 @@ impl Dialer {
         let Ok(invite) = OwnedMessage::parse(bytes.clone(), Framing::Datagram) else {
             return Some(Dialled::Failed(503));
         };
-        cx.vouch_for(target, challenge, &invite.view());
+        cx.store_credentials(target, challenge, &invite.view());
         // A stream connection to this address closed with the previous owner: resend the INVITE to get a response.
         let client = match flow.is_reliable() {
             false if rings => InviteClient::proceed(cx.times(), false, bytes),
             is_reliable => InviteClient::start(cx.now(), cx.times(), is_reliable, bytes),
         };
-        (attempt.invite, attempt.hops) =
-            (Some(ClientInvite::new(flow, branch, invite, client)), hops);
+        attempt.invite = Some(ClientInvite::new(flow, branch, invite, client));
+        attempt.hops = hops;
         // The timer starts when the INVITE is sent, so DNS time does not count against the host.
         if !rings && let Some(settings) = cx.settings(Side::Egress) {
             let wait = settings.timers.no_response;
             let wait = if attempt.is_outgrown() {
-                wait.min(OUTGROWN_PATIENCE)
+                wait.min(OUTGROWN_TIMEOUT)
             } else {
                 wait
             };
@@ -701,10 +702,8 @@ impl Dialer {
         attempt: u16,
         remote_tag: &[u8],
     ) -> Option<Dialog> {
-        let (tag, view) = (
-            identity.ingress_tag(&[&attempt.to_be_bytes(), remote_tag]),
-            self.invite.view(),
-        );
+        let tag = identity.ingress_tag(&[&attempt.to_be_bytes(), remote_tag]);
+        let view = self.invite.view();
         // A successor's numbers begin above those that its predecessors may have used while it rang.
         let lives = if media.is_resumed() {
             identity.context().epoch.0 % EPOCHS
@@ -712,10 +711,8 @@ impl Dialer {
             0
         };
         let first = 1 + u32::try_from(lives).unwrap_or(0) * dialog::CSEQ_BLOCK;
-        let (has_sdp, settings) = (
-            description(&view).is_some(),
-            identity.dialog_settings(Side::Ingress),
-        );
+        let has_sdp = description(&view).is_some();
+        let settings = identity.dialog_settings(Side::Ingress);
         Dialog::from_invite(
             &view,
             std::str::from_utf8(&tag).ok()?,
@@ -734,7 +731,8 @@ impl Dialer {
         early: &mut EarlyDialogs,
         response: &Message<'_>,
     ) -> Option<Early> {
-        let (number, invite) = (self.attempt()?, self.invite()?.message().view());
+        let number = self.attempt()?;
+        let invite = self.invite()?.message().view();
         let sent = invite_sent(
             &invite,
             session_request(cx.settings(Side::Egress), self.session_expires),
@@ -750,7 +748,7 @@ impl Dialer {
         let proxy = cx
             .settings(Side::Egress)
             .zip(self.target())
-            .and_then(|(it, target)| it.outbound.proxy_of(target));
+            .and_then(|(settings, target)| settings.outbound.proxy_of(target));
         if let Some((proxy, dialog)) = proxy.zip(early.get_mut(Side::Egress, taken.index)) {
             dialog.set_default_route(&proxy.route());
         }
@@ -765,7 +763,11 @@ impl Dialer {
     }
 
     pub fn take_held(&mut self) -> Option<(OwnedMessage, Flow)> {
-        let end = &mut self.attempt.as_mut().filter(|it| it.is_open())?.end;
+        let end = &mut self
+            .attempt
+            .as_mut()
+            .filter(|attempt| attempt.is_open())?
+            .end;
         if let End::Held(ok, flow) = std::mem::replace(end, End::Open) {
             Some((*ok, flow))
         } else {
@@ -782,7 +784,8 @@ impl Dialer {
         caller: Flow,
         has_sdp: bool,
     ) -> Option<(Leg, Leg)> {
-        let (flow, (mut ingress, egress)) = (cx.flow_here(flow)?, early.take_winner(index)?);
+        let flow = cx.flow_here(flow)?;
+        let (mut ingress, egress) = early.take_winner(index)?;
         ingress.responded(cx.now(), Method::Invite, 200, has_sdp);
         Some((
             Leg::new(Side::Ingress, ingress, caller),
@@ -820,7 +823,7 @@ impl Dialer {
         };
         let is_answered = response
             .as_ref()
-            .is_some_and(|it| it.status().is_some_and(|status| status < 300));
+            .is_some_and(|response| response.status().is_some_and(|status| status < 300));
         match response {
             Some(ok) if is_answered => {
                 dialogs.dismiss(cx, media, Some(invite.message()), &ok, invite.flow());
@@ -864,8 +867,9 @@ fn has_better_carrier(
             .filter(sdp::Codec::is_primary)
     };
     let is_native = |target: &Target| {
-        codecs().any(|it| {
-            allows(target, it.name) && is_listed(identity.codec_filter(Side::Ingress), it.name)
+        codecs().any(|codec| {
+            allows(target, codec.name)
+                && is_listed(identity.codec_filter(Side::Ingress), codec.name)
         })
     };
     let is_decodable =
@@ -897,7 +901,7 @@ fn has_better_carrier(
 
 /// The connection to use for a target. A phone that registered over TLS has no certificate and need not listen, so it
 /// is called over the connection that it opened (RFC 5626 §5.3).
-fn way_to(target: &trunk::Target) -> u64 {
+fn connection_to(target: &trunk::Target) -> u64 {
     let is_account = matches!(target.party, trunk::Party::Trunk { .. });
     let came = is_account
         && target
@@ -913,7 +917,7 @@ fn way_to(target: &trunk::Target) -> u64 {
 
 /// The response timeout for an INVITE that was sent over TCP only because of its size. The UDP retry has the same
 /// branch, so a host that was merely slow treats it as a retransmission.
-const OUTGROWN_PATIENCE: Duration = Duration::from_secs(1);
+const OUTGROWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Numbers are 31 bits long (RFC 3261 §8.1.1.5), and each life of a home has a block of them.
 const EPOCHS: u64 = 1 << 20;

@@ -27,11 +27,11 @@ pub(super) fn screen_hosts(
         }
         hops.retain(|hop| redirect.is_none_or(|redirect| !redirect.is_denied(hop.address.ip())));
     } else if let Some(trunk) =
-        trunk.filter(|it| is_named_by_customer(target, it, &context.resources))
+        trunk.filter(|trunk| is_named_by_customer(target, trunk, &context.resources))
     {
         hops.retain(|hop| !context.is_reserved(trunk, *hop));
     }
-    let trunk = trunk.filter(|it| it.tenant.is_some())?;
+    let trunk = trunk.filter(|trunk| trunk.tenant.is_some())?;
     let mut barred = None;
     hops.retain(|hop| {
         let checked = check_owner(context, trunk, target, *hop);
@@ -70,10 +70,14 @@ fn check_owner(context: &Context, trunk: &Trunk, target: &Target, hop: Hop) -> R
         return Ok(());
     };
     if is_trusted_redirect(target) {
-        let networks = trunk.redirect.trusted.iter().filter_map(|it| match it {
-            HostPattern::Network(network) if network.contains(&at.ip()) => Some(*network),
-            _ => None,
-        });
+        let networks = trunk
+            .redirect
+            .trusted
+            .iter()
+            .filter_map(|pattern| match pattern {
+                HostPattern::Network(network) if network.contains(&at.ip()) => Some(*network),
+                _ => None,
+            });
         return match networks.max_by_key(IpNet::prefix_len) {
             Some(network) if network.prefix_len() < network.max_prefix_len() => {
                 ownership.trusting(network).check(at)
@@ -103,7 +107,7 @@ pub(super) fn blocks_caller(resources: &Resources, admit: &Admit, target: &Targe
     let callee = target
         .party
         .trunk()
-        .or(target.forwarded.as_ref().map(|it| &it.trunk));
+        .or(target.forwarded.as_ref().map(|forwarded| &forwarded.trunk));
     let Some(tenant) = tenant_of(callee) else {
         return false;
     };
@@ -112,7 +116,7 @@ pub(super) fn blocks_caller(resources: &Resources, admit: &Admit, target: &Targe
     }
     let called = resources
         .number(&admit.plan.called)
-        .and_then(|it| it.trunk.as_ref());
+        .and_then(|number| number.trunk.as_ref());
     if !admit.ingress.is_internal() && tenant_of(called) == Some(tenant) {
         return false;
     }
@@ -152,7 +156,7 @@ pub(super) fn is_trusted_redirect(target: &Target) -> bool {
     target
         .redirected
         .as_ref()
-        .is_some_and(|it| !it.reauthorized)
+        .is_some_and(|redirected| !redirected.reauthorized)
 }
 
 /// Whether the customer alone decides to which address a target leads: by DNS, or by the Path of its REGISTER.

@@ -231,7 +231,8 @@ impl World {
         transports: &[Transport],
     ) -> World {
         let context = Arc::new(context(resources, transports));
-        let (now, wall) = (Instant::ZERO, WallTime(1_000_000));
+        let now = Instant::ZERO;
+        let wall = WallTime(1_000_000);
         let arrival = Arrival {
             invite: OwnedMessage::parse(Bytes::from(invite.to_owned()), Framing::Datagram).unwrap(),
             flow: Flow {
@@ -374,11 +375,11 @@ impl World {
                     self.call.handle(
                         self.now,
                         self.wall,
-                        Input::Ports(more.filter(|_| self.has_more_ports)),
+                        Input::Ports(if self.has_more_ports { more } else { None }),
                     );
                 }
                 Output::Relay(call::RelayChange::Speak(_, speech)) => {
-                    self.speeches.push(speech.map(|it| *it))
+                    self.speeches.push(speech.map(|boxed| *boxed))
                 }
                 Output::Relay(call::RelayChange::Press(index, side, digit, ms)) => {
                     self.relay.push(format!("{index} {side:?} {digit} {ms}"))

@@ -34,8 +34,13 @@ pub(super) fn resources(change: impl Fn(&mut Trunk, &mut Gateway)) -> Resources 
         region("here", &["203.0.113.1"]),
         region("elsewhere", &["203.0.113.2"]),
     ];
-    let regions = regions.into_iter().filter(|_| trunk.region.is_some());
+    let regions = if trunk.region.is_some() {
+        Vec::from(regions)
+    } else {
+        Vec::new()
+    };
     let set = regions
+        .into_iter()
         .chain([
             Resource::Trunk(Box::new(trunk.clone())),
             gateway(first),
@@ -84,7 +89,7 @@ pub(super) fn context(resources: Resources, transports: &[Transport]) -> Context
     let inside = resources
         .trunks
         .values()
-        .any(|it| it.access.interface.is_some())
+        .any(|trunk| trunk.access.interface.is_some())
         .then(|| call::Interface {
             name: Name::new("inside").ok(),
             ..call::Interface::plain([10, 0, 0, 1].into())
@@ -102,7 +107,7 @@ pub(super) fn context(resources: Resources, transports: &[Transport]) -> Context
             .chain(
                 inside
                     .iter()
-                    .map(|it| (Transport::Udp, (it.bound, 5060).into())),
+                    .map(|interface| (Transport::Udp, (interface.bound, 5060).into())),
             )
             .collect(),
         fallback: None,

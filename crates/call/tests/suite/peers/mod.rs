@@ -61,20 +61,20 @@ impl Caller {
     }
 
     /// Receives a message from the call and returns the replies.
-    pub fn hear(&mut self, message: &Sent) -> Vec<String> {
+    pub fn receive(&mut self, message: &Sent) -> Vec<String> {
         aim(&mut self.target, message);
         if message.start().starts_with("SIP/2.0") {
-            self.hear_response(message)
+            self.receive_response(message)
         } else {
-            self.hear_request(message)
+            self.receive_request(message)
         }
     }
 
-    fn hear_response(&mut self, message: &Sent) -> Vec<String> {
+    fn receive_response(&mut self, message: &Sent) -> Vec<String> {
         let status: u16 = message.start()[8..11].parse().expect("a status");
         let (cseq, method) = cseq_of(message);
         if method == "INVITE" && cseq == 1 {
-            return self.hear_answer(message, status);
+            return self.receive_answer(message, status);
         }
         if status < 200 {
             return Vec::new();
@@ -95,7 +95,7 @@ impl Caller {
         }
     }
 
-    fn hear_answer(&mut self, message: &Sent, status: u16) -> Vec<String> {
+    fn receive_answer(&mut self, message: &Sent, status: u16) -> Vec<String> {
         match status {
             ..200 => {
                 self.pending.retain(|p| p.cseq != 1 || p.method != "INVITE");
@@ -141,7 +141,7 @@ impl Caller {
         }
     }
 
-    fn hear_request(&mut self, message: &Sent) -> Vec<String> {
+    fn receive_request(&mut self, message: &Sent) -> Vec<String> {
         let (cseq, method) = cseq_of(message);
         let key = format!("{cseq} {method}");
         if method == "ACK" {
@@ -221,8 +221,8 @@ impl Caller {
 
     /// Half a second passed: what has no answer goes out again.
     pub fn tick(&mut self) -> Vec<String> {
-        for given_up in age(&mut self.pending) {
-            if matches!(given_up, "BYE" | "INVITE") {
+        for waited_long in age(&mut self.pending) {
+            if matches!(waited_long, "BYE" | "INVITE") {
                 self.phase = Phase::Done;
             }
         }
@@ -252,7 +252,9 @@ fn waits_for(pending: &[Pending], method: &str) -> bool {
 
 /// Counts the pending requests' copies; gives the methods of those that are given up.
 fn age(pending: &mut Vec<Pending>) -> Vec<&'static str> {
-    pending.iter_mut().for_each(|p| p.age += 1);
+    for entry in pending.iter_mut() {
+        entry.age += 1;
+    }
     let old = pending
         .iter()
         .filter(|p| p.age > GIVE_UP)
@@ -278,7 +280,7 @@ pub struct Callee {
     last_provisional: Option<String>,
     pub cancelled: bool,
     /// Whether it has sent any response.
-    pub spoke: bool,
+    pub has_responded: bool,
     age: u32,
     target: String,
     answered: BTreeMap<String, String>,
@@ -320,7 +322,7 @@ impl Callee {
             refusal_acked: false,
             last_provisional: None,
             cancelled: false,
-            spoke: false,
+            has_responded: false,
             age: 0,
             answered: BTreeMap::new(),
         }
@@ -331,7 +333,7 @@ impl Callee {
     }
 
     /// Whether it has waited long for an ACK, or given up.
-    pub fn is_tired(&self) -> bool {
+    pub fn has_waited_long(&self) -> bool {
         let waits = |fork: &Fork| fork.phase == ForkPhase::Answered && fork.age > GIVE_UP / 2;
         self.forks
             .values()
@@ -367,7 +369,7 @@ impl Callee {
         if self.forks.contains_key(tag) {
             return None;
         }
-        self.spoke = true;
+        self.has_responded = true;
         let with_tag = if status.starts_with("100") { "" } else { tag };
         let text = response(&self.invite, status, with_tag, CONTACT, body);
         match status.as_bytes()[0] {
@@ -390,10 +392,10 @@ impl Callee {
     }
 
     /// Receives a message from the call and returns the replies.
-    pub fn hear(&mut self, message: &Sent) -> Vec<String> {
+    pub fn receive(&mut self, message: &Sent) -> Vec<String> {
         aim(&mut self.target, message);
         if message.start().starts_with("SIP/2.0") {
-            return self.hear_response(message);
+            return self.receive_response(message);
         }
         let (cseq, method) = cseq_of(message);
         let tag = tag_of(&message.get("To"));
@@ -406,28 +408,28 @@ impl Callee {
                 .cloned()
                 .into_iter()
                 .collect(),
-            "CANCEL" => self.hear_cancel(message),
+            "CANCEL" => self.receive_cancel(message),
             "ACK" => {
-                self.hear_ack(tag, cseq);
+                self.receive_ack(tag, cseq);
                 Vec::new()
             }
-            _ => self.hear_in_dialog(message, tag, cseq, &method),
+            _ => self.receive_in_dialog(message, tag, cseq, &method),
         }
     }
 
-    fn hear_cancel(&mut self, message: &Sent) -> Vec<String> {
+    fn receive_cancel(&mut self, message: &Sent) -> Vec<String> {
         self.cancelled = true;
         let mut out = vec![response(message, "200 OK", "bc", "", "")];
         if self.is_open() {
             let refusal = response(&self.invite, "487 Request Terminated", "bc", "", "");
             self.refused = Some(refusal.clone());
-            self.spoke = true;
+            self.has_responded = true;
             out.push(refusal);
         }
         out
     }
 
-    fn hear_ack(&mut self, tag: Option<String>, cseq: u32) {
+    fn receive_ack(&mut self, tag: Option<String>, cseq: u32) {
         if self.refused.is_some() {
             self.refusal_acked = true;
         }
@@ -439,7 +441,7 @@ impl Callee {
         }
     }
 
-    fn hear_in_dialog(
+    fn receive_in_dialog(
         &mut self,
         message: &Sent,
         tag: Option<String>,
@@ -479,7 +481,7 @@ impl Callee {
         vec![text]
     }
 
-    fn hear_response(&mut self, message: &Sent) -> Vec<String> {
+    fn receive_response(&mut self, message: &Sent) -> Vec<String> {
         let status: u16 = message.start()[8..11].parse().expect("a status");
         let (cseq, method) = cseq_of(message);
         let tag = tag_of(&message.get("From"));
@@ -551,7 +553,7 @@ impl Callee {
     pub fn tick(&mut self) -> Vec<String> {
         let mut out = Vec::new();
         self.age += 1;
-        if self.age > 4 * GIVE_UP && self.is_open() && self.spoke {
+        if self.age > 4 * GIVE_UP && self.is_open() && self.has_responded {
             self.refused = Some(response(
                 &self.invite,
                 "480 Temporarily Unavailable",
@@ -564,12 +566,12 @@ impl Callee {
         if !self.refusal_acked && self.age < 4 * GIVE_UP {
             out.extend(self.refused.clone());
         }
-        let mut given_up = BTreeSet::new();
+        let mut waited_long = BTreeSet::new();
         for (tag, fork) in &mut self.forks {
             fork.age += 1;
             if fork.phase == ForkPhase::Answered {
                 if fork.age > GIVE_UP {
-                    given_up.insert(*tag);
+                    waited_long.insert(*tag);
                 } else {
                     out.push(fork.ok.clone());
                 }
@@ -579,7 +581,7 @@ impl Callee {
             }
             out.extend(fork.pending.iter().map(|p| p.text.clone()));
         }
-        for tag in given_up {
+        for tag in waited_long {
             // RFC 3261 §13.3.1.4: never acknowledged, so BYE.
             if let Some(fork) = self.forks.get_mut(tag) {
                 fork.phase = ForkPhase::Up;
