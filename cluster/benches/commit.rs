@@ -200,8 +200,8 @@ async fn run(directory: &Path, rate: u64, seconds: u64, three: bool) {
     let wires = three.then(Wires::default);
     let opening =
         |node: u64, seen| open(directory.join(node.to_string()), wires.clone(), node, seen);
-    let others: Vec<_> = (2..=3)
-        .filter(|_| three)
+    let last_node = if three { 3 } else { 1 };
+    let others: Vec<_> = (2..=last_node)
         .map(|node| tokio::spawn(opening(node, Arc::default())))
         .collect();
     let cluster = opening(1, seen.clone()).await;
@@ -229,8 +229,11 @@ async fn run(directory: &Path, rate: u64, seconds: u64, three: bool) {
             .propose(held.home, held.epoch, id, command, urgency);
     };
     let invite: bytes::Bytes = vec![b'i'; 1000].into();
-    let (before, syncs, began) = (processor_ns(), cluster.status().syncs, Instant::now());
-    let (mut next, mut live) = (0u64, std::collections::VecDeque::new());
+    let before = processor_ns();
+    let syncs = cluster.status().syncs;
+    let began = Instant::now();
+    let mut next = 0u64;
+    let mut live = std::collections::VecDeque::new();
     let total = rate * seconds;
     let mut rng = machine::Rng::from_u64(7);
     let mut due = began;
@@ -264,7 +267,8 @@ async fn run(directory: &Path, rate: u64, seconds: u64, three: bool) {
         tokio::time::sleep(Duration::from_micros(100)).await;
     }
     let took = began.elapsed();
-    let (after, status) = (processor_ns(), cluster.status());
+    let after = processor_ns();
+    let status = cluster.status();
     let mut seen = std::mem::take(&mut *seen.lock().unwrap());
     seen.waits_us.sort_unstable();
     let at = |permille: usize| {

@@ -59,8 +59,11 @@ async fn run(one: &Quic, two: Arc<Quic>, window: usize, total: usize, len: usize
             }
         }
     });
-    let (began, cpu_before) = (Instant::now(), cpu());
-    let (mut sent, mut back, mut seen) = (0, 0, Vec::new());
+    let began = Instant::now();
+    let cpu_before = cpu();
+    let mut sent = 0;
+    let mut back = 0;
+    let mut seen = Vec::new();
     while back < total {
         while sent < total && sent - back < window {
             assert!(one.send(2, Purpose::Raft, vec![7; len]));
@@ -72,7 +75,8 @@ async fn run(one: &Quic, two: Arc<Quic>, window: usize, total: usize, len: usize
             .filter(|event| matches!(event, LinkEvent::Frame { .. }))
             .count();
     }
-    let (took, cpu) = (began.elapsed(), cpu() - cpu_before);
+    let took = began.elapsed();
+    let cpu = cpu() - cpu_before;
     let each = |all: Duration| all.as_secs_f64() * 1e6 / total as f64;
     println!(
         "{len:>6} bytes, {window:>4} at once: {:>6.1} us CPU, {:>6.1} us wall, each there and back",
@@ -88,7 +92,8 @@ fn main() {
         .build()
         .unwrap();
     runtime.block_on(async {
-        let (one, two) = (start(1), start(2));
+        let one = start(1);
+        let two = start(2);
         let peers = [
             Peer {
                 node: 1,

@@ -27,10 +27,10 @@ impl Balance {
 
     /// The time of its oldest payment, if earlier ones may be forgotten.
     pub fn complete_since(&self) -> Option<WallTime> {
-        self.payments
-            .first()
-            .filter(|_| self.payments.len() >= crate::state::PAYMENTS_MAX)
-            .map(|it| it.at)
+        if self.payments.len() < crate::state::PAYMENTS_MAX {
+            return None;
+        }
+        self.payments.first().map(|payment| payment.at)
     }
 
     /// Whether amounts of this currency can be added and taken.

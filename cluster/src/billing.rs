@@ -72,17 +72,21 @@ impl Holding {
             let Some((tenant, tariff)) = trunk
                 .tenant
                 .as_ref()
-                .filter(|it| wanted(it))
+                .filter(|tenant| wanted(tenant))
                 .zip(tariff_of(trunk))
             else {
                 continue;
             };
-            let (held, numbers) = (
-                all.entry(tenant.clone()).or_default(),
-                resources.count_numbers_of(&trunk.name),
-            );
-            match held.iter_mut().find(|it| it.tariff == tariff.name) {
-                Some(it) => (it.trunks, it.numbers) = (it.trunks + 1, it.numbers + numbers as u64),
+            let held = all.entry(tenant.clone()).or_default();
+            let numbers = resources.count_numbers_of(&trunk.name);
+            match held
+                .iter_mut()
+                .find(|holding| holding.tariff == tariff.name)
+            {
+                Some(holding) => {
+                    holding.trunks += 1;
+                    holding.numbers += numbers as u64;
+                }
                 None => held.push(Holding {
                     tariff: tariff.name.clone(),
                     currency: tariff.currency.clone(),
@@ -171,9 +175,9 @@ impl TenantAlert {
             "tenant": self.tenant.as_str(),
             "alert": self.kind.word(),
             "state": if excess.is_some() { "raised" } else { "cleared" },
-            "amount": excess.map(|it| it.amount.to_string()),
-            "threshold": excess.map(|it| it.threshold.to_string()),
-            "currency": excess.map(|it| it.currency.as_str()).filter(|it| !it.is_empty()),
+            "amount": excess.map(|excess| excess.amount.to_string()),
+            "threshold": excess.map(|excess| excess.threshold.to_string()),
+            "currency": excess.map(|excess| excess.currency.as_str()).filter(|currency| !currency.is_empty()),
             "message": self.message(),
         });
         format!("{line}\n")

@@ -37,14 +37,14 @@ impl BillingWatch {
         let propose = |order| {
             cluster
                 .proposer()
-                .tell(Command::Billing(Box::new(order)), Urgency::Soon)
+                .submit(Command::Billing(Box::new(order)), Urgency::Soon)
         };
         let today = now.0.div_euclid(DAY_MS);
         if self.recorded != Some((resources.version, today)) && is_date_committed(cluster, now) {
             let changed = changed_holdings(cluster, &resources, today);
             self.recorded = changed.is_empty().then_some((resources.version, today));
-            for some in changed.chunks(ORDER_MAX).take(ORDERS_MAX) {
-                propose(BillingOrder::Holdings(today, some.to_vec()));
+            for chunk in changed.chunks(ORDER_MAX).take(ORDERS_MAX) {
+                propose(BillingOrder::Holdings(today, chunk.to_vec()));
             }
         }
         let unpriced = cluster.read(|state| state.unpriced_calls().clone());
@@ -65,10 +65,9 @@ impl BillingWatch {
         if let Ok(unusual) = self.unusual_spending(cluster, &resources, now) {
             alerts.extend(changes(cluster, AlertKind::UnusualSpending, unusual, now));
         }
-        alerts
-            .chunks(ORDER_MAX)
-            .take(ORDERS_MAX)
-            .for_each(|some| propose(BillingOrder::Alerts(some.to_vec())));
+        for chunk in alerts.chunks(ORDER_MAX).take(ORDERS_MAX) {
+            propose(BillingOrder::Alerts(chunk.to_vec()));
+        }
     }
 
     fn unusual_spending(
@@ -86,7 +85,7 @@ impl BillingWatch {
             return Ok(unusual);
         }
         let since = WallTime((now.0.div_euclid(HOUR_MS / 4) - 3) * (HOUR_MS / 4));
-        for (key, amount) in dearest(cluster, since, None, None)? {
+        for (key, amount) in peak_amounts(cluster, since, None, None)? {
             let id = TenantId::parse(&key.0).filter(|id| resources.has_tenant(id));
             let Some(tenant) = id.and_then(|id| resources.tenants.get(id.name())) else {
                 continue;
@@ -101,7 +100,7 @@ impl BillingWatch {
                 .unwrap_or(0);
             if let Some(threshold) = tenant
                 .spending_threshold(Money(usual))
-                .filter(|it| amount > it.0)
+                .filter(|threshold| amount > threshold.0)
             {
                 let amount = Sum(i64::try_from(amount).unwrap_or(i64::MAX));
                 unusual.insert(
@@ -126,14 +125,15 @@ impl BillingWatch {
                     let hours: Period = Box::new(|at| WallTime(at.0 - at.0.rem_euclid(HOUR_MS)));
                     let until = Some(WallTime((day + 1) * DAY_MS));
                     for (key, amount) in
-                        dearest(cluster, WallTime(day * DAY_MS), until, Some(hours))?
+                        peak_amounts(cluster, WallTime(day * DAY_MS), until, Some(hours))?
                     {
                         let sum = sums.entry(key).or_default();
                         *sum = sum.saturating_add(amount);
                     }
                 }
-                sums.values_mut()
-                    .for_each(|sum| *sum /= USUAL_DAYS.unsigned_abs());
+                for sum in sums.values_mut() {
+                    *sum /= USUAL_DAYS.unsigned_abs();
+                }
                 (today, sums)
             }
         };
@@ -142,7 +142,7 @@ impl BillingWatch {
 }
 
 /// Each tenant's highest amount in any one period.
-fn dearest(
+fn peak_amounts(
     cluster: &Cluster,
     since: WallTime,
     until: Option<WallTime>,
@@ -171,7 +171,7 @@ fn low_balances(cluster: &Cluster, resources: &Resources) -> BTreeMap<Name, Exce
         let known = cluster.read(|state| {
             state
                 .balance(&tenant.name)
-                .map(|it| (it.money, it.currency.clone()))
+                .map(|balance| (balance.money, balance.currency.clone()))
         });
         let (money, currency) = known.unwrap_or_default();
         let left = money.0.saturating_add_unsigned(credit.0);
@@ -204,7 +204,7 @@ fn changes(
     let raised = cluster.read(|state| state.tenant_alerts().clone());
     let raised: BTreeSet<&Name> = raised
         .keys()
-        .filter(|(_, it)| *it == kind)
+        .filter(|(_, raised_kind)| *raised_kind == kind)
         .map(|(tenant, _)| tenant)
         .collect();
     let over = raised
@@ -214,7 +214,7 @@ fn changes(
     let new = due
         .iter()
         .filter(|(tenant, _)| !raised.contains(tenant))
-        .map(|(tenant, it)| (tenant, Some(it.clone())));
+        .map(|(tenant, excess)| (tenant, Some(excess.clone())));
     over.chain(new)
         .map(|(tenant, excess)| TenantAlert {
             tenant: tenant.clone(),

@@ -89,7 +89,8 @@ impl SharedCertificate {
         // 5, 10, 20 minutes and so on. Let's Encrypt takes five failures an hour for each name.
         let pause = PAUSE.saturating_mul(1 << self.tries.min(10)).min(PAUSE_MAX);
         self.tries = self.tries.saturating_add(1);
-        (self.asked_at, self.not_before) = (now, later(now, pause));
+        self.asked_at = now;
+        self.not_before = later(now, pause);
     }
 
     /// Ends the backoff once the cause of the last failure is fixed. `false` if there is nothing to shorten.
@@ -127,9 +128,15 @@ impl SharedCertificate {
                 ends.to_rfc3339()
             ));
         }
-        (self.chain, self.key, self.of) = (chain, key, self.asked.clone());
-        (self.since, self.ends, self.not_before) = (now, ends, now);
-        (self.tries, self.error, self.suggested) = (0, None, None);
+        self.chain = chain;
+        self.key = key;
+        self.of = self.asked.clone();
+        self.since = now;
+        self.ends = ends;
+        self.not_before = now;
+        self.tries = 0;
+        self.error = None;
+        self.suggested = None;
         Ok(())
     }
 }
@@ -186,8 +193,9 @@ mod tests {
 
     /// Let's Encrypt refuses a name after five failures within an hour.
     #[test]
-    fn an_authority_is_asked_less_and_less_often_while_orders_fail() {
-        let (mut shared, wanted) = (SharedCertificate::default(), wanted("a"));
+    fn failed_orders_back_off_exponentially() {
+        let mut shared = SharedCertificate::default();
+        let wanted = wanted("a");
         let mut begun = Vec::new();
         for minute in 0..3_000 {
             let now = WallTime(DAY + minute * MINUTE);
@@ -205,8 +213,9 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_that_names_a_pause_gets_it() {
-        let (mut shared, wanted) = (SharedCertificate::default(), wanted("a"));
+    fn the_retry_delay_of_the_ca_is_honoured() {
+        let mut shared = SharedCertificate::default();
+        let wanted = wanted("a");
         shared.begin(WallTime(DAY), &wanted);
         shared.fail(
             WallTime(DAY),
@@ -218,8 +227,9 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_mended_something_need_not_wait_but_an_authority_is_spared_all_the_same() {
-        let (mut shared, wanted) = (SharedCertificate::default(), wanted("a"));
+    fn the_backoff_can_be_shortened_but_not_below_ten_seconds() {
+        let mut shared = SharedCertificate::default();
+        let wanted = wanted("a");
         assert!(!shared.hurry(WallTime(DAY)), "nothing has failed");
         shared.begin(WallTime(DAY), &wanted);
         shared.fail(WallTime(DAY + 1), "no".to_owned(), None);
@@ -230,7 +240,7 @@ mod tests {
 
     /// The ordering node may have died: another node retries, after the backoff.
     #[test]
-    fn an_order_that_nobody_ends_is_repeated_later() {
+    fn an_unfinished_order_is_repeated_later() {
         let mut shared = issued();
         shared.begin(WallTime(60 * DAY), &wanted("a"));
         assert!(!shared.is_due(WallTime(60 * DAY + 4 * MINUTE), &wanted("a")));
@@ -253,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_that_has_ended_is_not_taken() {
+    fn an_expired_certificate_is_refused() {
         let mut shared = issued();
         let ended = shared.take(WallTime(DAY), "other".to_owned(), vec![2], WallTime(DAY));
         assert_eq!(

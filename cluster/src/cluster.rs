@@ -27,13 +27,14 @@ use crate::marks::Mark;
 use crate::projection::{Projection, ProjectionError, Series};
 use crate::proposer::{Backlog, Pace, Proposer, Urgency};
 use crate::raft::{
-    Beginning, Change, ChangeError, Leader, Member, OlderCopy, Place, Raft, RaftError,
-    UnusableSnapshot, Waiting, aside, condemn, find_snapshot, older_copy, tell_kept,
+    Change, ChangeError, GroupParams, Leader, Member, OlderCopy, Place, Raft, RaftError,
+    UnusableSnapshot, Waiting, condemn, find_snapshot, read_divergence, read_older_copy,
+    report_durable,
 };
 use crate::removal::{self, Removal};
 use crate::replica::{Applied, Replica};
 
-use crate::shard::{Audience, MainGroup, ShardId, Shards};
+use crate::shard::{Listeners, MainGroup, ShardId, Shards};
 use crate::state::{APPLY_VERSION, State};
 
 /// A node's cluster configuration.
@@ -212,7 +213,7 @@ struct Shared {
     snapshot_every: u64,
     /// The id of this process's next staged change.
     stages: AtomicU64,
-    course: MembershipProgress,
+    progress: MembershipProgress,
     failed: Mutex<Option<String>>,
     failing: Notify,
 }
@@ -229,47 +230,52 @@ impl Cluster {
         sink: Box<dyn Applied>,
         frames: Arc<dyn FrameSink>,
     ) -> BoxFuture<'static, Result<Cluster, OpenError>> {
-        Box::pin(Self::opened(config, seams, sink, frames))
+        Box::pin(Self::open_inner(config, seams, sink, frames))
     }
 
-    async fn opened(
+    async fn open_inner(
         config: Config,
         seams: Seams,
         sink: Box<dyn Applied>,
         frames: Arc<dyn FrameSink>,
     ) -> Result<Cluster, OpenError> {
-        let (mut chance, audience) = (chance(&seams), Audience::new(sink));
-        let Recalled {
+        let mut rng = seeded_rng(&seams);
+        let listeners = Listeners::new(sink);
+        let Recovered {
             log,
             place,
             proposer,
             projection,
             replica,
-        } = recall(&config, &seams, Box::new(audience.clone()), &mut chance).await?;
-        let (nonce, waiting) = (chance.next_u64(), config.waiting.clone());
+        } = recover(&config, &seams, Box::new(listeners.clone()), &mut rng).await?;
+        let nonce = rng.next_u64();
+        let waiting = config.waiting.clone();
         // Upkeep is not running yet, so without these retries a write to a full disk would wait forever.
         let _retries = Retries::begin(&log, &seams);
-        let (node, shard, detect, replicated) =
-            (config.node, ShardId::MAIN, config.detect, replica.clone());
-        let begin = Beginning {
+        let node = config.node;
+        let shard = ShardId::MAIN;
+        let detect = config.detect;
+        let replicated = replica.clone();
+        let begin = GroupParams {
             node,
             shard,
             detect,
             log: log.clone(),
             seams: seams.clone(),
-            chance,
+            rng,
             replicated,
             place,
         };
         let raft = Raft::start(begin, replica.clone(), &config.peers, waiting.clone()).await?;
-        let main = MainGroup::new(&config, &seams, &raft.group, &replica, &proposer, audience);
+        let main = MainGroup::new(&config, &seams, &raft.group, &replica, &proposer, listeners);
         log.syncs().count_in(&main.syncs);
         let dispatch = Dispatch::open(main, raft.clone(), frames).await;
-        let (leases, shards) = (dispatch.leases.clone(), dispatch.shards.clone());
+        let leases = dispatch.leases.clone();
+        let shards = dispatch.shards.clone();
         let tasks = dispatch.begin();
         seams.spawn.spawn(
             "newcomer",
-            Box::pin(raft.clone().find_its_place(config.peers, config.joins)),
+            Box::pin(raft.clone().discover_cluster(config.peers, config.joins)),
         );
         let Config {
             name,
@@ -288,11 +294,13 @@ impl Cluster {
             supports,
         }));
         let failed = removal::start_failed(node, &raft, &log, waiting.clone(), &seams);
-        let removed = || waiting.say(removal::own(node, &raft, &seams).to_string());
+        let removed = || waiting.set(removal::own(node, &raft, &seams).to_string());
         let booted = match boot(node, asked, failed, removed).await {
             Ok(booted) => booted,
             Err(why) => {
-                tasks.iter().for_each(|task| task.abort());
+                for task in &tasks {
+                    task.abort();
+                }
                 futures::join!(raft.group.stop(), shards.stop());
                 return Err(why);
             }
@@ -313,12 +321,12 @@ impl Cluster {
             tasks: Mutex::new(tasks),
             snapshot_every: config.snapshot_every,
             stages: AtomicU64::new(0),
-            course: MembershipProgress::default(),
+            progress: MembershipProgress::default(),
             failed: Mutex::default(),
             failing: Notify::new(),
             seams,
         });
-        shared.set_out();
+        shared.start_tasks();
         Ok(Cluster { shared })
     }
 
@@ -329,7 +337,7 @@ impl Cluster {
 
     /// Whether a peer has reported that this node was removed.
     pub fn is_removed(&self) -> bool {
-        removal::told(self.shared.node, &self.shared.seams).is_some()
+        removal::reported(self.shared.node, &self.shared.seams).is_some()
     }
 
     /// The error that this node exits with once it is removed.
@@ -401,7 +409,7 @@ impl Cluster {
     /// Stops this node because its state diverged, and bars a restart from this disk. `agreed` is the last index at
     /// which the states matched.
     pub async fn condemn(&self, agreed: u64) {
-        self.shared.leases.rest();
+        self.shared.leases.relinquish();
         let why = match condemn(&*self.shared.seams.disk, agreed).await {
             Ok(()) => OpenError::Differs(agreed).to_string(),
             Err(error) => format!(
@@ -458,13 +466,13 @@ impl Cluster {
     /// Stops sending permanently and proposes `Leave`, so that other nodes take over without waiting for failure
     /// detection. `false` if `Leave` was not committed.
     pub async fn leave(&self) -> bool {
-        self.shared.leases.rest();
+        self.shared.leases.relinquish();
         let deadline = self.shared.seams.clock.now() + LEAVE_MAX;
         tokio::select! {
             biased;
             outcome = self.shared.proposer.ask(Command::Leave) => matches!(outcome, Some(Outcome::Done)),
             () = self.shared.seams.spawn.sleep_until(deadline) => {
-                self.shared.course.unheard.store(true, Ordering::Relaxed);
+                self.shared.progress.leave_failed.store(true, Ordering::Relaxed);
                 false
             }
         }
@@ -488,7 +496,8 @@ impl Cluster {
     }
 
     async fn change(&self, change: Change) -> Result<(), ChangeError> {
-        let (clock, spawn) = (&self.shared.seams.clock, &self.shared.seams.spawn);
+        let clock = &self.shared.seams.clock;
+        let spawn = &self.shared.seams.spawn;
         let deadline = clock.now() + CHANGE_MAX;
         loop {
             let result = match self.shared.raft.group.leader().0 {
@@ -582,7 +591,7 @@ impl Cluster {
             self.shared.projection.flush();
             let made = self.read(State::cdrs_made);
             // If even `Leave` was not committed, nothing else will be.
-            let is_settled = self.shared.course.unheard.load(Ordering::Relaxed)
+            let is_settled = self.shared.progress.leave_failed.load(Ordering::Relaxed)
                 || self.shared.shards.backlog().commands == 0;
             if is_settled && self.shared.projection.durable() >= made {
                 break;
@@ -594,12 +603,15 @@ impl Cluster {
                 .await;
         }
         self.shared.raft.hand_over().await;
-        self.shared
+        for task in self
+            .shared
             .tasks
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .drain(..)
-            .for_each(|t| t.abort());
+        {
+            task.abort();
+        }
         // Writes that wait for space on a full disk never complete. The process exits without them, as in a crash.
         let end = self
             .shared
@@ -617,7 +629,7 @@ struct MembershipProgress {
     /// The number of log bytes written at the time of the newest snapshot.
     snapshot_at: AtomicU64,
     /// Whether this node's `Leave` was not committed.
-    unheard: AtomicBool,
+    leave_failed: AtomicBool,
 }
 
 impl Shared {
@@ -647,17 +659,21 @@ impl Shared {
     }
 
     /// Starts the tasks that run for the node's lifetime.
-    fn set_out(self: &Arc<Shared>) {
+    fn start_tasks(self: &Arc<Shared>) {
         // Raise the version now, so that the first call does not have to wait for it.
         self.lead();
-        let (spawn, weak) = (&self.seams.spawn, || Arc::downgrade(self));
-        let upkeep = spawn.spawn("upkeep", Box::pin(keep_up(weak(), self.seams.clone())));
-        let pulse = spawn.spawn("pulse", Box::pin(feel(weak(), self.seams.clone())));
+        let spawn = &self.seams.spawn;
+        let weak = || Arc::downgrade(self);
+        let upkeep = spawn.spawn("upkeep", Box::pin(run_upkeep(weak(), self.seams.clone())));
+        let pulse = spawn.spawn(
+            "pulse",
+            Box::pin(watch_failures(weak(), self.seams.clone())),
+        );
         let shards = self
             .raft
             .group
             .clone()
-            .vital("shards", self.shards.clone().run(self.booted.incarnation));
+            .run_critical("shards", self.shards.clone().run(self.booted.incarnation));
         let shards = spawn.spawn("shards", Box::pin(shards));
         self.tasks
             .lock()
@@ -667,7 +683,7 @@ impl Shared {
 
     /// A dead node that is in the state but is not a member. Versions below 5 let a node boot again while it was being
     /// removed.
-    fn left_over(&self) -> Option<NodeId> {
+    fn stale_node(&self) -> Option<NodeId> {
         let members: Vec<NodeId> = self
             .raft
             .members()
@@ -691,27 +707,31 @@ impl Shared {
         if let Some(version) = self.replica.read(State::version_to_raise) {
             tracing::info!(version, "raising the format version: all nodes support it");
             self.proposer
-                .tell(Command::RaiseVersion(version), Urgency::Urgent);
-        } else if let Some(node) = self.left_over() {
+                .submit(Command::RaiseVersion(version), Urgency::Urgent);
+        } else if let Some(node) = self.stale_node() {
             tracing::info!(%node, "a node that is no member any more is forgotten");
-            self.proposer.tell(Command::Remove(node), Urgency::Urgent);
-        } else if self.seams.clock.now().since(self.replica.heard().1)
+            self.proposer.submit(Command::Remove(node), Urgency::Urgent);
+        } else if self
+            .seams
+            .clock
+            .now()
+            .since(self.replica.last_batch_time().1)
             >= self.replica.read(State::idle_max)
         {
             // Windows and cached responses must expire in an idle cluster too.
-            self.proposer.tell(Command::Tick, Urgency::Lazy);
+            self.proposer.submit(Command::Tick, Urgency::Lazy);
         }
     }
 }
 
-pub(crate) fn chance(seams: &Seams) -> Rng {
+pub(crate) fn seeded_rng(seams: &Seams) -> Rng {
     let mut seed = [0; 32];
     seams.entropy.fill(&mut seed);
     Rng::seeded(seed)
 }
 
 /// The parts that a process recovers from disk before it joins the cluster.
-struct Recalled {
+struct Recovered {
     log: Log,
     place: Place,
     proposer: Proposer,
@@ -720,24 +740,25 @@ struct Recalled {
 }
 
 /// Opens what the disk holds.
-async fn recall(
+async fn recover(
     config: &Config,
     seams: &Seams,
     sink: Box<dyn Applied>,
-    chance: &mut Rng,
-) -> Result<Recalled, OpenError> {
-    if let Some(agreed) = aside(&*seams.disk)? {
+    rng: &mut Rng,
+) -> Result<Recovered, OpenError> {
+    if let Some(agreed) = read_divergence(&*seams.disk)? {
         return Err(OpenError::Differs(agreed));
     }
-    if let Some(found) = older_copy(&*seams.disk)? {
+    if let Some(found) = read_older_copy(&*seams.disk)? {
         return Err(found.into());
     }
-    let (disk, clock) = (seams.disk.clone(), seams.clock.clone());
+    let disk = seams.disk.clone();
+    let clock = seams.clock.clone();
     let log = Log::open(
         disk.clone(),
         clock.clone(),
         config.segment_len,
-        chance.next_u64(),
+        rng.next_u64(),
     )
     .await
     .map_err(RaftError::Log)?;
@@ -745,17 +766,17 @@ async fn recall(
     let projection = Projection::open(disk.clone(), config.cdr_file_len).await?;
     let audit_files = Projection::open_series(Series::Audit, disk, config.cdr_file_len).await?;
     let proposer = Proposer::new(clock.clone(), config.pace, config.node);
-    let (told, cdrs) = (proposer.clone(), projection.clone());
+
     let replica = Arc::new(Replica::new(
         config.node,
         clock,
         state,
         sink,
-        told,
-        cdrs,
+        proposer.clone(),
+        projection.clone(),
         audit_files,
     ));
-    Ok(Recalled {
+    Ok(Recovered {
         log,
         place,
         proposer,
@@ -769,21 +790,21 @@ async fn boot(
     node: NodeId,
     asked: impl Future<Output = Option<Outcome>>,
     failed: impl Future<Output = OpenError>,
-    say_removed: impl FnOnce(),
+    report_removed: impl FnOnce(),
 ) -> Result<Booted, OpenError> {
     match futures::future::select(pin!(asked), pin!(failed)).await {
         Either::Left((Some(Outcome::Booted(booted)), _)) => Ok(booted),
         Either::Left((Some(Outcome::Refused(Refused::Removed(_))), failed)) => {
-            say_removed();
-            // It is a member still, and its vote may be needed until it is none.
+            report_removed();
+            // The node is still a Raft member, and its vote may be needed to complete its removal.
             Err(failed.await)
         }
-        Either::Left((refused, _)) => Err(why_not(node, refused)),
+        Either::Left((refused, _)) => Err(boot_error(node, refused)),
         Either::Right((failed, _)) => Err(failed),
     }
 }
 
-fn why_not(node: NodeId, refused: Option<Outcome>) -> OpenError {
+fn boot_error(node: NodeId, refused: Option<Outcome>) -> OpenError {
     match refused {
         Some(Outcome::Refused(refused)) => OpenError::Refused(refused),
         _ => OpenError::Fenced(node),
@@ -795,7 +816,9 @@ struct Retries(Box<dyn Task>);
 
 impl Retries {
     fn begin(log: &Log, seams: &Seams) -> Retries {
-        let (log, spawn, clock) = (log.clone(), seams.spawn.clone(), seams.clock.clone());
+        let log = log.clone();
+        let spawn = seams.spawn.clone();
+        let clock = seams.clock.clone();
         let retries = async move {
             loop {
                 spawn.sleep_until(clock.now() + UPKEEP).await;
@@ -813,11 +836,11 @@ impl Drop for Retries {
 }
 
 /// Detects promptly that consensus or the log has stopped. A separate task, since upkeep may block on a response.
-async fn feel(shared: std::sync::Weak<Shared>, seams: Seams) {
+async fn watch_failures(shared: std::sync::Weak<Shared>, seams: Seams) {
     loop {
         seams
             .spawn
-            .sleep_until(seams.clock.now().next_tick(PULSE))
+            .sleep_until(seams.clock.now().next_tick(FAILURE_CHECK))
             .await;
         let Some(shared) = shared.upgrade() else {
             return;
@@ -825,7 +848,7 @@ async fn feel(shared: std::sync::Weak<Shared>, seams: Seams) {
         if let Some(why) = shared
             .raft
             .stopped()
-            .map(|it| it.to_string())
+            .map(|stopped| stopped.to_string())
             .or_else(|| shared.shards.failure())
         {
             let mut failed = shared.failed.lock().unwrap_or_else(PoisonError::into_inner);
@@ -838,8 +861,10 @@ async fn feel(shared: std::sync::Weak<Shared>, seams: Seams) {
 }
 
 /// Periodic upkeep: writes CDRs, retries a full disk and requests snapshots.
-async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
-    let (mut was_half, mut told) = (false, (0, 0));
+async fn run_upkeep(shared: std::sync::Weak<Shared>, seams: Seams) {
+    let mut was_joint = false;
+    let mut reported = 0;
+    let mut ticks_until_report = 0;
     let mut cdrs_due = Instant::ZERO;
     loop {
         seams
@@ -849,24 +874,25 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
         let Some(shared) = shared.upgrade() else {
             return;
         };
-        let half = shared.raft.group.leader().0 == Leader::Me && shared.raft.is_half_changed();
-        if half && was_half {
+        let is_joint = shared.raft.group.leader().0 == Leader::Me && shared.raft.is_joint_config();
+        if is_joint && was_joint {
             shared.raft.end_change().await;
         }
-        was_half = half;
-        shared.raft.tend_voters().await;
+        was_joint = is_joint;
+        shared.raft.adjust_voters().await;
         let kept = shared
             .replica
             .applied()
             .min(shared.log.durable().saturating_sub(1));
-        if kept != told.0 || told.1 == 0 {
-            tell_kept(&shared.raft, kept);
-            told = (kept, TELL_AGAIN);
+        if kept != reported || ticks_until_report == 0 {
+            report_durable(&shared.raft, kept);
+            reported = kept;
+            ticks_until_report = REPORT_AGAIN;
         }
-        told.1 -= 1;
-        removal::tell(shared.node, &shared.raft, &shared.replica, &seams);
+        ticks_until_report -= 1;
+        removal::notify_links(shared.node, &shared.raft, &shared.replica, &seams);
         shared.lead();
-        // Beside shards, each node's report of what it has written would be most of the main group's entries.
+        // With shards, flush less often: the resulting reports would be most of the main group's entries.
         if seams.clock.now() >= cdrs_due || shared.replica.read(|state| state.shards().is_empty()) {
             cdrs_due = seams.clock.now().next_tick(CDRS_BESIDE_SHARDS);
             shared.projection.flush();
@@ -878,7 +904,7 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
         if let Some((node, span)) = shared.projection.wants(seams.clock.now(), &peers) {
             shared.raft.ask_cdrs(NodeId(node), span);
         }
-        shared.keep_up_audit_files(&peers);
+        shared.sync_audit_files(&peers);
         shared.log.retry();
         let durable = shared.projection.durable();
         let known = shared.replica.read(|state| {
@@ -890,13 +916,16 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
         if durable > known && shared.proposer.backlog().commands < REPORT_MAX {
             shared
                 .proposer
-                .tell(Command::CdrsDurable(durable), Urgency::Lazy);
+                .submit(Command::CdrsDurable(durable), Urgency::Lazy);
         }
         let written = shared.log.syncs().sample().bytes + shared.replica.replay_surcharge();
-        if written.saturating_sub(shared.course.snapshot_at.load(Ordering::Relaxed))
+        if written.saturating_sub(shared.progress.snapshot_at.load(Ordering::Relaxed))
             >= shared.snapshot_every
         {
-            shared.course.snapshot_at.store(written, Ordering::Relaxed);
+            shared
+                .progress
+                .snapshot_at
+                .store(written, Ordering::Relaxed);
             if let Err(error) = shared.raft.group.snapshot().await {
                 tracing::warn!(%error, "no snapshot is made");
             }
@@ -906,12 +935,12 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
 
 /// The lease duration that a node without links reports.
 const ALONE_FOR: Duration = Duration::from_secs(2);
-const PULSE: Duration = Duration::from_millis(100);
+const FAILURE_CHECK: Duration = Duration::from_millis(100);
 const UPKEEP: Duration = Duration::from_millis(250);
 const CHANGE_MAX: Duration = Duration::from_secs(5);
 const CHANGE_AGAIN: Duration = Duration::from_millis(50);
 /// An unchanged durable index is resent after this many upkeep ticks, because a restarted peer has lost it.
-const TELL_AGAIN: u32 = 8;
+const REPORT_AGAIN: u32 = 8;
 const LEAVE_MAX: Duration = Duration::from_secs(1);
 const CLOSE_MAX: Duration = Duration::from_secs(5);
 const CLOSE_STEP: Duration = Duration::from_millis(10);

@@ -88,7 +88,7 @@ pub enum Command {
     CdrsDurable(u64),
     /// Only advances cluster time.
     Tick,
-    /// A node is held dead, and its lease has ended: its homes go to others.
+    /// A node is considered dead, and its lease has ended: its homes go to others.
     Evict {
         /// Which node.
         node: NodeId,

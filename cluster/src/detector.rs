@@ -29,12 +29,12 @@ pub struct Detector {
 
 #[derive(Clone, Copy, Debug)]
 struct Watched {
-    heard_at: Instant,
+    received_at: Instant,
     hinted: bool,
 }
 
 impl Detector {
-    /// Holds a node dead after `detect` of silence, and after half of it if something hinted at its death.
+    /// Considers a node dead after `detect` of silence, and after half of it if something hinted at its death.
     pub fn new(detect: Duration, now: Instant) -> Detector {
         Detector {
             detect,
@@ -46,25 +46,25 @@ impl Detector {
     /// Sets the nodes to watch. The timeout of a new node starts now; nodes not listed are dropped.
     pub fn watch(&mut self, nodes: impl Iterator<Item = NodeId>, now: Instant) {
         let fresh = Watched {
-            heard_at: now,
+            received_at: now,
             hinted: false,
         };
         let watched = nodes.map(|node| (node, self.watched.get(&node).copied().unwrap_or(fresh)));
         self.watched = watched.collect();
     }
 
-    /// A frame of a node came.
-    pub fn heard(&mut self, node: NodeId, now: Instant) {
+    /// Records that a frame arrived from a node.
+    pub fn frame_received(&mut self, node: NodeId, now: Instant) {
         if let Some(watched) = self.watched.get_mut(&node) {
             *watched = Watched {
-                heard_at: now.max(watched.heard_at),
+                received_at: now.max(watched.received_at),
                 hinted: false,
             };
         }
     }
 
     /// Records a hint: the link to a node is down, or its guard reported that its process exited.
-    pub fn hinted(&mut self, node: NodeId) {
+    pub fn suspect(&mut self, node: NodeId) {
         if let Some(watched) = self.watched.get_mut(&node) {
             watched.hinted = true;
         }
@@ -73,19 +73,19 @@ impl Detector {
     /// The node's own tick. A late tick means that this node could not receive, so all timeouts restart.
     pub fn tick(&mut self, now: Instant) {
         if now.since(self.ticked_at) > self.detect / 4 {
-            self.watched
-                .values_mut()
-                .for_each(|watched| watched.heard_at = now);
+            for watched in self.watched.values_mut() {
+                watched.received_at = now;
+            }
         }
         self.ticked_at = now;
     }
 
     /// The liveness of a node. A node that is not watched is `Dead`.
-    pub fn light(&self, node: NodeId, now: Instant) -> Liveness {
+    pub fn liveness(&self, node: NodeId, now: Instant) -> Liveness {
         let Some(watched) = self.watched.get(&node) else {
             return Liveness::Dead;
         };
-        let silence = now.since(watched.heard_at);
+        let silence = now.since(watched.received_at);
         let half = self.detect / 2;
         match watched.hinted {
             _ if silence >= self.detect => Liveness::Dead,
@@ -95,19 +95,18 @@ impl Detector {
         }
     }
 
-    /// The nodes that are held dead.
-    pub fn red(&self, now: Instant) -> impl Iterator<Item = NodeId> + '_ {
-        let hasty = move |at: &Watched| {
+    /// The nodes that are considered dead.
+    pub fn dead_nodes(&self, now: Instant) -> impl Iterator<Item = NodeId> + '_ {
+        let is_due_early = move |at: &Watched| {
             if planted("eviction-without-waiting") {
-                return now.since(at.heard_at) >= self.detect / 4;
+                return now.since(at.received_at) >= self.detect / 4;
             }
             false
         };
-        let red = self
-            .watched
-            .iter()
-            .filter(move |(node, at)| self.light(**node, now) == Liveness::Dead || hasty(at));
-        red.map(|(node, _)| *node)
+        let dead_nodes = self.watched.iter().filter(move |(node, at)| {
+            self.liveness(**node, now) == Liveness::Dead || is_due_early(at)
+        });
+        dead_nodes.map(|(node, _)| *node)
     }
 }
 
@@ -129,9 +128,10 @@ mod tests {
     }
 
     #[test]
-    fn silence_turns_a_node_yellow_then_red() {
+    fn silence_makes_a_node_suspect_then_dead() {
         let mut detector = detector();
-        let lights = |it: &Detector, times: [u64; 4]| times.map(|ms| it.light(A, at(ms)));
+        let lights =
+            |detector: &Detector, times: [u64; 4]| times.map(|ms| detector.liveness(A, at(ms)));
         let expected = [
             Liveness::Alive,
             Liveness::Suspect,
@@ -139,46 +139,47 @@ mod tests {
             Liveness::Dead,
         ];
         assert_eq!(lights(&detector, [249, 250, 499, 500]), expected);
-        detector.heard(A, at(400));
+        detector.frame_received(A, at(400));
         assert_eq!(lights(&detector, [649, 650, 899, 900]), expected);
-        assert_eq!(detector.red(at(900)).collect::<Vec<_>>(), [A]);
-        assert_eq!(detector.light(NodeId(9), at(0)), Liveness::Dead);
+        assert_eq!(detector.dead_nodes(at(900)).collect::<Vec<_>>(), [A]);
+        assert_eq!(detector.liveness(NodeId(9), at(0)), Liveness::Dead);
     }
 
     #[test]
-    fn a_hint_alone_is_no_death_and_a_word_of_the_node_takes_it_back() {
+    fn a_hint_alone_makes_a_node_suspect_until_its_next_frame() {
         let mut detector = detector();
-        detector.heard(A, at(100));
-        detector.hinted(A);
-        assert_eq!(detector.light(A, at(101)), Liveness::Suspect);
+        detector.frame_received(A, at(100));
+        detector.suspect(A);
+        assert_eq!(detector.liveness(A, at(101)), Liveness::Suspect);
         assert_eq!(
-            [349, 350].map(|ms| detector.light(A, at(ms))),
+            [349, 350].map(|ms| detector.liveness(A, at(ms))),
             [Liveness::Suspect, Liveness::Dead]
         );
-        detector.heard(A, at(360));
+        detector.frame_received(A, at(360));
         assert_eq!(
-            [361, 609].map(|ms| detector.light(A, at(ms))),
+            [361, 609].map(|ms| detector.liveness(A, at(ms))),
             [Liveness::Alive, Liveness::Alive]
         );
     }
 
     #[test]
-    fn whoever_was_deaf_itself_begins_to_listen_anew() {
-        let (mut deaf, mut awake) = (detector(), detector());
+    fn a_late_tick_restarts_all_timeouts() {
+        let mut deaf = detector();
+        let mut awake = detector();
         for ms in (10..=600).step_by(10) {
             awake.tick(at(ms));
         }
         deaf.tick(at(600));
-        assert_eq!(awake.light(A, at(600)), Liveness::Dead);
-        assert_eq!(deaf.light(A, at(600)), Liveness::Alive);
-        assert_eq!(deaf.light(A, at(1100)), Liveness::Dead);
+        assert_eq!(awake.liveness(A, at(600)), Liveness::Dead);
+        assert_eq!(deaf.liveness(A, at(600)), Liveness::Alive);
+        assert_eq!(deaf.liveness(A, at(1100)), Liveness::Dead);
     }
 
     #[test]
-    fn a_node_that_stays_watched_is_not_heard_by_that() {
+    fn watching_a_node_again_does_not_restart_its_timeout() {
         let mut detector = detector();
         detector.watch([A, NodeId(2)].into_iter(), at(450));
-        assert_eq!(detector.light(A, at(500)), Liveness::Dead);
-        assert_eq!(detector.light(NodeId(2), at(500)), Liveness::Alive);
+        assert_eq!(detector.liveness(A, at(500)), Liveness::Dead);
+        assert_eq!(detector.liveness(NodeId(2), at(500)), Liveness::Alive);
     }
 }

@@ -51,16 +51,18 @@ pub(crate) struct Dispatch {
 impl Dispatch {
     /// Makes the parts that frames are for.
     pub(crate) async fn open(main: MainGroup, raft: Raft, sink: Arc<dyn FrameSink>) -> Dispatch {
-        let (time, copy) = (
-            LeaderTime::new(main.seams.clock.clone()),
-            main.replica.clone(),
-        );
-        let (replica, node, detect) = (main.replica.clone(), main.config.node, main.config.detect);
+        let time = LeaderTime::new(main.seams.clock.clone());
+        let copy = main.replica.clone();
+        let replica = main.replica.clone();
+        let node = main.config.node;
+        let detect = main.config.detect;
         let outbox = Outbox {
             proposer: main.proposer.clone(),
             group: main.group.clone(),
             rounds: Rounds::new(crate::shard::concurrent_batches(main.replica.clone())),
-            time: Arc::new(move |term| time.stamp(term, copy.heard(), !copy.keeps_calendar())),
+            time: Arc::new(move |term| {
+                time.stamp(term, copy.last_batch_time(), !copy.keeps_calendar())
+            }),
             seams: main.seams.clone(),
         };
         let shards = Shards::open(main).await;
@@ -78,7 +80,8 @@ impl Dispatch {
 
     /// Starts what a node does all the time.
     pub(crate) fn begin(self) -> Vec<Box<dyn Task>> {
-        let (outbox, leases) = (self.outbox.clone(), self.leases.clone());
+        let outbox = self.outbox.clone();
+        let leases = self.leases.clone();
         let peers = Arc::new(Peers::new(self.raft.clone(), outbox.seams.clone()));
         let mut tasks = outbox.begin();
         if let Some(frames) = outbox.seams.frames.clone() {
@@ -92,13 +95,14 @@ impl Dispatch {
 
     /// Reads for as long as it is polled.
     async fn run(self, frames: Arc<dyn Frames>) {
-        let (mut answers, mut events) = (self.raft.group.answers(), Vec::new());
+        let mut answers = self.raft.group.answers();
+        let mut events = Vec::new();
         let read = poll_fn(|cx| {
             let has_more = (0..ROUNDS).all(|_| {
                 let has_come = frames.poll_events(cx, &mut events).is_ready();
-                events
-                    .drain(..)
-                    .for_each(|event| self.take(&mut answers, event, cx));
+                for event in events.drain(..) {
+                    self.take(&mut answers, event, cx);
+                }
                 has_come
             });
             answers.poll(cx);
@@ -117,25 +121,23 @@ impl Dispatch {
             && *purpose != Purpose::Spool
             && !self.raft.has_lost_its_disk(NodeId(*from))
         {
-            self.leases.heard(NodeId(*from));
+            self.leases.frame_received(NodeId(*from));
         }
         match event {
             LinkEvent::Up(node) => {
                 tracing::debug!(node, "linked");
                 self.outbox.linked(NodeId(node));
-                self.shards
-                    .members()
-                    .iter()
-                    .for_each(|it| it.outbox.linked(NodeId(node)));
+                for member in self.shards.members() {
+                    member.outbox.linked(NodeId(node));
+                }
             }
             LinkEvent::Down(node) => {
                 tracing::info!(node, "the link is gone");
                 self.raft.group.lost(NodeId(node));
-                self.shards
-                    .members()
-                    .iter()
-                    .for_each(|it| it.outbox.group.lost(NodeId(node)));
-                self.leases.hinted(NodeId(node));
+                for member in self.shards.members() {
+                    member.outbox.group.lost(NodeId(node));
+                }
+                self.leases.suspect(NodeId(node));
             }
             LinkEvent::Frame {
                 from,
@@ -190,10 +192,10 @@ impl Dispatch {
                     }
                     Some(Received::Kept(upto)) => self.raft.kept(from, upto),
                     Some(Received::WantsRollups(wanted)) => {
-                        let found = Rollups::from(self.replica.projection()).rollups_for(&wanted);
-                        found
-                            .into_iter()
-                            .for_each(|found| self.raft.answer_rollups(from, found));
+                        let rollups = Rollups::from(self.replica.projection());
+                        if let Some(found) = rollups.rollups_for(&wanted) {
+                            self.raft.answer_rollups(from, found);
+                        }
                     }
                     Some(Received::Rollups(found)) => self.take_rollups(from, found),
                     Some(Received::WantsFrozen(range)) => self.shards.send_frozen(from, range),

@@ -98,7 +98,8 @@ impl Fence {
     pub fn refused(&mut self, address: IpAddr) {
         self.standing.remove(&address);
         self.watched.remove(&address);
-        self.announcements.retain(|(_, it)| *it != address);
+        self.announcements
+            .retain(|(_, announced)| *announced != address);
     }
 
     /// The addresses that stay without a lease.
@@ -153,7 +154,7 @@ impl Fence {
         let fresh: Vec<IpAddr> = due
             .iter()
             .copied()
-            .filter(|it| is_resumed || !self.standing.contains(it))
+            .filter(|address| is_resumed || !self.standing.contains(address))
             .collect();
         self.standing = due;
         self.watched
@@ -181,9 +182,11 @@ impl Fence {
 
     /// Takes the announcements that are due, and schedules their repetitions. There is none without a lease.
     fn announce(&mut self, now: Instant) -> Vec<Act> {
-        let (mut may_announce, mut repeats) = (!self.has_lapsed, self.keeping.repeats);
+        let mut may_announce = !self.has_lapsed;
+        let mut repeats = self.keeping.repeats;
         if planted("kept-address-announced") {
-            (may_announce, repeats) = (true, repeats || self.has_lapsed);
+            may_announce = true;
+            repeats = repeats || self.has_lapsed;
         }
         if planted("announcement-not-repeated") {
             repeats = false;
@@ -200,9 +203,15 @@ impl Fence {
             self.announcements.remove(&(at, address));
             acts.push(Act::Announce(address));
         }
-        for address in self.standing.iter().filter(|_| may_announce && repeats) {
-            if self.announcements.iter().all(|(_, it)| it != address) {
-                self.announcements.insert((now + REPEAT, *address));
+        if may_announce && repeats {
+            for address in &self.standing {
+                if self
+                    .announcements
+                    .iter()
+                    .all(|(_, announced)| announced != address)
+                {
+                    self.announcements.insert((now + REPEAT, *address));
+                }
             }
         }
         acts
@@ -268,17 +277,17 @@ mod tests {
     fn an_ipv6_address_is_announced_three_times_a_second_apart() {
         let address = IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, 1]);
         let mut fence = Fence::default();
-        let mut told = vec![(0, fence.hold(at(0), [address].into(), at(9_999)))];
-        told.extend((1..40).map(|step| (step * 100, fence.handle_timeout(at(step * 100)))));
-        let told = told
+        let mut announced = vec![(0, fence.hold(at(0), [address].into(), at(9_999)))];
+        announced.extend((1..40).map(|step| (step * 100, fence.handle_timeout(at(step * 100)))));
+        let announced = announced
             .iter()
             .filter(|(_, acts)| acts.contains(&Act::Announce(address)))
             .map(|(ms, _)| *ms);
-        assert_eq!(told.collect::<Vec<_>>(), [0, 1_000, 2_000]);
+        assert_eq!(announced.collect::<Vec<_>>(), [0, 1_000, 2_000]);
     }
 
     #[test]
-    fn what_is_not_renewed_is_gone_at_the_deadline_and_comes_back_with_it() {
+    fn an_address_is_removed_when_the_lease_ends_and_restored_with_the_next() {
         let mut fence = Fence::default();
         fence.hold(at(0), set([1, 2]), at(250));
         assert_eq!(fence.hold(at(40), set([1, 2]), at(290)), []);
@@ -303,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_is_wanted_no_more_goes_before_another_comes() {
+    fn an_unwanted_address_is_removed_before_another_is_added() {
         let mut fence = Fence::default();
         fence.hold(at(0), set([1]), at(9_999));
         let acts = fence.hold(at(10), set([2]), at(9_999));
@@ -347,7 +356,7 @@ mod tests {
     /// Everything but `Put` until then, with its time in milliseconds.
     fn run(fence: &mut Fence, until_ms: u64) -> Vec<(u64, Act)> {
         let mut done = Vec::new();
-        while let Some(now) = fence.timeout().filter(|it| *it <= at(until_ms)) {
+        while let Some(now) = fence.timeout().filter(|timeout| *timeout <= at(until_ms)) {
             done.extend(
                 fence
                     .handle_timeout(now)
@@ -407,7 +416,8 @@ mod tests {
 
     #[test]
     fn announcements_are_repeated_each_second_while_that_is_asked_for() {
-        let (mut fence, limit) = (Fence::default(), Duration::from_secs(5));
+        let mut fence = Fence::default();
+        let limit = Duration::from_secs(5);
         fence.keep(
             at(0),
             Keeping {

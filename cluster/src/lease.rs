@@ -32,7 +32,7 @@ pub struct Times {
 }
 
 impl Times {
-    /// The times for a silence after which a node is held dead.
+    /// The times for a silence after which a node is considered dead.
     pub fn from_detect(detect: Duration) -> Times {
         let lease = (detect / 2).min(LEASE_MAX);
         Times {
@@ -83,7 +83,7 @@ pub enum Answer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ticked {
     /// The tick was on time.
-    Well,
+    OnTime,
     /// The node stalled for this long, and may not send until it is granted a fresh lease.
     Stalled(Duration),
 }
@@ -136,14 +136,13 @@ impl Holder {
             return false;
         };
         // Ignore responses to an earlier incarnation.
-        let mut mine = self
-            .waiting
-            .iter()
-            .filter(|_| ask.incarnation == self.incarnation);
-        let Some((_, sent)) = mine.find(|(asked, _)| *asked == ask.number) else {
+        if ask.incarnation != self.incarnation {
+            return false;
+        }
+        let Some((_, sent)) = self.waiting.iter().find(|(asked, _)| *asked == ask.number) else {
             return false;
         };
-        // No leader grants more than L; a broken one shall not either.
+        // Cap the lease at L, even if a faulty leader grants more.
         let mut from = *sent;
         if planted("lease-counts-from-the-answer") {
             from = self.ticked_at;
@@ -174,11 +173,11 @@ impl Holder {
         let late = self.lateness(now);
         self.ticked_at = now;
         if late <= self.times.late {
-            return Ticked::Well;
+            return Ticked::OnTime;
         }
         if planted("pause-unnoticed") {
             self.until = self.until.map(|until| until + late);
-            return Ticked::Well;
+            return Ticked::OnTime;
         }
         self.until = None;
         self.waiting.clear();
@@ -194,7 +193,7 @@ impl Holder {
 #[derive(Debug)]
 pub struct Grantor {
     times: Times,
-    reign: Option<Leadership>,
+    leadership: Option<Leadership>,
 }
 
 #[derive(Debug)]
@@ -215,12 +214,15 @@ struct Leadership {
 impl Grantor {
     /// One that does not lead.
     pub fn new(times: Times) -> Grantor {
-        Grantor { times, reign: None }
+        Grantor {
+            times,
+            leadership: None,
+        }
     }
 
     /// This node leads from now on, in this term. It must know nothing of acknowledgements of other terms.
     pub fn elected(&mut self, term: u64, now: Instant) {
-        self.reign = Some(Leadership {
+        self.leadership = Some(Leadership {
             term,
             since: now,
             caught_up: false,
@@ -233,36 +235,40 @@ impl Grantor {
 
     /// This node leads no more.
     pub fn deposed(&mut self) {
-        self.reign = None;
+        self.leadership = None;
     }
 
     /// The first entry of the present term is applied.
     pub fn caught_up(&mut self) {
-        if let Some(reign) = &mut self.reign {
-            reign.caught_up = true;
+        if let Some(leadership) = &mut self.leadership {
+            leadership.caught_up = true;
         }
     }
 
     /// A quorum, this node included, acknowledged an append of the present term that was sent at `sent_at`.
     pub fn acknowledged(&mut self, sent_at: Instant) {
-        if let Some(reign) = &mut self.reign {
-            reign.quorum_at = reign.quorum_at.max(Some(sent_at));
+        if let Some(leadership) = &mut self.leadership {
+            leadership.quorum_at = leadership.quorum_at.max(Some(sent_at));
         }
     }
 
     /// Responds to a lease request. `alive` is `State::is_alive` for that incarnation of the node.
     pub fn answer(&mut self, node: NodeId, ask: Ask, alive: bool, now: Instant) -> Answer {
-        let Some(reign) = self.reign.as_mut().filter(|reign| reign.caught_up) else {
+        let Some(leadership) = self
+            .leadership
+            .as_mut()
+            .filter(|leadership| leadership.caught_up)
+        else {
             return Answer::Unable { ask };
         };
-        let evicting = reign
+        let evicting = leadership
             .evicting
             .get(&node)
-            .is_some_and(|life| *life >= ask.incarnation);
-        let dead = reign
+            .is_some_and(|ended| *ended >= ask.incarnation);
+        let dead = leadership
             .dead
             .get(&node)
-            .is_some_and(|life| *life >= ask.incarnation);
+            .is_some_and(|ended| *ended >= ask.incarnation);
         let mut is_out = !alive || evicting || dead;
         if planted("lease-for-the-evicted") {
             is_out = evicting || dead;
@@ -272,7 +278,7 @@ impl Grantor {
         }
         // Another leader can only have been elected by a voter that acknowledged before it voted, so none acts
         // before this has run out.
-        let mut left = reign.quorum_at.map_or(Duration::ZERO, |at| {
+        let mut left = leadership.quorum_at.map_or(Duration::ZERO, |at| {
             self.times.lease.saturating_sub(now.since(at))
         });
         if planted("lease-without-quorum") {
@@ -281,7 +287,7 @@ impl Grantor {
         if left.is_zero() {
             return Answer::Unable { ask };
         }
-        reign.granted_at.insert(node, now);
+        leadership.granted_at.insert(node, now);
         Answer::Granted {
             ask,
             for_us: left.as_micros() as u64,
@@ -290,36 +296,48 @@ impl Grantor {
 
     /// Voids the lease of an incarnation that has ended, as reported by its guard, which outlives it.
     pub fn died(&mut self, node: NodeId, incarnation: Incarnation) {
-        if let Some(reign) = &mut self.reign {
-            let known = reign.dead.entry(node).or_insert(incarnation);
+        if let Some(leadership) = &mut self.leadership {
+            let known = leadership.dead.entry(node).or_insert(incarnation);
             *known = (*known).max(incarnation);
         }
     }
 
     /// Whether every lease of this incarnation has ended, including those of earlier leaders.
     pub fn may_evict(&self, node: NodeId, incarnation: Incarnation, now: Instant) -> bool {
-        let Some(reign) = self.reign.as_ref().filter(|reign| reign.caught_up) else {
+        let Some(leadership) = self
+            .leadership
+            .as_ref()
+            .filter(|leadership| leadership.caught_up)
+        else {
             return false;
         };
-        let dead = reign
+        let dead = leadership
             .dead
             .get(&node)
-            .is_some_and(|life| *life >= incarnation);
+            .is_some_and(|ended| *ended >= incarnation);
         if planted("eviction-without-waiting") {
             return true;
         }
-        dead || now >= self.lease_ends(reign, node)
+        dead || now >= self.lease_ends(leadership, node)
     }
 
     /// The time for which a lease of `node`, from any leader, may still run; the node is not evicted before then.
     /// `None` unless this node is a caught-up leader.
     pub fn lease_runs(&self, node: NodeId, now: Instant) -> Option<Duration> {
-        let reign = self.reign.as_ref().filter(|reign| reign.caught_up)?;
-        Some(self.lease_ends(reign, node).since(now))
+        let leadership = self
+            .leadership
+            .as_ref()
+            .filter(|leadership| leadership.caught_up)?;
+        Some(self.lease_ends(leadership, node).since(now))
     }
 
-    fn lease_ends(&self, reign: &Leadership, node: NodeId) -> Instant {
-        reign.granted_at.get(&node).copied().unwrap_or(reign.since) + self.times.wait
+    fn lease_ends(&self, leadership: &Leadership, node: NodeId) -> Instant {
+        leadership
+            .granted_at
+            .get(&node)
+            .copied()
+            .unwrap_or(leadership.since)
+            + self.times.wait
     }
 
     /// Decides to evict a node: the command to propose, once, if it may be. The node is granted nothing
@@ -330,25 +348,30 @@ impl Grantor {
         incarnation: Incarnation,
         now: Instant,
     ) -> Option<Command> {
-        let is_due = self.may_evict(node, incarnation, now);
-        let reign = self.reign.as_mut().filter(|_| is_due)?;
-        if reign.evicting.get(&node) == Some(&incarnation) {
+        if !self.may_evict(node, incarnation, now) {
             return None;
         }
-        reign.evicting.insert(node, incarnation);
+        let leadership = self.leadership.as_mut()?;
+        if leadership.evicting.get(&node) == Some(&incarnation) {
+            return None;
+        }
+        leadership.evicting.insert(node, incarnation);
         Some(Command::Evict {
             node,
             incarnation,
-            term: reign.term,
+            term: leadership.term,
         })
     }
 
     /// Records that an eviction proposed in this term was applied, whatever its outcome. The state decides again.
     pub fn decided(&mut self, node: NodeId, incarnation: Incarnation, term: u64) {
-        if let Some(reign) = self.reign.as_mut().filter(|reign| reign.term == term)
-            && reign.evicting.get(&node) == Some(&incarnation)
+        if let Some(leadership) = self
+            .leadership
+            .as_mut()
+            .filter(|leadership| leadership.term == term)
+            && leadership.evicting.get(&node) == Some(&incarnation)
         {
-            reign.evicting.remove(&node);
+            leadership.evicting.remove(&node);
         }
     }
 }
@@ -360,7 +383,7 @@ const LEASE_MAX: Duration = Duration::from_secs(40);
 mod tests {
     use super::*;
 
-    const LIFE: Incarnation = Incarnation(1);
+    const INCARNATION: Incarnation = Incarnation(1);
     const OTHER: NodeId = NodeId(2);
 
     fn at(ms: u64) -> Instant {
@@ -374,7 +397,7 @@ mod tests {
     fn granted(number: u64, ms: u64) -> Answer {
         Answer::Granted {
             ask: Ask {
-                incarnation: LIFE,
+                incarnation: INCARNATION,
                 number,
             },
             for_us: ms * 1000,
@@ -390,16 +413,20 @@ mod tests {
     }
 
     fn ticking(holder: &mut Holder, from: u64, to: u64) {
-        (from..=to)
-            .step_by(10)
-            .for_each(|ms| assert_eq!(holder.tick(at(ms)), Ticked::Well));
+        for ms in (from..=to).step_by(10) {
+            assert_eq!(holder.tick(at(ms)), Ticked::OnTime);
+        }
     }
 
     #[test]
-    fn the_default_times_are_those_of_the_papers() {
+    fn the_default_times_are_the_documented_ones() {
         // detect = 500 ms: L = 250 ms, asked for with each heartbeat (40 ms), waited for 265 ms.
         let ms = Duration::from_millis;
-        let (lease, wait, ask, tick, late) = (ms(250), ms(265), ms(40), ms(20), ms(125));
+        let lease = ms(250);
+        let wait = ms(265);
+        let ask = ms(40);
+        let tick = ms(20);
+        let late = ms(125);
         let succeed = Duration::from_millis(500) / 12;
         assert_eq!(
             times(),
@@ -426,8 +453,8 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_counts_from_the_question_however_late_the_answer() {
-        let mut holder = Holder::new(times(), LIFE, at(0));
+    fn a_lease_counts_from_the_request_however_late_the_response() {
+        let mut holder = Holder::new(times(), INCARNATION, at(0));
         assert!(!holder.may_send(at(0)));
         let ask = holder.ask(at(10));
         ticking(&mut holder, 0, 100);
@@ -438,9 +465,10 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_overtook_another_is_not_undone_by_it() {
-        let mut holder = Holder::new(times(), LIFE, at(0));
-        let (first, second) = (holder.ask(at(0)), holder.ask(at(40)));
+    fn a_reordered_response_does_not_shorten_the_lease() {
+        let mut holder = Holder::new(times(), INCARNATION, at(0));
+        let first = holder.ask(at(0));
+        let second = holder.ask(at(40));
         assert!(holder.answered(granted(second.number, 250)));
         assert!(!holder.answered(granted(first.number, 250)));
         assert_eq!(holder.until(), Some(at(290)));
@@ -461,8 +489,8 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_stood_still_speaks_again_only_by_a_fresh_grant() {
-        let mut holder = Holder::new(times(), LIFE, at(0));
+    fn a_stalled_node_needs_a_fresh_grant_to_send() {
+        let mut holder = Holder::new(times(), INCARNATION, at(0));
         let before = holder.ask(at(0));
         assert!(holder.answered(granted(before.number, 250)));
         // Its tick was due at 20 ms; half a lease later it stops sending, despite its lease and before it ticks.
@@ -483,7 +511,7 @@ mod tests {
     fn a_leader_grants_what_is_left_of_its_quorums_acknowledgement() {
         let mut grantor = leader();
         let ask = Ask {
-            incarnation: LIFE,
+            incarnation: INCARNATION,
             number: 7,
         };
         assert_eq!(
@@ -514,14 +542,14 @@ mod tests {
         grantor.elected(3, at(1000));
         grantor.acknowledged(at(1001));
         let ask = Ask {
-            incarnation: LIFE,
+            incarnation: INCARNATION,
             number: 1,
         };
         assert_eq!(
             grantor.answer(OTHER, ask, true, at(1002)),
             Answer::Unable { ask }
         );
-        assert!(!grantor.may_evict(OTHER, LIFE, at(9000)));
+        assert!(!grantor.may_evict(OTHER, INCARNATION, at(9000)));
         grantor.caught_up();
         assert_eq!(grantor.answer(OTHER, ask, true, at(1002)), granted(1, 249));
     }
@@ -530,46 +558,49 @@ mod tests {
     fn a_leader_evicts_a_wait_after_its_last_grant_or_its_election() {
         let mut grantor = leader();
         assert!(
-            !grantor.may_evict(OTHER, LIFE, at(1264)) && grantor.may_evict(OTHER, LIFE, at(1265))
+            !grantor.may_evict(OTHER, INCARNATION, at(1264))
+                && grantor.may_evict(OTHER, INCARNATION, at(1265))
         );
         grantor.acknowledged(at(1300));
         grantor.answer(
             OTHER,
             Ask {
-                incarnation: LIFE,
+                incarnation: INCARNATION,
                 number: 1,
             },
             true,
             at(1310),
         );
         assert!(
-            !grantor.may_evict(OTHER, LIFE, at(1574)) && grantor.may_evict(OTHER, LIFE, at(1575))
+            !grantor.may_evict(OTHER, INCARNATION, at(1574))
+                && grantor.may_evict(OTHER, INCARNATION, at(1575))
         );
         // Elected again, it waits again: it does not know what was granted in between.
         grantor.elected(5, at(2000));
         grantor.caught_up();
         assert!(
-            !grantor.may_evict(OTHER, LIFE, at(2264)) && grantor.may_evict(OTHER, LIFE, at(2265))
+            !grantor.may_evict(OTHER, INCARNATION, at(2264))
+                && grantor.may_evict(OTHER, INCARNATION, at(2265))
         );
     }
 
     #[test]
-    fn whoever_is_being_evicted_is_granted_nothing() {
+    fn a_node_that_is_being_evicted_is_granted_nothing() {
         let mut grantor = leader();
         grantor.acknowledged(at(1200));
-        assert_eq!(grantor.evict(OTHER, LIFE, at(1264)), None);
+        assert_eq!(grantor.evict(OTHER, INCARNATION, at(1264)), None);
         let evict = Command::Evict {
             node: OTHER,
-            incarnation: LIFE,
+            incarnation: INCARNATION,
             term: 3,
         };
-        assert_eq!(grantor.evict(OTHER, LIFE, at(1265)), Some(evict));
-        assert_eq!(grantor.evict(OTHER, LIFE, at(1266)), None);
-        let answer = |grantor: &mut Grantor, life| {
+        assert_eq!(grantor.evict(OTHER, INCARNATION, at(1265)), Some(evict));
+        assert_eq!(grantor.evict(OTHER, INCARNATION, at(1266)), None);
+        let answer = |grantor: &mut Grantor, ended| {
             grantor.answer(
                 OTHER,
                 Ask {
-                    incarnation: life,
+                    incarnation: ended,
                     number: 1,
                 },
                 true,
@@ -577,14 +608,14 @@ mod tests {
             )
         };
         let ask = Ask {
-            incarnation: LIFE,
+            incarnation: INCARNATION,
             number: 1,
         };
         let next = Ask {
             incarnation: Incarnation(2),
             number: 1,
         };
-        assert_eq!(answer(&mut grantor, LIFE), Answer::Evicted { ask });
+        assert_eq!(answer(&mut grantor, INCARNATION), Answer::Evicted { ask });
         // Its next incarnation is not affected.
         assert_eq!(
             answer(&mut grantor, Incarnation(2)),
@@ -593,30 +624,30 @@ mod tests {
                 for_us: 180_000
             }
         );
-        grantor.decided(OTHER, LIFE, 2);
-        assert_eq!(answer(&mut grantor, LIFE), Answer::Evicted { ask });
-        grantor.decided(OTHER, LIFE, 3);
-        assert_eq!(answer(&mut grantor, LIFE), granted(1, 180));
+        grantor.decided(OTHER, INCARNATION, 2);
+        assert_eq!(answer(&mut grantor, INCARNATION), Answer::Evicted { ask });
+        grantor.decided(OTHER, INCARNATION, 3);
+        assert_eq!(answer(&mut grantor, INCARNATION), granted(1, 180));
     }
 
     #[test]
-    fn a_certain_death_needs_no_wait_and_ends_that_life_alone() {
+    fn a_death_notice_permits_immediate_eviction_of_that_incarnation_only() {
         let mut grantor = leader();
         grantor.acknowledged(at(1010));
         grantor.answer(
             OTHER,
             Ask {
-                incarnation: LIFE,
+                incarnation: INCARNATION,
                 number: 1,
             },
             true,
             at(1011),
         );
-        grantor.died(OTHER, LIFE);
-        assert!(grantor.may_evict(OTHER, LIFE, at(1012)));
+        grantor.died(OTHER, INCARNATION);
+        assert!(grantor.may_evict(OTHER, INCARNATION, at(1012)));
         assert!(!grantor.may_evict(OTHER, Incarnation(2), at(1012)));
         let ask = Ask {
-            incarnation: LIFE,
+            incarnation: INCARNATION,
             number: 2,
         };
         assert_eq!(

@@ -70,7 +70,8 @@ impl LeaseService {
         let Outbox {
             proposer, seams, ..
         } = outbox.clone();
-        let (times, now) = (Times::from_detect(detect), seams.clock.now());
+        let times = Times::from_detect(detect);
+        let now = seams.clock.now();
         let watch = Mutex::new(Watch {
             holder: None,
             grantor: Grantor::new(times),
@@ -102,7 +103,7 @@ impl LeaseService {
     }
 
     /// Ends this incarnation's lease: it requests no other, and never sends again.
-    pub(crate) fn rest(&self) {
+    pub(crate) fn relinquish(&self) {
         self.lock().holder = None;
     }
 
@@ -139,14 +140,15 @@ impl LeaseService {
 
     /// If this node leads: the time for which `node` may still hold a lease.
     pub(crate) fn lease_of(&self, node: NodeId) -> Option<Duration> {
-        let (now, leading, watch) = (
-            self.seams.clock.now(),
-            self.raft.group.leader(),
-            self.lock(),
-        );
-        // One that was deposed since the last tick grants nothing more.
+        let now = self.seams.clock.now();
+        let leading = self.raft.group.leader();
+        let watch = self.lock();
+        // A leader that was deposed since the last tick grants nothing more.
         let leads = leading.0 == Leader::Me && leading == watch.leading;
-        watch.grantor.lease_runs(node, now).filter(|_| leads)
+        if !leads {
+            return None;
+        }
+        watch.grantor.lease_runs(node, now)
     }
 
     pub(crate) fn standing(&self) -> Standing {
@@ -158,12 +160,10 @@ impl LeaseService {
             .read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
         let others = others.into_iter().filter(|id| *id != self.node);
         let lights = others
-            .map(|id| (id, watch.detector.light(id, now)))
+            .map(|id| (id, watch.detector.liveness(id, now)))
             .collect();
-        let (round_trip, detect_needed) = (
-            watch.round_trips.current(),
-            watch.round_trips.detect_needed(),
-        );
+        let round_trip = watch.round_trips.current();
+        let detect_needed = watch.round_trips.detect_needed();
         Standing {
             until,
             stalls: watch.stalls,
@@ -173,14 +173,16 @@ impl LeaseService {
         }
     }
 
-    /// Something came from a node.
-    pub(crate) fn heard(&self, node: NodeId) {
-        self.lock().detector.heard(node, self.seams.clock.now());
+    /// Records that a frame arrived from a node.
+    pub(crate) fn frame_received(&self, node: NodeId) {
+        self.lock()
+            .detector
+            .frame_received(node, self.seams.clock.now());
     }
 
     /// The link to a node is gone.
-    pub(crate) fn hinted(&self, node: NodeId) {
-        self.lock().detector.hinted(node);
+    pub(crate) fn suspect(&self, node: NodeId) {
+        self.lock().detector.suspect(node);
     }
 
     /// Records that an incarnation has ended. No current or later leader needs to wait for its lease.
@@ -300,19 +302,17 @@ impl LeaseService {
         if watch.leading.0 == Leader::Me {
             self.evict(&mut watch, &others, now);
         }
-        let (leader, ask) = (
-            watch.leading.0,
-            watch.holder.as_mut().map(|holder| holder.ask(now)),
-        );
+        let leader = watch.leading.0;
+        let ask = watch.holder.as_mut().map(|holder| holder.ask(now));
         match (leader, ask) {
             (Leader::Me, _) if !others.is_empty() => {
                 let acknowledged = self.raft.acknowledged(watch.leading.1, now);
                 // The last acknowledged append was sent up to one heartbeat interval before the next.
-                acknowledged.into_iter().for_each(|at| {
+                if let Some(at) = acknowledged {
                     watch
                         .round_trips
-                        .measured(now.since(at).saturating_sub(self.times.ask), now)
-                });
+                        .measured(now.since(at).saturating_sub(self.times.ask), now);
+                }
             }
             (Leader::Other(_), Some(ask)) => watch.round_trips.asked(ask.number, now),
             _ => {}
@@ -334,16 +334,18 @@ impl LeaseService {
             if leader == Leader::Me {
                 watch.grantor.elected(term, now);
                 let Watch { grantor, dead, .. } = watch;
-                dead.iter()
-                    .for_each(|(node, life)| grantor.died(*node, *life));
+                for (node, incarnation) in dead.iter() {
+                    grantor.died(*node, *incarnation);
+                }
                 // Followers receive frames only from the leader, not from each other.
                 let others = self
                     .replica
                     .read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
-                let unheard = others
-                    .into_iter()
-                    .filter(|id| before.0 != Leader::Other(*id));
-                unheard.for_each(|id| watch.detector.heard(id, now));
+                for id in others {
+                    if before.0 != Leader::Other(id) {
+                        watch.detector.frame_received(id, now);
+                    }
+                }
             } else {
                 watch.grantor.deposed();
             }
@@ -361,20 +363,20 @@ impl LeaseService {
     /// Evicts dead nodes whose leases have ended. A leader that may have been replaced does nothing.
     fn evict(self: &Arc<Self>, watch: &mut Watch, others: &[(NodeId, Incarnation)], now: Instant) {
         let term = watch.leading.1;
-        let leads_surely = self
+        let has_quorum = self
             .raft
             .acknowledged(term, now)
             .is_some_and(|at| now.since(at) < self.times.lease);
-        if !leads_surely {
+        if !has_quorum {
             return;
         }
-        let red: Vec<NodeId> = watch.detector.red(now).collect();
+        let dead_nodes: Vec<NodeId> = watch.detector.dead_nodes(now).collect();
         for (node, incarnation) in others.iter().copied() {
             let is_dead = watch
                 .dead
                 .get(&node)
-                .is_some_and(|life| *life >= incarnation);
-            if !is_dead && !red.contains(&node) {
+                .is_some_and(|ended| *ended >= incarnation);
+            if !is_dead && !dead_nodes.contains(&node) {
                 continue;
             }
             let Some(command) = watch.grantor.evict(node, incarnation, now) else {

@@ -63,21 +63,26 @@ mod tests {
 
     #[test]
     fn a_node_that_is_far_ahead_still_knows_an_index_that_another_names() {
-        let (mut ahead, mut behind) = (Marks::default(), Marks::default());
+        let mut ahead = Marks::default();
+        let mut behind = Marks::default();
         let mark = |index| Mark {
             index,
             digest: index * 7,
         };
-        (1..=9_000).for_each(|index| ahead.note(mark(index)));
-        (1..=5_000).for_each(|index| behind.note(mark(index)));
+        for index in 1..=9_000 {
+            ahead.note(mark(index));
+        }
+        for index in 1..=5_000 {
+            behind.note(mark(index));
+        }
         let common: Vec<u64> = behind
             .newest()
             .iter()
-            .filter_map(|it| ahead.at(it.index))
+            .filter_map(|mark| ahead.at(mark.index))
             .collect();
         assert_eq!(common, [4096 * 7], "5000, 4992 and 4864 are forgotten");
         assert_eq!(
-            ahead.newest().map(|it| it.index),
+            ahead.newest().map(|mark| mark.index),
             [9_000, 8_992, 8_960, 8_192, 0]
         );
         ahead.clear();

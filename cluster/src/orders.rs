@@ -22,7 +22,7 @@ impl Cluster {
     pub fn set_placement(&self, seat: &crate::NodePlacement) {
         if self.may_send() && self.read(|state| state.lacks_placement(self.node(), seat)) {
             self.proposer()
-                .tell(Command::NodePlacement(seat.clone()), Urgency::Urgent);
+                .submit(Command::NodePlacement(seat.clone()), Urgency::Urgent);
         }
     }
 
@@ -189,12 +189,12 @@ impl Cluster {
             state.version().records_moves()
                 && state
                     .node(self.node())
-                    .is_some_and(|it| it.exhausted != exhausted)
+                    .is_some_and(|node| node.exhausted != exhausted)
         };
 
         if self.read(is_news) && self.may_send() && self.proposer().backlog().commands < BACKLOG_MAX
         {
-            self.proposer().tell(
+            self.proposer().submit(
                 Command::Exhausted(exhausted),
                 crate::proposer::Urgency::Urgent,
             );
@@ -206,7 +206,7 @@ impl Cluster {
         let is_supported = self.read(|state| state.version().keeps_calendar());
         if is_supported && self.may_send() && self.proposer().backlog().commands < BACKLOG_MAX {
             self.proposer()
-                .tell(Command::Calendar(Box::new(report)), Urgency::Urgent);
+                .submit(Command::Calendar(Box::new(report)), Urgency::Urgent);
         }
     }
 
@@ -273,7 +273,7 @@ impl Cluster {
 
     /// Extends the reservations of active calls. Does not wait: the result appears in the state.
     pub fn renew_reserves(&self, calls: Vec<CallId>) {
-        self.proposer().tell(
+        self.proposer().submit(
             Command::Balance(Box::new(BalanceOrder::Renew(calls))),
             Urgency::Lazy,
         );
@@ -284,9 +284,9 @@ impl Cluster {
     pub async fn share_certificate(
         &self,
         follows: u64,
-        it: &SharedCertificate,
+        certificate: &SharedCertificate,
     ) -> Option<Result<(), Refused>> {
-        let text = serde_json::to_string(it).expect("texts and numbers are JSON");
+        let text = serde_json::to_string(certificate).expect("texts and numbers are JSON");
         let note = CertificateNote { follows, text };
         match self
             .proposer()
@@ -302,7 +302,7 @@ impl Cluster {
     /// process recovers it.
     pub fn note_sink(&self, report: SinkReport) {
         self.proposer()
-            .tell(Command::Sink(Box::new(report)), Urgency::Lazy);
+            .submit(Command::Sink(Box::new(report)), Urgency::Lazy);
     }
 
     /// Waits until a cluster that was just founded or upgraded has agreed on its version, for 3 s at most.

@@ -69,10 +69,12 @@ impl Outbox {
 
     /// Gives a batch of this node's to the leader.
     fn hand_over(&self, leader: Leader, stamped: Arc<Stamped>) {
-        let (incarnation, seq) = (stamped.batch.incarnation, stamped.batch.seq);
+        let incarnation = stamped.batch.incarnation;
+        let seq = stamped.batch.seq;
         match leader {
             Leader::Me => {
-                let (proposer, clock) = (self.proposer.clone(), self.seams.clock.clone());
+                let proposer = self.proposer.clone();
+                let clock = self.seams.clock.clone();
                 // A leader is not writable from its very first moment on.
                 self.rounds.join(stamped, move || {
                     proposer.refused(incarnation, seq, clock.now() + REFUSED)
@@ -96,13 +98,11 @@ impl Outbox {
         let (Leader::Me, term) = self.group.leader() else {
             return self.group.refuse(from, &stamped.batch);
         };
-        let (group, batch) = (
-            self.group.clone(),
-            Batch {
-                commands: Vec::new(),
-                ..stamped.batch
-            },
-        );
+        let group = self.group.clone();
+        let batch = Batch {
+            commands: Vec::new(),
+            ..stamped.batch
+        };
         Arc::make_mut(&mut stamped).time = (self.time)(term);
         self.rounds
             .join(stamped, move || group.refuse(from, &batch));
@@ -159,7 +159,7 @@ impl Outbox {
     ) -> Box<dyn Task> {
         self.seams
             .spawn
-            .spawn(name, Box::pin(self.group.clone().vital(name, task)))
+            .spawn(name, Box::pin(self.group.clone().run_critical(name, task)))
     }
 }
 

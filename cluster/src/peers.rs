@@ -16,7 +16,7 @@ use crate::raft::{Leader, Raft};
 pub(crate) struct Peers {
     raft: Raft,
     seams: Seams,
-    told: Mutex<(Vec<Peer>, bool)>,
+    configured: Mutex<(Vec<Peer>, bool)>,
     /// The number of consecutive checks that found the leader silent or without a link.
     missed: AtomicU32,
 }
@@ -26,7 +26,7 @@ impl Peers {
         Peers {
             raft,
             seams,
-            told: Mutex::default(),
+            configured: Mutex::default(),
             missed: AtomicU32::new(0),
         }
     }
@@ -34,7 +34,7 @@ impl Peers {
     /// Handles a change of the leader or the members.
     pub(crate) fn follow(&self) {
         self.raft.tick_if_leading();
-        self.tell();
+        self.configure_links();
     }
 
     /// Looks whether the leader can be reached. A voter that finds no majority for an election goes on naming the last one.
@@ -48,14 +48,17 @@ impl Peers {
         loop {
             self.seams
                 .spawn
-                .sleep_until(self.seams.clock.now().next_tick(LOOK_EVERY))
+                .sleep_until(self.seams.clock.now().next_tick(CHECK_EVERY))
                 .await;
             // A former leader may be linked, and sends nothing.
-            let mut is_silent = self.raft.quiet_for() > LOOK_EVERY;
+            let mut is_silent = self.raft.quiet_for() > CHECK_EVERY;
             if planted("former-leader-awaited") {
                 is_silent = false;
             }
-            let is_missed = matches!(self.raft.group.leader().0, Leader::Other(it) if is_silent || !frames.is_up(it.0));
+            let is_missed = match self.raft.group.leader().0 {
+                Leader::Other(leader) => is_silent || !frames.is_up(leader.0),
+                Leader::Me | Leader::Unknown => false,
+            };
             let before = self.missed.load(Ordering::Relaxed);
             self.missed.store(
                 if is_missed {
@@ -65,12 +68,13 @@ impl Peers {
                 },
                 Ordering::Relaxed,
             );
-            self.tell();
+            self.configure_links();
         }
     }
 
-    fn tell(&self) {
-        let (leader, members) = (self.raft.group.leader().0, self.raft.peers());
+    fn configure_links(&self) {
+        let leader = self.raft.group.leader().0;
+        let members = self.raft.peers();
         let open = match leader {
             Leader::Unknown => true,
             // A learner holds no election and so can't detect a lost leader: the next leader has to reach it.
@@ -82,19 +86,20 @@ impl Peers {
             // A node without peers may be an old copy of a node that had some.
             Leader::Me => members.is_empty(),
         };
-        let (now, mut told) = (
-            (members, open),
-            self.told.lock().unwrap_or_else(PoisonError::into_inner),
-        );
-        if now != *told && (!now.0.is_empty() || leader == Leader::Me) {
+        let now = (members, open);
+        let mut configured = self
+            .configured
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if now != *configured && (!now.0.is_empty() || leader == Leader::Me) {
             if let Some(frames) = &self.seams.frames {
                 frames.set_open(open);
                 frames.set_peers(&now.0);
             }
-            *told = now;
+            *configured = now;
         }
     }
 }
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_EVERY: Duration = Duration::from_secs(1);
 const MISSED_MAX: u32 = 3;

@@ -99,7 +99,7 @@ struct Stream {
     asks: Vec<Ask>,
     urgent: bool,
     wanted_by: Instant,
-    under_way: Option<InFlightBatch>,
+    in_flight: Option<InFlightBatch>,
     sent_at: Instant,
     /// The start of the current 100 ms window, its command count, and the count of the window before it.
     rate: (Instant, u32, u32),
@@ -169,12 +169,13 @@ impl Proposer {
             asks: Vec::new(),
             urgent: false,
             wanted_by: Instant::ZERO,
-            under_way: None,
+            in_flight: None,
             sent_at: Instant::ZERO,
             rate: (Instant::ZERO, 0, 0),
             fenced: false,
         };
-        let (wake, stream) = (Notify::new(), Mutex::new(stream));
+        let wake = Notify::new();
+        let stream = Mutex::new(stream);
         Proposer {
             shared: Arc::new(Shared {
                 clock,
@@ -189,7 +190,8 @@ impl Proposer {
     /// Makes it the stream to a shard, of a process that has booted.
     pub(crate) fn begin_in(&self, shard: ShardId, incarnation: Incarnation) {
         let mut stream = self.lock();
-        (stream.shard, stream.incarnation) = (shard, incarnation);
+        stream.shard = shard;
+        stream.incarnation = incarnation;
     }
 
     /// Which group the stream goes to.
@@ -198,20 +200,20 @@ impl Proposer {
     }
 
     /// The batch that is under way.
-    pub(crate) fn under_way(&self) -> Option<Arc<Stamped>> {
-        Some(self.lock().under_way.as_ref()?.stamped.clone())
+    pub(crate) fn in_flight(&self) -> Option<Arc<Stamped>> {
+        Some(self.lock().in_flight.as_ref()?.stamped.clone())
     }
 
     /// The commands of a kind that are not applied yet, in their order.
     pub(crate) fn pending(&self, is_meant: impl Fn(&Command) -> bool) -> Vec<Command> {
         let stream = self.lock();
-        let under_way = stream
-            .under_way
+        let in_flight = stream
+            .in_flight
             .iter()
-            .flat_map(|it| &it.stamped.batch.commands);
-        under_way
+            .flat_map(|batch| &batch.stamped.batch.commands);
+        in_flight
             .chain(&stream.open)
-            .filter(|it| is_meant(it))
+            .filter(|command| is_meant(command))
             .cloned()
             .collect()
     }
@@ -240,23 +242,24 @@ impl Proposer {
     /// Proposes a command and waits for its outcome; `None` if this process was fenced off meanwhile, or was so
     /// far behind that the outcome is lost.
     pub async fn ask(&self, command: Command) -> Option<Outcome> {
-        let (tell, told) = oneshot::channel();
-        self.push(command, Urgency::Urgent, Some(tell));
-        told.await.ok()
+        let (sender, receiver) = oneshot::channel();
+        self.push(command, Urgency::Urgent, Some(sender));
+        receiver.await.ok()
     }
 
     /// Proposes a command without waiting for its outcome.
-    pub(crate) fn tell(&self, command: Command, urgency: Urgency) {
+    pub(crate) fn submit(&self, command: Command, urgency: Urgency) {
         self.push(command, urgency, None);
     }
 
     /// The current backlog. A node refuses new calls while it is large: the log is slow or full.
     pub fn backlog(&self) -> Backlog {
         let stream = self.lock();
-        let (mut commands, mut oldest) = (stream.open.len(), Duration::ZERO);
-        if let Some(under_way) = &stream.under_way {
-            commands += under_way.stamped.batch.commands.len();
-            oldest = self.shared.clock.now().since(under_way.since);
+        let mut commands = stream.open.len();
+        let mut oldest = Duration::ZERO;
+        if let Some(in_flight) = &stream.in_flight {
+            commands += in_flight.stamped.batch.commands.len();
+            oldest = self.shared.clock.now().since(in_flight.since);
         }
         Backlog { commands, oldest }
     }
@@ -276,9 +279,9 @@ impl Proposer {
         let stream = self.lock();
         stream.incarnation.0 == 0
             && stream
-                .under_way
+                .in_flight
                 .as_ref()
-                .is_some_and(|it| it.stamped.batch == *batch)
+                .is_some_and(|sent| sent.stamped.batch == *batch)
     }
 
     /// Waits until there may be another step.
@@ -288,21 +291,23 @@ impl Proposer {
 
     /// The next step. `stamp` gives the leader's time.
     pub(crate) fn next(&self, now: Instant, stamp: impl FnOnce() -> ClusterTime) -> Step {
-        let (pace, mut stream) = (&self.shared.pace, self.lock());
+        let pace = &self.shared.pace;
+        let mut stream = self.lock();
         if stream.fenced {
             return Step::Idle;
         }
-        if let Some(under_way) = &mut stream.under_way {
-            if now < under_way.resend_at {
-                return Step::Wait(under_way.resend_at);
+        if let Some(in_flight) = &mut stream.in_flight {
+            if now < in_flight.resend_at {
+                return Step::Wait(in_flight.resend_at);
             }
-            if planted("batch-abandoned") && under_way.stamped.batch.incarnation.0 != 0 {
-                (stream.under_way, stream.seq) = (None, stream.seq - 1);
+            if planted("batch-abandoned") && in_flight.stamped.batch.incarnation.0 != 0 {
+                stream.in_flight = None;
+                stream.seq -= 1;
                 return Step::Wait(now);
             }
-            under_way.resends = (under_way.resends + 1).min(4);
-            under_way.resend_at = now + pace.resend * (1 << under_way.resends);
-            return Step::Send(under_way.stamped.clone(), true);
+            in_flight.resends = (in_flight.resends + 1).min(4);
+            in_flight.resend_at = now + pace.resend * (1 << in_flight.resends);
+            return Step::Send(in_flight.stamped.clone(), true);
         }
         if stream.open.is_empty() {
             return Step::Idle;
@@ -321,20 +326,20 @@ impl Proposer {
     /// The batch under way is sent again at `at`, unless it is applied before.
     pub(crate) fn retry(&self, at: Instant) {
         let mut stream = self.lock();
-        let Some(under_way) = stream.under_way.as_mut().filter(|it| it.resend_at > at) else {
+        let Some(in_flight) = stream.in_flight.as_mut().filter(|sent| sent.resend_at > at) else {
             return;
         };
-        under_way.resend_at = at;
+        in_flight.resend_at = at;
         drop(stream);
         self.shared.wake.notify_one();
     }
 
     /// The same, if the batch under way is this one.
     pub(crate) fn refused(&self, incarnation: Incarnation, seq: u64, at: Instant) {
-        let is_under_way = |it: &InFlightBatch| {
-            (it.stamped.batch.incarnation, it.stamped.batch.seq) == (incarnation, seq)
+        let is_in_flight = |sent: &InFlightBatch| {
+            (sent.stamped.batch.incarnation, sent.stamped.batch.seq) == (incarnation, seq)
         };
-        if self.lock().under_way.as_ref().is_some_and(is_under_way) {
+        if self.lock().in_flight.as_ref().is_some_and(is_in_flight) {
             self.retry(at);
         }
     }
@@ -342,14 +347,15 @@ impl Proposer {
     /// Drops the batch in flight if it is this one, which was already applied. Its outcomes are lost.
     pub(crate) fn forget(&self, batch: &Batch) -> bool {
         let mut stream = self.lock();
-        let is_this = |it: &InFlightBatch| {
-            (it.stamped.batch.incarnation, it.stamped.batch.seq) == (batch.incarnation, batch.seq)
+        let is_this = |sent: &InFlightBatch| {
+            (sent.stamped.batch.incarnation, sent.stamped.batch.seq)
+                == (batch.incarnation, batch.seq)
         };
-        if batch.incarnation.0 == 0 || !stream.under_way.as_ref().is_some_and(is_this) {
+        if batch.incarnation.0 == 0 || !stream.in_flight.as_ref().is_some_and(is_this) {
             return false;
         }
         // Waiting callers see their channels close.
-        stream.under_way = None;
+        stream.in_flight = None;
         drop(stream);
         self.shared.wake.notify_one();
         true
@@ -361,15 +367,16 @@ impl Proposer {
         let mut stream = self.lock();
         // The log may still deliver the Boots of earlier incarnations, and no Boot has a sequence number.
         let ours = stream.incarnation == batch.incarnation
-            && stream.under_way.as_ref().is_some_and(|it| {
-                it.stamped.batch.seq == batch.seq
-                    && (batch.incarnation.0 != 0 || it.stamped.batch == *batch)
+            && stream.in_flight.as_ref().is_some_and(|sent| {
+                sent.stamped.batch.seq == batch.seq
+                    && (batch.incarnation.0 != 0 || sent.stamped.batch == *batch)
             });
         let outcomes = match verdict {
             Verdict::Applied(outcomes) if ours => outcomes,
             Verdict::Fenced if ours => {
                 // Waiting callers see their channels close.
-                (stream.fenced, stream.under_way) = (true, None);
+                stream.fenced = true;
+                stream.in_flight = None;
                 stream.open.clear();
                 stream.asks.clear();
                 return None;
@@ -377,22 +384,23 @@ impl Proposer {
             // A duplicate, or a batch of another incarnation.
             _ => return None,
         };
-        let under_way = stream.under_way.take()?;
+        let in_flight = stream.in_flight.take()?;
         if let [Outcome::Booted(booted)] = outcomes.as_slice() {
             // Later proposals belong to this incarnation.
-            (stream.incarnation, stream.seq) = (booted.incarnation, 0);
+            stream.incarnation = booted.incarnation;
+            stream.seq = 0;
         }
         let wake = !stream.open.is_empty();
         drop(stream);
         self.shared.commits.record(
-            self.shared.clock.now().since(under_way.since),
+            self.shared.clock.now().since(in_flight.since),
             outcomes.len(),
         );
-        for (index, ask) in under_way.asks {
+        for (index, ask) in in_flight.asks {
             debug_assert!(index < outcomes.len(), "each command has an outcome");
             if let Some(outcome) = outcomes.get(index) {
                 // The receiver may have been dropped.
-                drop(ask.send(outcome.clone()));
+                let _ = ask.send(outcome.clone());
             }
         }
         if wake {
@@ -409,7 +417,8 @@ impl Proposer {
         let first = stream.open.is_empty();
         // A full batch has no reason to wait.
         let is_urgent = urgency == Urgency::Urgent || stream.open.len() + 1 >= BATCH_MAX;
-        let (now, pace) = (self.shared.clock.now(), &self.shared.pace);
+        let now = self.shared.clock.now();
+        let pace = &self.shared.pace;
         let wanted_by = match (pace.beat, urgency) {
             (_, Urgency::Urgent) => now,
             (Some(beat), _) => now.next_tick(beat),
@@ -428,7 +437,7 @@ impl Proposer {
         }
         stream.open.push(command);
         // While a batch is under way its end wakes the sender.
-        let wake = (first || sooner || fills) && stream.under_way.is_none();
+        let wake = (first || sooner || fills) && stream.in_flight.is_none();
         drop(stream);
         if wake {
             self.shared.wake.notify_one();
@@ -450,14 +459,15 @@ impl Stream {
         let passed = now.since(*began);
         if passed >= TENTH {
             *before = if passed < TENTH * 2 { *count } else { 0 };
-            (*began, *count) = (now, 0);
+            *began = now;
+            *count = 0;
         }
         *count = count.saturating_add(u32::try_from(commands).unwrap_or(u32::MAX));
     }
 
     /// Closes the open batch and puts it under way.
     fn seal(&mut self, now: Instant, pace: &Pace, time: ClusterTime) -> Arc<Stamped> {
-        debug_assert!(self.under_way.is_none(), "one batch is in flight at a time");
+        debug_assert!(self.in_flight.is_none(), "one batch is in flight at a time");
         debug_assert!(!self.fenced, "a fenced process proposes nothing");
         // A Boot has no sequence number: it starts the incarnation that numbers its batches.
         if self.incarnation.0 != 0 {
@@ -477,11 +487,15 @@ impl Stream {
             .into_iter()
             .partition(|(at, _)| *at < taken);
         self.asks = later;
-        self.asks.iter_mut().for_each(|(at, _)| *at -= taken);
+        for (at, _) in &mut self.asks {
+            *at -= taken;
+        }
         self.urgent &= !self.open.is_empty();
         self.count(now, commands.len());
         self.sent_at = now;
-        let (node, incarnation, seq) = (self.node, self.incarnation, self.seq);
+        let node = self.node;
+        let incarnation = self.incarnation;
+        let seq = self.seq;
         // A node that lags may forward what a shard stored after the version rose. Then every member reads numbered fields.
         let is_numbered = self.numbered.load(Ordering::Relaxed) || !v2::holds(&commands);
         let encoding = if is_numbered {
@@ -500,7 +514,7 @@ impl Stream {
                 commands,
             },
         });
-        self.under_way = Some(InFlightBatch {
+        self.in_flight = Some(InFlightBatch {
             stamped: stamped.clone(),
             asks: mine,
             since: now,
@@ -569,7 +583,7 @@ mod tests {
     fn booted_at(pace: Pace) -> (Proposer, Arc<Hand>) {
         let clock = Arc::new(Hand::default());
         let proposer = Proposer::new(clock.clone(), pace, NodeId(1));
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         let batch = sent(&proposer, clock.now())
             .expect("the first goes at once")
             .batch
@@ -608,14 +622,14 @@ mod tests {
     fn under_load_an_urgent_command_goes_at_once_after_a_pause_and_otherwise_at_the_next_interval()
     {
         let (proposer, clock) = busy();
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         let first = sent(&proposer, clock.now()).expect("at once");
         assert_eq!(
             (first.batch.incarnation, first.batch.seq),
             (Incarnation(7), 1)
         );
         // One batch is under way at a time.
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         assert!(sent(&proposer, clock.turn(900)).is_none());
         apply(&proposer, &first);
         // The clock began at 2,000 ms, and 2,004 is a multiple of 6.
@@ -630,24 +644,26 @@ mod tests {
     }
 
     #[test]
-    fn in_quiet_an_urgent_command_waits_for_nothing_but_the_batch_under_way() {
+    fn without_load_an_urgent_command_waits_only_for_the_batch_in_flight() {
         let (proposer, clock) = booted();
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         let first = sent(&proposer, clock.now()).expect("at once");
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         assert!(sent(&proposer, clock.turn(10)).is_none());
         apply(&proposer, &first);
         assert!(sent(&proposer, clock.now()).is_some());
         // 100 commands in a tenth of a second end the quiet.
         let (proposer, clock) = booted();
-        (0..100).for_each(|_| proposer.tell(Command::Tick, Urgency::Urgent));
+        for _ in 0..100 {
+            proposer.submit(Command::Tick, Urgency::Urgent);
+        }
         apply(&proposer, &sent(&proposer, clock.now()).expect("at once"));
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         apply(
             &proposer,
             &sent(&proposer, clock.turn(100_000)).expect("long ago"),
         );
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         // From 2,100 to 2,106 ms.
         assert!(sent(&proposer, clock.turn(5_999)).is_none());
         assert!(sent(&proposer, clock.turn(1)).is_some());
@@ -656,19 +672,21 @@ mod tests {
     #[test]
     fn a_full_batch_does_not_wait_for_the_interval() {
         let (proposer, clock) = busy();
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         apply(&proposer, &sent(&proposer, clock.now()).expect("at once"));
-        (1..BATCH_MAX).for_each(|_| proposer.tell(Command::Tick, Urgency::Urgent));
+        for _ in 1..BATCH_MAX {
+            proposer.submit(Command::Tick, Urgency::Urgent);
+        }
         assert!(sent(&proposer, clock.now()).is_none());
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         assert!(sent(&proposer, clock.now()).is_some());
     }
 
     #[test]
-    fn a_command_wanted_soon_looks_for_company_for_six_milliseconds() {
+    fn a_command_wanted_soon_is_batched_for_six_milliseconds() {
         let (proposer, clock) = booted();
-        proposer.tell(Command::Tick, Urgency::Lazy);
-        proposer.tell(Command::Tick, Urgency::Soon);
+        proposer.submit(Command::Tick, Urgency::Lazy);
+        proposer.submit(Command::Tick, Urgency::Soon);
         assert!(sent(&proposer, clock.turn(5999)).is_none());
         assert_eq!(
             sent(&proposer, clock.turn(1))
@@ -679,8 +697,8 @@ mod tests {
             2
         );
         let (proposer, clock) = booted();
-        proposer.tell(Command::Tick, Urgency::Soon);
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Soon);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         assert_eq!(
             sent(&proposer, clock.now())
                 .expect("at once")
@@ -692,9 +710,9 @@ mod tests {
     }
 
     #[test]
-    fn a_lazy_command_rides_along_or_waits_twenty_milliseconds() {
+    fn a_lazy_command_joins_the_next_batch_or_waits_twenty_milliseconds() {
         let (proposer, clock) = booted();
-        proposer.tell(Command::Tick, Urgency::Lazy);
+        proposer.submit(Command::Tick, Urgency::Lazy);
         assert!(sent(&proposer, clock.turn(19_999)).is_none());
         assert_eq!(
             sent(&proposer, clock.turn(1))
@@ -705,8 +723,8 @@ mod tests {
             1
         );
         let (proposer, clock) = booted();
-        proposer.tell(Command::Tick, Urgency::Lazy);
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Lazy);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         assert_eq!(
             sent(&proposer, clock.now())
                 .expect("at once")
@@ -724,24 +742,26 @@ mod tests {
             ..Pace::default()
         });
         clock.turn(7_000);
-        proposer.tell(Command::Tick, Urgency::Soon);
+        proposer.submit(Command::Tick, Urgency::Soon);
         assert!(sent(&proposer, clock.turn(12_999)).is_none());
-        proposer.tell(Command::Tick, Urgency::Lazy);
+        proposer.submit(Command::Tick, Urgency::Lazy);
         let both = sent(&proposer, clock.turn(1)).expect("on the beat");
         assert_eq!(both.batch.commands.len(), 2);
         apply(&proposer, &both);
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         apply(&proposer, &sent(&proposer, clock.now()).expect("at once"));
-        (1..BATCH_MAX).for_each(|_| proposer.tell(Command::Tick, Urgency::Soon));
+        for _ in 1..BATCH_MAX {
+            proposer.submit(Command::Tick, Urgency::Soon);
+        }
         assert!(sent(&proposer, clock.turn(1)).is_none());
-        proposer.tell(Command::Tick, Urgency::Soon);
+        proposer.submit(Command::Tick, Urgency::Soon);
         assert!(sent(&proposer, clock.now()).is_some());
     }
 
     #[test]
-    fn a_batch_without_an_answer_is_sent_again_unchanged_and_less_and_less_often() {
+    fn an_unacknowledged_batch_is_resent_unchanged_with_backoff() {
         let (proposer, clock) = booted();
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        proposer.submit(Command::Tick, Urgency::Urgent);
         let first = sent(&proposer, clock.now()).expect("at once");
         for pause_ms in [500, 1000, 2000, 4000, 8000, 8000] {
             assert!(sent(&proposer, clock.turn(pause_ms * 1000 - 1)).is_none());
@@ -758,13 +778,17 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_beyond_one_batch_keeps_its_order_and_its_asks() {
+    fn commands_beyond_one_batch_keep_their_order_and_outcomes() {
         let (proposer, clock) = booted();
         let mut asks = Vec::new();
         for n in 0..BATCH_MAX + 3 {
-            let (tell, told) = oneshot::channel();
-            proposer.push(Command::CdrsDurable(n as u64), Urgency::Urgent, Some(tell));
-            asks.push(told);
+            let (sender, receiver) = oneshot::channel();
+            proposer.push(
+                Command::CdrsDurable(n as u64),
+                Urgency::Urgent,
+                Some(sender),
+            );
+            asks.push(receiver);
         }
         let first = sent(&proposer, clock.now()).expect("at once");
         assert_eq!(first.batch.commands.len(), BATCH_MAX);
@@ -777,7 +801,7 @@ mod tests {
         let answered = asks
             .iter_mut()
             .map(|ask| matches!(ask.try_recv(), Ok(Some(_))))
-            .filter(|it| *it)
+            .filter(|is_answered| *is_answered)
             .count();
         assert_eq!(answered, BATCH_MAX);
         apply(&proposer, &second);
@@ -789,20 +813,20 @@ mod tests {
     }
 
     #[test]
-    fn a_fenced_process_proposes_no_more_and_whoever_asked_learns_it() {
+    fn a_fenced_process_stops_proposing_and_cancels_its_waiters() {
         let (proposer, clock) = booted();
-        let (tell, mut told) = oneshot::channel();
-        proposer.push(Command::Tick, Urgency::Urgent, Some(tell));
+        let (sender, mut receiver) = oneshot::channel();
+        proposer.push(Command::Tick, Urgency::Urgent, Some(sender));
         let batch = sent(&proposer, clock.now()).expect("at once");
         assert!(proposer.applied(&batch.batch, Verdict::Fenced).is_none());
-        assert!(proposer.is_fenced() && told.try_recv().is_err());
-        proposer.tell(Command::Tick, Urgency::Urgent);
+        assert!(proposer.is_fenced() && receiver.try_recv().is_err());
+        proposer.submit(Command::Tick, Urgency::Urgent);
         assert!(sent(&proposer, clock.turn(1_000_000)).is_none());
         assert_eq!(proposer.backlog().commands, 0);
     }
 
     #[test]
-    fn an_earlier_lifes_boot_that_the_log_still_brings_is_not_this_ones() {
+    fn the_boot_of_an_earlier_incarnation_is_ignored() {
         let clock = Arc::new(Hand::default());
         let proposer = Proposer::new(clock.clone(), Pace::default(), NodeId(1));
         let boot = |nonce| crate::Boot {
@@ -810,7 +834,7 @@ mod tests {
             name: "a".to_owned(),
             ..crate::Boot::default()
         };
-        proposer.tell(Command::Boot(boot(2)), Urgency::Urgent);
+        proposer.submit(Command::Boot(boot(2)), Urgency::Urgent);
         let ours = sent(&proposer, clock.now()).expect("at once");
         let mut earlier = ours.batch.clone();
         earlier.commands = vec![Command::Boot(boot(1))];

@@ -52,7 +52,7 @@ impl GatewayQuality {
     pub(crate) fn count(&mut self, now: ClusterTime, sums: &AttemptSums) {
         let period = now.0 / PERIOD_MS;
         if self.periods.back().is_none_or(|(last, _)| *last != period) {
-            self.periods.retain(|(it, _)| it + PERIODS > period);
+            self.periods.retain(|(number, _)| number + PERIODS > period);
             self.periods.push_back((period, AttemptSums::default()));
         }
         if let Some((_, last)) = self.periods.back_mut() {
@@ -72,16 +72,15 @@ impl GatewayQuality {
             return;
         }
         if let Some(shortfall) = self.samples.add(limits, customer, evidence) {
-            (self.samples, self.demoted) = (
-                Samples::default(),
-                Some((shortfall, now + limits.retry_after)),
-            );
+            self.samples = Samples::default();
+            self.demoted = Some((shortfall, now + limits.retry_after));
         }
     }
 
     /// Ends a demotion, and discards the samples.
     pub(crate) fn reset(&mut self) {
-        (self.samples, self.demoted) = (Samples::default(), None);
+        self.samples = Samples::default();
+        self.demoted = None;
     }
 
     pub(crate) fn demotion(&self, now: ClusterTime) -> Option<Demotion> {
@@ -94,12 +93,16 @@ impl GatewayQuality {
 
     /// The sums over a span of at most an hour. It consists of whole periods, the current one included.
     pub(crate) fn sums(&self, now: ClusterTime, span: Duration) -> AttemptSums {
-        let (current, periods) = (now.0 / PERIOD_MS, span.as_secs() * 1_000 / PERIOD_MS);
+        let current = now.0 / PERIOD_MS;
+        let periods = span.as_secs() * 1_000 / PERIOD_MS;
         let mut all = AttemptSums::default();
-        self.periods
+        for (_, sums) in self
+            .periods
             .iter()
-            .filter(|(it, _)| it + periods > current)
-            .for_each(|(_, sums)| all.add(sums));
+            .filter(|(number, _)| number + periods > current)
+        {
+            all.add(sums);
+        }
         all
     }
 

@@ -27,21 +27,21 @@ pub struct Removal {
 }
 
 /// This node's removal, if a peer has reported it.
-pub(crate) fn told(node: NodeId, seams: &Seams) -> Option<Removal> {
+pub(crate) fn reported(node: NodeId, seams: &Seams) -> Option<Removal> {
     let next = seams.frames.as_ref()?.removed()?;
     Some(Removal { node, next })
 }
 
 /// The removal error of a node that knows that it was removed.
 pub(crate) fn own(node: NodeId, raft: &Raft, seams: &Seams) -> Removal {
-    told(node, seams).unwrap_or_else(|| Removal {
+    reported(node, seams).unwrap_or_else(|| Removal {
         node,
         next: raft.is_used(node).1,
     })
 }
 
 /// Passes the removed nodes to the links, which notify each of them.
-pub(crate) fn tell(node: NodeId, raft: &Raft, replica: &Replica, seams: &Seams) {
+pub(crate) fn notify_links(node: NodeId, raft: &Raft, replica: &Replica, seams: &Seams) {
     let Some(frames) = &seams.frames else { return };
     // Until it has left the members, its vote may be needed.
     let members: BTreeSet<NodeId> = raft
@@ -63,21 +63,21 @@ pub(crate) async fn start_failed(
     waiting: Waiting,
     seams: &Seams,
 ) -> OpenError {
-    let rest = |time| seams.spawn.sleep_until(seams.clock.now() + time);
+    let sleep = |time| seams.spawn.sleep_until(seams.clock.now() + time);
     loop {
         if let Some(stopped) = raft.stopped() {
             return RaftError::Stopped(stopped).into();
         }
-        if let Some(removal) = told(node, seams) {
-            waiting.say(removal.to_string());
+        if let Some(removal) = reported(node, seams) {
+            waiting.set(removal.to_string());
             // Leave time for a monitor to read the message before the process exits.
-            rest(SAID_FOR).await;
+            sleep(EXIT_DELAY).await;
             return removal.into();
         }
-        rest(LOOK).await;
+        sleep(POLL).await;
         log.retry();
     }
 }
 
-const LOOK: Duration = Duration::from_millis(250);
-const SAID_FOR: Duration = Duration::from_secs(1);
+const POLL: Duration = Duration::from_millis(250);
+const EXIT_DELAY: Duration = Duration::from_secs(1);

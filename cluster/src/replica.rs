@@ -54,7 +54,7 @@ pub trait Applied: Send + 'static {
 pub(crate) struct Replica {
     node: NodeId,
     state: Mutex<State>,
-    audience: Mutex<Audience>,
+    listeners: Mutex<Listeners>,
     proposer: Proposer,
     projection: Arc<Projection>,
     audit_files: Arc<Projection>,
@@ -69,12 +69,12 @@ pub(crate) struct Replica {
     /// State digests at selected log indexes.
     marks: Mutex<Marks>,
     /// The time on the last batch, and when it was applied.
-    heard: Mutex<(ClusterTime, Instant)>,
+    last_batch_time: Mutex<(ClusterTime, Instant)>,
     /// Whether the state keeps a calendar. The proposer reads it under its own lock, which `apply` takes after that of the state.
     keeps_calendar: AtomicBool,
 }
 
-struct Audience {
+struct Listeners {
     sink: Box<dyn Applied>,
     /// Used again from batch to batch.
     deltas: Vec<Delta>,
@@ -91,15 +91,15 @@ impl Replica {
         audit_files: Arc<Projection>,
     ) -> Replica {
         proposer.follow_version(&state);
-        let heard = Mutex::new((state.time(), clock.now()));
+        let last_batch_time = Mutex::new((state.time(), clock.now()));
         let replica = Replica {
             node,
             clock,
-            heard,
+            last_batch_time,
             keeps_calendar: AtomicBool::new(state.calendar().is_kept()),
             marks: Mutex::default(),
             state: Mutex::new(state),
-            audience: Mutex::new(Audience {
+            listeners: Mutex::new(Listeners {
                 sink,
                 deltas: Vec::new(),
             }),
@@ -140,8 +140,11 @@ impl Replica {
     fn replace(&self, (term, index): (u64, u64), mut state: State) {
         state.enter_term(term);
         self.term.store(term, Ordering::Relaxed);
-        let mut audience = self.audience.lock().unwrap_or_else(PoisonError::into_inner);
-        self.hear(state.time());
+        let mut listeners = self
+            .listeners
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        self.note_batch_time(state.time());
         self.keeps_calendar
             .store(state.calendar().is_kept(), Ordering::Relaxed);
         self.proposer.follow_version(&state);
@@ -151,7 +154,7 @@ impl Replica {
         self.take_over_cdrs();
         self.take_over_audit_log();
         if self.live.load(Ordering::Relaxed) {
-            audience.sink.replaced(index);
+            listeners.sink.replaced(index);
         }
         // The snapshot may contain the batch in flight. If so, resending it yields `Repeated`.
         self.proposer.retry(self.clock.now());
@@ -160,9 +163,9 @@ impl Replica {
     /// Passes a snapshot's CDRs that are on too few disks to the projection, ahead of any later CDR.
     fn take_over_cdrs(&self) {
         self.read(|state| {
-            state
-                .cdrs()
-                .for_each(|(number, cdr)| self.projection.add(number, cdr))
+            for (number, cdr) in state.cdrs() {
+                self.projection.add(number, cdr);
+            }
         });
     }
 
@@ -192,8 +195,11 @@ impl Replica {
     }
 
     /// The cluster's time on the last batch that was applied, and when it was.
-    pub(crate) fn heard(&self) -> (ClusterTime, Instant) {
-        *self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn last_batch_time(&self) -> (ClusterTime, Instant) {
+        *self
+            .last_batch_time
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the state keeps a calendar.
@@ -203,20 +209,23 @@ impl Replica {
 
     /// This node's estimate of cluster time: the time of the last batch plus the time elapsed since.
     pub(crate) fn time(&self) -> ClusterTime {
-        let (time, at) = self.heard();
+        let (time, at) = self.last_batch_time();
         ClusterTime(time.0 + self.clock.now().since(at).as_millis() as u64)
     }
 
-    fn hear(&self, time: ClusterTime) {
+    fn note_batch_time(&self, time: ClusterTime) {
         let now = self.clock.now();
-        let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        if time > heard.0 {
-            *heard = (time, now);
+        let mut last_batch_time = self
+            .last_batch_time
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if time > last_batch_time.0 {
+            *last_batch_time = (time, now);
         }
     }
 
     /// From this process's own Boot on, it is part of the cluster.
-    fn wake_up(&self, batch: &Batch, verdict: &Verdict) {
+    fn note_own_boot(&self, batch: &Batch, verdict: &Verdict) {
         let ([Command::Boot(_)], Verdict::Applied(outcomes)) = (batch.commands.as_slice(), verdict)
         else {
             return;
@@ -241,7 +250,8 @@ impl Replicated for Replica {
     }
 
     fn apply(&self, index: u64, term: u64, stamped: &Stamped) -> bool {
-        let (own, mut stamped) = (std::cell::OnceCell::new(), stamped);
+        let own = std::cell::OnceCell::new();
+        let mut stamped = stamped;
         if planted("batch-at-own-time") {
             let time = ClusterTime(u64::try_from(self.clock.wall().0).unwrap_or(0));
             stamped = own.get_or_init(|| Stamped {
@@ -249,8 +259,11 @@ impl Replicated for Replica {
                 ..stamped.clone()
             });
         }
-        let mut audience = self.audience.lock().unwrap_or_else(PoisonError::into_inner);
-        let Audience { sink, deltas } = &mut *audience;
+        let mut listeners = self
+            .listeners
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let Listeners { sink, deltas } = &mut *listeners;
         deltas.clear();
         // Release the state lock before notifying listeners, so that they can read the state.
         let (verdict, digest) = {
@@ -276,7 +289,7 @@ impl Replicated for Replica {
                 .batch
                 .commands
                 .iter()
-                .any(|it| matches!(it, Command::RaiseVersion(_)))
+                .any(|command| matches!(command, Command::RaiseVersion(_)))
             {
                 self.proposer.follow_version(&state);
             }
@@ -286,7 +299,7 @@ impl Replicated for Replica {
         };
         self.marks().note(Mark { index, digest });
         self.applied.store(index, Ordering::Relaxed);
-        self.hear(stamped.time);
+        self.note_batch_time(stamped.time);
         let batch = &stamped.batch;
         for command in &batch.commands {
             if let Command::Stage(StageOrder::Chunk(_, bytes)) = command {
@@ -294,7 +307,7 @@ impl Replicated for Replica {
             }
         }
         if batch.node == self.node && !self.live.load(Ordering::Relaxed) {
-            self.wake_up(batch, &verdict);
+            self.note_own_boot(batch, &verdict);
         }
         // Also those made while this process was away: two others may have them, but a user asks one node.
         for delta in deltas.iter() {

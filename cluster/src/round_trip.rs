@@ -60,9 +60,11 @@ impl RoundTrips {
             return;
         }
         let was_enough = self.detect_needed().is_none();
-        (self.current, self.window) = (shortest, None);
-        if let Some(needed) = self.detect_needed().filter(|_| was_enough) {
-            let (round_trip, needed) = (shortest.as_millis(), needed.as_millis());
+        self.current = shortest;
+        self.window = None;
+        if was_enough && let Some(needed) = self.detect_needed() {
+            let round_trip = shortest.as_millis();
+            let needed = needed.as_millis();
             tracing::warn!(
                 "a round trip between nodes takes {round_trip} ms, too long for cluster.detect, so calls have gaps: set detect = \"{needed}ms\" on every node"
             );
@@ -87,9 +89,8 @@ mod tests {
     use super::*;
 
     fn after(round_trips_ms: impl Fn(u64) -> u64) -> Option<Duration> {
-        let (mut all, at) = (RoundTrips::new(Duration::from_millis(500)), |ms: u64| {
-            Instant::from_nanos(ms * 1_000_000)
-        });
+        let mut all = RoundTrips::new(Duration::from_millis(500));
+        let at = |ms: u64| Instant::from_nanos(ms * 1_000_000);
         for number in 0..20 {
             all.asked(number, at(number * 200));
             all.answered(number, at(number * 200 + round_trips_ms(number)));

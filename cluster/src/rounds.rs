@@ -26,7 +26,7 @@ pub(crate) struct Rounds {
 struct Shared {
     wake: Notify,
     queue: Mutex<Queue>,
-    company: Box<dyn Fn(&Batch) -> usize + Send + Sync>,
+    batches_expected: Box<dyn Fn(&Batch) -> usize + Send + Sync>,
 }
 
 #[derive(Default)]
@@ -34,7 +34,7 @@ struct Queue {
     waiting: Vec<(Arc<Stamped>, Refused)>,
     round: u64,
     /// The number of batches of the current round that are neither applied nor refused.
-    under_way: usize,
+    in_flight: usize,
     begun: Instant,
     /// The minimum number of batches that the next round expects, and the deadline for them.
     expected: usize,
@@ -42,25 +42,28 @@ struct Queue {
 }
 
 impl Rounds {
-    /// `company` returns the number of batches that are sent at the same time as a given one, including it.
-    pub(crate) fn new(company: impl Fn(&Batch) -> usize + Send + Sync + 'static) -> Rounds {
-        let company = Box::new(company);
+    /// `batches_expected` returns the number of batches that are sent at the same time as a given one, including it.
+    pub(crate) fn new(
+        batches_expected: impl Fn(&Batch) -> usize + Send + Sync + 'static,
+    ) -> Rounds {
+        let batches_expected = Box::new(batches_expected);
         Rounds {
             shared: Arc::new(Shared {
                 wake: Notify::new(),
                 queue: Mutex::default(),
-                company,
+                batches_expected,
             }),
         }
     }
 
     /// Puts a batch into the next round; `refused` is called if it does not reach the log.
     pub(crate) fn join(&self, stamped: Arc<Stamped>, refused: impl FnOnce() + Send + 'static) {
-        let (company, mut queue) = ((self.shared.company)(&stamped.batch), self.lock());
+        let batches_expected = (self.shared.batches_expected)(&stamped.batch);
+        let mut queue = self.lock();
         queue.expected = if queue.waiting.is_empty() {
-            company
+            batches_expected
         } else {
-            queue.expected.min(company)
+            queue.expected.min(batches_expected)
         };
         queue.waiting.push((stamped, Box::new(refused)));
         drop(queue);
@@ -74,13 +77,13 @@ impl Rounds {
                 Next::Round(round, batches) => {
                     for (stamped, refused) in batches {
                         let this = self.clone();
-                        let told = move |is_applied: bool| {
+                        let on_result = move |is_applied: bool| {
                             this.settled(round);
                             if !is_applied {
                                 refused();
                             }
                         };
-                        if group.submit(stamped, told).await.is_err() {
+                        if group.submit(stamped, on_result).await.is_err() {
                             // Upkeep also detects that Raft has stopped, and reports the cause.
                             return;
                         }
@@ -104,19 +107,21 @@ impl Rounds {
             return Next::Woken;
         }
         // A round without a majority delays the next ones only briefly: returning followers receive them all at once.
-        let patience = queue.begun + PATIENCE;
-        if queue.under_way > 0 && now < patience {
-            return Next::At(patience);
+        let deadline = queue.begun + ROUND_TIMEOUT;
+        if queue.in_flight > 0 && now < deadline {
+            return Next::At(deadline);
         }
-        if now < queue.begun + GATHER && queue.round > 0 {
-            return Next::At(queue.begun + GATHER);
+        if now < queue.begun + ROUND_INTERVAL && queue.round > 0 {
+            return Next::At(queue.begun + ROUND_INTERVAL);
         }
-        let until = *queue.until.get_or_insert(now + GATHER);
+        let until = *queue.until.get_or_insert(now + ROUND_INTERVAL);
         if queue.waiting.len() < queue.expected && now < until {
             return Next::At(until);
         }
         queue.round += 1;
-        (queue.under_way, queue.begun, queue.until) = (queue.waiting.len(), now, None);
+        queue.in_flight = queue.waiting.len();
+        queue.begun = now;
+        queue.until = None;
         Next::Round(queue.round, std::mem::take(&mut queue.waiting))
     }
 
@@ -124,8 +129,8 @@ impl Rounds {
     fn settled(&self, round: u64) {
         let mut queue = self.lock();
         if queue.round == round {
-            queue.under_way -= 1;
-            if queue.under_way == 0 && !queue.waiting.is_empty() {
+            queue.in_flight -= 1;
+            if queue.in_flight == 0 && !queue.waiting.is_empty() {
                 self.shared.wake.notify_one();
             }
         }
@@ -150,9 +155,9 @@ enum Next {
 }
 
 /// The interval between rounds; negligible compared with call setup time.
-const GATHER: Duration = Duration::from_millis(3);
+const ROUND_INTERVAL: Duration = Duration::from_millis(3);
 /// For how long a round may keep the next one waiting.
-const PATIENCE: Duration = Duration::from_millis(10);
+const ROUND_TIMEOUT: Duration = Duration::from_millis(10);
 
 #[cfg(test)]
 mod tests {
@@ -186,15 +191,19 @@ mod tests {
     /// The numbers of a round's batches, if there is one now.
     fn round(rounds: &Rounds, now: Instant) -> Option<(u64, Vec<u64>)> {
         match rounds.next(now) {
-            Next::Round(round, batches) => {
-                Some((round, batches.iter().map(|(it, _)| it.batch.seq).collect()))
-            }
+            Next::Round(round, batches) => Some((
+                round,
+                batches
+                    .iter()
+                    .map(|(stamped, _)| stamped.batch.seq)
+                    .collect(),
+            )),
             Next::At(_) | Next::Woken => None,
         }
     }
 
     #[test]
-    fn what_comes_while_a_round_is_under_way_goes_together_in_the_next() {
+    fn batches_that_arrive_during_a_round_share_the_next() {
         let rounds = Rounds::new(|_| 1);
         join(&rounds, 1);
         assert_eq!(round(&rounds, at(1)), Some((1, vec![1])));
@@ -207,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_of_a_beat_wait_for_each_other_three_milliseconds_at_most_and_others_for_nobody() {
+    fn only_concurrent_batches_wait_for_each_other_and_three_milliseconds_at_most() {
         let rounds = Rounds::new(|batch| if batch.seq < 9 { 2 } else { 1 });
         join(&rounds, 1);
         assert_eq!(round(&rounds, at(20)), None);
@@ -223,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_is_over_when_all_of_it_is() {
+    fn a_round_ends_when_all_its_batches_are_settled() {
         let rounds = Rounds::new(|_| 1);
         join(&rounds, 1);
         join(&rounds, 2);
@@ -236,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_without_a_majority_keeps_nobody_waiting_for_long() {
+    fn a_round_without_a_majority_delays_the_next_only_briefly() {
         let rounds = Rounds::new(|_| 1);
         join(&rounds, 1);
         assert_eq!(round(&rounds, at(1)), Some((1, vec![1])));

@@ -23,19 +23,20 @@ impl LeaderTime {
         }
     }
 
-    /// The current time for the leader of `term`. `heard` is the time of the last applied batch, and when it was
+    /// The current time for the leader of `term`. `last_batch_time` is the time of the last applied batch, and when it was
     /// applied.
     pub(crate) fn stamp(
         &self,
         term: u64,
-        heard: (ClusterTime, Instant),
+        last_batch_time: (ClusterTime, Instant),
         is_steered: bool,
     ) -> ClusterTime {
-        let (now, wall) = (self.clock.now(), self.clock.wall());
+        let now = self.clock.now();
+        let wall = self.clock.wall();
         let mut leading = self.leading.lock().unwrap_or_else(PoisonError::into_inner);
         match &mut *leading {
             Some((of, clock)) if *of == term => {
-                clock.catch_up(heard);
+                clock.catch_up(last_batch_time);
                 if is_steered {
                     clock.stamp(now, wall)
                 } else {
@@ -43,7 +44,7 @@ impl LeaderTime {
                 }
             }
             stale => {
-                let mut clock = LeaderClock::new(heard.0, heard.1, wall);
+                let mut clock = LeaderClock::new(last_batch_time.0, last_batch_time.1, wall);
                 if !is_steered {
                     clock.permille = 1000;
                 }
@@ -89,7 +90,8 @@ impl LeaderClock {
     pub(crate) fn stamp(&mut self, now: Instant, wall: WallTime) -> ClusterTime {
         let time = self.at(now);
         if now.since(self.anchored_at) >= STEER_EVERY {
-            (self.anchor, self.anchored_at) = (time, now);
+            self.anchor = time;
+            self.anchored_at = now;
             self.steer(wall);
         }
         time
@@ -110,7 +112,8 @@ impl LeaderClock {
     /// Advances to the time of an earlier leader's batch, which may be applied only after the election.
     fn catch_up(&mut self, (time, at): (ClusterTime, Instant)) {
         if time > self.at(at) {
-            (self.anchor, self.anchored_at) = (time, at);
+            self.anchor = time;
+            self.anchored_at = at;
         }
     }
 
@@ -177,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_goes_on_from_the_last_batch_by_what_has_passed_since() {
+    fn a_new_leader_continues_from_the_last_batch_plus_the_elapsed_time() {
         // This node's civil time lags by an hour; it may only slow the cluster's time by 5 %.
         let hand = Arc::new(Hand(Mutex::new((at(9_000), WallTime(1_000_000)))));
         let time = LeaderTime::new(hand.clone());
@@ -199,17 +202,15 @@ mod tests {
     #[test]
     fn with_a_calendar_the_wall_clock_has_no_effect() {
         let hand = Arc::new(Hand(Mutex::new((at(9_000), WallTime(1_000_000)))));
-        let (time, last) = (
-            LeaderTime::new(hand.clone()),
-            (ClusterTime(4_600_000), at(8_000)),
-        );
+        let time = LeaderTime::new(hand.clone());
+        let last = (ClusterTime(4_600_000), at(8_000));
         assert_eq!(time.stamp(7, last, false), ClusterTime(4_601_000));
         *hand.0.lock().unwrap() = (at(3_609_000), WallTime(0));
         assert_eq!(time.stamp(7, last, false), ClusterTime(8_201_000));
     }
 
     #[test]
-    fn it_never_goes_back() {
+    fn cluster_time_is_monotonic() {
         let mut clock = LeaderClock::new(ClusterTime(5_000), at(0), WallTime(0));
         let mut last = ClusterTime(0);
         for ms in 0..5_000 {

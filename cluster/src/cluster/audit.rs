@@ -57,7 +57,7 @@ impl Shared {
     }
 
     /// Removes expired files and builds one missing index. Returns whether more work may be pending.
-    pub(super) fn tend_audit_files(&self, now: WallTime, retention: Retention) -> bool {
+    pub(super) fn maintain_audit_files(&self, now: WallTime, retention: Retention) -> bool {
         let files = self.replica.audit_files();
         let safe = self
             .replica
@@ -76,7 +76,7 @@ impl Shared {
     }
 
     /// Writes new entries, reports that now and then, and asks `peers` for those that this node never applied.
-    pub(super) fn keep_up_audit_files(&self, peers: &[u64]) {
+    pub(super) fn sync_audit_files(&self, peers: &[u64]) {
         let files = self.replica.audit_files();
         files.flush();
         self.mark_optional_audit_gaps();
@@ -97,7 +97,7 @@ impl Shared {
 
     fn report_audit_files(&self, durable: u64) {
         if self.proposer.backlog().commands < super::REPORT_MAX {
-            self.proposer.tell(
+            self.proposer.submit(
                 Command::Access(Box::new(AccessOrder::AuditDurable(durable))),
                 Urgency::Lazy,
             );

@@ -45,10 +45,11 @@ impl<'a> Loader<'a> {
                 limit: UNSTAGED_BYTES_MAX,
             })));
         }
-        let command = match seen.filter(|_| self.cluster.read(|state| state.version().has_tokens()))
-        {
-            Some(seen) => Command::Edit(Box::new(Edit::Put(seen, set))),
-            None => Command::PutResources(set),
+        let command = match seen {
+            Some(seen) if self.cluster.read(|state| state.version().has_tokens()) => {
+                Command::Edit(Box::new(Edit::Put(seen, set)))
+            }
+            _ => Command::PutResources(set),
         };
         put(self.cluster.proposer().ask(command).await?, Vec::new())
     }
@@ -103,16 +104,16 @@ impl<'a> Loader<'a> {
         let id = self.begin().await?;
         // This node has applied `Begin`, so it knows every change before it.
         let resources = self.cluster.read(|state| state.resources().clone());
-        let applied = set.iter().map(|it| Applied {
-            kind: it.kind(),
-            name: it.name().to_owned(),
-            change: resources.change_by(it),
+        let applied = set.iter().map(|resource| Applied {
+            kind: resource.kind(),
+            name: resource.name().to_owned(),
+            change: resources.change_by(resource),
         });
         let applied: Vec<Applied> = applied.collect();
         let changed = set
             .iter()
             .zip(&applied)
-            .filter(|(_, it)| it.change != Change::Unchanged);
+            .filter(|(_, applied)| applied.change != Change::Unchanged);
         let changed: Vec<&Resource> = changed.map(|(resource, _)| resource).collect();
         if seen.is_some_and(|seen| seen != resources.version) {
             return Some(Err(Refused::Stale));
@@ -199,7 +200,7 @@ impl Drop for Loader<'_> {
         if let Some(id) = self.open {
             self.cluster
                 .proposer()
-                .tell(Command::Stage(StageOrder::Abandon(id)), Urgency::Urgent);
+                .submit(Command::Stage(StageOrder::Abandon(id)), Urgency::Urgent);
         }
     }
 }
@@ -208,11 +209,15 @@ impl Drop for Loader<'_> {
 pub(crate) fn check(cluster: &Cluster, set: &[Resource]) -> Result<(), ApplyError> {
     // The lock on the state is held for a few at a time.
     set.chunks(1_000)
-        .try_for_each(|some| cluster.read(|state| state.version().can_read(some)))?;
-    for resource in set.iter().filter(|it| !matches!(it, Resource::Tariff(_))) {
+        .try_for_each(|chunk| cluster.read(|state| state.version().can_read(chunk)))?;
+    for resource in set
+        .iter()
+        .filter(|resource| !matches!(resource, Resource::Tariff(_)))
+    {
         let bytes = codec::size(resource);
         if bytes > RESOURCE_BYTES_MAX {
-            let (kind, name) = (resource.kind(), resource.name().to_owned());
+            let kind = resource.kind();
+            let name = resource.name().to_owned();
             return Err(ApplyError::TooLarge {
                 kind,
                 name,

@@ -36,7 +36,8 @@ impl Cluster {
     /// # Errors
     /// A file can't be read.
     pub fn cdrs(&self, filter: &CdrFilter) -> Result<Vec<serde_json::Value>, ProjectionError> {
-        let (mut search, mut found) = (self.search_cdrs(filter), Vec::new());
+        let mut search = self.search_cdrs(filter);
+        let mut found = Vec::new();
         while let Some(lines) = search.step()? {
             let lines = lines.split_inclusive(|byte| *byte == b'\n');
             found.extend(
@@ -85,18 +86,17 @@ impl Cluster {
     /// audit log get the same retention. Returns whether more work may be pending. Blocks: call it repeatedly, on a thread that may block.
     pub fn tend_cdrs(&self, retention: Retention) -> bool {
         let projection = &self.shared.projection;
-        let is_summing = self.tend_rollups();
-        let (now, safe) = (
-            self.shared.seams.clock.wall(),
-            self.read(crate::State::cdrs_released)
-                .min(Rollups::from(projection).summed_on_disk()),
-        );
+        let is_summing = self.maintain_rollups();
+        let now = self.shared.seams.clock.wall();
+        let safe = self
+            .read(crate::State::cdrs_released)
+            .min(Rollups::from(projection).summed_on_disk());
         let is_removing = projection.remove_old(now, safe, retention);
-        let has_audit_work = self.shared.tend_audit_files(now, retention);
+        let has_audit_work = self.shared.maintain_audit_files(now, retention);
         projection.index_next() || is_summing || is_removing || has_audit_work
     }
 
-    /// The usage of the first `made` CDRs, where `made` is what the state has said. Blocks while it reads: for a thread
+    /// The usage of the first `made` CDRs, where `made` comes from the state. Blocks while it reads: for a thread
     /// that may.
     ///
     /// # Errors
@@ -128,8 +128,9 @@ impl Cluster {
     }
 
     /// Sums new CDRs, and asks the other nodes for the rollups that this one can't make. Returns whether work is left.
-    pub(super) fn tend_rollups(&self) -> bool {
-        let (rollups, raft) = (Rollups::from(&self.shared.projection), &self.shared.raft);
+    pub(super) fn maintain_rollups(&self) -> bool {
+        let rollups = Rollups::from(&self.shared.projection);
+        let raft = &self.shared.raft;
         let is_busy = rollups.sum_next().unwrap_or_else(|error| {
             tracing::warn!(%error, "call detail records can't be summed, and none is removed until they are");
             false
@@ -142,12 +143,15 @@ impl Cluster {
             .collect();
         rollups.give_up_missing(!peers.is_empty(), &linked);
         let (made, may_ask) = self.read(|state| (state.cdrs_made(), state.version().has_billing()));
-        let Some(wanted) = rollups.rollups_wanted(made).filter(|_| may_ask) else {
+        let Some(wanted) = rollups.rollups_wanted(made) else {
             return is_busy;
         };
-        linked
-            .iter()
-            .for_each(|peer| raft.ask_rollups(NodeId(*peer), wanted.clone()));
+        if !may_ask {
+            return is_busy;
+        }
+        for peer in &linked {
+            raft.ask_rollups(NodeId(*peer), wanted.clone());
+        }
         is_busy || !wanted.is_given_up(&rollups)
     }
 }

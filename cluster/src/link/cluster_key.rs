@@ -167,10 +167,8 @@ mod tests {
 
     #[test]
     fn each_use_and_each_secret_derives_something_else() {
-        let (a, b) = (
-            ClusterKey::parse(b"a").unwrap(),
-            ClusterKey::parse(b"b").unwrap(),
-        );
+        let a = ClusterKey::parse(b"a").unwrap();
+        let b = ClusterKey::parse(b"b").unwrap();
         assert_eq!(a.derive(b"x"), a.clone().derive(b"x"));
         assert_ne!(a.derive(b"x"), a.derive(b"y"));
         assert_ne!(a.derive(b"x"), b.derive(b"x"));

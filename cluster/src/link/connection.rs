@@ -19,26 +19,28 @@ use super::table::{Lanes, Table, lane_of};
 
 /// Accepts incoming connections from peers.
 pub(super) async fn accept(table: Arc<Table>, endpoint: Endpoint) {
-    let places = Arc::new(Semaphore::new(HANDSHAKES_MAX));
-    let strangers = Arc::new(AtomicU64::new(0));
-    let mut guests = JoinSet::new();
+    let permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
+    let foreign_peers = Arc::new(AtomicU64::new(0));
+    let mut handshakes = JoinSet::new();
     while let Some(incoming) = endpoint.accept().await {
-        while guests.try_join_next().is_some() {}
+        while handshakes.try_join_next().is_some() {}
         // A handshake costs us more than it costs a spoofing client. Under load, require address validation first (RFC
         // 9000 §8.1.2).
-        if places.available_permits() < HANDSHAKES_MAX / 2 && incoming.may_retry() {
+        if permits.available_permits() < HANDSHAKES_MAX / 2 && incoming.may_retry() {
             let _ = incoming.retry();
             continue;
         }
-        let Ok(place) = places.clone().try_acquire_owned() else {
+        let Ok(permit) = permits.clone().try_acquire_owned() else {
             incoming.ignore();
             continue;
         };
-        let (table, strangers) = (table.clone(), strangers.clone());
-        guests.spawn(async move {
-            let met = timeout(HANDSHAKE_MAX, meet(&table, incoming, &strangers)).await;
-            drop(place);
-            if let Ok(Some((node, connection))) = met {
+        let table = table.clone();
+        let foreign_peers = foreign_peers.clone();
+        handshakes.spawn(async move {
+            let accepted =
+                timeout(HANDSHAKE_MAX, handshake(&table, incoming, &foreign_peers)).await;
+            drop(permit);
+            if let Ok(Some((node, connection))) = accepted {
                 serve(&table, (node, node), connection, None).await;
             }
         });
@@ -46,10 +48,10 @@ pub(super) async fn accept(table: Arc<Table>, endpoint: Endpoint) {
 }
 
 /// Completes the handshake and identifies the peer.
-async fn meet(
+async fn handshake(
     table: &Table,
     incoming: Incoming,
-    strangers: &AtomicU64,
+    foreign_peers: &AtomicU64,
 ) -> Option<(u64, Connection)> {
     let from = incoming.remote_address();
     let connection = match incoming.accept() {
@@ -64,7 +66,7 @@ async fn meet(
                 debug!(%from, "a handshake came to nothing: {refusal}");
                 return None;
             }
-            let count = strangers.fetch_add(1, Ordering::Relaxed) + 1;
+            let count = foreign_peers.fetch_add(1, Ordering::Relaxed) + 1;
             // Rate-limit the warning. A peer that stops during the handshake is not a stranger.
             if count.is_power_of_two() && refusal != Refusal::Stopped {
                 warn!(%from, count, "a stranger dialled this node: {refusal}");
@@ -82,8 +84,8 @@ async fn meet(
         Some(node) => Some((node, connection)),
         None => {
             debug!(%from, "a node dialled that is none of our peers");
-            let farewell = named.map_or(Refusal::NotPeer, |node| table.farewell(node));
-            connection.close(farewell.code(), &farewell.reason());
+            let rejection = named.map_or(Refusal::NotPeer, |node| table.rejection(node));
+            connection.close(rejection.code(), &rejection.reason());
             // Wait for the close to be sent: if the connection is dropped at once, the peer might not receive it.
             connection.closed().await;
             None

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_death_notice_is_believed_only_as_it_was_sealed() {
+    fn a_modified_death_notice_is_rejected() {
         for nonce in [None, Some(5)] {
             let notice = DeathNotice {
                 node: NodeId(2),

@@ -34,13 +34,13 @@ impl Dialer {
             endpoint: self.endpoint.clone(),
             client: self.client.clone(),
             peer,
-            patience: (self.detect * 2).max(PATIENCE_MIN),
+            connect_timeout: (self.detect * 2).max(CONNECT_TIMEOUT_MIN),
         };
-        let rest = Rest {
+        let backoff = Backoff {
             rng: self.rng.fork(),
-            next: REST_MIN,
+            next: BACKOFF_MIN,
         };
-        self.runtime.spawn(attempt.run(rest)).abort_handle()
+        self.runtime.spawn(attempt.run(backoff)).abort_handle()
     }
 }
 
@@ -49,31 +49,31 @@ struct Attempt {
     endpoint: Endpoint,
     client: ClientConfig,
     peer: Peer,
-    patience: Duration,
+    connect_timeout: Duration,
 }
 
 impl Attempt {
-    async fn run(self, mut rest: Rest) {
+    async fn run(self, mut backoff: Backoff) {
         let own = self.table.node;
         loop {
             if self.peer.node < own {
-                // It dials us, if it knows of us.
-                sleep(SECOND_REST).await;
+                // The lower id dials first. This node dials only as a fallback.
+                sleep(FALLBACK_DELAY).await;
             }
             if self.table.is_up(self.peer.node) {
-                sleep(REST_MAX).await;
+                sleep(BACKOFF_MAX).await;
                 continue;
             }
-            let refusal = match timeout(self.patience, self.connect()).await {
+            let refusal = match timeout(self.connect_timeout, self.connect()).await {
                 Ok(Ok((connection, first))) => {
-                    rest.next = REST_MIN;
+                    backoff.next = BACKOFF_MIN;
                     serve(&self.table, (self.peer.node, own), connection, Some(first)).await
                 }
                 Ok(Err(refusal)) => refusal,
                 Err(_) => Refusal::Silent,
             };
             self.table.down(self.peer.node, None, refusal);
-            sleep(rest.after(refusal)).await;
+            sleep(backoff.after(refusal)).await;
         }
     }
 
@@ -95,42 +95,42 @@ impl Attempt {
 }
 
 /// Exponential backoff with jitter, so that nodes that disconnected together do not keep redialling in step.
-struct Rest {
+struct Backoff {
     rng: Rng,
     next: Duration,
 }
 
-impl Rest {
+impl Backoff {
     fn after(&mut self, refusal: Refusal) -> Duration {
         if refusal == Refusal::Twin {
             // Redialling would only displace the other process with this id again.
-            return TWIN_REST;
+            return TWIN_BACKOFF;
         }
         let longest = self.next;
-        self.next = (longest * 2).min(REST_MAX);
+        self.next = (longest * 2).min(BACKOFF_MAX);
         let half = longest / 2;
         half + Duration::from_nanos(self.rng.below(half.as_nanos() as u64 + 1))
     }
 }
 
-const PATIENCE_MIN: Duration = Duration::from_secs(1);
-const REST_MIN: Duration = Duration::from_millis(20);
-const REST_MAX: Duration = Duration::from_millis(640);
-const SECOND_REST: Duration = Duration::from_secs(2);
-const TWIN_REST: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_millis(640);
+const FALLBACK_DELAY: Duration = Duration::from_secs(2);
+const TWIN_BACKOFF: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn rests_double_to_a_limit_and_are_spread() {
-        let mut rest = Rest {
+    fn the_backoff_doubles_to_a_limit_with_jitter() {
+        let mut backoff = Backoff {
             rng: Rng::from_u64(1),
-            next: REST_MIN,
+            next: BACKOFF_MIN,
         };
         for longest_ms in [20, 40, 80, 160, 320, 640, 640, 640] {
-            let drawn = rest.after(Refusal::Silent);
+            let drawn = backoff.after(Refusal::Silent);
             let longest = Duration::from_millis(longest_ms);
             assert!(
                 (longest / 2..=longest).contains(&drawn),
@@ -139,9 +139,9 @@ mod tests {
         }
         let two: Vec<Duration> = [2, 3]
             .map(|seed| {
-                Rest {
+                Backoff {
                     rng: Rng::from_u64(seed),
-                    next: REST_MAX,
+                    next: BACKOFF_MAX,
                 }
                 .after(Refusal::Silent)
             })
@@ -150,12 +150,12 @@ mod tests {
     }
 
     #[test]
-    fn a_twin_gives_way_for_long() {
-        let mut rest = Rest {
+    fn a_duplicate_node_id_backs_off_for_long() {
+        let mut backoff = Backoff {
             rng: Rng::from_u64(1),
-            next: REST_MIN,
+            next: BACKOFF_MIN,
         };
-        assert_eq!(rest.after(Refusal::Twin), TWIN_REST);
-        assert!(rest.after(Refusal::Silent) <= REST_MIN);
+        assert_eq!(backoff.after(Refusal::Twin), TWIN_BACKOFF);
+        assert!(backoff.after(Refusal::Silent) <= BACKOFF_MIN);
     }
 }

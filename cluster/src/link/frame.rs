@@ -133,7 +133,9 @@ mod tests {
 
     fn wire(frames: &[Vec<u8>]) -> Vec<u8> {
         let mut joined = Joined::default();
-        frames.iter().for_each(|frame| joined.push(frame.clone()));
+        for frame in frames {
+            joined.push(frame.clone());
+        }
         joined.finish();
         joined.pieces.concat()
     }
@@ -157,7 +159,8 @@ mod tests {
         ];
         let bytes = wire(&frames);
         for cut in [1, 2, 3, 5, 1000, bytes.len()] {
-            let (mut splitter, mut found) = (Splitter::default(), Vec::new());
+            let mut splitter = Splitter::default();
+            let mut found = Vec::new();
             for piece in bytes.chunks(cut) {
                 splitter.take(piece, |frame| found.push(frame)).unwrap();
             }

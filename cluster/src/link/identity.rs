@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_of_another_node_or_none_are_told_apart() {
+    fn a_wrong_and_a_missing_certificate_give_different_errors() {
         let key = ClusterKey::parse(b"a").unwrap();
         let (chain, private, ca) = issue(&key, 12).unwrap();
         let pem = |kind: &str, der: &[u8]| {

@@ -13,7 +13,7 @@ use super::lock;
 #[derive(Default)]
 pub(super) struct Lane {
     queue: Mutex<Queue>,
-    bell: Notify,
+    wake: Notify,
 }
 
 #[derive(Default)]
@@ -37,7 +37,7 @@ impl Lane {
         let is_first = queue.frames.len() == 1;
         drop(queue);
         if is_first {
-            self.bell.notify_one();
+            self.wake.notify_one();
         }
         true
     }
@@ -48,7 +48,7 @@ impl Lane {
             if let Some(joined) = self.take() {
                 return joined;
             }
-            self.bell.notified().await;
+            self.wake.notified().await;
         }
     }
 

@@ -20,7 +20,7 @@ pub enum Refusal {
         "the peer's or this node's cluster.certificate has expired or is not valid yet; renew it, or correct the clock"
     )]
     Expired,
-    /// It, or we, do not know the other as a member.
+    /// One side does not list the other as a member.
     #[error("one of us does not count the other among its peers (yet)")]
     NotPeer,
     /// One of both was removed from the cluster.
@@ -97,7 +97,7 @@ impl From<&ConnectionError> for Refusal {
             ConnectionError::ApplicationClosed(closed) => {
                 let known = Refusal::ALL
                     .into_iter()
-                    .find(|it| it.code() == closed.error_code);
+                    .find(|refusal| refusal.code() == closed.error_code);
                 match (known.unwrap_or(Refusal::Protocol), next_id(&closed.reason)) {
                     (Refusal::NotPeer, Some(next)) => Refusal::Removed { next },
                     (known, _) => known,
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_told_apart() {
+    fn close_codes_map_to_their_refusals() {
         for (place, one) in Refusal::ALL.into_iter().enumerate() {
             assert_eq!(one.code(), VarInt::from_u32(place as u32));
         }

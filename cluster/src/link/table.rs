@@ -34,7 +34,7 @@ struct State {
     /// Nodes that were removed from the cluster, and the lowest id that was never used.
     removed: (BTreeSet<u64>, u64),
     /// The lowest unused id, if a peer has reported that this node was removed.
-    told: Option<u64>,
+    next_unused_id: Option<u64>,
     /// Numbers the connections, to distinguish late events of an old connection from those of its replacement.
     serial: u64,
     inbox: VecDeque<LinkEvent>,
@@ -76,7 +76,7 @@ pub(super) const fn lane_of(lanes: &Lanes, purpose: Purpose) -> &Lane {
 }
 
 impl State {
-    fn tell(&mut self, event: LinkEvent) {
+    fn push_event(&mut self, event: LinkEvent) {
         if let LinkEvent::Frame { bytes, .. } = &event {
             self.inbox_bytes += bytes.len();
         }
@@ -86,7 +86,7 @@ impl State {
         }
     }
 
-    fn part(&mut self, node: u64, refusal: Refusal) {
+    fn disconnect(&mut self, node: u64, refusal: Refusal) {
         let Some(link) = self
             .peers
             .get_mut(&node)
@@ -95,11 +95,11 @@ impl State {
             return;
         };
         link.connection.close(refusal.code(), &refusal.reason());
-        self.tell(LinkEvent::Down(node));
+        self.push_event(LinkEvent::Down(node));
     }
 
     /// The refusal for a node that is not a peer.
-    fn farewell(&self, node: u64) -> Refusal {
+    fn rejection(&self, node: u64) -> Refusal {
         let (removed, next) = &self.removed;
         if removed.contains(&node) {
             Refusal::Removed { next: *next }
@@ -132,26 +132,28 @@ impl Table {
         state.waits &= peers.is_empty();
         let open = state.open;
         let is_same =
-            |node: u64, at: SocketAddr| peers.iter().any(|it| it.node == node && it.at == at);
-        let is_new_place = |node: u64| peers.iter().any(|it| it.node == node);
+            |node: u64, at: SocketAddr| peers.iter().any(|peer| peer.node == node && peer.at == at);
+        let has_moved = |node: u64| peers.iter().any(|peer| peer.node == node);
         let gone: Vec<u64> = state
             .peers
             .iter()
-            .filter(|(node, it)| !is_same(**node, it.at))
+            .filter(|(node, peer)| !is_same(**node, peer.at))
             .map(|(node, _)| *node)
             .collect();
         for node in gone {
-            if let Some(guest) = state.peers.get_mut(&node)
+            if let Some(unlisted) = state.peers.get_mut(&node)
                 && open
-                && guest.link.is_some()
-                && !is_new_place(node)
+                && unlisted.link.is_some()
+                && !has_moved(node)
             {
                 // Keep the link: this node may be the leader, with a newer membership.
-                guest.dialer.take().inspect(AbortHandle::abort);
+                if let Some(dialer) = unlisted.dialer.take() {
+                    dialer.abort();
+                }
                 continue;
             }
-            let farewell = state.farewell(node);
-            state.part(node, farewell);
+            let rejection = state.rejection(node);
+            state.disconnect(node, rejection);
             if let Some(dialer) = state.peers.remove(&node).and_then(|member| member.dialer) {
                 dialer.abort();
             }
@@ -180,26 +182,26 @@ impl Table {
 
     /// The lowest id that was never used, if a peer has reported that this node was removed.
     pub(super) fn removed(&self) -> Option<u64> {
-        lock(&self.state).told
+        lock(&self.state).next_unused_id
     }
 
     /// The refusal for a node that is not a peer.
-    pub(super) fn farewell(&self, node: u64) -> Refusal {
-        lock(&self.state).farewell(node)
+    pub(super) fn rejection(&self, node: u64) -> Refusal {
+        lock(&self.state).rejection(node)
     }
 
     /// Whether a node that dials us and has proved to be of the cluster is taken for a peer.
     pub(super) fn is_peer(&self, node: u64, at: SocketAddr) -> bool {
         let mut state = lock(&self.state);
         if (state.waits || state.open) && node != self.node {
-            // A guest: it knows of us before we know of it.
-            let guest = Member {
+            // The peer may know of this node before this node knows of it.
+            let unlisted = Member {
                 at,
                 link: None,
                 dialer: None,
                 refusal: None,
             };
-            state.peers.entry(node).or_insert(guest);
+            state.peers.entry(node).or_insert(unlisted);
         }
         state.peers.contains_key(&node)
     }
@@ -219,7 +221,7 @@ impl Table {
             return None;
         }
         // Simultaneous dials give two connections from one process. A duplicate node id is detected at its next dial.
-        state.part(
+        state.disconnect(
             node,
             if before == Some(true) {
                 Refusal::Linked
@@ -237,8 +239,9 @@ impl Table {
         member.link = Some(link.clone());
         member.refusal = None;
         info!(node, at = %link.connection.remote_address(), "linked");
-        (state.serial, state.told) = (serial, None);
-        state.tell(LinkEvent::Up(node));
+        state.serial = serial;
+        state.next_unused_id = None;
+        state.push_event(LinkEvent::Up(node));
         Some(link)
     }
 
@@ -253,18 +256,18 @@ impl Table {
         }
         let before = member.refusal;
         // A timeout from a peer that is known to have stopped is not logged again.
-        let is_stopped =
-            refusal == Refusal::Silent && before.is_some_and(|(it, _)| it == Refusal::Stopped);
+        let is_stopped = refusal == Refusal::Silent
+            && before.is_some_and(|(previous, _)| previous == Refusal::Stopped);
         let why = if is_stopped {
             Refusal::Stopped
         } else {
             refusal
         };
         let times = before
-            .filter(|(it, _)| *it == why)
+            .filter(|(previous, _)| *previous == why)
             .map_or(1, |(_, times)| times.saturating_add(1));
         member.refusal = Some((why, times));
-        if times == worth_a_word(why) {
+        if times == log_threshold(why) {
             match why {
                 Refusal::Stopped | Refusal::Linked => {
                     info!(node, at = %member.at, "no link: {why}")
@@ -273,9 +276,9 @@ impl Table {
             }
         }
         if let Refusal::Removed { next } = refusal {
-            state.told = Some(next);
+            state.next_unused_id = Some(next);
         }
-        state.part(node, refusal);
+        state.disconnect(node, refusal);
     }
 
     /// Why a peer can't be reached.
@@ -318,7 +321,7 @@ impl Table {
             return Ok(false);
         }
         splitter.take(piece, |bytes| {
-            state.tell(LinkEvent::Frame {
+            state.push_event(LinkEvent::Frame {
                 from,
                 purpose,
                 bytes,
@@ -330,13 +333,13 @@ impl Table {
     /// Waits while too much is unread: the peer's queue fills up, not our memory.
     pub(super) async fn room(&self) {
         loop {
-            let mut bell = std::pin::pin!(self.room.notified());
+            let mut wake = std::pin::pin!(self.room.notified());
             // Register before the check, so that no notification is missed between the check and the wait.
-            bell.as_mut().enable();
+            wake.as_mut().enable();
             if lock(&self.state).inbox_bytes <= UNREAD_BYTES_MAX {
                 return;
             }
-            bell.await;
+            wake.await;
         }
     }
 
@@ -376,7 +379,7 @@ impl Table {
 }
 
 /// The number of consecutive refusals after which one is logged: a node learns its peers shortly after it starts.
-const fn worth_a_word(refusal: Refusal) -> u32 {
+const fn log_threshold(refusal: Refusal) -> u32 {
     if matches!(refusal, Refusal::NotPeer) {
         6
     } else {

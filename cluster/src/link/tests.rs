@@ -90,7 +90,7 @@ impl Node {
 
     /// Waits for the reason why there is no link to a peer.
     async fn refuses(&self, peer: u64) -> Refusal {
-        let said = async {
+        let message = async {
             loop {
                 if let Some(refusal) = self.quic.refusal(peer) {
                     return refusal;
@@ -98,7 +98,9 @@ impl Node {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(LONG, said).await.expect("no refusal")
+        tokio::time::timeout(LONG, message)
+            .await
+            .expect("no refusal")
     }
 }
 
@@ -112,11 +114,14 @@ fn frame(from: u64, purpose: Purpose, bytes: &[u8]) -> LinkEvent {
 
 fn acquaint(nodes: &[&Node]) {
     let peers: Vec<Peer> = nodes.iter().map(|node| node.peer()).collect();
-    nodes.iter().for_each(|node| node.quic.set_peers(&peers));
+    for node in nodes {
+        node.quic.set_peers(&peers);
+    }
 }
 
 async fn pair() -> (Node, Node) {
-    let (mut one, mut two) = (Node::start(1, OURS), Node::start(2, OURS));
+    let mut one = Node::start(1, OURS);
+    let mut two = Node::start(2, OURS);
     acquaint(&[&one, &two]);
     one.sees(LinkEvent::Up(2)).await;
     two.sees(LinkEvent::Up(1)).await;
@@ -196,7 +201,7 @@ async fn the_longest_frame_arrives_whole_and_holds_up_no_heartbeat() {
 }
 
 #[tokio::test]
-async fn nobody_is_reached_who_is_no_peer() {
+async fn nothing_is_sent_to_a_node_that_is_no_peer() {
     let (one, _two) = pair().await;
     assert!(!one.quic.send(1, Purpose::Raft, Vec::new()), "nor oneself");
     assert!(!one.quic.send(3, Purpose::Raft, Vec::new()));
@@ -207,11 +212,9 @@ async fn nobody_is_reached_who_is_no_peer() {
 /// with the same secret, is `three_nodes_have_three_links`.
 #[tokio::test]
 async fn another_secret_is_refused_in_both_directions() {
-    let (one, two, mut three) = (
-        Node::start(1, OURS),
-        Node::start(2, THEIRS),
-        Node::start(3, OURS),
-    );
+    let one = Node::start(1, OURS);
+    let two = Node::start(2, THEIRS);
+    let mut three = Node::start(3, OURS);
     acquaint(&[&one, &two, &three]);
     assert_eq!(one.refuses(2).await, Refusal::Stranger);
     assert_eq!(two.refuses(3).await, Refusal::Stranger);
@@ -330,7 +333,7 @@ async fn forge(
 
 /// Threats 37: wrong authority, no certificate, another protocol; the twin has the right one of each.
 #[tokio::test]
-async fn a_stranger_is_refused_whatever_it_believes() {
+async fn a_foreign_node_is_refused_whichever_ca_it_trusts() {
     let mut node = Node::start(2, OURS);
     node.quic.set_peers(&[Peer {
         node: 1,
@@ -351,7 +354,8 @@ async fn a_stranger_is_refused_whatever_it_believes() {
 
 #[tokio::test]
 async fn a_node_of_the_cluster_waits_until_it_is_made_a_member() {
-    let (mut one, mut two) = (Node::start(1, OURS), Node::start(2, OURS));
+    let mut one = Node::start(1, OURS);
+    let mut two = Node::start(2, OURS);
     one.quic.set_peers(&[two.peer()]);
     assert_eq!(one.refuses(2).await, Refusal::NotPeer);
     two.quic.set_peers(&[one.peer()]);
@@ -362,7 +366,7 @@ async fn a_node_of_the_cluster_waits_until_it_is_made_a_member() {
 
 /// A joining node knows no peers yet; an id lower than the members' makes no difference.
 #[tokio::test]
-async fn a_node_that_waits_to_be_let_in_is_dialled_by_members_of_any_id() {
+async fn a_joining_node_is_dialled_by_members_of_any_id() {
     for (member, coming) in [(1, 2), (2, 1)] {
         let mut member = Node::start(member, OURS);
         let mut waiting = Node::with(LinkConfig {
@@ -381,7 +385,8 @@ async fn a_node_that_waits_to_be_let_in_is_dialled_by_members_of_any_id() {
         assert!(waiting.quic.is_up(member.id));
     }
     // Control case: a node that is not waiting to join accepts no unknown peer.
-    let (member, settled) = (Node::start(1, OURS), Node::start(2, OURS));
+    let member = Node::start(1, OURS);
+    let settled = Node::start(2, OURS);
     settled.quic.set_peers(&[]);
     member.quic.set_peers(&[settled.peer()]);
     assert_eq!(member.refuses(2).await, Refusal::NotPeer);
@@ -389,9 +394,10 @@ async fn a_node_that_waits_to_be_let_in_is_dialled_by_members_of_any_id() {
 
 /// A lagging log may lack the current leader, or contain the leader's removal but not yet its return.
 #[tokio::test]
-async fn a_node_that_knows_no_leader_takes_whoever_counts_it_among_its_peers() {
+async fn a_node_without_a_leader_accepts_unlisted_peers() {
     for (lagging, leader) in [(1, 2), (2, 1)] {
-        let (mut lagging, mut leader) = (Node::start(lagging, OURS), Node::start(leader, OURS));
+        let mut lagging = Node::start(lagging, OURS);
+        let mut leader = Node::start(leader, OURS);
         let third = Peer {
             node: 3,
             at: loopback(),
@@ -414,7 +420,8 @@ async fn a_node_that_knows_no_leader_takes_whoever_counts_it_among_its_peers() {
 /// The name in the certificate decides: the node at 2's address must be node 2.
 #[tokio::test]
 async fn a_member_that_answers_at_anothers_address_is_refused() {
-    let (one, three) = (Node::start(1, OURS), Node::start(3, OURS));
+    let one = Node::start(1, OURS);
+    let three = Node::start(3, OURS);
     one.quic.set_peers(&[Peer {
         node: 2,
         at: three.peer().at,
@@ -434,7 +441,7 @@ async fn a_member_that_is_removed_loses_its_link() {
 
 /// Removed while it was linked, and again when it comes back.
 #[tokio::test]
-async fn a_node_that_was_removed_hears_so_and_the_next_free_id() {
+async fn a_removed_node_is_notified_with_the_next_free_id() {
     let (mut one, mut two) = pair().await;
     one.quic.set_removed(&[2], 4);
     one.quic.set_peers(&[]);
@@ -445,13 +452,14 @@ async fn a_node_that_was_removed_hears_so_and_the_next_free_id() {
         (two.quic.refusal(1), two.quic.removed()),
         (Some(gone), Some(4))
     );
-    let (again, stranger) = (Node::start(2, OURS), Node::start(3, OURS));
-    for (node, refusal, told) in [(again, gone, Some(4)), (stranger, Refusal::NotPeer, None)] {
+    let again = Node::start(2, OURS);
+    let stranger = Node::start(3, OURS);
+    for (node, refusal, reported) in [(again, gone, Some(4)), (stranger, Refusal::NotPeer, None)] {
         assert_eq!(node.quic.removed(), None);
         node.quic.set_peers(&[one.peer()]);
         assert_eq!(
             (node.refuses(1).await, node.quic.removed()),
-            (refusal, told)
+            (refusal, reported)
         );
     }
 }
@@ -475,7 +483,7 @@ async fn a_connection_that_the_higher_id_dialled_gives_way_without_a_warning_of_
 }
 
 #[tokio::test]
-async fn of_two_processes_with_one_id_the_newer_is_linked_and_the_other_told() {
+async fn of_two_processes_with_one_id_the_newer_is_linked_and_the_older_notified() {
     let (mut one, mut two) = pair().await;
     let mut twin = Node::start(1, OURS);
     twin.quic.set_peers(&[two.peer()]);
@@ -493,7 +501,8 @@ async fn of_two_processes_with_one_id_the_newer_is_linked_and_the_other_told() {
 #[tokio::test]
 async fn a_node_that_is_stopped_and_started_is_linked_again() {
     let (one, mut two) = pair().await;
-    let (peers, at) = ([one.peer(), two.peer()], one.peer().at);
+    let peers = [one.peer(), two.peer()];
+    let at = one.peer().at;
     one.quic.close().await;
     two.sees(LinkEvent::Down(1)).await;
     drop(one);
@@ -592,12 +601,12 @@ async fn dies_and_returns(mortal_id: u64, other_id: u64) {
 }
 
 #[tokio::test]
-async fn a_dialling_node_that_dies_without_a_word_is_linked_again() {
+async fn a_dialling_node_that_crashes_is_linked_again() {
     dies_and_returns(1, 2).await;
 }
 
 #[tokio::test]
-async fn an_accepting_node_that_dies_without_a_word_is_linked_again() {
+async fn an_accepting_node_that_crashes_is_linked_again() {
     dies_and_returns(2, 1).await;
 }
 
@@ -619,7 +628,7 @@ async fn a_node_that_falls_silent_is_down() {
 
 /// A peer that takes nothing in: what waits for it is bounded, and arrives in order once it does.
 #[tokio::test]
-async fn what_waits_is_bounded_and_not_lost() {
+async fn queued_frames_are_bounded_and_not_lost() {
     let (one, mut two) = pair().await;
     let body = |n: u32| [&n.to_le_bytes()[..], &[0; 60_000]].concat();
     let mut sent = 0u32;
@@ -628,7 +637,8 @@ async fn what_waits_is_bounded_and_not_lost() {
     let mut refused = 0;
     while refused < 1000 {
         if one.quic.send(2, Purpose::Forward, body(sent)) {
-            (sent, refused) = (sent + 1, 0);
+            sent += 1;
+            refused = 0;
             assert!((sent as usize) * 60_000 < most, "nothing bounds what waits");
         } else {
             refused += 1;

@@ -211,7 +211,7 @@ pub fn header_block(header: &Header) -> Vec<u8> {
 ///
 /// # Errors
 /// Anything that a torn write does not explain.
-pub fn scan(bytes: &[u8], mut see: impl FnMut(Record<'_>, u64)) -> Result<Scan, ScanError> {
+pub fn scan(bytes: &[u8], mut visit: impl FnMut(Record<'_>, u64)) -> Result<Scan, ScanError> {
     let Some(header) = read_header(bytes)? else {
         return match first_group_at_or_after(bytes, BLOCK, None) {
             Some(_) => Err(ScanError::Header),
@@ -226,15 +226,16 @@ pub fn scan(bytes: &[u8], mut see: impl FnMut(Record<'_>, u64)) -> Result<Scan, 
             }
         };
     };
-    let (mut end, mut next_group) = (BLOCK, header.first_group);
+    let mut end = BLOCK;
+    let mut next_group = header.first_group;
     while let Some((number, body)) = read_group(bytes, end, &header) {
         if number != next_group {
             break;
         }
-        let nonsense = ScanError::Nonsense(end as u64);
-        show_records(bytes, body.clone(), &mut see).ok_or(nonsense)?;
+        let invalid = ScanError::Nonsense(end as u64);
+        visit_records(bytes, body.clone(), &mut visit).ok_or(invalid)?;
         end = body.end.next_multiple_of(BLOCK);
-        next_group = next_group.checked_add(1).ok_or(nonsense)?;
+        next_group = next_group.checked_add(1).ok_or(invalid)?;
     }
     // Only one write is ever under way, so behind a torn group there can be no sound one.
     if first_group_at_or_after(bytes, end, Some((&header, next_group))).is_some() {
@@ -284,7 +285,9 @@ fn read_group(bytes: &[u8], at: usize, header: &Header) -> Option<(u64, Range<us
     if fields.u32()? != GROUP_MAGIC {
         return None;
     }
-    let (len, number, crc) = (fields.u32()? as usize, fields.u64()?, fields.u32()?);
+    let len = fields.u32()? as usize;
+    let number = fields.u64()?;
+    let crc = fields.u32()?;
     let body = fields.take(len)?;
     let group = (number, at + GROUP_HEADER..at + GROUP_HEADER + len);
     if planted("torn-tail-believed") {
@@ -308,15 +311,16 @@ fn first_group_at_or_after(
     })
 }
 
-fn show_records(
+fn visit_records(
     bytes: &[u8],
     body: Range<usize>,
-    see: &mut impl FnMut(Record<'_>, u64),
+    visit: &mut impl FnMut(Record<'_>, u64),
 ) -> Option<()> {
     let mut at = body.start;
     while at < body.end {
         let mut fields = Fields(bytes.get(at..body.end)?);
-        let (kind, len) = (fields.u8()?, fields.u32()? as usize);
+        let kind = fields.u8()?;
+        let len = fields.u32()? as usize;
         let mut inner = Fields(fields.take(len)?);
         let record = match kind {
             KIND_ENTRY => {
@@ -324,7 +328,8 @@ fn show_records(
                 Record::Entry(position, inner.0)
             }
             KIND_VOTE => {
-                let (term, node) = (inner.u64()?, inner.u64()?);
+                let term = inner.u64()?;
+                let node = inner.u64()?;
                 Record::Vote(Vote {
                     term,
                     node,
@@ -337,7 +342,7 @@ fn show_records(
             _ => return None,
         };
         let payload = at + 5 + if kind == KIND_ENTRY { 24 } else { 0 };
-        see(record, payload as u64);
+        visit(record, payload as u64);
         at += 5 + len;
     }
     Some(())
@@ -389,7 +394,9 @@ impl<'a> Fields<'a> {
     }
 
     fn header(&mut self) -> Option<Header> {
-        let (salt, segment, first_group) = (self.u64()?, self.u64()?, self.u64()?);
+        let salt = self.u64()?;
+        let segment = self.u64()?;
+        let first_group = self.u64()?;
         let flags = self.u8()?;
         let vote = Vote {
             term: self.u64()?,
@@ -402,7 +409,8 @@ impl<'a> Fields<'a> {
             let position = self.position()?;
             Some(there.then_some(position))
         };
-        let (committed, purged) = (maybe()?, maybe()?);
+        let committed = maybe()?;
+        let purged = maybe()?;
         Some(Header {
             salt,
             segment,
@@ -479,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn every_record_survives_its_bytes() {
+    fn every_record_round_trips() {
         let records = [
             Record::Entry(position(9), b"payload"),
             Record::Vote(Vote {
@@ -494,9 +502,9 @@ mod tests {
         let mut bytes = header_block(&HEADER);
         let mut group = Vec::new();
         begin_group(&mut group);
-        records
-            .iter()
-            .for_each(|record| push_record(&mut group, record));
+        for record in &records {
+            push_record(&mut group, record);
+        }
         seal_group(&mut group, HEADER.salt, HEADER.segment, 7);
         bytes.extend_from_slice(&group);
         let mut n = 0;
@@ -553,7 +561,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_with_sound_data_behind_it_is_an_error() {
+    fn damage_before_valid_data_is_an_error() {
         let whole = segment();
         for at in (BLOCK..BLOCK + 59).chain(2 * BLOCK..2 * BLOCK + 9000) {
             let mut bytes = whole.clone();
@@ -571,7 +579,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_of_a_former_life_of_the_file_are_not_taken_for_the_log() {
+    fn groups_from_an_earlier_use_of_the_file_are_ignored() {
         let mut bytes = segment();
         let header = Header {
             segment: 4,

@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_group_number_of_all_is_no_reason_to_stop() {
+    fn the_highest_group_number_does_not_panic() {
         fuzz(&numbered(u64::MAX, &Record::Truncated(9)));
     }
 }

@@ -101,11 +101,11 @@ struct Inner {
     stalled: Option<DiskOp>,
     health: LogHealth,
     /// Whether entries are deferred until [`Log::flush`] or an urgent write.
-    patient: bool,
+    is_deferred: bool,
     /// Entries below this index are deferred too: a majority has them.
     settled: u64,
     /// Whether an urgent write waits for the one in flight.
-    hurried: bool,
+    is_flush_pending: bool,
     /// A buffer whose memory is used again.
     spare: Vec<u8>,
     places: VecDeque<Place>,
@@ -127,8 +127,11 @@ impl Log {
 
     /// Whether the log takes writes.
     pub fn health(&self) -> LogHealth {
-        let (now, inner) = (self.shared.clock.now(), self.shared.lock());
-        let hangs = inner.writing.is_some_and(|since| now.since(since) > HANGS);
+        let now = self.shared.clock.now();
+        let inner = self.shared.lock();
+        let hangs = inner
+            .writing
+            .is_some_and(|since| now.since(since) > HANG_TIMEOUT);
         if hangs && inner.health == LogHealth::Writing {
             LogHealth::Hangs
         } else {
@@ -163,9 +166,9 @@ impl Log {
     }
 
     /// Set if no commit depends on this node's disk: entries are then written together, a few times a second.
-    pub fn set_patient(&self, patient: bool) {
-        self.shared.lock().patient = patient;
-        if !patient {
+    pub fn set_deferred(&self, is_deferred: bool) {
+        self.shared.lock().is_deferred = is_deferred;
+        if !is_deferred {
             self.flush();
         }
     }
@@ -179,7 +182,7 @@ impl Log {
     pub fn flush(&self) {
         let mut inner = self.shared.lock();
         if !inner.waiting.is_empty() {
-            self.shared.hurry(&mut inner);
+            self.shared.write_soon(&mut inner);
         }
     }
 
@@ -190,14 +193,14 @@ impl Log {
         }
         let mut inner = self.shared.lock();
         fill(&mut Appender(&mut inner));
-        let can_wait = inner.patient
+        let can_wait = inner.is_deferred
             || inner
                 .places
                 .back()
-                .is_some_and(|it| it.at.index < inner.settled);
+                .is_some_and(|place| place.at.index < inner.settled);
         if can_wait
             && !matches!(inner.health, LogHealth::Failed(_))
-            && inner.filling.len() < PATIENT_MAX
+            && inner.filling.len() < DEFERRED_MAX
         {
             inner.waiting.push(done);
             return;
@@ -256,7 +259,7 @@ impl Log {
             let from = inner.places.partition_point(|place| place.at.index < first);
             let inside = inner.places.iter().skip(from);
             inside
-                .take_while(|it| it.at.index <= last && it.at.index < inner.durable)
+                .take_while(|place| place.at.index <= last && place.at.index < inner.durable)
                 .copied()
                 .collect()
         };
@@ -328,7 +331,8 @@ impl Inner {
             self.places.pop_back();
             self.unplaced = self.unplaced.saturating_sub(1);
         }
-        (self.durable, self.written) = (self.durable.min(from), self.written.min(from));
+        self.durable = self.durable.min(from);
+        self.written = self.written.min(from);
     }
 
     fn purge(&mut self, at: Position) {
@@ -351,7 +355,9 @@ impl Inner {
         begin_group(&mut self.filling);
         let needed = bytes.len().next_multiple_of(BLOCK) as u64;
         if self.end + needed > segment_len && self.next == Next::Ready {
-            (self.segment, self.end, self.next) = (self.segment + 1, 0, Next::Missing);
+            self.segment += 1;
+            self.end = 0;
+            self.next = Next::Missing;
             self.segments.push_back(Segment {
                 number: self.segment,
                 last: None,
@@ -372,7 +378,8 @@ impl Inner {
         self.end += bytes.len() as u64;
         let placed = self.places.len() - self.unplaced;
         for place in self.places.iter_mut().skip(placed) {
-            (place.segment, place.offset) = (self.segment, place.offset + at);
+            place.segment = self.segment;
+            place.offset += at;
         }
         self.unplaced = 0;
         let last = self.places.back().map(|place| place.at.index);
@@ -406,13 +413,13 @@ impl Shared {
             return done(Err(kind.into()));
         }
         inner.waiting.push(done);
-        self.hurry(&mut inner);
+        self.write_soon(&mut inner);
     }
 
     /// Writes the pending records as soon as no write is in flight.
-    fn hurry(self: &Arc<Self>, inner: &mut Inner) {
-        inner.hurried = inner.writing.is_some();
-        if !inner.hurried {
+    fn write_soon(self: &Arc<Self>, inner: &mut Inner) {
+        inner.is_flush_pending = inner.writing.is_some();
+        if !inner.is_flush_pending {
             self.start_write(inner);
         }
     }
@@ -436,7 +443,8 @@ impl Shared {
         if inner.next == Next::Missing && inner.end > self.segment_len / 2 {
             inner.next = Next::InFlightBatch;
             let file = recover::segment_name(inner.segment + 1).into();
-            let (shared, len) = (self.clone(), self.segment_len);
+            let shared = self.clone();
+            let len = self.segment_len;
             let done = move |result: io::Result<()>, _| {
                 // Without a next segment this one grows; the next write asks again.
                 shared.lock().next = if result.is_ok() {
@@ -458,7 +466,8 @@ impl Shared {
         let DiskOp::Write { file, at, bytes } = op else {
             return;
         };
-        let (shared, name) = (self.clone(), file.clone());
+        let shared = self.clone();
+        let name = file.clone();
         let done = move |result, bytes| shared.written(&name, at, result, bytes);
         self.disk
             .submit(Lane::Log, DiskOp::Write { file, at, bytes }, Box::new(done));
@@ -475,7 +484,11 @@ impl Shared {
         let result = match result {
             Ok(()) if inner.follows.is_some() => {
                 inner.health = LogHealth::Writing;
-                return inner.follows.take().map_or((), |group| self.submit(group));
+                // The segment's header is durable. Its first group follows.
+                if let Some(group) = inner.follows.take() {
+                    self.submit(group);
+                }
+                return;
             }
             Ok(()) => {
                 debug_assert!(inner.writing.is_some(), "a write completes once");
@@ -489,7 +502,7 @@ impl Shared {
                 inner.spare = bytes;
                 Ok(())
             }
-            Err(error) if let Some(health) = passing(error.kind()) => {
+            Err(error) if let Some(health) = transient_health(error.kind()) => {
                 inner.health = health;
                 inner.stalled = Some(DiskOp::Write {
                     file: file.clone(),
@@ -504,15 +517,15 @@ impl Shared {
                 Err(error)
             }
         };
-        let mut told = std::mem::take(&mut inner.flushing);
+        let mut callbacks = std::mem::take(&mut inner.flushing);
         if result.is_err() {
-            told.append(&mut inner.waiting);
-        } else if inner.hurried {
-            inner.hurried = false;
+            callbacks.append(&mut inner.waiting);
+        } else if inner.is_flush_pending {
+            inner.is_flush_pending = false;
             self.start_write(&mut inner);
         }
         drop(inner);
-        for done in told {
+        for done in callbacks {
             done(
                 result
                     .as_ref()
@@ -546,7 +559,7 @@ impl Shared {
 }
 
 /// The log's health after a transient error: one that ends once space is freed or the file system is writable.
-fn passing(kind: io::ErrorKind) -> Option<LogHealth> {
+fn transient_health(kind: io::ErrorKind) -> Option<LogHealth> {
     match kind {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Some(LogHealth::Full),
         io::ErrorKind::ReadOnlyFilesystem => Some(LogHealth::ReadOnly),
@@ -555,8 +568,8 @@ fn passing(kind: io::ErrorKind) -> Option<LogHealth> {
 }
 
 /// A write that takes longer than this counts as hung.
-const HANGS: Duration = Duration::from_secs(3);
+const HANG_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of bytes whose write is deferred.
-const PATIENT_MAX: usize = 1 << 20;
+const DEFERRED_MAX: usize = 1 << 20;
 /// A buffer that grew for a large group is not kept whole.
 const SPARE_MAX: usize = 256 << 10;

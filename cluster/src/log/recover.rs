@@ -78,9 +78,9 @@ impl Log {
             follows: None,
             stalled: None,
             health: LogHealth::Writing,
-            patient: false,
+            is_deferred: false,
             settled: 0,
-            hurried: false,
+            is_flush_pending: false,
             spare: Vec::new(),
             places: VecDeque::new(),
             unplaced: 0,
@@ -146,10 +146,17 @@ impl Log {
 
 /// Performs an operation and waits for it.
 pub(crate) async fn perform(disk: &dyn Disk, lane: Lane, op: DiskOp) -> io::Result<()> {
-    let (tell, told) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     // The receiver may have been dropped.
-    disk.submit(lane, op, Box::new(move |result, _| drop(tell.send(result))));
-    told.await
+    disk.submit(
+        lane,
+        op,
+        Box::new(move |result, _| {
+            let _ = sender.send(result);
+        }),
+    );
+    receiver
+        .await
         .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
 }
 
@@ -208,8 +215,11 @@ fn replay(
         if n == 0
             && let Ok(Some(header)) = read_header(&bytes)
         {
-            (inner.vote, inner.committed) = (header.vote, header.committed);
-            header.purged.iter().for_each(|at| inner.purge(*at));
+            inner.vote = header.vote;
+            inner.committed = header.committed;
+            if let Some(at) = &header.purged {
+                inner.purge(*at);
+            }
         }
         let found =
             scan(&bytes, |record, at| inner.replay(&record, *number, at)).map_err(|error| {
@@ -241,8 +251,10 @@ fn replay(
         if header.segment != *number || !follows || torn.is_some() {
             return Err(LogError::Order { file });
         }
-        (inner.salt, inner.segment, inner.end, inner.next_group) =
-            (header.salt, *number, end, next_group);
+        inner.salt = header.salt;
+        inner.segment = *number;
+        inner.end = end;
+        inner.next_group = next_group;
         let last = inner.places.back().map(|place| place.at.index);
         inner.segments.push_back(Segment {
             number: *number,

@@ -26,7 +26,7 @@ impl RecordFiles {
     pub fn removed_note(up_to: u64) -> (String, String) {
         (
             Series::Cdrs.removed_file().to_string(),
-            super::keep::removed_text(up_to),
+            super::retention::removed_text(up_to),
         )
     }
 }

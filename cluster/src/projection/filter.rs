@@ -176,7 +176,7 @@ impl<'a> Facts<'a> {
         is_withheld(
             &self.direction,
             &self.from,
-            self.presented_caller_id.as_ref().map_or("", |it| &it.0),
+            self.presented_caller_id.as_ref().map_or("", |text| &text.0),
         )
     }
 
@@ -189,7 +189,7 @@ impl<'a> Facts<'a> {
     fn gateways(&self) -> impl Iterator<Item = &str> {
         self.gateway
             .iter()
-            .chain(self.attempts.iter().flat_map(|it| &it.gateway))
+            .chain(self.attempts.iter().flat_map(|attempt| &attempt.gateway))
             .map(|text| &*text.0)
     }
 
@@ -234,25 +234,27 @@ impl<'a> Facts<'a> {
 
     /// Everything that an index finds it by.
     pub(super) fn each_key(&self, mut take: impl FnMut(Key<'_>)) {
-        self.ids().for_each(|id| take(Key::Id(id)));
-        self.numbers()
-            .for_each(|number| take(Key::Number(tail(&spelled(number)))));
-        self.trunk
-            .iter()
-            .chain(&self.callee_trunk)
-            .for_each(|trunk| take(Key::Trunk(&trunk.0)));
-        self.tenant
-            .iter()
-            .chain(&self.callee_tenant)
-            .for_each(|tenant| take(Key::Tenant(&tenant.0)));
+        for id in self.ids() {
+            take(Key::Id(id));
+        }
+        for number in self.numbers() {
+            take(Key::Number(tail(&spelled(number))));
+        }
+        for trunk in self.trunk.iter().chain(&self.callee_trunk) {
+            take(Key::Trunk(&trunk.0));
+        }
+        for tenant in self.tenant.iter().chain(&self.callee_tenant) {
+            take(Key::Tenant(&tenant.0));
+        }
         for called in self.called() {
             take(Key::Trunk(&called.trunk.0));
             if let Some(id) = TenantId::parse(&called.tenant_id.0) {
                 take(Key::Tenant(id.name()));
             }
         }
-        self.gateways()
-            .for_each(|gateway| take(Key::Gateway(gateway)));
+        for gateway in self.gateways() {
+            take(Key::Gateway(gateway));
+        }
         take(Key::Status(self.sip_status));
         take(Key::Class(self.sip_status / 100));
         if self.bad_audio.is_some() {
@@ -296,7 +298,8 @@ impl Wanted {
         } = filter.clone();
         let [since, until] = [filter.since, filter.until].map(|time| Some(time?.to_rfc3339()));
         let prefix = filter.number.as_deref().and_then(prefix);
-        let (is_prefix, includes_received) = (prefix.is_some(), filter.includes_received);
+        let is_prefix = prefix.is_some();
+        let includes_received = filter.includes_received;
         let number = prefix.or_else(|| Some(spelled(filter.number.as_deref()?).into_owned()));
         Wanted {
             series: Series::Cdrs,
@@ -351,7 +354,7 @@ impl Wanted {
     /// Whether a line is wanted.
     pub(super) fn has(&self, line: &[u8]) -> bool {
         self.before
-            .is_none_or(|before| super::whole_number(line).is_some_and(|it| it < before))
+            .is_none_or(|before| super::whole_number(line).is_some_and(|seq| seq < before))
             && (self.takes_any_content()
                 || self
                     .series
@@ -404,7 +407,7 @@ impl Wanted {
     /// Looks only at the numbers that the asking side is shown.
     fn has_number(&self, facts: &Facts<'_>, number: &str, is_own: bool) -> bool {
         let is_wanted = |found: &str| match self.is_prefix {
-            true => dialled(found).is_some_and(|it| it.starts_with(number)),
+            true => dialled(found).is_some_and(|digits| digits.starts_with(number)),
             false => is_same(&spelled(found), number),
         };
         if !is_own {
@@ -427,11 +430,10 @@ impl Wanted {
             .into_iter()
             .flatten()
             .map(|id| Key::Id(id));
-        let numbers = self
-            .number
-            .iter()
-            .filter(|_| !self.is_prefix)
-            .map(|number| Key::Number(tail(number)));
+        let numbers = match &self.number {
+            Some(number) if !self.is_prefix => Some(Key::Number(tail(number))),
+            _ => None,
+        };
         let status = self.status.and_then(|(from, to)| match from / 100 {
             _ if from == to => Some(Key::Status(from)),
             class if to / 100 == class => Some(Key::Class(class)),
@@ -510,7 +512,7 @@ pub fn is_withheld(direction: &str, from: &str, presented: &str) -> bool {
     direction != "out"
         && [from, presented]
             .iter()
-            .any(|it| it.eq_ignore_ascii_case(record::Facts::WITHHELD))
+            .any(|number| number.eq_ignore_ascii_case(record::Facts::WITHHELD))
 }
 
 /// Whether two texts name one number, each in any usual spelling.
@@ -586,10 +588,8 @@ mod tests {
             r#"{{"id":"1","call_id_a":"a","tenant":"bakery","trunk":"shop","direction":"out","from":"+49301111111",
             "to":"{to}","ended_at":"2026-11-21T05:00:00.000Z","sip_status":200{more}}}"#
         );
-        let (wanted, facts) = (
-            Wanted::new(filter),
-            Facts::read(line.as_bytes()).expect("a record"),
-        );
+        let wanted = Wanted::new(filter);
+        let facts = Facts::read(line.as_bytes()).expect("a record");
         let mut indexed = Vec::new();
         facts.each_key(|key| indexed.push(format!("{key:?}")));
         wanted.matches(&facts)
@@ -644,7 +644,7 @@ mod tests {
             r#","callee_tenant":"barn","callee_trunk":"yard","callee_caller_id":"anonymous""#;
         let finds = |tenant: &str, trunk: &str, number: &str, includes_received| {
             let [tenant, trunk, number] =
-                [tenant, trunk, number].map(|it| (!it.is_empty()).then(|| it.to_owned()));
+                [tenant, trunk, number].map(|text| (!text.is_empty()).then(|| text.to_owned()));
             let tenant = tenant.and_then(|name| TenantId::parse(&name));
             let filter = CdrFilter {
                 tenant,

@@ -33,7 +33,7 @@ pub(super) struct Gaps {
     open: VecDeque<Gap>,
     /// The node and span of the outstanding request, and its deadline.
     asked: Option<(u64, Span, Instant)>,
-    rest_until: Instant,
+    backoff_until: Instant,
     /// Readers wait for no gap up to this number: possibly no node has ever written it.
     optional: u64,
 }
@@ -114,8 +114,8 @@ impl Gaps {
         for gap in &mut self.open {
             gap.is_lost = peers.iter().all(|peer| gap.denied.contains(peer));
         }
-        let is_under_way = self.asked.is_some_and(|(_, _, late)| now < late);
-        if self.open.is_empty() || peers.is_empty() || is_under_way || now < self.rest_until {
+        let is_in_flight = self.asked.is_some_and(|(_, _, late)| now < late);
+        if self.open.is_empty() || peers.is_empty() || is_in_flight || now < self.backoff_until {
             return None;
         }
         if let (Some((silent, span, _)), Some(gap)) = (self.asked.take(), self.open.front_mut())
@@ -126,13 +126,15 @@ impl Gaps {
         for _ in 0..self.open.len() {
             let gap = self.open.front()?;
             if let Some(peer) = peers.iter().find(|peer| !gap.lacking.contains(peer)) {
-                self.asked = Some((*peer, gap.span, now + LATE));
+                self.asked = Some((*peer, gap.span, now + RESPONSE_TIMEOUT));
                 return Some((*peer, gap.span));
             }
             self.open.rotate_left(1);
         }
-        self.open.iter_mut().for_each(|gap| gap.lacking.clear());
-        self.rest_until = now + REST;
+        for gap in &mut self.open {
+            gap.lacking.clear();
+        }
+        self.backoff_until = now + BACKOFF;
         None
     }
 
@@ -157,7 +159,8 @@ impl Gaps {
                 .chain([peer])
                 .collect::<BTreeSet<u64>>()
         };
-        let (lacking, denied) = (with(&gap.lacking), with(&gap.denied));
+        let lacking = with(&gap.lacking);
+        let denied = with(&gap.denied);
         let mut next = span.from;
         for number in numbers {
             // The peer does not have the numbers that it skipped.
@@ -196,9 +199,9 @@ impl Gaps {
 }
 
 /// An answer that takes longer is lost.
-const LATE: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay before all nodes are queried again for spans that none of them had.
-const REST: Duration = Duration::from_secs(10);
+const BACKOFF: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests {
@@ -210,7 +213,8 @@ mod tests {
 
     #[test]
     fn a_gap_is_asked_of_one_node_after_the_other_and_shrinks_by_what_comes() {
-        let (mut gaps, now) = (Gaps::default(), Instant::ZERO + REST);
+        let mut gaps = Gaps::default();
+        let now = Instant::ZERO + BACKOFF;
         gaps.open(3, 9);
         assert_eq!(gaps.ask(now, &[]), None);
         assert_eq!(gaps.ask(now, &[1, 2]), Some((1, span(3, 9))));
@@ -234,25 +238,26 @@ mod tests {
     }
 
     #[test]
-    fn who_reads_in_order_waits_for_what_another_node_may_have_and_for_nothing_else() {
-        let (mut gaps, now) = (Gaps::default(), Instant::ZERO + REST);
+    fn an_ordered_reader_waits_only_for_gaps_that_may_be_filled() {
+        let mut gaps = Gaps::default();
+        let now = Instant::ZERO + BACKOFF;
         gaps.open(3, 4);
         gaps.open(8, 8);
         let complete = |gaps: &Gaps| [0, 3, 4, 8].map(|number| gaps.complete_after(number));
         assert_eq!(complete(&gaps), [2, 2, 7, u64::MAX]);
         // Nodes 1 and 2 have nothing of the first; one that does not answer may still have it.
-        for (peer, later) in [(1, now), (2, now + LATE)] {
+        for (peer, later) in [(1, now), (2, now + RESPONSE_TIMEOUT)] {
             assert_eq!(gaps.ask(later, &[1, 2]), Some((peer, span(3, 4))));
             gaps.ask(later, &[1, 2]);
             assert_eq!(gaps.complete_after(0), 2);
             gaps.filled(&[]);
         }
-        gaps.ask(now + LATE, &[1, 2]);
+        gaps.ask(now + RESPONSE_TIMEOUT, &[1, 2]);
         assert_eq!(complete(&gaps), [7, 7, 7, u64::MAX]);
-        gaps.ask(now + LATE, &[1, 2, 3]);
+        gaps.ask(now + RESPONSE_TIMEOUT, &[1, 2, 3]);
         assert_eq!(gaps.complete_after(0), 2, "node 3 was not asked");
         // Without peers, no other node can have it.
-        gaps.ask(now + LATE, &[]);
+        gaps.ask(now + RESPONSE_TIMEOUT, &[]);
         assert_eq!(gaps.complete_after(0), u64::MAX);
     }
 
@@ -278,13 +283,20 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_answer_is_passed_over_and_what_nobody_has_is_asked_for_again_after_a_rest() {
-        let (mut gaps, now) = (Gaps::default(), Instant::ZERO + REST);
+    fn an_unresponsive_peer_is_skipped_and_a_gap_is_requested_again_after_a_backoff() {
+        let mut gaps = Gaps::default();
+        let now = Instant::ZERO + BACKOFF;
         gaps.open(1, 2);
         assert_eq!(gaps.ask(now, &[5, 6]), Some((5, span(1, 2))));
-        assert_eq!(gaps.ask(now + LATE, &[5, 6]), Some((6, span(1, 2))));
+        assert_eq!(
+            gaps.ask(now + RESPONSE_TIMEOUT, &[5, 6]),
+            Some((6, span(1, 2)))
+        );
         gaps.filled(&[]);
-        assert_eq!(gaps.ask(now + LATE, &[5, 6]), None);
-        assert_eq!(gaps.ask(now + LATE + REST, &[5, 6]), Some((5, span(1, 2))));
+        assert_eq!(gaps.ask(now + RESPONSE_TIMEOUT, &[5, 6]), None);
+        assert_eq!(
+            gaps.ask(now + RESPONSE_TIMEOUT + BACKOFF, &[5, 6]),
+            Some((5, span(1, 2)))
+        );
     }
 }

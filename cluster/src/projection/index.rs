@@ -70,7 +70,8 @@ impl Index {
     }
 
     fn look_up(&self, disk: &dyn Disk, hash: u32) -> io::Result<Vec<u32>> {
-        let (mut low, mut high) = (0, self.keys);
+        let mut low = 0;
+        let mut high = self.keys;
         // Hashes are spread evenly: the first piece that is read nearly always has it.
         let mut guess = (u64::from(hash) * self.keys) >> 32;
         while low < high {
@@ -102,7 +103,8 @@ impl Index {
     }
 
     fn places_from(&self, disk: &dyn Disk, mut begin: u64) -> io::Result<Vec<u32>> {
-        let (mut places, mut count) = (Vec::new(), FEW);
+        let mut places = Vec::new();
+        let mut count = FEW;
         loop {
             let at = HEAD as u64 + self.keys * 8 + begin * 4;
             let bytes = disk.read(&self.file, at, count * 4)?;
@@ -158,7 +160,8 @@ pub(super) fn keys_of<'a>(
 
 /// The index of a CDR file, for its disk. The file may be as long as [`COVERS_MAX`].
 pub(super) fn build(disk: &dyn Disk, series: Series, file: &str, len: u64) -> io::Result<Vec<u8>> {
-    let (mut at, mut found) = (0_u32, Vec::new());
+    let mut at = 0_u32;
+    let mut found = Vec::new();
     let mut ended: Option<(Vec<u8>, Vec<u8>)> = None;
     reader::each_line(disk, file, (0, len), |line| {
         if let Some(end) = keys_of(series, line, at, &mut found) {
@@ -175,7 +178,8 @@ pub(super) fn build(disk: &dyn Disk, series: Series, file: &str, len: u64) -> io
     })?;
     found.sort_unstable();
     found.dedup();
-    let (mut keys, mut places) = (Vec::new(), Vec::with_capacity(found.len() * 4));
+    let mut keys = Vec::new();
+    let mut places = Vec::with_capacity(found.len() * 4);
     let mut count = 0_u64;
     for (n, (hash, at)) in found.iter().enumerate() {
         if n == 0 || found.get(n - 1).is_some_and(|(before, _)| before != hash) {

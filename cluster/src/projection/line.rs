@@ -26,12 +26,11 @@ fn field(out: &mut Vec<u8>, before: &str, value: &impl Serialize) {
 pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
     let facts = &cdr.facts;
     let details = facts.details.as_deref();
-    let (tag, tag_answer) = (facts.tag.as_deref(), facts.tag_answer.as_deref());
-    let (redirect, price, cost) = (
-        cdr.redirect.as_deref(),
-        cdr.price.as_deref(),
-        cdr.cost.as_deref(),
-    );
+    let tag = facts.tag.as_deref();
+    let tag_answer = facts.tag_answer.as_deref();
+    let redirect = cdr.redirect.as_deref();
+    let price = cdr.price.as_deref();
+    let cost = cdr.cost.as_deref();
     let legs = [cdr.ingress_quality, cdr.egress_quality];
     object! { out,
         seq: number,
@@ -47,13 +46,13 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         to: &facts.to,
         asserted: facts.asserted.as_deref(),
         presented_caller_id: facts.presented.as_deref(),
-        cnam: details.and_then(|it| it.cnam.as_deref()),
+        cnam: details.and_then(|details| details.cnam.as_deref()),
         diversion: &facts.diversion,
         charge_number: facts.charge_number.as_deref(),
-        isup_oli: details.and_then(|it| it.isup_oli.as_deref()),
-        jip: details.and_then(|it| it.jip.as_deref()),
-        attestation: details.and_then(|it| it.attestation).map(|it| it.word()),
-        verstat: details.and_then(|it| it.verstat).map(|it| it.word()),
+        isup_oli: details.and_then(|details| details.isup_oli.as_deref()),
+        jip: details.and_then(|details| details.jip.as_deref()),
+        attestation: details.and_then(|details| details.attestation).map(|level| level.word()),
+        verstat: details.and_then(|details| details.verstat).map(|verstat| verstat.word()),
         tag: tag,
         tag_answer: tag_answer,
         node_start: cdr.node_start.0,
@@ -68,10 +67,10 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         hangup_by: hangup_by(cdr),
         gateway: cdr.gateway.as_deref(),
         attempts: attempts(cdr),
-        redirect_server: redirect.map(|it| it.server.as_str()),
-        redirected_to: redirect.map(|it| it.to.as_str()),
-        redirect_verdict: redirect.map(|it| if it.forwarded { "reauthorized" } else { "trusted" }),
-        redirect_rule: redirect.map(|it| it.rule.as_str()),
+        redirect_server: redirect.map(|redirect| redirect.server.as_str()),
+        redirected_to: redirect.map(|redirect| redirect.to.as_str()),
+        redirect_verdict: redirect.map(|redirect| if redirect.forwarded { "reauthorized" } else { "trusted" }),
+        redirect_rule: redirect.map(|redirect| redirect.rule.as_str()),
         codec_a: cdr.codec_a.as_deref(),
         codec_b: cdr.codec_b.as_deref(),
         mos: worst_mos(legs),
@@ -91,8 +90,8 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         cost_tariff: cost.map(|cost| cost.tariff.as_str()),
         cost_billed_s: cost.and_then(|cost| cost.billed_s),
         routing_number: facts.routing_number.as_deref(),
-        callee_tenant: cdr.callee.as_ref().and_then(|it| it.tenant.as_deref()),
-        callee_trunk: cdr.callee.as_ref().map(|it| it.trunk.as_str()),
+        callee_tenant: cdr.callee.as_ref().and_then(|callee| callee.tenant.as_deref()),
+        callee_trunk: cdr.callee.as_ref().map(|callee| callee.trunk.as_str()),
         callee_caller_id: cdr.callee_caller_id(),
         canonical_number: facts.canonical(),
         loss_percent_a: audio::loss_percent(cdr.ingress_quality),
@@ -127,7 +126,7 @@ fn attempts(cdr: &Cdr) -> Vec<Attempt<'_>> {
     attempts.collect()
 }
 
-/// The worse leg's, where one heard anything.
+/// The lower MOS of the legs that received audio.
 fn worst_mos(legs: [Option<LegQuality>; 2]) -> Option<f64> {
     let scores = legs
         .iter()

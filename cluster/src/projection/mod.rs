@@ -13,10 +13,10 @@ mod filter;
 mod gaps;
 mod growing;
 mod index;
-mod keep;
 mod line;
-mod mend;
 mod reader;
+mod recover;
+mod retention;
 mod search;
 mod series;
 mod usage;
@@ -34,10 +34,10 @@ use gaps::Gaps;
 pub(crate) use gaps::{Lines, Span};
 use growing::Growing;
 use index::Index;
-pub use keep::Retention;
 use machine::Instant;
 use machine::museum::planted;
 use record::Cdr;
+pub use retention::Retention;
 pub use search::{CdrSearch, Unwritten};
 use serde_json::Value;
 pub(crate) use series::{Entry, Series};
@@ -84,7 +84,7 @@ struct Inner {
     /// Lines up to this number are on disk, those aside that this node never applied.
     durable: u64,
     gaps: Gaps,
-    old: keep::Old,
+    old: retention::RetentionState,
 }
 
 #[derive(Clone)]
@@ -147,15 +147,16 @@ impl Projection {
         let numbered = listed
             .iter()
             .filter_map(|file| Some((series.first_number(&file.name)?, file)));
-        let files = numbered.map(|(first, it)| (first, File::new(it.name.as_str().into(), it.len)));
+        let files = numbered
+            .map(|(first, entry)| (first, File::new(entry.name.as_str().into(), entry.len)));
         let mut inner = Inner {
             files: files.collect(),
             ..Inner::default()
         };
-        inner.last = mend::newest(&*disk, series, &mut inner.files).await?;
+        inner.last = recover::newest(&*disk, series, &mut inner.files).await?;
         inner.durable = inner.last;
         inner
-            .recall(&*disk, series, &listed)
+            .restore(&*disk, series, &listed)
             .map_err(|error| failed(".", error))?;
         let spans = missing(&*disk, &inner.files, inner.old.removed() + 1);
         for (from, to) in spans.map_err(|error| failed(".", error))? {
@@ -183,7 +184,8 @@ impl Projection {
             return;
         }
         if number > inner.last + 1 {
-            let (at, before) = (inner.pending.len(), inner.last);
+            let at = inner.pending.len();
+            let before = inner.last;
             inner.breaks.pop_back_if(|jump| jump.at == at);
             inner.breaks.push_back(Break {
                 at,
@@ -251,13 +253,16 @@ impl Projection {
         let mut bytes = std::mem::replace(&mut inner.pending, spare);
         let mut last = inner.last;
         if let Some(jump) = inner.breaks.front() {
-            let (cut, before) = (jump.at, jump.before);
+            let cut = jump.at;
+            let before = jump.before;
             inner
                 .pending
                 .extend_from_slice(bytes.get(cut..).unwrap_or_default());
             bytes.truncate(cut);
             last = before;
-            inner.breaks.iter_mut().for_each(|jump| jump.at -= cut);
+            for jump in &mut inner.breaks {
+                jump.at -= cut;
+            }
         }
         let len = bytes.len() as u64;
         inner.writing = true;
@@ -278,10 +283,9 @@ impl Projection {
                 Err(error) => {
                     // The state keeps them too, so nothing is lost while the disk is full.
                     tracing::error!(%error, "{} can't be written; trying again", projection.series.plural());
-                    inner
-                        .breaks
-                        .iter_mut()
-                        .for_each(|jump| jump.at += bytes.len());
+                    for jump in &mut inner.breaks {
+                        jump.at += bytes.len();
+                    }
                     bytes.append(&mut inner.pending);
                     inner.pending = bytes;
                 }
@@ -350,7 +354,8 @@ impl Projection {
             ..
         } in parts
         {
-            let (end, mut is_full) = (to.min(*last), false);
+            let end = to.min(*last);
+            let mut is_full = false;
             let take = |line: &[u8]| match whole_number(line) {
                 Some(number) if number > end => ControlFlow::Break(()),
                 Some(number) if number >= from => {
@@ -400,11 +405,10 @@ impl Projection {
             .iter()
             .all(|number| (span.from..=span.to).contains(number));
         let count = bytes.iter().filter(|byte| **byte == b'\n').count();
-        let Some(first) = numbers
-            .first()
-            .copied()
-            .filter(|_| rise && within && count == numbers.len())
-        else {
+        if !rise || !within || count != numbers.len() {
+            return inner.gaps.filled(&[]);
+        }
+        let Some(&first) = numbers.first() else {
             return inner.gaps.filled(&[]);
         };
         // Files follow each other: what comes after a hole is asked for again, for a file of its own.
@@ -420,7 +424,8 @@ impl Projection {
             .map(<[u8]>::len)
             .sum();
         bytes.truncate(whole);
-        let (file, len) = (self.series.file(first), bytes.len() as u64);
+        let file = self.series.file(first);
+        let len = bytes.len() as u64;
         let op = DiskOp::WriteWhole {
             file: file.clone(),
             chunks: Box::new(std::iter::once(bytes)),
@@ -537,12 +542,15 @@ fn number_of(line: &[u8]) -> Option<u64> {
 
 /// The number of a line that is whole.
 fn whole_number(line: &[u8]) -> Option<u64> {
-    number_of(line).filter(|_| line.ends_with(b"}\n") && !line.contains(&0))
+    let number = number_of(line)?;
+    let is_whole = line.ends_with(b"}\n") && !line.contains(&0);
+    is_whole.then_some(number)
 }
 
 /// The spans from `from` on that lie before or between the files: CDRs that this node never applied.
 fn missing(disk: &dyn Disk, files: &BTreeMap<u64, File>, from: u64) -> io::Result<Vec<(u64, u64)>> {
-    let (mut spans, mut next) = (Vec::new(), from);
+    let mut spans = Vec::new();
+    let mut next = from;
     for (first, file) in files {
         if *first > next {
             spans.push((next, first - 1));

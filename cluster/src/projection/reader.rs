@@ -34,7 +34,8 @@ pub(super) fn last_line(disk: &dyn Disk, file: &str, len: u64) -> io::Result<Opt
 
 /// The offset of a line at most a few lines before the one with this number.
 pub(super) fn place(disk: &dyn Disk, file: &str, len: u64, number: u64) -> io::Result<u64> {
-    let (mut low, mut high) = (0, len);
+    let mut low = 0;
+    let mut high = len;
     while high.saturating_sub(low) > LINES {
         let middle = low + (high - low) / 2;
         let bytes = disk.read(file, middle, LINES as usize)?;

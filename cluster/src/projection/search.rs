@@ -61,9 +61,9 @@ struct Mark {
 #[derive(Debug)]
 enum Phase {
     /// Looks for where the newest ones begin: files up to this number are still to be looked at, and these numbers are wanted.
-    Back { up_to: u64, found: Vec<u64> },
+    Backward { up_to: u64, found: Vec<u64> },
     /// Gives lines.
-    Forth,
+    Forward,
     /// There are no more.
     Over,
 }
@@ -77,11 +77,11 @@ impl CdrSearch {
         let is_strict = filter.after.is_some();
         let left = filter.limit.unwrap_or(usize::MAX);
         let phase = match (is_strict || filter.since.is_some(), filter.limit) {
-            (false, Some(_)) => Phase::Back {
+            (false, Some(_)) => Phase::Backward {
                 up_to: u64::MAX,
                 found: Vec::new(),
             },
-            _ => Phase::Forth,
+            _ => Phase::Forward,
         };
         let next = filter.after.unwrap_or(0).saturating_add(1);
         let wanted = Wanted::new(filter).of(projection.series);
@@ -103,9 +103,10 @@ impl CdrSearch {
     /// # Errors
     /// A file can't be read.
     pub fn step(&mut self) -> Result<Option<Vec<u8>>, ProjectionError> {
-        if let Phase::Back { up_to, found } = &mut self.phase {
-            let (up_to, found) = (*up_to, std::mem::take(found));
-            self.go_back(up_to, found)?;
+        if let Phase::Backward { up_to, found } = &mut self.phase {
+            let up_to = *up_to;
+            let found = std::mem::take(found);
+            self.step_back(up_to, found)?;
             return Ok(Some(Vec::new()));
         }
         if matches!(self.phase, Phase::Over) || self.left == 0 {
@@ -123,7 +124,7 @@ impl CdrSearch {
             if step.is_over() || self.left == 0 || self.next > end {
                 return Ok(Some(step.out));
             }
-            self.look_into(part, end, &mut step)?;
+            self.scan_part(part, end, &mut step)?;
         }
         if !step.is_over() && self.left > 0 {
             self.next = end.saturating_add(1);
@@ -137,13 +138,16 @@ impl CdrSearch {
     }
 
     /// Lines of one file, up to a number.
-    fn look_into(&mut self, part: &Part, end: u64, step: &mut Step) -> Result<(), ProjectionError> {
-        let (from, end) = (self.next, end.min(part.last));
+    fn scan_part(&mut self, part: &Part, end: u64, step: &mut Step) -> Result<(), ProjectionError> {
+        let from = self.next;
+        let end = end.min(part.last);
         if self.known.has_none(from, end) {
             self.next = end.saturating_add(1);
             return Ok(());
         }
-        let (left, next, wanted) = (&mut self.left, &mut self.next, &self.wanted);
+        let left = &mut self.left;
+        let next = &mut self.next;
+        let wanted = &self.wanted;
         let take = |number: u64, line: &[u8]| {
             *next = number + 1;
             if wanted.has(line) {
@@ -170,12 +174,14 @@ impl CdrSearch {
 
     /// Lines of CDRs that are not in the files yet.
     fn take_waiting(&mut self) -> Option<Vec<u8>> {
-        let (mut out, mut any) = (Vec::new(), false);
+        let mut out = Vec::new();
+        let mut any = false;
         for (number, entry) in (self.waiting)(self.next) {
             if self.left == 0 || self.is_strict && number != self.next {
                 break;
             }
-            (self.next, any) = (number + 1, true);
+            self.next = number + 1;
+            any = true;
             let before = out.len();
             entry.push_line(number, &mut out);
             out.push(b'\n');
@@ -192,10 +198,11 @@ impl CdrSearch {
     }
 
     /// One step towards the place where the newest ones begin.
-    fn go_back(&mut self, mut up_to: u64, mut found: Vec<u64>) -> Result<(), ProjectionError> {
+    fn step_back(&mut self, mut up_to: u64, mut found: Vec<u64>) -> Result<(), ProjectionError> {
         if self.wanted.is_all() {
             let newest = self.newest();
-            (self.next, self.phase) = (self.projection.back(newest, self.left), Phase::Forth);
+            self.next = self.projection.back(newest, self.left);
+            self.phase = Phase::Forward;
             return Ok(());
         }
         let (parts, durable) = self.projection.parts(1, false);
@@ -206,7 +213,7 @@ impl CdrSearch {
         let newest = up_to.min(durable).min(
             self.wanted
                 .before
-                .map_or(u64::MAX, |it| it.saturating_sub(1)),
+                .map_or(u64::MAX, |before| before.saturating_sub(1)),
         );
         let mut budget = STEP;
         for part in parts.iter().rev().filter(|part| part.first <= newest) {
@@ -214,7 +221,7 @@ impl CdrSearch {
                 break;
             }
             if budget == 0 {
-                self.phase = Phase::Back { up_to, found };
+                self.phase = Phase::Backward { up_to, found };
                 return Ok(());
             }
             let mut here = Vec::new();
@@ -234,14 +241,15 @@ impl CdrSearch {
             )?;
             budget = budget.saturating_sub(LOOK);
             here.append(&mut found);
-            (up_to, found) = (part.first.saturating_sub(1), here);
+            up_to = part.first.saturating_sub(1);
+            found = here;
         }
         let begin = found.len().saturating_sub(self.left);
         self.next = found.get(begin).copied().unwrap_or(u64::MAX);
         self.phase = if found.is_empty() {
             Phase::Over
         } else {
-            Phase::Forth
+            Phase::Forward
         };
         self.known.wanted = found;
         Ok(())
@@ -257,7 +265,8 @@ impl CdrSearch {
     }
 
     fn wanted_waiting(&self, mut from: u64) -> Vec<u64> {
-        let (mut found, mut line) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut line = Vec::new();
         loop {
             let some = (self.waiting)(from);
             let Some((last, _)) = some.last() else {
@@ -300,7 +309,8 @@ impl Projection {
         mut take: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, ProjectionError> {
         let File { name, len, index } = &part.file;
-        let (disk, mut flow) = (&*self.disk, ControlFlow::Continue(()));
+        let disk = &*self.disk;
+        let mut flow = ControlFlow::Continue(());
         if index.as_ref().is_some_and(|index| !index.may_have(wanted)) {
             return Ok(flow);
         }
@@ -378,7 +388,8 @@ fn each_at(
     places: &[u32],
     mut give: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
 ) -> io::Result<()> {
-    let (mut bytes, mut begin) = (Vec::new(), 0);
+    let mut bytes = Vec::new();
+    let mut begin = 0;
     // Far apart, little is read for each; close together, much for many.
     let piece = if places.len() as u64 * NEAR as u64 > len {
         16 * NEAR
@@ -399,7 +410,8 @@ fn each_at(
             if at + rest.len() as u64 >= len || size > LINE_MAX {
                 break;
             }
-            (bytes, begin) = (disk.read(file, at, size)?, at);
+            bytes = disk.read(file, at, size)?;
+            begin = at;
             size *= 4;
         }
     }

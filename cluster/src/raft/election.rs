@@ -46,25 +46,27 @@ impl Election {
 }
 
 /// Stands whenever that is due, until Raft has ended. Rounds overlap: one that waits for a dead voter holds up no other.
-pub(super) async fn run(raft: Raft, mut chance: Rng) {
-    let (exchange, election) = (&raft.group.exchange, &raft.election);
-    let (mut rounds, mut next_round, mut draw) =
-        (FuturesUnordered::new(), exchange.now(), chance.next_u64());
+pub(super) async fn run(raft: Raft, mut rng: Rng) {
+    let exchange = &raft.group.exchange;
+    let election = &raft.election;
+    let mut rounds = FuturesUnordered::new();
+    let mut next_round = exchange.now();
+    let mut draw = rng.next_u64();
     while raft.stopped().is_none() {
         let now = exchange.now();
         if raft.group.leader().0 == Leader::Me {
-            election.timer().led(now);
+            election.timer().leader_seen(now);
         }
         let due = election.timer().due(draw).max(next_round);
         if now >= due {
-            draw = chance.next_u64();
+            draw = rng.next_u64();
             next_round = now + election.timer().round(draw);
             if planted("followers-sleep-on") && matches!(raft.group.leader().0, Leader::Other(_)) {
                 continue;
             }
             if raft.has_vote() && raft.witness.has_asked() {
                 rounds.push(TypeConfig::timeout(
-                    election.detect * VOTE_PATIENCE,
+                    election.detect * VOTE_TIMEOUT_FACTOR,
                     pre_vote(&raft),
                 ));
             }
@@ -109,7 +111,7 @@ async fn pre_vote(raft: &Raft) -> Option<Instant> {
         .iter()
         .flatten()
         .copied()
-        .filter(|it| *it != raft.node.0)
+        .filter(|voter| *voter != raft.node.0)
         .collect();
     let ask = |voter: u64| async move {
         let request = Request::PreVote(VoteRequest::new(vote, last));
@@ -144,31 +146,35 @@ async fn pre_vote(raft: &Raft) -> Option<Instant> {
 
 /// Answers a request of Raft's own, and keeps the timer by it.
 pub(super) async fn answer(raft: Raft, from: NodeId, mut request: Request) -> Option<Answer> {
-    let (now, (leader, term)) = (raft.group.exchange.now(), raft.group.leader());
-    let is_loyal = match leader {
+    let now = raft.group.exchange.now();
+    let (leader, term) = raft.group.leader();
+    let has_live_leader = match leader {
         Leader::Me => raft
             .acknowledged(term, now)
             .is_some_and(|at| now.since(at) < raft.election.detect),
-        Leader::Other(_) | Leader::Unknown => raft.election.timer().is_loyal(now),
+        Leader::Other(_) | Leader::Unknown => raft.election.timer().has_live_leader(now),
     };
-    let (mut asked_with, is_vote) = (None, matches!(request, Request::Vote(_)));
+    let mut asked_with = None;
+    let is_vote = matches!(request, Request::Vote(_));
     match &mut request {
-        Request::Append(it) | Request::Mention(it) if it.vote.leader_id.term >= term => {
-            raft.election.timer().led(now)
+        Request::Append(append) | Request::Mention(append)
+            if append.vote.leader_id.term >= term =>
+        {
+            raft.election.timer().leader_seen(now)
         }
         Request::Chunk(_) | Request::Delivered(_) if leader == Leader::Other(from) => {
-            raft.election.timer().led(now)
+            raft.election.timer().leader_seen(now)
         }
         // openraft's own lease never ends; this flag is what passes it.
-        Request::Vote(it) => it.leadership_transfer |= !is_loyal,
-        Request::PreVote(it) => asked_with = Some(it.last_log_id),
+        Request::Vote(vote) => vote.leadership_transfer |= !has_live_leader,
+        Request::PreVote(vote) => asked_with = Some(vote.last_log_id),
         _ => {}
     }
     let mut answer = raft.group.clone().answer(from, request).await;
-    if let Some(Answer::Voted(it)) = &mut answer {
+    if let Some(Answer::Voted(response)) = &mut answer {
         if let Some(last) = asked_with {
-            it.vote_granted = !is_loyal && last >= it.last_log_id;
-        } else if is_vote && it.vote_granted {
+            response.vote_granted = !has_live_leader && last >= response.last_log_id;
+        } else if is_vote && response.vote_granted {
             raft.election.timer().voted(raft.group.exchange.now());
         }
     }
@@ -176,4 +182,4 @@ pub(super) async fn answer(raft: Raft, from: NodeId, mut request: Request) -> Op
 }
 
 /// The vote timeout, as a multiple of `cluster.detect`.
-pub(super) const VOTE_PATIENCE: u32 = 4;
+pub(super) const VOTE_TIMEOUT_FACTOR: u32 = 4;

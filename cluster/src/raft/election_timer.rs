@@ -34,24 +34,28 @@ impl ElectionTimer {
     }
 
     /// A request of the leader has arrived, or this node leads.
-    pub(super) fn led(&mut self, now: Instant) {
-        (self.quiet_since, self.votes, self.is_started) = (now.max(self.quiet_since), 0, true);
+    pub(super) fn leader_seen(&mut self, now: Instant) {
+        self.quiet_since = now.max(self.quiet_since);
+        self.votes = 0;
+        self.is_started = true;
     }
 
     /// This node has voted, for itself or another.
     pub(super) fn voted(&mut self, now: Instant) {
-        (self.quiet_since, self.votes, self.is_started) = (now, self.votes.saturating_add(1), true);
+        self.quiet_since = now;
+        self.votes = self.votes.saturating_add(1);
+        self.is_started = true;
     }
 
     /// Whether this node still rejects other candidates, because there is a leader or one may be about to be elected.
-    pub(super) fn is_loyal(&self, now: Instant) -> bool {
-        now < self.loyal_until()
+    pub(super) fn has_live_leader(&self, now: Instant) -> bool {
+        now < self.leader_timeout()
     }
 
     /// When this node stands; `draw` spreads the voters. With the default `detect` that is after 130 to 160 ms of silence,
     /// before the leases that it was granted have run out.
     pub(super) fn due(&self, draw: u64) -> Instant {
-        self.loyal_until() + self.round(draw)
+        self.leader_timeout() + self.round(draw)
     }
 
     /// The time between two rounds of asking the others whether they would vote.
@@ -64,7 +68,7 @@ impl ElectionTimer {
         self.quiet_since
     }
 
-    fn loyal_until(&self) -> Instant {
+    fn leader_timeout(&self) -> Instant {
         let mut doublings = self.votes.min(DOUBLINGS_MAX);
         if planted("election-timer-fixed") {
             doublings = 0;
@@ -88,13 +92,13 @@ mod tests {
     #[test]
     fn the_wait_doubles_with_each_vote_until_a_leader_sends() {
         let mut timer = ElectionTimer::new(Duration::from_millis(500), at(0));
-        assert!(!timer.is_loyal(at(0)));
-        timer.led(at(1_000));
+        assert!(!timer.has_live_leader(at(0)));
+        timer.leader_seen(at(1_000));
         assert_eq!(
             (
                 timer.due(0),
-                timer.is_loyal(at(1_079)),
-                timer.is_loyal(at(1_080))
+                timer.has_live_leader(at(1_079)),
+                timer.has_live_leader(at(1_080))
             ),
             (at(1_130), true, false)
         );
@@ -103,7 +107,7 @@ mod tests {
             timer.voted(at(2_000));
             assert_eq!(timer.due(0), due);
         }
-        timer.led(at(3_000));
+        timer.leader_seen(at(3_000));
         assert_eq!(timer.due(0), at(3_130));
     }
 }

@@ -33,7 +33,7 @@ struct Open {
 
 struct Waiting {
     to: u64,
-    tell: UnboundedSender<(u32, Answer)>,
+    sender: UnboundedSender<(u32, Answer)>,
 }
 
 impl Exchange {
@@ -62,11 +62,11 @@ impl Exchange {
 
     /// Begins a conversation with a node.
     pub(super) fn open(self: &Arc<Self>, to: u64) -> Channel {
-        let (tell, answers) = unbounded();
+        let (sender, answers) = unbounded();
         let mut open = self.lock();
         let id = open.next;
         open.next = open.next.wrapping_add(1);
-        open.channels.insert(id, Waiting { to, tell });
+        open.channels.insert(id, Waiting { to, sender });
         Channel {
             exchange: self.clone(),
             id,
@@ -109,7 +109,7 @@ impl Exchange {
             .filter(|waiting| waiting.to == from)
         {
             // The receiver may just have been dropped.
-            drop(waiting.tell.unbounded_send((ticket.number, answer)));
+            let _ = waiting.sender.unbounded_send((ticket.number, answer));
         }
     }
 
@@ -155,7 +155,7 @@ impl Channel {
             let is_awaited = append
                 .entries
                 .last()
-                .is_some_and(|it| Some(it.log_id) > append.leader_commit);
+                .is_some_and(|entry| Some(entry.log_id) > append.leader_commit);
             self.exchange.followers.sent(
                 self.to,
                 ticket,

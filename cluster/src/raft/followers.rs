@@ -1,7 +1,7 @@
 //! A leader's view of its followers, and the choice of those that it replicates to at once.
 //!
 //! A commit needs a majority. So as many followers as that takes, at least two in the main group, are *close*: they
-//! receive each entry at once. The others still vote or learn, but receive entries in batches ([`REST`]), since a
+//! receive each entry at once. The others still vote or learn, but receive entries in batches ([`BATCH_DELAY`]), since a
 //! request has a fixed cost and nine nodes mean eight followers. A follower also receives its entries at once when its
 //! own commands were applied, or commands that concern every node.
 
@@ -31,7 +31,7 @@ struct Known {
     voters: BTreeSet<u64>,
     close: BTreeSet<u64>,
     chosen_at: Option<Instant>,
-    is_thrifty: bool,
+    is_minimal: bool,
 }
 
 /// One follower. It records every response: openraft waits for a heartbeat's response only until the next heartbeat, so
@@ -45,8 +45,8 @@ struct Follower {
     /// The smoothed response time for entries.
     delay: Duration,
     /// The number of heartbeats skipped since the last one was sent.
-    spared: u32,
-    bell: Arc<Bell>,
+    skipped: u32,
+    signal: Arc<Signal>,
 }
 
 #[derive(Clone, Copy)]
@@ -54,27 +54,27 @@ struct Sent {
     ticket: Ticket,
     term: u64,
     at: Instant,
-    /// Whether it has entries that are not committed yet. Others are written without haste.
+    /// Whether it has entries that are not committed yet. The follower may defer writing others.
     is_awaited: bool,
 }
 
 /// Wakes the task that replicates entries to a follower.
 #[derive(Default)]
-pub(super) struct Bell {
-    rings: AtomicBool,
+pub(super) struct Signal {
+    is_raised: AtomicBool,
     waker: AtomicWaker,
 }
 
-impl Bell {
-    fn ring(&self) {
-        self.rings.store(true, Ordering::Release);
+impl Signal {
+    fn raise(&self) {
+        self.is_raised.store(true, Ordering::Release);
         self.waker.wake();
     }
 
-    /// Whether it has rung since it was asked last; if not, it wakes the task when it does.
-    pub(super) fn has_rung(&self, cx: &Context<'_>) -> bool {
+    /// Returns whether the signal was raised since the last call, and registers the task for the next time.
+    pub(super) fn take_raised(&self, cx: &Context<'_>) -> bool {
         self.listen(cx.waker());
-        self.rings.swap(false, Ordering::AcqRel)
+        self.is_raised.swap(false, Ordering::AcqRel)
     }
 
     fn listen(&self, waker: &Waker) {
@@ -83,16 +83,17 @@ impl Bell {
 }
 
 impl Followers {
-    /// Keeps only as many followers close as a majority needs, even one. If that one dies, a commit waits for [`REST`].
-    pub(super) fn be_thrifty(&self) {
-        self.lock().is_thrifty = true;
+    /// Keeps only as many followers close as a majority needs, even one. If that one dies, a commit waits for [`BATCH_DELAY`].
+    pub(super) fn use_minimal_quorum(&self) {
+        self.lock().is_minimal = true;
     }
 
     /// Sets the voters other than this node.
     pub(super) fn set_voters(&self, voters: BTreeSet<u64>) {
         let mut known = self.lock();
         if known.voters != voters {
-            (known.voters, known.chosen_at) = (voters, None);
+            known.voters = voters;
+            known.chosen_at = None;
         }
     }
 
@@ -136,30 +137,32 @@ impl Followers {
     pub(super) fn takes_heartbeat(&self, node: u64) -> bool {
         let mut known = self.lock();
         let votes = known.voters.contains(&node);
-        let spared = &mut known.followers.entry(node).or_default().spared;
-        *spared = if votes || *spared >= SPARED_MAX {
+        let skipped = &mut known.followers.entry(node).or_default().skipped;
+        *skipped = if votes || *skipped >= SKIPPED_MAX {
             0
         } else {
-            *spared + 1
+            *skipped + 1
         };
-        *spared == 0
+        *skipped == 0
     }
 
     /// The wake-up signal of a follower's replication task.
-    pub(super) fn bell(&self, of: u64) -> Arc<Bell> {
-        self.lock().followers.entry(of).or_default().bell.clone()
+    pub(super) fn signal(&self, of: u64) -> Arc<Signal> {
+        self.lock().followers.entry(of).or_default().signal.clone()
     }
 
     /// Replicates to `node` at once, because this node has applied one of its batches.
-    pub(super) fn call(&self, node: NodeId) {
+    pub(super) fn wake_follower(&self, node: NodeId) {
         if let Some(follower) = self.lock().followers.get(&node.0) {
-            follower.bell.ring();
+            follower.signal.raise();
         }
     }
 
     /// This node has applied something that concerns every node.
-    pub(super) fn call_all(&self) {
-        self.lock().followers.values().for_each(|it| it.bell.ring());
+    pub(super) fn wake_all(&self) {
+        for follower in self.lock().followers.values() {
+            follower.signal.raise();
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
@@ -174,11 +177,11 @@ impl Known {
             .voters
             .len()
             .div_ceil(2)
-            .max(if self.is_thrifty { 1 } else { CLOSE_MIN });
+            .max(if self.is_minimal { 1 } else { CLOSE_MIN });
         let delay = |node: &u64| {
             self.followers
                 .get(node)
-                .map_or(Duration::ZERO, |it| it.delay(now))
+                .map_or(Duration::ZERO, |follower| follower.delay(now))
         };
         // Another must be twice as quick: one that is close has more to do.
         let rank = |node: &u64| delay(node) / if self.close.contains(node) { 2 } else { 1 };
@@ -203,12 +206,15 @@ impl Follower {
 
     /// An answer has come: the follower has followed the leader of that term no earlier than when it was asked.
     fn answered(&mut self, ticket: Ticket, is_success: bool, now: Instant) {
-        let Some(found) = self.sent.iter().position(|it| it.ticket == ticket) else {
+        let Some(found) = self.sent.iter().position(|sent| sent.ticket == ticket) else {
             return;
         };
-        let Some(newest) = self.sent.drain(..=found).next_back().filter(|_| is_success) else {
+        let Some(newest) = self.sent.drain(..=found).next_back() else {
             return;
         };
+        if !is_success {
+            return;
+        }
         if planted("late-heartbeat-answer-ignored") && !self.sent.is_empty() {
             return;
         }
@@ -220,11 +226,11 @@ impl Follower {
 
     /// The follower's response time, including the age of outstanding requests.
     fn delay(&self, now: Instant) -> Duration {
-        let late = |it: &Sent| {
-            now.since(if it.is_awaited {
-                it.at
+        let late = |sent: &Sent| {
+            now.since(if sent.is_awaited {
+                sent.at
             } else {
-                it.at + REST * 2
+                sent.at + BATCH_DELAY * 2
             })
         };
         self.sent.iter().map(late).fold(self.delay, Duration::max)
@@ -232,13 +238,13 @@ impl Follower {
 }
 
 /// The batching delay for followers that are not close.
-pub(super) const REST: Duration = Duration::from_millis(100);
+pub(super) const BATCH_DELAY: Duration = Duration::from_millis(100);
 /// For how long a choice stands.
 const CHOICE: Duration = Duration::from_millis(200);
 /// In a cluster of three both followers are close: the quicker one decides how long a commit takes.
 const CLOSE_MIN: usize = 2;
 /// A node without a vote gets one heartbeat in four: well within the time that an answer to entries may take.
-const SPARED_MAX: u32 = 3;
+const SKIPPED_MAX: u32 = 3;
 /// The maximum number of requests in flight to a follower: a window of entries, and as many heartbeats.
 const SENT_MAX: usize = 64;
 
@@ -265,9 +271,11 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_counts_from_when_its_question_was_sent_however_late_it_comes() {
+    fn an_acknowledgement_counts_from_when_its_request_was_sent() {
         let mut follower = Follower::default();
-        (1..=4).for_each(|n| follower.sent(sent(ticket(n), 7, at(n * 40))));
+        for n in 1..=4 {
+            follower.sent(sent(ticket(n), 7, at(n * 40)));
+        }
         follower.answered(ticket(3), true, at(500));
         assert_eq!(follower.acknowledged, Some((7, at(120))));
         follower.answered(ticket(2), true, at(500));
@@ -287,14 +295,16 @@ mod tests {
     }
 
     #[test]
-    fn a_later_term_counts_alone_and_what_is_on_its_way_is_bounded() {
+    fn only_the_latest_term_counts_and_requests_in_flight_are_bounded() {
         let mut follower = Follower::default();
         follower.sent(sent(ticket(1), 7, at(40)));
         follower.sent(sent(ticket(2), 8, at(30)));
         follower.answered(ticket(1), true, at(50));
         follower.answered(ticket(2), true, at(50));
         assert_eq!(follower.acknowledged, Some((8, at(30))));
-        (10..110).for_each(|n| follower.sent(sent(ticket(n), 8, at(n))));
+        for n in 10..110 {
+            follower.sent(sent(ticket(n), 8, at(n)));
+        }
         assert_eq!(follower.sent.len(), 64);
         follower.answered(ticket(45), true, at(200));
         assert_eq!(follower.acknowledged, Some((8, at(30))), "forgotten");
@@ -346,7 +356,9 @@ mod tests {
     fn a_little_quicker_is_no_reason_to_change() {
         let followers = Followers::default();
         followers.set_voters((1..=4).collect());
-        (1..=4).for_each(|node| answers_after(&followers, node, 4));
+        for node in 1..=4 {
+            answers_after(&followers, node, 4);
+        }
         assert_eq!(close(&followers, 2000), [1, 2]);
         answers_after(&followers, 4, 3);
         assert_eq!(close(&followers, 2200), [1, 2]);
@@ -355,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_writes_committed_entries_without_haste_is_not_held_slow_unless_it_falls_silent() {
+    fn deferred_writes_of_committed_entries_do_not_count_as_delay() {
         let mut follower = Follower::default();
         follower.sent(Sent {
             is_awaited: false,
@@ -374,9 +386,13 @@ mod tests {
         let followers = Followers::default();
         followers.set_voters([1].into());
         let beats = |node| {
-            (1..=8)
-                .filter(|_| followers.takes_heartbeat(node))
-                .collect::<Vec<_>>()
+            let mut taken = Vec::new();
+            for beat in 1..=8 {
+                if followers.takes_heartbeat(node) {
+                    taken.push(beat);
+                }
+            }
+            taken
         };
         assert_eq!((beats(1), beats(2)), ((1..=8).collect(), vec![4, 8]));
     }
@@ -384,18 +400,18 @@ mod tests {
     fn rung(followers: &Followers) -> Vec<u64> {
         let cx = Context::from_waker(Waker::noop());
         (1..=3)
-            .filter(|node| followers.bell(*node).has_rung(&cx))
+            .filter(|node| followers.signal(*node).take_raised(&cx))
             .collect()
     }
 
     #[test]
-    fn whoever_waits_for_a_batch_is_called_and_all_if_it_concerns_them() {
+    fn a_batch_wakes_its_proposer_or_all_followers_if_it_concerns_them() {
         let followers = Followers::default();
         assert_eq!(rung(&followers), [0; 0]);
-        followers.call(NodeId(2));
+        followers.wake_follower(NodeId(2));
         assert_eq!(rung(&followers), [2]);
         assert_eq!(rung(&followers), [0; 0], "once");
-        followers.call_all();
+        followers.wake_all();
         assert_eq!(rung(&followers), [1, 2, 3]);
     }
 }

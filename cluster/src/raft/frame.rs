@@ -169,7 +169,7 @@ mod tests {
         let check = |frame: Frame, bytes: &[u8]| {
             assert_eq!(frame.encode(ShardId::MAIN), bytes);
             assert_eq!(
-                Frame::decode(bytes).map(|it| it.encode(ShardId::MAIN)),
+                Frame::decode(bytes).map(|decoded| decoded.encode(ShardId::MAIN)),
                 Ok(bytes.to_vec())
             );
         };

@@ -21,11 +21,11 @@ use super::exchange::Exchange;
 use super::frame::{Answer, Frame, Request};
 use super::machine::{Machine, Replicated};
 use super::network::Network;
-use super::pending_answers::{Making, PendingAnswers};
+use super::pending_answers::{PendingAnswer, PendingAnswers};
 use super::runtime::Ambient;
 use super::snapshot_transfer::Inbox;
 use super::store::Store;
-use super::types::{self, Entry, Told, TypeConfig};
+use super::types::{self, Callback, Entry, TypeConfig};
 use super::{Leader, Place, Received, Stopped};
 use crate::cluster::Seams;
 use crate::command::{Batch, Stamped};
@@ -45,13 +45,13 @@ pub(crate) struct Group {
 }
 
 /// The parameters with which a node starts in a group.
-pub(crate) struct Beginning {
+pub(crate) struct GroupParams {
     pub(crate) node: NodeId,
     pub(crate) shard: ShardId,
     pub(crate) detect: Duration,
     pub(crate) log: Log,
     pub(crate) seams: Seams,
-    pub(crate) chance: machine::Rng,
+    pub(crate) rng: machine::Rng,
     pub(crate) replicated: Arc<dyn Replicated>,
     pub(crate) place: Place,
 }
@@ -59,17 +59,17 @@ pub(crate) struct Beginning {
 impl Group {
     /// Begins: what is known to be committed is applied.
     pub(super) async fn start(
-        begin: Beginning,
+        begin: GroupParams,
         config: Config,
         first_ticket: u64,
     ) -> Result<Group, Stopped> {
-        let Beginning {
+        let GroupParams {
             node,
             shard,
             detect,
             log,
             seams,
-            chance,
+            rng,
             replicated,
             place,
         } = begin;
@@ -81,15 +81,13 @@ impl Group {
             ..
         } = seams;
         let config = Arc::new(config.validate().map_err(|error| Stopped::new(&error))?);
-        let (ambient, store) = (
-            Ambient::new(spawn.clone(), chance),
-            Store::new(log.clone(), frames.is_some().then_some(node)),
-        );
+        let ambient = Ambient::new(spawn.clone(), rng);
+        let store = Store::new(log.clone(), frames.is_some().then_some(node));
         let exchange = Exchange::new(shard, frames, clock, spawn.clone(), first_ticket);
         let network = Network {
             exchange: exchange.clone(),
             disk: disk.clone(),
-            patience: detect,
+            response_timeout: detect,
         };
         let inbox = Inbox::new(disk.clone(), replicated.clone(), spawn);
         let machine = Machine::new(replicated, exchange.clone(), disk, place.0);
@@ -111,7 +109,7 @@ impl Group {
 
     /// Starts a group without ticks or heartbeats: its leader leads until [`stand`](Group::stand) is called on another
     /// node.
-    pub(crate) async fn start_quiet(mut begin: Beginning) -> Result<Group, Stopped> {
+    pub(crate) async fn start_quiet(mut begin: GroupParams) -> Result<Group, Stopped> {
         let mut config = Config {
             enable_tick: false,
 
@@ -122,10 +120,10 @@ impl Group {
         if planted("shard-log-not-given-again") {
             config.allow_log_reversion = Some(false);
         }
-        let first_ticket = begin.chance.next_u64();
-        Group::start(begin, config, first_ticket)
-            .await
-            .inspect(|it| it.exchange.followers.be_thrifty())
+        let first_ticket = begin.rng.next_u64();
+        let group = Group::start(begin, config, first_ticket).await?;
+        group.exchange.followers.use_minimal_quorum();
+        Ok(group)
     }
 
     /// Stands for election among these voters, or founds their group, once a majority has responded with a log no
@@ -151,11 +149,12 @@ impl Group {
         };
         let answers: FuturesUnordered<_> = voters
             .iter()
-            .filter(|it| **it != self.node)
+            .filter(|voter| **voter != self.node)
             .map(ask)
             .collect();
-        let willing = answers
-            .filter(|it| ready(matches!(it, Some(Answer::Voted(it)) if it.last_log_id <= last)));
+        let willing = answers.filter(|answer| {
+            ready(matches!(answer, Some(Answer::Voted(vote)) if vote.last_log_id <= last))
+        });
         let needed = voters.len() / 2;
         if willing.take(needed).count().await < needed
             || !known().await.is_ok_and(|(now, _)| now == vote)
@@ -164,7 +163,7 @@ impl Group {
         }
         let members: BTreeMap<_, _> = voters
             .iter()
-            .map(|it| (it.0, types::Place { at: None }))
+            .map(|voter| (voter.0, types::Place { at: None }))
             .collect();
         if last.is_some() {
             if vote.leader_id.node_id == self.node.0 {
@@ -180,14 +179,15 @@ impl Group {
         false
     }
 
-    /// Submits a batch to the log. `told` receives whether it was applied; it is not if this node does not lead.
+    /// Submits a batch to the log. `on_result` receives whether it was applied; it is not if this node does not lead.
     pub(crate) async fn submit(
         &self,
         stamped: Arc<Stamped>,
-        told: impl FnOnce(bool) + Send + 'static,
+        on_result: impl FnOnce(bool) + Send + 'static,
     ) -> Result<(), Stopped> {
-        let told = Told::new(|result: ClientWriteResult<TypeConfig>| told(result.is_ok()));
-        let written = self.raft.client_write_ff(Entry(stamped), Some(told));
+        let on_result =
+            Callback::new(|result: ClientWriteResult<TypeConfig>| on_result(result.is_ok()));
+        let written = self.raft.client_write_ff(Entry(stamped), Some(on_result));
         self.ambient
             .scope(written)
             .await
@@ -251,7 +251,7 @@ impl Group {
         let only_learns =
             !voters.remove(&self.node.0) && membership.get_node(&self.node.0).is_some();
         self.log
-            .set_patient(only_learns && server.state != ServerState::Leader);
+            .set_deferred(only_learns && server.state != ServerState::Leader);
         self.exchange.followers.set_voters(voters);
     }
 
@@ -266,7 +266,7 @@ impl Group {
     }
 
     /// Runs a task that the node needs to send or receive: if it panics, this node stops taking part in consensus.
-    pub(crate) async fn vital(self, name: &'static str, task: impl Future<Output = ()>) {
+    pub(crate) async fn run_critical(self, name: &'static str, task: impl Future<Output = ()>) {
         self.ambient.watch(name, task).await;
     }
 
@@ -307,31 +307,31 @@ impl Group {
         }
     }
 
-    /// Handles a frame for this group. Calls `doubted` if it is another node's pre-vote request.
+    /// Handles a frame for this group. Calls `on_pre_vote` if it is another node's pre-vote request.
     pub(crate) fn receive(
         &self,
         answers: &mut PendingAnswers,
         from: NodeId,
         bytes: &[u8],
         cx: &mut Context<'_>,
-        doubted: impl FnOnce(),
+        on_pre_vote: impl FnOnce(),
     ) -> Option<Received> {
-        self.sort(answers, from, bytes, cx, |request| {
+        self.dispatch(answers, from, bytes, cx, |request| {
             if matches!(request, Request::PreVote(_)) {
-                doubted();
+                on_pre_vote();
             }
             Box::pin(self.clone().answer(from, request))
         })
     }
 
     /// The same, where another answers requests.
-    pub(super) fn sort(
+    pub(super) fn dispatch(
         &self,
         answers: &mut PendingAnswers,
         from: NodeId,
         bytes: &[u8],
         cx: &mut Context<'_>,
-        answer: impl FnOnce(Request) -> Making,
+        answer: impl FnOnce(Request) -> PendingAnswer,
     ) -> Option<Received> {
         match Frame::decode(bytes) {
             Ok(Frame::Ask(ticket, request)) => answers.take(from.0, ticket, answer(request), cx),
@@ -351,7 +351,7 @@ impl Group {
             Ok(Frame::Rollups(found)) => return Some(Received::Rollups(found)),
             Ok(Frame::WantsFrozen(range)) => return Some(Received::WantsFrozen(range)),
             Ok(Frame::Frozen(range, calls)) => return Some(Received::Frozen(range, calls)),
-            Err(error) => answers.complain(from.0, error),
+            Err(error) => answers.log_undecodable(from.0, error),
         }
         None
     }

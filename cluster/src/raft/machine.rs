@@ -170,9 +170,9 @@ impl RaftStateMachine<TypeConfig> for Machine {
             if let EntryPayload::Normal(batch) = &entry.payload
                 && !self.replica.apply(at.index, at.leader_id.term, &batch.0)
             {
-                self.exchange.followers.call(batch.0.batch.node);
+                self.exchange.followers.wake_follower(batch.0.batch.node);
             } else {
-                self.exchange.followers.call_all();
+                self.exchange.followers.wake_all();
             }
             self.place(|place| {
                 debug_assert!(

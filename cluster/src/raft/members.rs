@@ -110,15 +110,15 @@ impl Raft {
     /// Changes the members; this node leads. The change continues even if the caller stops waiting: a half-done change
     /// needs both the old and the new majority.
     pub(crate) async fn change(&self, change: Change) -> Result<(), ChangeError> {
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let raft = self.clone();
         let task = async move {
             let result = raft.group.scope(raft.change_here(change)).await;
             // The caller may have stopped waiting.
-            let _ = tell.send(result);
+            let _ = sender.send(result);
         };
         self.group.ambient.spawn("members", Box::pin(task));
-        told.await.unwrap_or(Err(ChangeError::Stopped))
+        receiver.await.unwrap_or(Err(ChangeError::Stopped))
     }
 
     /// Asks another node, which leads, to change the members.
@@ -144,7 +144,7 @@ impl Raft {
     }
 
     /// Whether a change was left half done: its leader lost the lead.
-    pub(crate) fn is_half_changed(&self) -> bool {
+    pub(crate) fn is_joint_config(&self) -> bool {
         self.group
             .server
             .borrow_watched()
@@ -172,11 +172,12 @@ impl Raft {
     }
 
     /// Changes the voters if this node leads and a different set should vote.
-    pub(crate) async fn tend_voters(&self) {
-        if self.group.leader().0 != Leader::Me || self.is_half_changed() {
+    pub(crate) async fn adjust_voters(&self) {
+        if self.group.leader().0 != Leader::Me || self.is_joint_config() {
             return;
         }
-        let (members, now) = (self.members(), self.replica.time());
+        let members = self.members();
+        let now = self.replica.time();
         let wanted = self
             .replica
             .read(|state| voters::wanted(now, state, &members, self.node.0));
@@ -219,19 +220,19 @@ impl Raft {
                 .map(|at| at.index)
         };
         let began = self.group.exchange.now();
-        let heard = async |within| {
+        let responds = async |within| {
             let wait = self.group.raft.wait(Some(within));
             wait.metrics(
-                |it| is_gone(it) || matched(it).is_some(),
+                |metrics| is_gone(metrics) || matched(metrics).is_some(),
                 "the node answers",
             )
             .await
             .is_ok()
         };
         // A node that is sent a snapshot matches no entry until it has installed that.
-        let is_heard = heard(FIRST_WORD_MAX).await
-            || (self.group.exchange.takes_snapshot(node.0, began) && heard(SNAPSHOT_MAX).await);
-        if !is_heard {
+        let has_responded = responds(FIRST_RESPONSE_MAX).await
+            || (self.group.exchange.takes_snapshot(node.0, began) && responds(SNAPSHOT_MAX).await);
+        if !has_responded {
             if is_new {
                 let gone = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
                 self.group
@@ -245,7 +246,7 @@ impl Raft {
         let learnt = self.group.raft.wait(None);
         let learnt = learnt
             .metrics(
-                |it| is_gone(it) || matched(it) >= target,
+                |metrics| is_gone(metrics) || matched(metrics) >= target,
                 "the node has the log",
             )
             .await;
@@ -275,8 +276,8 @@ impl Raft {
                         .map_err(error)?;
                 }
                 if known(node).is_some_and(|member| member.is_voter) {
-                    // It votes in the change that lets it in, and that is not done yet: until then both majorities count.
-                    return if self.is_half_changed() {
+                    // It is a voter already in the joint configuration, but its join is complete only after that.
+                    return if self.is_joint_config() {
                         Err(ChangeError::Busy)
                     } else {
                         Ok(())
@@ -306,7 +307,7 @@ impl Raft {
             }
             // A removal would also complete the pending change, and would drop the members that were only to lose their
             // vote. So complete it here first: a leader that is itself being removed may run no upkeep to do so.
-            Change::Remove(_) if self.is_half_changed() => {
+            Change::Remove(_) if self.is_joint_config() => {
                 if planted("half-change-kept") {
                     return Err(ChangeError::Busy);
                 }
@@ -350,7 +351,7 @@ fn error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeEr
 }
 
 /// The timeout for a joining node's first response.
-const FIRST_WORD_MAX: Duration = Duration::from_secs(8);
+const FIRST_RESPONSE_MAX: Duration = Duration::from_secs(8);
 /// The additional time allowed to receive and install a snapshot.
 const SNAPSHOT_MAX: Duration = Duration::from_secs(600);
 const END_WITHIN: Duration = Duration::from_secs(2);

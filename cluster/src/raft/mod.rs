@@ -52,7 +52,7 @@ use types::TypeConfig;
 use witness::Witness;
 
 pub(crate) use frame::of_shard;
-pub(crate) use group::{Beginning, Group};
+pub(crate) use group::{Group, GroupParams};
 pub(crate) use machine::{Install, Replicated};
 
 pub use machine::UnusableSnapshot;
@@ -61,10 +61,10 @@ pub use members::{ChangeError, Member};
 pub use newcomer::Waiting;
 pub(crate) use pending_answers::PendingAnswers;
 pub use repair::{Repair, RepairError};
-pub(crate) use repair::{aside, condemn};
+pub(crate) use repair::{condemn, read_divergence};
 pub(crate) use store::written_from;
 pub use witness::OlderCopy;
-pub(crate) use witness::{older_copy, tell_kept};
+pub(crate) use witness::{read_older_copy, report_durable};
 
 /// Why consensus can't begin.
 #[derive(Debug, Error)]
@@ -157,18 +157,18 @@ pub(crate) enum Received {
 
 impl Raft {
     /// Begins: what is committed is applied, then a sole voter stands for election; others wait for each
-    /// other, and those whose disk is empty for [`Raft::find_its_place`].
+    /// other, and those whose disk is empty for [`Raft::discover_cluster`].
     pub(crate) async fn start(
-        mut begin: Beginning,
+        mut begin: GroupParams,
         replica: Arc<Replica>,
         peers: &[Peer],
         waiting: Waiting,
     ) -> Result<Raft, RaftError> {
-        let Beginning {
+        let GroupParams {
             node,
             ref log,
             ref seams,
-            ref mut chance,
+            ref mut rng,
             ref place,
             ..
         } = begin;
@@ -177,28 +177,29 @@ impl Raft {
             // Use the configured peers until the log provides the members.
             let others: Vec<_> = peers
                 .iter()
-                .filter(|it| it.node != node.0)
+                .filter(|peer| peer.node != node.0)
                 .copied()
                 .collect();
             // A node configured alone may still be known to others, and peers in an old file may have left.
             links.set_open(others.is_empty() || is_empty);
             links.set_peers(&others);
         }
-        let first_ticket = chance.next_u64();
+        let first_ticket = rng.next_u64();
         let linked = seams.frames.is_some();
-        let newcomer =
-            Newcomer::open(seams.disk.clone(), chance, (is_empty, linked), waiting).await;
+        let newcomer = Newcomer::open(seams.disk.clone(), rng, (is_empty, linked), waiting).await;
         let newcomer = newcomer.map_err(|error| RaftError::Stopped(Stopped::new(&error)))?;
         begin.detect = if linked { begin.detect } else { ALONE };
         let may_forget = !is_empty && linked;
-        let (config, detect) = (config(begin.detect), begin.detect);
-        let timer_chance = ::machine::Rng::seeded(std::array::from_fn(|at| {
+        let config = config(begin.detect);
+        let detect = begin.detect;
+        let timer_rng = ::machine::Rng::seeded(std::array::from_fn(|at| {
             first_ticket.rotate_left(at as u32 * 8) as u8
         }));
         let group = Group::start(begin, config, first_ticket)
             .await
             .map_err(RaftError::Stopped)?;
-        let (newcomer, witness) = (Arc::new(newcomer), Arc::new(Witness::new(may_forget)));
+        let newcomer = Arc::new(newcomer);
+        let witness = Arc::new(Witness::new(may_forget));
         let election = Arc::new(election::Election::new(detect, group.exchange.now()));
         let raft = Raft {
             group,
@@ -210,13 +211,11 @@ impl Raft {
         };
         raft.stand(linked).await.map_err(RaftError::Stopped)?;
         if linked {
-            let (group, elections) = (
-                raft.group.clone(),
-                election::run(raft.clone(), timer_chance),
-            );
+            let group = raft.group.clone();
+            let elections = election::run(raft.clone(), timer_rng);
             let task = async move {
                 group
-                    .scope(group.clone().vital("elections", elections))
+                    .scope(group.clone().run_critical("elections", elections))
                     .await
             };
             raft.group.ambient.spawn("elections", Box::pin(task));
@@ -263,10 +262,10 @@ impl Raft {
                 return Ok(());
             }
             let wait = self.group.raft.wait(Some(ELECTION_MAX));
-            let led = wait
+            let elected = wait
                 .state(ServerState::Leader, "the sole voter leads")
                 .await;
-            led.map(drop).map_err(|error| stopped(&error))
+            elected.map(drop).map_err(|error| stopped(&error))
         };
         self.group.ambient.scope(begin).await
     }
@@ -395,7 +394,7 @@ impl Raft {
         bytes: &[u8],
         cx: &mut Context<'_>,
     ) -> Option<Received> {
-        self.group.sort(answers, from, bytes, cx, |request| {
+        self.group.dispatch(answers, from, bytes, cx, |request| {
             Box::pin(self.clone().answer(from, request))
         })
     }
@@ -404,8 +403,8 @@ impl Raft {
     async fn answer(self, from: NodeId, request: Request) -> Option<Answer> {
         match request {
             Request::Meet(disk) => self.meet(from, disk).await,
-            Request::Inquire(inquiry) => repair::tell(&self, from, inquiry).await,
-            _ if !self.takes(from, &request).await => None,
+            Request::Inquire(inquiry) => repair::respond(&self, from, inquiry).await,
+            _ if !self.accepts(from, &request).await => None,
             Request::Change(change) => Some(Answer::Changed(self.change(change).await)),
             request => election::answer(self, from, request).await,
         }
@@ -413,7 +412,7 @@ impl Raft {
 
     /// Records another node's report of its durable index.
     pub(crate) fn kept(&self, by: NodeId, upto: u64) {
-        self.witness.hear(by, upto);
+        self.witness.record_durable(by, upto);
     }
 
     /// Why it has stopped, if it has.
@@ -433,10 +432,12 @@ impl Raft {
             return;
         }
         let members = self.members();
-        let others = members
-            .iter()
-            .filter(|it| it.is_voter && it.node != self.node && it.matched.is_some());
-        let Some(heir) = others.max_by_key(|it| (it.matched, std::cmp::Reverse(it.node))) else {
+        let others = members.iter().filter(|member| {
+            member.is_voter && member.node != self.node && member.matched.is_some()
+        });
+        let Some(heir) =
+            others.max_by_key(|member| (member.matched, std::cmp::Reverse(member.node)))
+        else {
             return;
         };
         if self
@@ -465,7 +466,7 @@ fn config(detect: Duration) -> Config {
         // openraft starts no election: see `election_timer`. These are how long a vote is waited for, and how long a leader takes
         // entries after a majority has last answered it.
         enable_elect: false,
-        election_timeout_min: permille(1000) * u64::from(election::VOTE_PATIENCE),
+        election_timeout_min: permille(1000) * u64::from(election::VOTE_TIMEOUT_FACTOR),
         election_timeout_max: LEAD_MS,
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(false),

@@ -31,7 +31,7 @@ pub(super) struct Network {
     pub(super) exchange: Arc<Exchange>,
     pub(super) disk: Arc<dyn Disk>,
     /// The response timeout.
-    pub(super) patience: Duration,
+    pub(super) response_timeout: Duration,
 }
 
 /// A client of one peer.
@@ -39,18 +39,19 @@ pub(super) struct Client {
     exchange: Arc<Exchange>,
     disk: Arc<dyn Disk>,
     to: u64,
-    patience: Duration,
+    response_timeout: Duration,
     is_heartbeat: bool,
 }
 
 impl Network {
     fn client(&self, to: u64, is_heartbeat: bool) -> Client {
-        let (exchange, disk) = (self.exchange.clone(), self.disk.clone());
+        let exchange = self.exchange.clone();
+        let disk = self.disk.clone();
         Client {
             exchange,
             disk,
             to,
-            patience: self.patience,
+            response_timeout: self.response_timeout,
             is_heartbeat,
         }
     }
@@ -102,7 +103,8 @@ impl Client {
 /// A planted bug: makes a vote request claim that no log is longer than the candidate's.
 pub(super) fn overstate(mut request: Request) -> Request {
     if let Request::Vote(asked) | Request::PreVote(asked) = &mut request {
-        let (term, node) = (asked.vote.leader_id.term, asked.vote.leader_id.node_id);
+        let term = asked.vote.leader_id.term;
+        let node = asked.vote.leader_id.node_id;
         asked.last_log_id = Some(from_position(Position {
             term,
             node,
@@ -147,7 +149,13 @@ impl RaftNetworkV2<TypeConfig> for Client {
             return Box::pin(std::future::ready(Err(self.unreachable().into())));
         }
         let channel = self.exchange.open(self.to);
-        let pipeline = Pipeline::new(channel, input, self.to, self.patience, self.is_heartbeat);
+        let pipeline = Pipeline::new(
+            channel,
+            input,
+            self.to,
+            self.response_timeout,
+            self.is_heartbeat,
+        );
         let pipeline: BoxStream<'s, _> = Box::pin(pipeline);
         Box::pin(std::future::ready(Ok(pipeline)))
     }
@@ -199,6 +207,6 @@ impl RaftNetworkV2<TypeConfig> for Client {
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(self.patience / 10)))
+        Some(Backoff::new(std::iter::repeat(self.response_timeout / 10)))
     }
 }

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use super::frame::{Answer, Request};
 use super::types::{self, TypeConfig};
-use super::witness::look_back;
+use super::witness::check_disk_age;
 use super::{Leader, Raft, Stopped};
 use crate::codec;
 use crate::log::{perform, read_file};
@@ -41,16 +41,16 @@ impl Waiting {
     }
 
     /// Sets the message, and logs it if it has changed.
-    pub(crate) fn say(&self, words: String) {
+    pub(crate) fn set(&self, words: String) {
         if planted("newcomer-says-nothing") {
             return;
         }
-        let mut said = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if *said != words {
+        let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if *current != words {
             if !words.is_empty() {
                 tracing::warn!("{words}");
             }
-            *said = words;
+            *current = words;
         }
     }
 }
@@ -84,7 +84,7 @@ pub(super) enum Met {
 
 impl Met {
     /// Whether it may give the asker its log.
-    fn feeds(&self) -> bool {
+    fn can_replicate(&self) -> bool {
         matches!(
             self,
             Met::Cluster {
@@ -115,14 +115,14 @@ impl Newcomer {
     /// Reads the disk's origin file, or creates one. A node without links has no peers to query.
     pub(super) async fn open(
         disk: Arc<dyn Disk>,
-        chance: &mut ::machine::Rng,
+        rng: &mut ::machine::Rng,
         (is_empty, linked): (bool, bool),
         waiting: Waiting,
     ) -> io::Result<Newcomer> {
         let is_there = disk.list()?.iter().any(|file| file.name == FILE);
-        let nonsense = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
         let origin: Option<Origin> = match is_there {
-            true => Some(codec::decode(&read_file(&*disk, FILE)?).map_err(nonsense)?),
+            true => Some(codec::decode(&read_file(&*disk, FILE)?).map_err(invalid)?),
             false => None,
         };
         // A founder without a log has lost it, and now counts as a different disk.
@@ -141,7 +141,7 @@ impl Newcomer {
         if !settled && origin.is_none() {
             newcomer
                 .write(Origin {
-                    disk: chance.next_u64(),
+                    disk: rng.next_u64(),
                     founders: BTreeMap::new(),
                 })
                 .await?;
@@ -182,7 +182,7 @@ impl Newcomer {
 
 impl Raft {
     /// Whether requests of Raft's may be answered: a vote, or what a leader wants kept.
-    pub(super) async fn takes(&self, from: NodeId, request: &Request) -> bool {
+    pub(super) async fn accepts(&self, from: NodeId, request: &Request) -> bool {
         if !self.witness.has_asked() {
             return false;
         }
@@ -206,7 +206,13 @@ impl Raft {
             return true;
         }
         lock(&newcomer.callers).insert(from.0);
-        if !is_vote && self.ask(vec![from.0]).await.values().any(Met::feeds) {
+        if !is_vote
+            && self
+                .ask(vec![from.0])
+                .await
+                .values()
+                .any(Met::can_replicate)
+        {
             newcomer.welcome.store(true, Ordering::Relaxed);
             return true;
         }
@@ -267,30 +273,29 @@ impl Raft {
         (is_used, last.map_or(1, |last| last.0 + 1))
     }
 
-    /// Finds out what this node is, for as long as it is polled and the node is a newcomer; and whether its disk is what it
-    /// was.
-    pub(crate) async fn find_its_place(self, peers: Vec<Peer>, joins: bool) {
+    /// Checks that the disk is not an older copy. If it is empty, founds a cluster or waits to join one.
+    pub(crate) async fn discover_cluster(self, peers: Vec<Peer>, joins: bool) {
         // If Raft has stopped, the task that waits for the boot reports why.
-        if self.group.scope(look_back(&self)).await.is_err()
+        if self.group.scope(check_disk_age(&self)).await.is_err()
             || self.newcomer.settled.load(Ordering::Relaxed)
         {
             return;
         }
-        let task = self.ask_around(&peers, joins);
+        let task = self.poll_peers(&peers, joins);
         if let Err(error) = self.group.scope(task).await {
             // If Raft has stopped, the task that waits for the boot reports why.
             self.newcomer
                 .waiting
-                .say(format!("this node can't take part: {error}"));
+                .set(format!("this node can't take part: {error}"));
         }
     }
 
-    async fn ask_around(&self, peers: &[Peer], joins: bool) -> Result<(), Stopped> {
+    async fn poll_peers(&self, peers: &[Peer], joins: bool) -> Result<(), Stopped> {
         let began = self.group.exchange.now();
         let others: BTreeSet<u64> = peers
             .iter()
-            .map(|it| it.node)
-            .filter(|it| *it != self.node.0)
+            .map(|peer| peer.node)
+            .filter(|node| *node != self.node.0)
             .collect();
         let mut answers = BTreeMap::new();
         loop {
@@ -301,7 +306,7 @@ impl Raft {
                 .await
                 .map_err(|error| Stopped::new(&error))?
             {
-                self.newcomer.waiting.say(String::new());
+                self.newcomer.waiting.set(String::new());
                 return Ok(());
             }
             let founders = self.founders(
@@ -315,28 +320,30 @@ impl Raft {
             }
             self.newcomer
                 .waiting
-                .say(self.words(peers, &answers, joins));
-            let whom: Vec<u64> = others
+                .set(self.words(peers, &answers, joins));
+            let nodes: Vec<u64> = others
                 .union(&lock(&self.newcomer.callers))
                 .copied()
                 .collect();
-            answers = self.ask(whom).await;
+            answers = self.ask(nodes).await;
             self.newcomer
                 .welcome
-                .store(answers.values().any(Met::feeds), Ordering::Relaxed);
-            let is_known = answers.values().any(|it| matches!(it, Met::Cluster { .. }));
-            let rest = if is_known { REST_LONG } else { REST };
+                .store(answers.values().any(Met::can_replicate), Ordering::Relaxed);
+            let is_known = answers
+                .values()
+                .any(|met| matches!(met, Met::Cluster { .. }));
+            let pause = if is_known { POLL_SLOW } else { POLL };
             self.group
                 .exchange
-                .sleep_until(self.group.exchange.now() + rest)
+                .sleep_until(self.group.exchange.now() + pause)
                 .await;
         }
     }
 
     /// Queries these nodes, and returns the responses that arrive in time.
-    async fn ask(&self, whom: Vec<u64>) -> BTreeMap<u64, Met> {
+    async fn ask(&self, nodes: Vec<u64>) -> BTreeMap<u64, Met> {
         let disk = lock(&self.newcomer.origin).disk;
-        let asked = whom.into_iter().map(|node| async move {
+        let asked = nodes.into_iter().map(|node| async move {
             let answer = self
                 .group
                 .exchange
@@ -393,7 +400,7 @@ impl Raft {
         let written = self.newcomer.write(Origin { disk, founders }).await;
         written.map_err(|error| Stopped::new(&format_args!("{FILE}: {error}")))?;
         self.newcomer.settled.store(true, Ordering::Relaxed);
-        self.newcomer.waiting.say(String::new());
+        self.newcomer.waiting.set(String::new());
         if is_first {
             let mut members: BTreeMap<_, _> = peers
                 .iter()
@@ -438,9 +445,10 @@ impl Raft {
             None => {
                 let silent = peers
                     .iter()
-                    .filter(|it| it.node != node.0 && !answers.contains_key(&it.node));
-                let silent: Vec<String> =
-                    silent.map(|it| format!("{}@{}", it.node, it.at)).collect();
+                    .filter(|peer| peer.node != node.0 && !answers.contains_key(&peer.node));
+                let silent: Vec<String> = silent
+                    .map(|peer| format!("{}@{}", peer.node, peer.at))
+                    .collect();
                 format!(
                     "the data directory is empty: before a cluster is founded, each node of cluster.peers must say that its own is, \
                      too. No word yet of {}",
@@ -462,8 +470,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 const FILE: &str = "origin";
 /// The response timeout; a node that does not respond is queried again.
 const ANSWER_WITHIN: Duration = Duration::from_millis(300);
-const REST: Duration = Duration::from_millis(25);
-const REST_LONG: Duration = Duration::from_millis(500);
+const POLL: Duration = Duration::from_millis(25);
+const POLL_SLOW: Duration = Duration::from_millis(500);
 /// A node configured alone may have been joined by others, which dial it within this time.
 const ALONE_FOR: Duration = Duration::from_secs(4);
 /// For how long a node counts as one that came back with an empty disk.

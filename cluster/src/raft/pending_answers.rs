@@ -12,23 +12,23 @@ use super::exchange::Exchange;
 use super::frame::{Answer, Frame, Ticket};
 use crate::codec::DecodeError;
 
-/// An answer in the making; `None` if there is none to give.
-pub(super) type Making = Pin<Box<dyn Future<Output = Option<Answer>> + Send>>;
+/// A response that is being computed; `None` if there is none to give.
+pub(super) type PendingAnswer = Pin<Box<dyn Future<Output = Option<Answer>> + Send>>;
 
-/// Answers in the making.
+/// The responses that are being computed.
 pub(crate) struct PendingAnswers {
     exchange: Arc<Exchange>,
-    making: BTreeMap<u64, VecDeque<(Ticket, Making)>>,
-    /// Nodes that sent what can't be read, and were complained of.
-    unread: BTreeSet<u64>,
+    pending: BTreeMap<u64, VecDeque<(Ticket, PendingAnswer)>>,
+    /// Nodes for which an undecodable frame was logged.
+    undecodable: BTreeSet<u64>,
 }
 
 impl PendingAnswers {
     pub(super) fn new(exchange: Arc<Exchange>) -> PendingAnswers {
         PendingAnswers {
             exchange,
-            making: BTreeMap::new(),
-            unread: BTreeSet::new(),
+            pending: BTreeMap::new(),
+            undecodable: BTreeSet::new(),
         }
     }
 
@@ -37,25 +37,25 @@ impl PendingAnswers {
         &mut self,
         from: u64,
         ticket: Ticket,
-        mut making: Making,
+        mut pending: PendingAnswer,
         cx: &mut Context<'_>,
     ) {
-        match making.as_mut().poll(cx) {
+        match pending.as_mut().poll(cx) {
             Poll::Ready(answer) => self.answer(from, ticket, answer),
             Poll::Pending => {
-                let queue = self.making.entry(from).or_default();
-                if queue.len() >= MAKING_MAX {
+                let queue = self.pending.entry(from).or_default();
+                if queue.len() >= PENDING_MAX {
                     // A disk is stuck, and the sender of so old a request has given up.
                     queue.pop_front();
                 }
-                queue.push_back((ticket, making));
+                queue.push_back((ticket, pending));
             }
         }
     }
 
     /// Logs an undecodable frame, once per node: a node that runs another version sends nothing else.
-    pub(super) fn complain(&mut self, from: u64, error: DecodeError) {
-        if self.unread.insert(from) {
+    pub(super) fn log_undecodable(&mut self, from: u64, error: DecodeError) {
+        if self.undecodable.insert(from) {
             tracing::warn!(from, %error, "a node sends what can't be read");
         }
     }
@@ -63,12 +63,12 @@ impl PendingAnswers {
     /// Gives the answers that are ready.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) {
         let PendingAnswers {
-            exchange, making, ..
+            exchange, pending, ..
         } = self;
-        for (from, queue) in making {
-            queue.retain_mut(|(ticket, making)| match making.as_mut().poll(cx) {
+        for (from, queue) in pending {
+            queue.retain_mut(|(ticket, pending)| match pending.as_mut().poll(cx) {
                 Poll::Ready(answer) => {
-                    give(exchange, *from, *ticket, answer);
+                    send_answer(exchange, *from, *ticket, answer);
                     false
                 }
                 Poll::Pending => true,
@@ -77,11 +77,11 @@ impl PendingAnswers {
     }
 
     fn answer(&self, from: u64, ticket: Ticket, answer: Option<Answer>) {
-        give(&self.exchange, from, ticket, answer);
+        send_answer(&self.exchange, from, ticket, answer);
     }
 }
 
-fn give(exchange: &Exchange, from: u64, ticket: Ticket, answer: Option<Answer>) {
+fn send_answer(exchange: &Exchange, from: u64, ticket: Ticket, answer: Option<Answer>) {
     if let Some(answer) = answer {
         // If the response is lost, the request is repeated.
         exchange.send(from, Purpose::Raft, &Frame::Answer(ticket, answer));
@@ -89,4 +89,4 @@ fn give(exchange: &Exchange, from: u64, ticket: Ticket, answer: Option<Answer>) 
 }
 
 /// Requests of one node that are being answered at a time.
-const MAKING_MAX: usize = 128;
+const PENDING_MAX: usize = 128;

@@ -16,7 +16,7 @@ use openraft::type_config::alias::LogIdOf;
 
 use super::PAYLOAD_ENTRIES_MAX;
 use super::exchange::Channel;
-use super::followers::{Bell, REST};
+use super::followers::{BATCH_DELAY, Signal};
 use super::frame::{Answer, Request};
 use super::store::{WEIGHT_MAX, weigh};
 use super::types::TypeConfig;
@@ -33,55 +33,58 @@ pub(super) struct Pipeline<S> {
     /// Up to where answers have come or will come.
     covered: Option<LogId>,
     /// The response timeout.
-    patience: Duration,
+    response_timeout: Duration,
     alarm: Option<Alarm>,
     /// Of a heartbeat there is none: it goes at once.
-    turn: Option<Turn>,
+    schedule: Option<Schedule>,
     over: bool,
 }
 
 type Alarm = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Schedules the entries and commit notifications for one follower.
-struct Turn {
-    bell: Arc<Bell>,
+struct Schedule {
+    signal: Arc<Signal>,
     /// Whether it waits for something that has happened since the last request.
-    is_called: bool,
+    is_woken: bool,
     /// When one that is not close gets its next entries.
     due: Instant,
     /// A commit of entries that it has, and until when that may wait for the next entries.
-    news: Option<(AppendEntriesRequest<TypeConfig>, Instant)>,
+    commit_notice: Option<(AppendEntriesRequest<TypeConfig>, Instant)>,
     alarm: Option<Alarm>,
 }
 
-impl Turn {
-    fn new(bell: Arc<Bell>) -> Turn {
-        Turn {
-            bell,
-            is_called: false,
+impl Schedule {
+    fn new(signal: Arc<Signal>) -> Schedule {
+        Schedule {
+            signal,
+            is_woken: false,
             due: Instant::ZERO,
-            news: None,
+            commit_notice: None,
             alarm: None,
         }
     }
 
     /// Whether it is to get what there is.
-    fn has_come(&mut self, channel: &Channel, to: u64, cx: &mut Context<'_>) -> bool {
-        self.is_called |= self.bell.has_rung(cx);
-        self.is_called
+    fn is_due(&mut self, channel: &Channel, to: u64, cx: &mut Context<'_>) -> bool {
+        self.is_woken |= self.signal.take_raised(cx);
+        self.is_woken
             || channel.followers().is_close(to, channel.now())
             || Self::passed(&mut self.alarm, self.due, channel, cx)
     }
 
     /// The deferred commit notification, once it is due.
-    fn take_news(
+    fn take_commit_notice(
         &mut self,
         channel: &Channel,
         cx: &mut Context<'_>,
     ) -> Option<AppendEntriesRequest<TypeConfig>> {
-        let (_, until) = self.news.as_ref()?;
-        let is_time = self.is_called || Self::passed(&mut self.alarm, *until, channel, cx);
-        self.news.take_if(|_| is_time).map(|(news, _)| news)
+        let (_, until) = self.commit_notice.as_ref()?;
+        let is_time = self.is_woken || Self::passed(&mut self.alarm, *until, channel, cx);
+        if !is_time {
+            return None;
+        }
+        self.commit_notice.take().map(|(request, _)| request)
     }
 
     /// Whether it is so late; if not, the task is woken then.
@@ -92,9 +95,9 @@ impl Turn {
         cx: &mut Context<'_>,
     ) -> bool {
         while channel.now() < at {
-            // One that was set for an earlier moment rings too early; it is set again only then.
-            let ringing = alarm.get_or_insert_with(|| channel.sleep_until(at));
-            if ringing.as_mut().poll(cx).is_pending() {
+            // A timer that was set for an earlier time fires early, and is only then set again.
+            let timer = alarm.get_or_insert_with(|| channel.sleep_until(at));
+            if timer.as_mut().poll(cx).is_pending() {
                 return false;
             }
             *alarm = None;
@@ -109,8 +112,9 @@ impl Turn {
             .map(|entry| weigh(&entry.payload))
             .sum();
         let is_full = weight >= WEIGHT_MAX || request.entries.len() as u64 >= PAYLOAD_ENTRIES_MAX;
-        self.due = if is_full { now } else { now + REST };
-        (self.is_called, self.news) = (false, None);
+        self.due = if is_full { now } else { now + BATCH_DELAY };
+        self.is_woken = false;
+        self.commit_notice = None;
     }
 }
 
@@ -130,25 +134,25 @@ where
         channel: Channel,
         input: S,
         to: u64,
-        patience: Duration,
+        response_timeout: Duration,
         is_heartbeat: bool,
     ) -> Pipeline<S> {
-        let turn = (!is_heartbeat).then(|| Turn::new(channel.followers().bell(to)));
+        let schedule = (!is_heartbeat).then(|| Schedule::new(channel.followers().signal(to)));
         Pipeline {
             channel,
             to,
             input: Some(input),
             window: VecDeque::new(),
             covered: None,
-            patience,
+            response_timeout,
             alarm: None,
-            turn,
+            schedule,
             over: false,
         }
     }
 
     /// Whether a request only announces the commit of entries whose acknowledgement has arrived or will arrive.
-    fn is_news(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+    fn is_commit_notice(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         request.entries.is_empty()
             && self
                 .covered
@@ -156,16 +160,19 @@ where
     }
 
     /// Defers a commit notification that is not awaited; returns any other request.
-    fn put_off(
+    fn defer(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Option<AppendEntriesRequest<TypeConfig>> {
-        let is_news = self.is_news(&request);
-        match &mut self.turn {
-            Some(turn) if is_news && !turn.is_called => {
-                let rest = || self.channel.now() + NEWS_REST;
-                let until = turn.news.take().map_or_else(rest, |(_, until)| until);
-                turn.news = Some((request, until));
+        let is_commit_notice = self.is_commit_notice(&request);
+        match &mut self.schedule {
+            Some(schedule) if is_commit_notice && !schedule.is_woken => {
+                let rest = || self.channel.now() + COMMIT_NOTICE_DELAY;
+                let until = schedule
+                    .commit_notice
+                    .take()
+                    .map_or_else(rest, |(_, until)| until);
+                schedule.commit_notice = Some((request, until));
                 None
             }
             _ => Some(request),
@@ -174,15 +181,15 @@ where
 
     /// Sends one request; `false` if it is lost.
     fn send(&mut self, request: AppendEntriesRequest<TypeConfig>) -> bool {
-        let is_news = self.is_news(&request);
+        let is_commit_notice = self.is_commit_notice(&request);
         let prev = request.prev_log_id;
         let last = request.entries.last().map(|entry| entry.log_id).or(prev);
         let at = self.channel.now();
-        if let Some(turn) = &mut self.turn {
-            turn.sent(&request, at);
+        if let Some(schedule) = &mut self.schedule {
+            schedule.sent(&request, at);
         }
         // A commit notification needs no response: the entries themselves are acknowledged anyway.
-        if is_news {
+        if is_commit_notice {
             return self
                 .channel
                 .ask(Purpose::Raft, Request::Mention(request))
@@ -239,11 +246,11 @@ where
                 self.alarm = None;
                 return false;
             };
-            let due = oldest.at + self.patience;
+            let due = oldest.at + self.response_timeout;
             if self.channel.now() >= due {
                 return true;
             }
-            // An alarm that was set for an earlier request rings too early; it is set again only then.
+            // A timer that was set for an earlier request fires early, and is only then set again.
             let alarm = self
                 .alarm
                 .get_or_insert_with(|| self.channel.sleep_until(due));
@@ -278,13 +285,13 @@ where
         while this.window.len() < WINDOW
             && let Some(input) = &mut this.input
             && this
-                .turn
+                .schedule
                 .as_mut()
-                .is_none_or(|turn| turn.has_come(&this.channel, this.to, cx))
+                .is_none_or(|schedule| schedule.is_due(&this.channel, this.to, cx))
         {
             match input.poll_next_unpin(cx) {
                 Poll::Ready(Some(request)) => {
-                    if let Some(request) = this.put_off(request)
+                    if let Some(request) = this.defer(request)
                         && !this.send(request)
                     {
                         return Poll::Ready(Some(this.fail()));
@@ -294,9 +301,9 @@ where
                 Poll::Pending => break,
             }
         }
-        if let Some(turn) = &mut this.turn
-            && let Some(news) = turn.take_news(&this.channel, cx)
-            && !this.send(news)
+        if let Some(schedule) = &mut this.schedule
+            && let Some(commit_notice) = schedule.take_commit_notice(&this.channel, cx)
+            && !this.send(commit_notice)
         {
             return Poll::Ready(Some(this.fail()));
         }
@@ -312,6 +319,6 @@ where
 }
 
 /// The longest that a commit notification waits for entries to be sent with.
-const NEWS_REST: Duration = Duration::from_millis(20);
+const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(20);
 /// Requests under way to one follower.
 const WINDOW: usize = 32;

@@ -110,13 +110,13 @@ impl Repair {
     /// # Errors
     /// It is empty or can't be read.
     pub async fn open(node: NodeId, seams: Seams, segment_len: u64) -> Result<Repair, RepairError> {
-        let mut chance = crate::cluster::chance(&seams);
+        let mut rng = crate::cluster::seeded_rng(&seams);
         let frames = seams.frames.clone().ok_or(RepairError::Empty)?;
         let log = Log::open(
             seams.disk.clone(),
             seams.clock.clone(),
             segment_len,
-            chance.next_u64(),
+            rng.next_u64(),
         );
         let log = log
             .await
@@ -125,7 +125,7 @@ impl Repair {
         let (mut state, mut label) = found
             .map(|(state, label, _)| (state, label))
             .unwrap_or_default();
-        read_on(&log, &mut state, &mut label)?;
+        replay_log(&log, &mut state, &mut label)?;
         if label.last.is_none() {
             return Err(RepairError::Empty);
         }
@@ -144,18 +144,17 @@ impl Repair {
             .collect();
         frames.set_open(true);
         frames.set_peers(&peers);
-        let (clock, spawn) = (seams.clock.clone(), seams.spawn.clone());
+        let clock = seams.clock.clone();
+        let spawn = seams.spawn.clone();
         let exchange = Exchange::new(
             ShardId::MAIN,
             Some(frames.clone()),
             clock,
             spawn,
-            chance.next_u64(),
+            rng.next_u64(),
         );
-        let (committed, purged) = (
-            log.committed().map_or(0, |at| at.index),
-            log.purged().map_or(0, |at| at.index),
-        );
+        let committed = log.committed().map_or(0, |at| at.index);
+        let purged = log.purged().map_or(0, |at| at.index);
         let there = Vec::new();
         let mut repair = Repair {
             node,
@@ -169,13 +168,14 @@ impl Repair {
             there,
             committed,
         };
-        repair.there = repair.listen(repair.look_around()).await;
+        repair.there = repair.listen(repair.query_voters()).await;
         Ok(repair)
     }
 
     /// Runs a task while dispatching the responses that it waits for.
     async fn listen<T>(&self, task: impl Future<Output = T>) -> T {
-        let (mut task, mut events) = (pin!(task), Vec::new());
+        let mut task = pin!(task);
+        let mut events = Vec::new();
         poll_fn(|cx| {
             while self.frames.poll_events(cx, &mut events).is_ready() {
                 for event in events.drain(..) {
@@ -210,13 +210,13 @@ impl Repair {
     }
 
     /// Asks the other voters how far their logs reach, for as long as links may take to come about.
-    async fn look_around(&self) -> Vec<(u64, u64)> {
-        let deadline = self.exchange.now() + LOOK_FOR;
+    async fn query_voters(&self) -> Vec<(u64, u64)> {
+        let deadline = self.exchange.now() + QUERY_FOR;
         let others: Vec<u64> = self
             .voters
             .iter()
             .copied()
-            .filter(|it| *it != self.node.0)
+            .filter(|voter| *voter != self.node.0)
             .collect();
         loop {
             let asked = others.iter().map(|node| async move {
@@ -250,7 +250,7 @@ impl Repair {
         let gone: Vec<String> = self
             .voters
             .iter()
-            .filter(|it| !there.contains(it))
+            .filter(|voter| !there.contains(voter))
             .map(ToString::to_string)
             .collect();
         let gone = gone.join(", ");
@@ -311,7 +311,7 @@ impl Repair {
         let (index, bytes) = self.listen(self.fetch()).await.ok_or(RepairError::Nobody)?;
         let disk = &*self.seams.disk;
         // Until all is in its place, nothing starts from it.
-        if aside(disk)?.is_none() {
+        if read_divergence(disk)?.is_none() {
             condemn(disk, 0).await?;
         }
         for file in disk
@@ -319,10 +319,8 @@ impl Repair {
             .into_iter()
             .filter(|file| file.name.starts_with("snapshot-"))
         {
-            let (from, to) = (
-                file.name.as_str().into(),
-                format!("aside-{}", file.name).into(),
-            );
+            let from = file.name.as_str().into();
+            let to = format!("aside-{}", file.name).into();
             perform(disk, Lane::Bulk, DiskOp::Rename { from, to }).await?;
         }
         write(
@@ -331,7 +329,14 @@ impl Repair {
             Box::new(std::iter::once(bytes)),
         )
         .await?;
-        perform(disk, Lane::Bulk, DiskOp::Remove { file: ASIDE.into() }).await?;
+        perform(
+            disk,
+            Lane::Bulk,
+            DiskOp::Remove {
+                file: DIVERGED_FILE.into(),
+            },
+        )
+        .await?;
         Ok(index)
     }
 
@@ -350,7 +355,9 @@ impl Repair {
     }
 
     async fn fetch_from(&self, node: u64) -> Option<(u64, Vec<u8>)> {
-        let (mut index, mut exact, mut whole) = (self.purged, false, Vec::new());
+        let mut index = self.purged;
+        let mut exact = false;
+        let mut whole = Vec::new();
         loop {
             let wanted = Inquiry::Snapshot {
                 index,
@@ -365,7 +372,8 @@ impl Repair {
             else {
                 return None;
             };
-            (index, exact) = (of, true);
+            index = of;
+            exact = true;
             if bytes.is_empty() {
                 return None;
             }
@@ -380,10 +388,10 @@ impl Repair {
 }
 
 /// Responds to a node that is repairing its disk, or checking it at start-up.
-pub(super) async fn tell(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Option<Answer> {
+pub(super) async fn respond(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Option<Answer> {
     let (index, exact, at) = match inquiry {
         Inquiry::Snapshot { index, exact, at } => (index, exact, at),
-        Inquiry::Kept => return Some(Answer::Told(witness::remember(raft, from))),
+        Inquiry::Kept => return Some(Answer::Told(witness::durable_reply(raft, from))),
         Inquiry::Reach => {
             let last = raft
                 .group
@@ -393,7 +401,8 @@ pub(super) async fn tell(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Option<
         }
     };
     let snapshot = raft.group.raft.get_snapshot().await.ok()?;
-    let there = snapshot.and_then(|it| Some((it.meta.last_log_id?.index, it.snapshot.name)));
+    let there =
+        snapshot.and_then(|stored| Some((stored.meta.last_log_id?.index, stored.snapshot.name)));
     match there.filter(|(of, _)| if exact { *of == index } else { *of >= index }) {
         Some((index, name)) => {
             let disk = raft.newcomer.disk();
@@ -415,7 +424,7 @@ pub(super) async fn tell(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Option<
 }
 
 /// Applies what the log has beyond the snapshot, committed or not.
-fn read_on(log: &Log, state: &mut State, label: &mut Label) -> Result<(), RepairError> {
+fn replay_log(log: &Log, state: &mut State, label: &mut Label) -> Result<(), RepairError> {
     let Some(end) = log.last() else { return Ok(()) };
     let mut next = label.last.map_or(0, |at| at.index + 1);
     while next <= end.index {
@@ -424,7 +433,9 @@ fn read_on(log: &Log, state: &mut State, label: &mut Label) -> Result<(), Repair
             state.enter_term(at.term);
             let at = from_position(at);
             match store::decode(&payload)? {
-                EntryPayload::Normal(entry) => drop(state.apply(&entry.0, &mut Vec::new())),
+                EntryPayload::Normal(entry) => {
+                    state.apply(&entry.0, &mut Vec::new());
+                }
                 EntryPayload::Membership(membership) => {
                     label.membership = StoredMembershipOf::<TypeConfig>::new(Some(at), membership);
                 }
@@ -457,25 +468,25 @@ async fn write(
 pub(crate) async fn condemn(disk: &dyn Disk, agreed: u64) -> io::Result<()> {
     let mut bytes = Vec::new();
     codec::encode(&agreed, &mut bytes);
-    write(disk, ASIDE, Box::new(std::iter::once(bytes))).await
+    write(disk, DIVERGED_FILE, Box::new(std::iter::once(bytes))).await
 }
 
 /// The last index at which this disk's state was that of the others, if it is not any more.
-pub(crate) fn aside(disk: &dyn Disk) -> io::Result<Option<u64>> {
-    if !disk.list()?.iter().any(|file| file.name == ASIDE) {
+pub(crate) fn read_divergence(disk: &dyn Disk) -> io::Result<Option<u64>> {
+    if !disk.list()?.iter().any(|file| file.name == DIVERGED_FILE) {
         return Ok(None);
     }
-    let nonsense = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-    codec::decode(&read_file(disk, ASIDE)?)
+    let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+    codec::decode(&read_file(disk, DIVERGED_FILE)?)
         .map(Some)
-        .map_err(nonsense)
+        .map_err(invalid)
 }
 
-const ASIDE: &str = "differs";
+const DIVERGED_FILE: &str = "differs";
 const CHUNK: usize = 1 << 20;
 const READ_AT_ONCE: u64 = 1_000;
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 const AGAIN: Duration = Duration::from_millis(100);
 /// The higher id waits for two seconds before it dials the lower.
-const LOOK_FOR: Duration = Duration::from_secs(5);
+const QUERY_FOR: Duration = Duration::from_secs(5);
 const FETCH_FOR: Duration = Duration::from_secs(60);

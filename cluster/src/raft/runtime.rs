@@ -21,7 +21,7 @@ use rand::rngs::SmallRng;
 /// the node, so each of its tasks carries this.
 pub(super) struct Ambient {
     spawn: Arc<dyn Spawn>,
-    chance: Mutex<machine::Rng>,
+    rng: Mutex<machine::Rng>,
     /// The message of the first task that panicked: openraft does not detect the end of its own core.
     broken: OnceLock<String>,
 }
@@ -31,10 +31,10 @@ tokio::task_local! {
 }
 
 impl Ambient {
-    pub(super) fn new(spawn: Arc<dyn Spawn>, chance: machine::Rng) -> Arc<Ambient> {
+    pub(super) fn new(spawn: Arc<dyn Spawn>, rng: machine::Rng) -> Arc<Ambient> {
         Arc::new(Ambient {
             spawn,
-            chance: Mutex::new(chance),
+            rng: Mutex::new(rng),
             broken: OnceLock::new(),
         })
     }
@@ -53,14 +53,14 @@ impl Ambient {
         match AssertUnwindSafe(task).catch_unwind().await {
             Ok(value) => Some(value),
             Err(panic) => {
-                let said = panic.downcast_ref::<String>().map(String::as_str);
-                let said = said
+                let message = panic.downcast_ref::<String>().map(String::as_str);
+                let message = message
                     .or(panic.downcast_ref::<&str>().copied())
                     .unwrap_or("no reason given");
                 // The first one counts; others follow from it.
                 let _ = self
                     .broken
-                    .set(format!("consensus has ended: {name}: {said}"));
+                    .set(format!("consensus has ended: {name}: {message}"));
                 None
             }
         }
@@ -125,16 +125,16 @@ impl AsyncRuntime for Runtime {
         T::Output: OptionalSend + 'static,
     {
         let ambient = AMBIENT.with(Arc::clone);
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let task = AMBIENT.scope(ambient.clone(), async move {
             let watched = AMBIENT.with(Arc::clone);
             if let Some(value) = watched.watch("openraft", future).await {
                 // The receiver may have been dropped.
-                drop(tell.send(value));
+                let _ = sender.send(value);
             }
         });
         ambient.spawn.spawn("raft", Box::pin(task));
-        Join(told)
+        Join(receiver)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
@@ -166,7 +166,7 @@ impl AsyncRuntime for Runtime {
     fn thread_rng() -> SmallRng {
         let seed = AMBIENT.with(|ambient| {
             ambient
-                .chance
+                .rng
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .next_u64()

@@ -92,11 +92,15 @@ pub(super) async fn send(
             };
             match ask(Request::Delivered(delivered), INSTALL_WITHIN).await? {
                 Answer::Installed(response) => return Some(response),
-                Answer::Received(have) => (at, bytes) = (have, Bytes::new()),
+                Answer::Received(have) => {
+                    at = have;
+                    bytes = Bytes::new();
+                }
                 _ => return None,
             }
         } else {
-            (at, bytes) = (have, disk.read(&file.name, have, CHUNK).ok()?.into());
+            at = have;
+            bytes = disk.read(&file.name, have, CHUNK).ok()?.into();
         }
     }
     None
@@ -108,11 +112,11 @@ pub(super) struct Inbox {
     into: Arc<dyn Replicated>,
     disk: Arc<dyn Disk>,
     spawn: Arc<dyn Spawn>,
-    coming: Arc<Mutex<Option<Coming>>>,
+    incoming: Arc<Mutex<Option<Incoming>>>,
 }
 
 #[derive(Clone, Copy)]
-struct Coming {
+struct Incoming {
     from: NodeId,
     transfer: SnapshotTransfer,
     have: u64,
@@ -128,7 +132,7 @@ impl Inbox {
             into,
             disk,
             spawn,
-            coming: Arc::default(),
+            incoming: Arc::default(),
         }
     }
 
@@ -139,9 +143,9 @@ impl Inbox {
             at,
             bytes,
         } = chunk;
-        let coming = self.coming(from, transfer);
-        if at != coming.have || bytes.is_empty() {
-            return Answer::Received(coming.have);
+        let incoming = self.incoming(from, transfer);
+        if at != incoming.have || bytes.is_empty() {
+            return Answer::Received(incoming.have);
         }
         let have = at + bytes.len() as u64;
         let op = DiskOp::Write {
@@ -153,7 +157,7 @@ impl Inbox {
             tracing::warn!(%error, "a snapshot can't be taken in");
             return Answer::Received(at);
         }
-        let mut now = self.coming.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut now = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
         match now
             .as_mut()
             .filter(|now| (now.from, now.transfer, now.have) == (from, transfer, at))
@@ -178,25 +182,26 @@ impl Inbox {
             vote,
             meta,
         } = delivered;
-        let coming = self.coming(from, transfer);
-        if coming.have != transfer.len {
-            return Some(Answer::Received(coming.have));
+        let incoming = self.incoming(from, transfer);
+        if incoming.have != transfer.len {
+            return Some(Answer::Received(incoming.have));
         }
         // A large one takes seconds to read, and the link to its sender would time out meanwhile.
-        let (tell, told) = oneshot::channel();
-        let (into, disk) = (self.into.clone(), self.disk.clone());
+        let (sender, receiver) = oneshot::channel();
+        let into = self.into.clone();
+        let disk = self.disk.clone();
         self.spawn.aside(Box::new(move || {
-            drop(tell.send(unpack(&into, &*disk, FILE)))
+            let _ = sender.send(unpack(&into, &*disk, FILE));
         }));
-        let unpacked = told.await.ok()?;
+        let unpacked = receiver.await.ok()?;
         // Another snapshot may have taken the file.
-        let now = *self.coming.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = *self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
         now.filter(|now| (now.from, now.transfer, now.have) == (from, transfer, transfer.len))?;
         let install = match unpacked {
             Ok(install) => install,
             Err(error) => {
                 tracing::warn!(%from, %error, "a snapshot came damaged");
-                *self.coming.lock().unwrap_or_else(PoisonError::into_inner) = None;
+                *self.incoming.lock().unwrap_or_else(PoisonError::into_inner) = None;
                 return Some(Answer::Received(0));
             }
         };
@@ -207,15 +212,15 @@ impl Inbox {
         let installed = raft
             .install_full_snapshot(vote, Snapshot { meta, snapshot })
             .await;
-        *self.coming.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.incoming.lock().unwrap_or_else(PoisonError::into_inner) = None;
         installed.ok().map(Answer::Installed)
     }
 
     /// The progress of a transfer. Any other transfer in progress is discarded.
-    fn coming(&self, from: NodeId, transfer: SnapshotTransfer) -> Coming {
-        let mut now = self.coming.lock().unwrap_or_else(PoisonError::into_inner);
+    fn incoming(&self, from: NodeId, transfer: SnapshotTransfer) -> Incoming {
+        let mut now = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
         match *now {
-            Some(coming) if (coming.from, coming.transfer) == (from, transfer) => coming,
+            Some(incoming) if (incoming.from, incoming.transfer) == (from, transfer) => incoming,
             _ => {
                 let done = Box::new(|result: io::Result<()>, _| {
                     if let Err(error) = result {
@@ -225,7 +230,7 @@ impl Inbox {
                 // The writes that follow wait behind it in their lane.
                 self.disk
                     .submit(Lane::Bulk, DiskOp::Remove { file: FILE.into() }, done);
-                *now.insert(Coming {
+                *now.insert(Incoming {
                     from,
                     transfer,
                     have: 0,

@@ -37,9 +37,11 @@ impl Store {
         }
     }
 
-    /// Forgets the entries that will hardly be asked for.
+    /// Evicts the oldest entries from memory.
     fn trim(&self, recent: &mut VecDeque<EntryOf<TypeConfig>>) {
-        let leader = recent.back().map(|it| NodeId(it.log_id.leader_id.node_id));
+        let leader = recent
+            .back()
+            .map(|entry| NodeId(entry.log_id.leader_id.node_id));
         let most = if leader == self.linked {
             RECENT_LEADING_MAX
         } else {
@@ -51,7 +53,11 @@ impl Store {
                 .log
                 .durable()
                 .min(self.log.committed().map_or(0, |at| at.index));
-            while recent.len() > most && recent.pop_front_if(|it| it.index() < needed).is_some() {}
+            while recent.len() > most
+                && recent
+                    .pop_front_if(|entry| entry.index() < needed)
+                    .is_some()
+            {}
         }
     }
 
@@ -229,9 +235,12 @@ impl RaftLogStorage<TypeConfig> for Store {
 }
 
 fn waiting() -> (Done, oneshot::Receiver<io::Result<()>>) {
-    let (tell, told) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     // The receiver may have been dropped.
-    (Box::new(move |result| drop(tell.send(result))), told)
+    let done: Done = Box::new(move |result| {
+        let _ = sender.send(result);
+    });
+    (done, receiver)
 }
 
 pub(super) type Payload = EntryPayload<Entry, u64, Place>;
@@ -277,17 +286,17 @@ pub(crate) fn written_from(log: &Log, first: u64) -> io::Result<Vec<Arc<Stamped>
 }
 
 pub(super) fn decode(bytes: &[u8]) -> io::Result<Payload> {
-    let nonsense = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+    let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
     match bytes.split_first() {
         Some((&BLANK, [])) => Ok(EntryPayload::Blank),
         Some((&NORMAL, rest)) => {
-            let stamped = codec::decode_entry(rest).map_err(nonsense)?;
+            let stamped = codec::decode_entry(rest).map_err(invalid)?;
             Ok(EntryPayload::Normal(Entry(Arc::new(stamped))))
         }
         Some((&MEMBERSHIP, rest)) => Ok(EntryPayload::Membership(
-            codec::decode(rest).map_err(nonsense)?,
+            codec::decode(rest).map_err(invalid)?,
         )),
-        _ => Err(nonsense(codec::DecodeError::Nonsense)),
+        _ => Err(invalid(codec::DecodeError::Nonsense)),
     }
 }
 
@@ -297,7 +306,7 @@ const MEMBERSHIP: u8 = 2;
 /// Entries kept in memory: enough for `apply`, which follows at once. Few, so that what is dropped is still in
 /// the processor's cache.
 const RECENT_MAX: usize = 64;
-/// By a leader: what a follower that stumbles for a second or two still finds in memory.
+/// By a leader: enough for a follower that lags by a second or two.
 const RECENT_LEADING_MAX: usize = 1024;
 /// The maximum weight of one request to a follower. With the largest units, INVITEs of 8 KiB, that is 4 MiB; even with
 /// the entry that exceeds it, a frame stays below [`env::FRAME_MAX`].

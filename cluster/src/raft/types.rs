@@ -39,15 +39,15 @@ pub struct Place {
 }
 
 /// A callback that receives the result of a write to the log.
-pub struct Told<T>(Box<dyn FnOnce(T) + Send>);
+pub struct Callback<T>(Box<dyn FnOnce(T) + Send>);
 
-impl<T> Told<T> {
-    pub(super) fn new(tell: impl FnOnce(T) + Send + 'static) -> Told<T> {
-        Told(Box::new(tell))
+impl<T> Callback<T> {
+    pub(super) fn new(callback: impl FnOnce(T) + Send + 'static) -> Callback<T> {
+        Callback(Box::new(callback))
     }
 }
 
-impl<T: OptionalSend + 'static> Responder<TypeConfig, T> for Told<T> {
+impl<T: OptionalSend + 'static> Responder<TypeConfig, T> for Callback<T> {
     fn on_complete(self, result: T) {
         (self.0)(result);
     }
@@ -69,7 +69,7 @@ impl openraft::RaftTypeConfig for TypeConfig {
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = Runtime;
     type Responder<T>
-        = Told<T>
+        = Callback<T>
     where
         T: OptionalSend + 'static;
     type Batch<T>

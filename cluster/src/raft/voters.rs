@@ -25,7 +25,7 @@ struct Member {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Presence {
     /// It is alive.
-    There,
+    Alive,
     /// It is not alive, or not yet; it may return at any moment.
     Away,
     /// It has been down long enough for another node to take its vote.
@@ -34,7 +34,7 @@ enum Presence {
 
 fn presence(now: ClusterTime, state: &State, id: u64) -> Presence {
     match state.node(record::NodeId(id)) {
-        Some(node) if node.alive => Presence::There,
+        Some(node) if node.alive => Presence::Alive,
         Some(node) if now >= ClusterTime(node.since.0 + GONE_MS) => Presence::Gone,
         Some(_) | None => Presence::Away,
     }
@@ -44,8 +44,8 @@ fn presence(now: ClusterTime, state: &State, id: u64) -> Presence {
 fn choose(members: &[Member], leader: u64) -> Option<BTreeSet<u64>> {
     let now: BTreeSet<u64> = members
         .iter()
-        .filter(|it| it.votes)
-        .map(|it| it.id)
+        .filter(|member| member.votes)
+        .map(|member| member.id)
         .collect();
     let [kept, spread] = [true, false].map(|voters_stay| pick(members, leader, voters_stay));
     // Move a vote only if that improves the spread, so that no change is undone by the next.
@@ -54,34 +54,37 @@ fn choose(members: &[Member], leader: u64) -> Option<BTreeSet<u64>> {
     } else {
         kept
     };
-    let chosen: BTreeSet<u64> = chosen.into_iter().map(|it| it.id).collect();
+    let chosen: BTreeSet<u64> = chosen.into_iter().map(|member| member.id).collect();
     (!chosen.is_empty() && chosen != now).then_some(chosen)
 }
 
 /// Picks the leader, then each next voter from the region and zone that has the fewest so far. With `voters_stay`,
 /// current voters come first regardless.
 fn pick(members: &[Member], leader: u64, voters_stay: bool) -> Vec<&Member> {
-    let voters = members.iter().filter(|it| it.votes).count();
-    let mut chosen: Vec<&Member> = members.iter().filter(|it| it.id == leader).collect();
+    let voters = members.iter().filter(|member| member.votes).count();
+    let mut chosen: Vec<&Member> = members
+        .iter()
+        .filter(|member| member.id == leader)
+        .collect();
     while (1..VOTERS_MAX).contains(&chosen.len()) {
-        let may_vote = |it: &&Member| match it.presence {
-            Presence::There => true,
-            Presence::Away => it.votes,
+        let may_vote = |member: &&Member| match member.presence {
+            Presence::Alive => true,
+            Presence::Away => member.votes,
             // Only where there would be fewer voters without it.
-            Presence::Gone => it.votes && chosen.len() < voters,
+            Presence::Gone => member.votes && chosen.len() < voters,
         };
-        let rank = |it: &&Member| {
+        let rank = |member: &&Member| {
             (
-                it.presence == Presence::Gone,
-                (voters_stay || it.is_new) && !it.votes,
-                neighbours(it, &chosen),
-                !it.votes,
-                it.id,
+                member.presence == Presence::Gone,
+                (voters_stay || member.is_new) && !member.votes,
+                neighbours(member, &chosen),
+                !member.votes,
+                member.id,
             )
         };
         let Some(next) = members
             .iter()
-            .filter(|it| !chosen.contains(it))
+            .filter(|member| !chosen.contains(member))
             .filter(may_vote)
             .min_by_key(rank)
         else {
@@ -94,13 +97,13 @@ fn pick(members: &[Member], leader: u64, voters_stay: bool) -> Vec<&Member> {
 
 /// The number of voters in a member's region, and the number of those in its zone.
 fn neighbours(of: &Member, voters: &[&Member]) -> (usize, usize) {
-    let in_region = voters.iter().filter(|it| it.region == of.region);
+    let in_region = voters.iter().filter(|voter| voter.region == of.region);
     if planted("votes-in-one-zone") {
         return (in_region.clone().count(), in_region.count());
     }
     (
         in_region.clone().count(),
-        in_region.filter(|it| it.zone == of.zone).count(),
+        in_region.filter(|voter| voter.zone == of.zone).count(),
     )
 }
 
@@ -108,8 +111,8 @@ fn neighbours(of: &Member, voters: &[&Member]) -> (usize, usize) {
 fn crowding(voters: &[&Member]) -> (usize, usize) {
     voters
         .iter()
-        .map(|it| neighbours(it, voters))
-        .fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
+        .map(|voter| neighbours(voter, voters))
+        .fold((0, 0), |sum, count| (sum.0 + count.0, sum.1 + count.1))
 }
 
 /// The new set of voters according to the state, if it differs from the current one. It always includes `leader`.
@@ -119,20 +122,22 @@ pub(super) fn wanted(
     members: &[super::Member],
     leader: u64,
 ) -> Option<BTreeSet<u64>> {
-    let member = |it: &super::Member| Member {
-        id: it.node.0,
-        votes: it.is_voter,
-        presence: presence(now, state, it.node.0),
-        region: state.node(it.node).and_then(|node| node.region.clone()),
-        zone: state.node(it.node).and_then(|node| node.seat.zone.clone()),
+    let candidate = |member: &super::Member| Member {
+        id: member.node.0,
+        votes: member.is_voter,
+        presence: presence(now, state, member.node.0),
+        region: state.node(member.node).and_then(|node| node.region.clone()),
+        zone: state
+            .node(member.node)
+            .and_then(|node| node.seat.zone.clone()),
         is_new: state
-            .node(it.node)
+            .node(member.node)
             .is_none_or(|node| now.0 < node.since.0 + NEW_MS),
     };
-    choose(&members.iter().map(member).collect::<Vec<_>>(), leader)
+    choose(&members.iter().map(candidate).collect::<Vec<_>>(), leader)
 }
 
-/// More voters make each commit dearer.
+/// More voters would make each commit more expensive.
 pub(super) const VOTERS_MAX: usize = 5;
 /// The downtime after which a node's vote may move. Most restarts take less; after a longer one the node is a learner
 /// until a vote is free.
@@ -142,7 +147,7 @@ const NEW_MS: u64 = 2_000;
 
 #[cfg(test)]
 mod tests {
-    use Presence::{Away, Gone, There};
+    use Presence::{Alive, Away, Gone};
 
     use super::*;
 
@@ -160,7 +165,7 @@ mod tests {
     fn in_region(id: u64, votes: bool, region: &str) -> Member {
         Member {
             region: Name::new(region).ok(),
-            ..member(id, votes, There)
+            ..member(id, votes, Alive)
         }
     }
 
@@ -170,17 +175,17 @@ mod tests {
 
     #[test]
     fn five_of_nine_founders_go_on_voting_the_leader_among_them() {
-        let nine: Vec<Member> = (1..=9).map(|id| member(id, true, There)).collect();
+        let nine: Vec<Member> = (1..=9).map(|id| member(id, true, Alive)).collect();
         assert_eq!(chosen(&nine, 7), Some(vec![1, 2, 3, 4, 7]));
     }
 
     #[test]
-    fn up_to_five_all_vote_who_are_there() {
-        assert_eq!(chosen(&[member(1, true, There)], 1), None);
+    fn up_to_five_live_nodes_all_vote() {
+        assert_eq!(chosen(&[member(1, true, Alive)], 1), None);
         let four = [
-            member(1, true, There),
-            member(2, true, There),
-            member(3, false, There),
+            member(1, true, Alive),
+            member(2, true, Alive),
+            member(3, false, Alive),
             member(4, false, Away),
         ];
         assert_eq!(chosen(&four, 1), Some(vec![1, 2, 3]));
@@ -189,7 +194,7 @@ mod tests {
     #[test]
     fn a_vote_goes_to_another_when_its_node_is_gone_and_not_before() {
         let with = |presence| {
-            let mut six: Vec<Member> = (1..=6).map(|id| member(id, id <= 5, There)).collect();
+            let mut six: Vec<Member> = (1..=6).map(|id| member(id, id <= 5, Alive)).collect();
             six[2].presence = presence;
             chosen(&six, 1)
         };
@@ -199,15 +204,15 @@ mod tests {
     #[test]
     fn without_another_the_vote_of_a_node_that_is_gone_stays() {
         let three = [
-            member(1, true, There),
+            member(1, true, Alive),
             member(2, true, Gone),
             member(3, true, Gone),
         ];
         assert_eq!(chosen(&three, 1), None);
         // One that came back learns and is there: it votes again.
         let back = [
-            member(1, true, There),
-            member(2, false, There),
+            member(1, true, Alive),
+            member(2, false, Alive),
             member(3, true, Gone),
         ];
         assert_eq!(chosen(&back, 1), Some(vec![1, 2]));
@@ -218,7 +223,7 @@ mod tests {
         let with = |votes: &[u64]| -> Vec<Member> {
             let in_zone = |(id, zone)| Member {
                 zone: Name::new(zone).ok(),
-                ..member(id, votes.contains(&id), There)
+                ..member(id, votes.contains(&id), Alive)
             };
             (1..)
                 .zip(["a", "a", "a", "b", "b", "c", "c"])
@@ -230,7 +235,9 @@ mod tests {
             Some(vec![1, 3, 4, 5, 6])
         );
         let mut just_come = with(&[1, 2, 3, 4, 5]);
-        just_come[5..].iter_mut().for_each(|it| it.is_new = true);
+        for member in just_come[5..].iter_mut() {
+            member.is_new = true;
+        }
         assert_eq!(chosen(&just_come, 3), None);
         // The result is stable under every leader.
         for leader in [1, 3, 4, 5, 6] {

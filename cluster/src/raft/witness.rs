@@ -49,7 +49,7 @@ pub(super) struct Witness {
 }
 
 impl Witness {
-    /// Of a node that has nothing to forget, or may have.
+    /// `may_forget` is set if the disk has state, and so may be an older copy.
     pub(super) fn new(may_forget: bool) -> Witness {
         Witness {
             has_asked: AtomicBool::new(!may_forget),
@@ -63,7 +63,7 @@ impl Witness {
     }
 
     /// Records a node's report of its durable index.
-    pub(super) fn hear(&self, from: NodeId, upto: u64) {
+    pub(super) fn record_durable(&self, from: NodeId, upto: u64) {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let known = kept.entry(from.0).or_default();
         *known = upto.max(*known);
@@ -76,11 +76,11 @@ impl Witness {
 }
 
 /// Reports to the other voters that all committed entries up to `upto` are on this node's disk.
-pub(crate) fn tell_kept(raft: &Raft, upto: u64) {
+pub(crate) fn report_durable(raft: &Raft, upto: u64) {
     let voters = raft
         .members()
         .into_iter()
-        .filter(|it| it.is_voter && it.node != raft.node);
+        .filter(|member| member.is_voter && member.node != raft.node);
     for voter in voters {
         // A lost report is repeated soon.
         raft.group
@@ -90,7 +90,7 @@ pub(crate) fn tell_kept(raft: &Raft, upto: u64) {
 }
 
 /// This node's record of another node's durable index.
-pub(super) fn remember(raft: &Raft, of: NodeId) -> Reply {
+pub(super) fn durable_reply(raft: &Raft, of: NodeId) -> Reply {
     let kept = raft
         .witness
         .kept
@@ -115,8 +115,8 @@ pub(super) fn remember(raft: &Raft, of: NodeId) -> Reply {
     }
 }
 
-/// Asks the other voters what they remember of this disk, and takes part from then on, or never.
-pub(super) async fn look_back(raft: &Raft) -> Result<(), Stopped> {
+/// Compares this disk with the other voters' records of it. The node takes part only if it is not an older copy.
+pub(super) async fn check_disk_age(raft: &Raft) -> Result<(), Stopped> {
     if raft.witness.has_asked() {
         return Ok(());
     }
@@ -133,8 +133,9 @@ pub(super) async fn look_back(raft: &Raft) -> Result<(), Stopped> {
     others.remove(&raft.node.0);
     let began = raft.group.exchange.now();
     loop {
-        let (mut is_led, mut heard) = (false, 0);
-        for (by, (upto, matched, term, leads)) in ask_what_was_kept(raft, &others).await {
+        let mut has_leader = false;
+        let mut responses = 0;
+        for (by, (upto, matched, term, leads)) in query_durable(raft, &others).await {
             // Later leaders may have truncated what an earlier leader replicated to this node.
             let had = if term >= own_term {
                 upto.max(matched)
@@ -157,12 +158,13 @@ pub(super) async fn look_back(raft: &Raft) -> Result<(), Stopped> {
                 )
                 .await;
             }
-            is_led |= leads;
-            heard += 1;
+            has_leader |= leads;
+            responses += 1;
         }
         let waited = raft.group.exchange.now().since(began);
-        let is_enough = (heard + 1) * 2 > others.len() + 1 && (is_led || waited >= REST_MAX);
-        if heard == others.len() || is_enough || waited >= WAIT_MAX {
+        let is_enough =
+            (responses + 1) * 2 > others.len() + 1 && (has_leader || waited >= NO_LEADER_WAIT);
+        if responses == others.len() || is_enough || waited >= WAIT_MAX {
             break;
         }
         raft.group
@@ -175,7 +177,7 @@ pub(super) async fn look_back(raft: &Raft) -> Result<(), Stopped> {
     Ok(())
 }
 
-async fn ask_what_was_kept(
+async fn query_durable(
     raft: &Raft,
     others: &BTreeSet<u64>,
 ) -> Vec<(NodeId, (u64, u64, u64, bool))> {
@@ -220,20 +222,20 @@ async fn give_up(raft: &Raft, found: OlderCopy) -> Result<(), Stopped> {
 }
 
 /// Whether a disk was found to be an older copy before.
-pub(crate) fn older_copy(disk: &dyn Disk) -> io::Result<Option<OlderCopy>> {
+pub(crate) fn read_older_copy(disk: &dyn Disk) -> io::Result<Option<OlderCopy>> {
     if !disk.list()?.iter().any(|file| file.name == FILE) {
         return Ok(None);
     }
-    let nonsense = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+    let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
     codec::decode(&read_file(disk, FILE)?)
         .map(Some)
-        .map_err(nonsense)
+        .map_err(invalid)
 }
 
 const FILE: &str = "older-copy";
 const ANSWER_WITHIN: Duration = Duration::from_millis(300);
 const AGAIN: Duration = Duration::from_millis(25);
 /// The time allowed for the remaining voters to connect when there is no leader.
-const REST_MAX: Duration = Duration::from_millis(300);
+const NO_LEADER_WAIT: Duration = Duration::from_millis(300);
 /// Nodes of an older program never answer.
 const WAIT_MAX: Duration = Duration::from_secs(2);

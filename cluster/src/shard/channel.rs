@@ -205,11 +205,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_letter_is_read_once_and_in_order_however_parcels_come() {
-        let (mut writer, mut reader) = (ChannelEnd::default(), ChannelEnd::<char>::default());
-        "ab".chars().for_each(|it| writer.write(it));
+    fn each_message_is_read_once_and_in_order_however_batches_arrive() {
+        let mut writer = ChannelEnd::default();
+        let mut reader = ChannelEnd::<char>::default();
+        for letter in "ab".chars() {
+            writer.write(letter);
+        }
         let early = writer.batch(0);
-        "cd".chars().for_each(|it| writer.write(it));
+        for letter in "cd".chars() {
+            writer.write(letter);
+        }
         assert_eq!(
             reader.open(&writer.batch(3)),
             [],

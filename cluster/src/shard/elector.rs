@@ -7,10 +7,10 @@ use machine::Instant;
 
 /// A node's view of a shard's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sight {
+pub(super) enum LeaderView {
     /// This node leads, or there is no sign that the leader has failed.
-    Well,
-    /// The main group holds it dead.
+    Healthy,
+    /// The main group has evicted it.
     Dead,
     /// There is none.
     Missing,
@@ -42,32 +42,33 @@ impl Elector {
     }
 
     /// Whether it stands now.
-    pub(super) fn stands(&mut self, now: Instant, term: u64, sight: Sight) -> bool {
+    pub(super) fn stands(&mut self, now: Instant, term: u64, leader_view: LeaderView) -> bool {
         if term != self.term.0 {
             self.term = (term, now);
         }
-        let patience = self.detect / 4 + self.delay;
-        let is_needed = match sight {
-            Sight::Well => {
+        let timeout = self.detect / 4 + self.delay;
+        let is_needed = match leader_view {
+            LeaderView::Healthy => {
                 self.tries = 0;
                 false
             }
-            Sight::Dead | Sight::Missing => true,
-            Sight::Awaited { waited, silent } => {
-                waited.min(silent) >= patience || waited >= self.detect * 2
+            LeaderView::Dead | LeaderView::Missing => true,
+            LeaderView::Awaited { waited, silent } => {
+                waited.min(silent) >= timeout || waited >= self.detect * 2
             }
         };
         // An election gets more time with each one that fails: links or disks may be slow.
         let stands =
-            is_needed && now.since(self.term.1) >= patience * (1 << self.tries.min(DOUBLINGS_MAX));
+            is_needed && now.since(self.term.1) >= timeout * (1 << self.tries.min(DOUBLINGS_MAX));
         if stands {
-            (self.term.1, self.tries) = (now, self.tries.saturating_add(1));
+            self.term.1 = now;
+            self.tries = self.tries.saturating_add(1);
         }
         stands
     }
 
     /// Resets the backoff when a node of the shard is reachable again: earlier failed elections no longer matter.
-    pub(super) fn hope(&mut self) {
+    pub(super) fn reset_backoff(&mut self) {
         self.tries = 0;
     }
 }
@@ -81,27 +82,29 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     /// At which milliseconds of the tenth second the second node of a shard stands, if all was well before.
-    fn stands(sight: impl Fn(Duration) -> Sight) -> Vec<u32> {
+    fn stands(leader_view: impl Fn(Duration) -> LeaderView) -> Vec<u32> {
         let mut elector = Elector::new(MS * 500, 1, Instant::ZERO);
         (0..=1_000)
-            .filter(|ms| elector.stands(Instant::ZERO + MS * (9_000 + ms), 0, sight(MS * *ms)))
+            .filter(|ms| {
+                elector.stands(Instant::ZERO + MS * (9_000 + ms), 0, leader_view(MS * *ms))
+            })
             .collect()
     }
 
     #[test]
-    fn a_node_stands_when_it_has_a_reason_and_then_less_and_less_often() {
+    fn a_node_stands_for_election_only_when_needed_and_backs_off() {
         // A quarter of 500 ms, and a twentieth for its place: 150 ms, doubled with each try.
-        assert_eq!(stands(|_| Sight::Well), [0; 0]);
-        assert_eq!(stands(|_| Sight::Dead), [0, 300, 900]);
+        assert_eq!(stands(|_| LeaderView::Healthy), [0; 0]);
+        assert_eq!(stands(|_| LeaderView::Dead), [0, 300, 900]);
         assert_eq!(
-            stands(|waited| Sight::Awaited {
+            stands(|waited| LeaderView::Awaited {
                 waited,
                 silent: MS * 9_000
             }),
             [150, 450]
         );
         assert_eq!(
-            stands(|waited| Sight::Awaited { waited, silent: MS }),
+            stands(|waited| LeaderView::Awaited { waited, silent: MS }),
             [1_000]
         );
     }

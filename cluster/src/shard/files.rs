@@ -28,10 +28,10 @@ impl Files {
 
 impl Disk for Files {
     fn list(&self) -> io::Result<Vec<FileEntry>> {
-        let own = |it: FileEntry| {
+        let own = |entry: FileEntry| {
             Some(FileEntry {
-                name: it.name.strip_prefix(&self.prefix)?.to_owned(),
-                len: it.len,
+                name: entry.name.strip_prefix(&self.prefix)?.to_owned(),
+                len: entry.len,
             })
         };
         Ok(self.disk.list()?.into_iter().filter_map(own).collect())
@@ -43,7 +43,10 @@ impl Disk for Files {
 
     fn submit(&self, lane: Lane, mut op: DiskOp, done: DiskDone) {
         match &mut op {
-            DiskOp::Rename { from, to } => (*from, *to) = (self.name(from), self.name(to)),
+            DiskOp::Rename { from, to } => {
+                *from = self.name(from);
+                *to = self.name(to);
+            }
             DiskOp::Write { file, .. }
             | DiskOp::Allocate { file, .. }
             | DiskOp::WriteWhole { file, .. }

@@ -20,7 +20,7 @@ pub(super) struct Forwarder {
     events: Wait,
     orders: Wait,
     /// The time at which non-urgent events are next sent.
-    news_due: Instant,
+    events_due: Instant,
     /// The number of directives that this process has proposed to the shard.
     ordered: u64,
     /// The time of the next acknowledgement, which lets the shard discard delivered messages.
@@ -33,7 +33,7 @@ struct Wait(Option<(u64, Instant)>);
 
 impl Wait {
     /// The time for which the next unread message has waited, if there is one.
-    fn lain(&mut self, now: Instant, read: u64, written: u64) -> Option<Duration> {
+    fn waited(&mut self, now: Instant, read: u64, written: u64) -> Option<Duration> {
         self.0 = (read < written).then(|| {
             self.0
                 .filter(|(before, _)| *before == read)
@@ -47,28 +47,29 @@ impl Forwarder {
     /// Forwards the messages that are due: one batch in each direction at a time.
     pub(super) fn round(&mut self, now: Instant, main: &MainGroup, member: &Member) {
         let leads = member.outbox.group.leader().0 == Leader::Me;
-        let is_mine = |lain: Duration| {
+        let is_mine = |waited: Duration| {
             if planted("only-the-leader-carries") {
                 return leads;
             }
-            leads || lain >= STEP_IN
+            leads || waited >= STEP_IN
         };
         let Some((read, carried)) = member.delivered() else {
             return;
         };
-        let (written, awaited, confirmed, obeyed) = member.read(|it| {
+        let (written, awaited, confirmed, orders_read) = member.read(|state| {
             (
-                it.post.written(),
-                it.awaited,
-                it.post.confirmed,
-                it.post.read,
+                state.post.written(),
+                state.awaited,
+                state.post.confirmed,
+                state.post.read,
             )
         });
         let is_full = written.saturating_sub(read) >= super::channel::BATCH_MESSAGES_MAX as u64;
-        let is_due = awaited > read || is_full || now >= self.news_due;
-        if self.events.lain(now, read, written).is_some_and(is_mine) && carried <= read && is_due {
+        let is_due = awaited > read || is_full || now >= self.events_due;
+        if self.events.waited(now, read, written).is_some_and(is_mine) && carried <= read && is_due
+        {
             member.carry();
-            self.news_due = now.next_tick(EVENTS_EVERY);
+            self.events_due = now.next_tick(EVENTS_EVERY);
         }
         let owes_receipt =
             leads && confirmed < read && now >= self.receipt_due && !member.is_stalled();
@@ -76,35 +77,37 @@ impl Forwarder {
             let post = &state.shards().get(member.id)?.post;
             let has_orders = self
                 .orders
-                .lain(now, obeyed, post.written())
+                .waited(now, orders_read, post.written())
                 .is_some_and(is_mine);
-            ((has_orders || owes_receipt) && self.ordered <= obeyed).then(|| post.batch(obeyed))
+            ((has_orders || owes_receipt) && self.ordered <= orders_read)
+                .then(|| post.batch(orders_read))
         });
         if let Some(batch) = batch {
             let is_awaited = batch
                 .messages
                 .iter()
-                .any(|it| !matches!(it, Order::Lend(..) | Order::Forget(_)));
+                .any(|order| !matches!(order, Order::Lend(..) | Order::Forget(_)));
             let urgency = if is_awaited {
                 Urgency::Urgent
             } else {
                 Urgency::Lazy
             };
-            (self.ordered, self.receipt_due) = (
-                batch.after + batch.messages.len() as u64,
-                now + RECEIPT_EVERY,
-            );
+            self.ordered = batch.after + batch.messages.len() as u64;
+            self.receipt_due = now + RECEIPT_EVERY;
             member
                 .outbox
                 .proposer
-                .tell(Command::Orders(Box::new(batch)), urgency);
+                .submit(Command::Orders(Box::new(batch)), urgency);
         }
     }
 }
 
 /// The number of batches that reach the main group together with a given one: all shards send their events at once.
 pub(crate) fn concurrent_batches(replica: Arc<Replica>) -> impl Fn(&Batch) -> usize {
-    let is_events = |command: &Command| matches!(command, Command::Shard(it) if matches!(**it, ShardCommand::Events(..)));
+    let is_events = |command: &Command| match command {
+        Command::Shard(command) => matches!(**command, ShardCommand::Events(..)),
+        _ => false,
+    };
     move |batch| match batch.commands.last().is_some_and(is_events) {
         true => replica.read(|state| state.shards().iter().count()),
         false => 1,

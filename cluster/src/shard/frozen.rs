@@ -73,7 +73,8 @@ impl Reading {
         sources: Vec<NodeId>,
         timeout: Duration,
     ) -> Reading {
-        let (mut unasked, mut first) = (VecDeque::new(), all.first);
+        let mut unasked = VecDeque::new();
+        let mut first = all.first;
         for next in known.iter().step_by(RECORDS_MAX).skip(1) {
             unasked.push_back(FrozenRange {
                 first,
@@ -83,7 +84,8 @@ impl Reading {
             first = *next;
         }
         unasked.push_back(FrozenRange { first, ..all });
-        let (asked, sources) = (BTreeMap::new(), sources.into());
+        let asked = BTreeMap::new();
+        let sources = sources.into();
         Reading {
             unasked,
             asked,
@@ -101,7 +103,10 @@ impl Reading {
                 .extend(std::mem::take(&mut self.asked).into_values());
             self.sources.rotate_left(self.sources.len().min(1));
         }
-        let source = *self.sources.front().filter(|_| self.asked.len() < WINDOW)?;
+        if self.asked.len() >= WINDOW {
+            return None;
+        }
+        let source = *self.sources.front()?;
         let range = self.unasked.pop_front()?;
         if self.asked.is_empty() {
             self.retry_at = now + self.timeout;
@@ -130,7 +135,8 @@ impl Reading {
             .filter(|first| (range.first..=range.last).contains(first));
         self.unasked
             .extend(rest.map(|first| FrozenRange { first, ..range }));
-        (self.retry_at, self.events) = (now + self.timeout, self.events.max(calls.events));
+        self.retry_at = now + self.timeout;
+        self.events = self.events.max(calls.events);
         true
     }
 
@@ -194,39 +200,39 @@ mod tests {
 
     #[test]
     fn the_ranges_cover_every_id_and_the_rest_of_a_full_one_is_requested_too() {
-        let mut it = reading(300);
+        let mut reader = reading(300);
         assert_eq!(
-            requests(&mut it, 0),
+            requests(&mut reader, 0),
             [(7, 0, 128), (7, 129, 256), (7, 257, u64::MAX)]
         );
-        assert!(respond(&mut it, 1, (0, 128), None, 40));
-        assert!(!respond(&mut it, 1, (0, 128), None, 99), "a duplicate");
-        assert!(respond(&mut it, 1, (257, u64::MAX), Some(600), 42));
-        assert!(respond(&mut it, 1, (129, 256), None, 41));
+        assert!(respond(&mut reader, 1, (0, 128), None, 40));
+        assert!(!respond(&mut reader, 1, (0, 128), None, 99), "a duplicate");
+        assert!(respond(&mut reader, 1, (257, u64::MAX), Some(600), 42));
+        assert!(respond(&mut reader, 1, (129, 256), None, 41));
         assert_eq!(
-            (it.finished(), requests(&mut it, 1)),
+            (reader.finished(), requests(&mut reader, 1)),
             (None, vec![(7, 600, u64::MAX)])
         );
-        assert!(respond(&mut it, 2, (600, u64::MAX), None, 40));
-        assert_eq!(it.finished(), Some(42));
+        assert!(respond(&mut reader, 2, (600, u64::MAX), None, 40));
+        assert_eq!(reader.finished(), Some(42));
     }
 
     #[test]
     fn sixteen_requests_are_outstanding_at_most() {
-        let mut it = reading(11_000);
-        assert_eq!(requests(&mut it, 0).len(), 16);
-        respond(&mut it, 80, (0, 128), None, 0);
-        assert_eq!(requests(&mut it, 80), [(7, 2_049, 2_176)]);
+        let mut reader = reading(11_000);
+        assert_eq!(requests(&mut reader, 0).len(), 16);
+        respond(&mut reader, 80, (0, 128), None, 0);
+        assert_eq!(requests(&mut reader, 80), [(7, 2_049, 2_176)]);
     }
 
     #[test]
     fn the_next_replica_is_asked_after_silence_and_soon_if_one_is_not_ready() {
-        let mut it = reading(0);
-        assert_eq!(requests(&mut it, 0), [(7, 0, u64::MAX)]);
-        assert_eq!(requests(&mut it, 499), []);
-        assert_eq!(requests(&mut it, 500), [(8, 0, u64::MAX)]);
-        assert!(!it.receive(at(501), ALL, None));
-        assert_eq!(requests(&mut it, 510), []);
-        assert_eq!(requests(&mut it, 511), [(7, 0, u64::MAX)]);
+        let mut reader = reading(0);
+        assert_eq!(requests(&mut reader, 0), [(7, 0, u64::MAX)]);
+        assert_eq!(requests(&mut reader, 499), []);
+        assert_eq!(requests(&mut reader, 500), [(8, 0, u64::MAX)]);
+        assert!(!reader.receive(at(501), ALL, None));
+        assert_eq!(requests(&mut reader, 510), []);
+        assert_eq!(requests(&mut reader, 511), [(7, 0, u64::MAX)]);
     }
 }

@@ -14,14 +14,14 @@ use machine::museum::planted;
 use record::{CallId, CallRecord, Incarnation, NodeId};
 
 use super::files::Files;
-use super::{Audience, BATCH_INTERVAL, MainGroup, ShardCommand, ShardId, ShardState};
-use crate::cluster::{OpenError, Seams, chance};
+use super::{BATCH_INTERVAL, Listeners, MainGroup, ShardCommand, ShardId, ShardState};
+use crate::cluster::{OpenError, Seams, seeded_rng};
 use crate::command::{Command, Stamped, Verdict};
 use crate::log::{Log, LogHealth};
 use crate::outbox::Outbox;
 use crate::proposer::{Pace, Proposer, Urgency};
 use crate::raft::{
-    Beginning, Group, Install, RaftError, Received, Replicated, find_snapshot, of_shard,
+    Group, GroupParams, Install, RaftError, Received, Replicated, find_snapshot, of_shard,
     written_from,
 };
 use crate::rounds::Rounds;
@@ -44,7 +44,7 @@ struct Running {
     tasks: Vec<Box<dyn Task>>,
     frames: Option<UnboundedSender<(NodeId, Vec<u8>)>>,
     /// The time of the last frame from each other node in this shard.
-    heard: BTreeMap<NodeId, Instant>,
+    last_frame_at: BTreeMap<NodeId, Instant>,
 }
 
 /// This node's replica of the shard's state, and its listeners.
@@ -53,23 +53,24 @@ struct ShardCopy {
     state: Mutex<ShardState>,
     applied: AtomicU64,
     proposer: Proposer,
-    audience: Audience,
+    listeners: Listeners,
 }
 
 impl Member {
     /// Opens what the disk holds of a shard. It takes no part before [`Member::begin`].
     pub(super) async fn open(main: Arc<MainGroup>, id: ShardId) -> Result<Member, OpenError> {
-        let (config, node) = (&main.config, main.config.node);
+        let config = &main.config;
+        let node = main.config.node;
         let seams = Seams {
             disk: Arc::new(Files::new(main.seams.disk.clone(), id)),
             ..main.seams.clone()
         };
-        let mut chance = chance(&seams);
+        let mut rng = seeded_rng(&seams);
         let log = Log::open(
             seams.disk.clone(),
             seams.clock.clone(),
             config.segment_len,
-            chance.next_u64(),
+            rng.next_u64(),
         );
         let log = log.await.map_err(RaftError::Log)?;
         log.syncs().count_in(&main.syncs);
@@ -80,23 +81,25 @@ impl Member {
             beat: Some(BATCH_INTERVAL),
             ..config.pace
         });
-        let (state, applied, audience) =
-            (Mutex::new(state), AtomicU64::new(0), main.audience.clone());
+        let state = Mutex::new(state);
+        let applied = AtomicU64::new(0);
+        let listeners = main.listeners.clone();
         let copy = Arc::new(ShardCopy {
             node,
             state,
             applied,
             proposer: proposer.clone(),
-            audience,
+            listeners,
         });
-        let (detect, replicated) = (config.detect, copy.clone());
-        let begin = Beginning {
+        let detect = config.detect;
+        let replicated = copy.clone();
+        let begin = GroupParams {
             node,
             shard: id,
             detect,
             log: log.clone(),
             seams: seams.clone(),
-            chance,
+            rng,
             replicated,
             place,
         };
@@ -104,7 +107,8 @@ impl Member {
             .await
             .map_err(RaftError::Stopped)?;
         let replica = main.replica.clone();
-        let users = replica.read(|state| state.shards().get(id).map_or(1, |it| it.users.len()));
+        let users =
+            replica.read(|state| state.shards().get(id).map_or(1, |shard| shard.users.len()));
         let rounds = Rounds::new(move |_| users);
         let outbox = Outbox {
             proposer,
@@ -125,43 +129,50 @@ impl Member {
     }
 
     /// Starts taking part, as this incarnation of the node.
-    pub(super) fn begin(self: &Arc<Self>, life: Incarnation) {
-        let (outbox, audience) = (&self.outbox, self.main.audience.clone());
-        outbox.proposer.begin_in(self.id, life);
-        let ((frames, come), mut tasks) = (unbounded(), outbox.begin());
+    pub(super) fn begin(self: &Arc<Self>, incarnation: Incarnation) {
+        let outbox = &self.outbox;
+        let listeners = self.main.listeners.clone();
+        outbox.proposer.begin_in(self.id, incarnation);
+        let (frames, come) = unbounded();
+        let mut tasks = outbox.begin();
         tasks.push(outbox.spawn("shard frames", self.clone().listen(come)));
         tasks.push(outbox.spawn(
             "shard leader",
-            outbox.clone().follow(move || audience.wake()),
+            outbox.clone().follow(move || listeners.wake()),
         ));
         *lock(&self.running) = Running {
             tasks,
             frames: Some(frames),
-            heard: BTreeMap::new(),
+            last_frame_at: BTreeMap::new(),
         };
     }
 
     /// Takes no part any more.
     pub(super) async fn stop(&self) {
-        std::mem::take(&mut *lock(&self.running))
-            .tasks
-            .iter()
-            .for_each(|task| task.abort());
+        let running = std::mem::take(&mut *lock(&self.running));
+        for task in &running.tasks {
+            task.abort();
+        }
+        // Close the channel of frames before the group stops.
+        drop(running);
         self.outbox.group.stop().await;
     }
 
     /// A frame has come for this shard.
     pub(super) fn receive(&self, from: NodeId, bytes: Vec<u8>) {
         let mut running = lock(&self.running);
-        running.heard.insert(from, self.outbox.seams.clock.now());
+        running
+            .last_frame_at
+            .insert(from, self.outbox.seams.clock.now());
         if let Some(frames) = &running.frames {
-            // One that has stopped reads nothing.
-            drop(frames.unbounded_send((from, bytes)));
+            // The receiver is gone once the member has stopped.
+            let _ = frames.unbounded_send((from, bytes));
         }
     }
 
     async fn listen(self: Arc<Self>, mut frames: UnboundedReceiver<(NodeId, Vec<u8>)>) {
-        let (outbox, mut answers) = (&self.outbox, self.outbox.group.answers());
+        let outbox = &self.outbox;
+        let mut answers = self.outbox.group.answers();
         let read = poll_fn(|cx| {
             while let Poll::Ready(Some((from, bytes))) = frames.poll_next_unpin(cx) {
                 match of_shard(&bytes).and_then(|(_, frame)| {
@@ -183,14 +194,14 @@ impl Member {
     /// Proposes a tick to check that the shard can commit. A leader announces its commit index only on a new commit.
     pub(super) fn probe(&self) {
         if self.outbox.proposer.backlog().commands == 0 {
-            self.outbox.proposer.tell(Command::Tick, Urgency::Urgent);
+            self.outbox.proposer.submit(Command::Tick, Urgency::Urgent);
         }
     }
 
     /// The time of the last frame from a node in this shard.
-    pub(super) fn heard(&self, node: NodeId) -> Instant {
+    pub(super) fn last_frame_at(&self, node: NodeId) -> Instant {
         lock(&self.running)
-            .heard
+            .last_frame_at
             .get(&node)
             .copied()
             .unwrap_or_default()
@@ -205,7 +216,10 @@ impl Member {
     /// its next write that its last entries were committed, and those that were not have had no effect that they could contradict.
     pub(super) fn last_records(&self) -> BTreeMap<CallId, Arc<CallRecord>> {
         let mut state = self.read(ShardState::clone);
-        let mut records: BTreeMap<_, _> = state.calls().map(|it| (it.id, it.clone())).collect();
+        let mut records: BTreeMap<_, _> = state
+            .calls()
+            .map(|record| (record.id, record.clone()))
+            .collect();
         let written = written_from(&self.log, self.applied() + 1).unwrap_or_else(|error| {
             tracing::warn!(shard = %self.id, %error, "the last changes of a lost shard's calls can't be read");
             Vec::new()
@@ -215,7 +229,7 @@ impl Member {
                 break;
             }
             if state.apply(stamped, &mut Vec::new()) != Verdict::Repeated {
-                records.extend(state.calls().map(|it| (it.id, it.clone())));
+                records.extend(state.calls().map(|record| (record.id, record.clone())));
             }
         }
         records
@@ -259,7 +273,7 @@ impl Member {
         let has_events = !batch.messages.is_empty();
         if has_events {
             *carried = batch.after + batch.messages.len() as u64;
-            self.main.tell(ShardCommand::Events(self.id, batch));
+            self.main.submit(ShardCommand::Events(self.id, batch));
         }
         has_events
     }
@@ -272,7 +286,8 @@ impl Member {
 
 impl Replicated for ShardCopy {
     fn apply(&self, index: u64, _: u64, stamped: &Stamped) -> bool {
-        let (batch, mut ended) = (&stamped.batch, Vec::new());
+        let batch = &stamped.batch;
+        let mut ended = Vec::new();
         let (verdict, is_awaited) = {
             let mut state = lock(&self.state);
             let before = state.awaited;
@@ -282,11 +297,11 @@ impl Replicated for ShardCopy {
         if batch.node == self.node
             && let Some(outcomes) = self.proposer.applied(batch, verdict)
         {
-            self.audience.ended(&ended);
-            self.audience.applied(batch, outcomes);
+            self.listeners.ended(&ended);
+            self.listeners.applied(batch, outcomes);
         }
         if is_awaited {
-            self.audience.wake();
+            self.listeners.wake();
         }
         is_awaited
     }
@@ -302,11 +317,11 @@ impl Replicated for ShardCopy {
             self.applied.store(index, Ordering::Relaxed);
             if let Some(own) = self
                 .proposer
-                .under_way()
-                .filter(|it| state.has_applied(&it.batch))
+                .in_flight()
+                .filter(|sent| state.has_applied(&sent.batch))
             {
                 self.proposer.forget(&own.batch);
-                self.audience.lost(&own.batch);
+                self.listeners.lost(&own.batch);
             }
         }))
     }

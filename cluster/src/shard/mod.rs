@@ -4,12 +4,12 @@
 //! The main group's side is in `state/shards`. This module has the other side: a shard's replicated state (`state`),
 //! the messages between the two (`channel`), and a node's tasks for its shards.
 
-mod audience;
 mod channel;
 mod elector;
 mod files;
 mod forwarder;
 mod frozen;
+mod listeners;
 mod member;
 mod plan;
 mod request;
@@ -26,11 +26,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use audience::Audience;
 pub(crate) use channel::ChannelEnd;
 pub use channel::{MessageBatch, Nonce, Order, ShardCommand, ShardEvent};
 pub(crate) use forwarder::concurrent_batches;
 pub use frozen::{FrozenCalls, FrozenRange};
+pub(crate) use listeners::Listeners;
 pub use plan::next_step;
 pub use request::{Candidate, Decision, Need, Request, Ruling};
 pub(crate) use service::MainGroup;
@@ -66,7 +66,7 @@ impl fmt::Display for ShardId {
 }
 
 /// The beat on which the nodes of a shard propose, and on which they are woken anyhow. A round costs the same whatever it
-/// carries, so that shards which each made as many as the main group would make a call dearer with every shard.
+/// carries, so that shards which each made as many as the main group would raise the cost of a call with every shard.
 const BATCH_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The upper twelve bits of a salt are the lower ones of a shard's number.

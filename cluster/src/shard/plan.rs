@@ -17,15 +17,18 @@ use crate::state::{Node, Shard, State, overdue};
 /// The next command towards shards as they should be; nothing if they are.
 pub fn next_step(state: &State, now: ClusterTime) -> Option<ShardCommand> {
     let planner = Planner::new(state, now);
-    let first = |is_it: &dyn Fn(ShardId, &Shard) -> bool| {
-        state.shards().iter().find(|(id, it)| is_it(*id, it))
+    let first = |matches: &dyn Fn(ShardId, &Shard) -> bool| {
+        state
+            .shards()
+            .iter()
+            .find(|(id, shard)| matches(*id, shard))
     };
     // An empty one that is closing goes with the next command.
-    let close = first(&|id, it| {
-        if it.is_closing {
-            it.is_empty()
+    let close = first(&|id, shard| {
+        if shard.is_closing {
+            shard.is_empty()
         } else {
-            planner.is_unfit(id, it)
+            planner.is_unfit(id, shard)
         }
     });
     close
@@ -33,11 +36,12 @@ pub fn next_step(state: &State, now: ClusterTime) -> Option<ShardCommand> {
         .or_else(|| planner.found())
         .or_else(|| {
             Some(overdue(state, now))
-                .filter(|it| !it.is_empty())
+                .filter(|grants| !grants.is_empty())
                 .map(ShardCommand::Recall)
         })
         .or_else(|| {
-            first(&|_, it| planner.is_beyond_hope(it)).map(|(id, _)| ShardCommand::WriteOff(id))
+            first(&|_, shard| planner.is_unrecoverable(shard))
+                .map(|(id, _)| ShardCommand::WriteOff(id))
         })
 }
 
@@ -59,20 +63,20 @@ impl<'a> Planner<'a> {
         let wishes = &state.shards().wishes;
         let size = wishes
             .values()
-            .map(|it| usize::from(it.size))
+            .map(|wish| usize::from(wish.size))
             .max()
             .filter(|size| wishes.len() >= size * 2);
         let able = || {
-            state
-                .nodes()
-                .filter(|(id, it)| it.alive && it.drained.is_none() && wishes.contains_key(id))
+            state.nodes().filter(|(id, node)| {
+                node.alive && node.drained.is_none() && wishes.contains_key(id)
+            })
         };
         let newest = able()
-            .map(|(_, it)| it.since)
-            .chain(wishes.values().map(|it| it.since))
+            .map(|(_, node)| node.since)
+            .chain(wishes.values().map(|wish| wish.since))
             .max();
         let mut has_zones = able()
-            .map(|(_, it)| zone(it))
+            .map(|(_, node)| zone(node))
             .collect::<BTreeSet<_>>()
             .len()
             >= 3;
@@ -94,15 +98,17 @@ impl<'a> Planner<'a> {
             if planted("shard-stays-short") {
                 return true;
             }
-            let is_there = |it: &Node| it.alive || self.now.since(it.since) < GONE;
+            let is_there = |node: &Node| node.alive || self.now.since(node.since) < GONE;
             self.state.shards().wishes.contains_key(id)
-                && self
-                    .state
-                    .node(*id)
-                    .is_some_and(|it| is_there(it) && it.drained != Some(DrainedUntil::Resume))
+                && self.state.node(*id).is_some_and(|node| {
+                    is_there(node) && node.drained != Some(DrainedUntil::Resume)
+                })
         };
         let is_crowded = || {
-            let best = self.pick(*self.able.first().filter(|_| self.is_settled)?)?;
+            if !self.is_settled {
+                return None;
+            }
+            let best = self.pick(*self.able.first()?)?;
             Some(self.crowding(&best) < self.crowding(&shard.replicas))
         };
         shard.replicas.len() != self.size
@@ -112,10 +118,11 @@ impl<'a> Planner<'a> {
     }
 
     /// Whether the surviving replicas of a lost shard have had time to hand over their calls.
-    fn is_beyond_hope(&self, shard: &Shard) -> bool {
+    fn is_unrecoverable(&self, shard: &Shard) -> bool {
         let is_long_ago = |at: ClusterTime| self.now.since(at) >= SALVAGE;
         let mut left = shard.replicas.iter().filter_map(|id| self.state.node(*id));
-        shard.lost_at.is_some_and(is_long_ago) && left.all(|it| it.alive && is_long_ago(it.since))
+        shard.lost_at.is_some_and(is_long_ago)
+            && left.all(|node| node.alive && is_long_ago(node.since))
     }
 
     /// A shard for a node that has none, with others that have none, or one that is not full.
@@ -124,14 +131,14 @@ impl<'a> Planner<'a> {
             .able
             .iter()
             .copied()
-            .filter(|it| self.is_settled && self.company(*it) == 0);
+            .filter(|id| self.is_settled && self.shard_users(*id) == 0);
         let mut replicas =
-            self.pick(without.min_by_key(|it| Reverse(self.waiting_beside(*it)))?)?;
+            self.pick(without.min_by_key(|id| Reverse(self.waiting_beside(*id)))?)?;
         replicas.sort_unstable();
         let users = replicas
             .iter()
             .copied()
-            .filter(|it| self.company(*it) < self.size)
+            .filter(|id| self.shard_users(*id) < self.size)
             .collect();
         Some(ShardCommand::Found { replicas, users })
     }
@@ -140,17 +147,20 @@ impl<'a> Planner<'a> {
     fn pick(&self, first: NodeId) -> Option<Vec<NodeId>> {
         let mut chosen = vec![first];
         while chosen.len() < self.size {
-            let region = |id: &NodeId| self.state.node(*id).map(|it| &it.region);
+            let region = |id: &NodeId| self.state.node(*id).map(|node| &node.region);
             let rank = |id: &NodeId| {
                 let keeps = self
                     .state
                     .shards()
                     .iter()
-                    .filter(|(_, it)| !it.is_closing && it.replicas.contains(id));
-                let in_region = chosen.iter().filter(|it| region(it) == region(id)).count();
+                    .filter(|(_, shard)| !shard.is_closing && shard.replicas.contains(id));
+                let in_region = chosen
+                    .iter()
+                    .filter(|other| region(other) == region(id))
+                    .count();
                 (
                     self.neighbours(*id, &chosen),
-                    self.company(*id),
+                    self.shard_users(*id),
                     in_region,
                     keeps.count(),
                     Reverse(self.waiting_beside(*id)),
@@ -160,7 +170,7 @@ impl<'a> Planner<'a> {
                 self.able
                     .iter()
                     .copied()
-                    .filter(|it| !chosen.contains(it))
+                    .filter(|other| !chosen.contains(other))
                     .min_by_key(rank)?,
             );
         }
@@ -170,8 +180,9 @@ impl<'a> Planner<'a> {
     /// The number of nodes that put their new calls into a shard.
     fn users(&self, id: ShardId) -> usize {
         let shards = self.state.shards();
-        shards.get(id).map_or(0, |it| {
-            it.users
+        shards.get(id).map_or(0, |shard| {
+            shard
+                .users
                 .iter()
                 .filter(|user| shards.used_by(**user) == Some(id))
                 .count()
@@ -179,7 +190,7 @@ impl<'a> Planner<'a> {
     }
 
     /// The same of a node's shard.
-    fn company(&self, node: NodeId) -> usize {
+    fn shard_users(&self, node: NodeId) -> usize {
         self.state
             .shards()
             .used_by(node)
@@ -190,7 +201,7 @@ impl<'a> Planner<'a> {
     fn waiting_beside(&self, node: NodeId) -> usize {
         self.able
             .iter()
-            .filter(|it| self.neighbours(node, &[**it]) > 0 && self.company(**it) == 0)
+            .filter(|other| self.neighbours(node, &[**other]) > 0 && self.shard_users(**other) == 0)
             .count()
     }
 
@@ -198,14 +209,14 @@ impl<'a> Planner<'a> {
         let zone = |id: NodeId| self.state.node(id).map(zone);
         among
             .iter()
-            .filter(|it| self.has_zones && zone(**it) == zone(of))
+            .filter(|other| self.has_zones && zone(**other) == zone(of))
             .count()
     }
 
     fn crowding(&self, replicas: &[NodeId]) -> usize {
         replicas
             .iter()
-            .map(|it| self.neighbours(*it, replicas))
+            .map(|replica| self.neighbours(*replica, replicas))
             .sum()
     }
 }

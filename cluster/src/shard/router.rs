@@ -27,7 +27,7 @@ pub(super) struct Router {
     /// The shards in which this node takes part.
     pub(super) members: BTreeMap<ShardId, Arc<Member>>,
     /// Of calls that a shard keeps, and of others while something of them is under way.
-    ways: BTreeMap<Key, CallRouting>,
+    routes: BTreeMap<Key, CallRouting>,
     /// Calls that wait for revoked quota to return.
     deferred: BTreeSet<Key>,
     /// The changes that shards have asked the main group to decide, each with the number of its request.
@@ -44,7 +44,7 @@ struct CallRouting {
     /// Whether the last of them may have to be proposed again, so that nothing may follow it.
     is_blocked: bool,
     /// Whether the call is ending while its slots are in demand.
-    is_pressing: bool,
+    is_urgent: bool,
     /// Whether commands went to the main group that its shard may have applied, too.
     is_rescued: bool,
     /// Whether it is an emergency call: it never waits, and what it did without a majority is recorded in one batch.
@@ -56,11 +56,11 @@ struct CallRouting {
 
 impl Router {
     pub(super) fn new(main: Arc<MainGroup>) -> Router {
-        let (members, ways, deferred, requests, takeovers) = Default::default();
+        let (members, routes, deferred, requests, takeovers) = Default::default();
         Router {
             main,
             members,
-            ways,
+            routes,
             deferred,
             requests,
             takeovers,
@@ -77,12 +77,12 @@ impl Router {
         } else {
             None
         };
-        let way = self.ways.entry(key).or_insert_with(|| CallRouting {
+        let route = self.routes.entry(key).or_insert_with(|| CallRouting {
             group: chosen.unwrap_or_default(),
             ..CallRouting::default()
         });
-        if way.is_blocked {
-            way.waiting.push_back((command, urgency));
+        if route.is_blocked {
+            route.waiting.push_back((command, urgency));
         } else {
             self.send(key, command, urgency);
         }
@@ -93,9 +93,9 @@ impl Router {
         let member = self
             .members
             .get(&state.shards().used_by(self.main.config.node)?)?;
-        let is_led = state.shards().get(member.id)?.has_majority(state)
+        let has_leader = state.shards().get(member.id)?.has_majority(state)
             && member.outbox.group.leader().0 != Leader::Unknown;
-        (is_led && !member.is_stalled()).then_some(member)
+        (has_leader && !member.is_stalled()).then_some(member)
     }
 
     fn choose(&self, (home, epoch, _): Key, admit: &Admit) -> Option<ShardId> {
@@ -104,7 +104,7 @@ impl Router {
             .ports
             .iter()
             .flat_map(Ports::pairs)
-            .any(|it| it.is_spare());
+            .any(|pair| pair.is_spare());
         if planted("no-ports-spared") {
             has_spare_ports = false;
         }
@@ -121,14 +121,19 @@ impl Router {
             (holds && is_clear && may_admit(state, member.id, admit, &tokens))
                 .then_some((member, tokens))
         })?;
-        let has_tokens =
-            || member.read(|it| tokens.iter().all(|(of, needed)| it.tokens(of) >= *needed));
+        let has_tokens = || {
+            member.read(|shard| {
+                tokens
+                    .iter()
+                    .all(|(of, needed)| shard.tokens(of) >= *needed)
+            })
+        };
         // Without tokens the shard gives the nonce back, which is quicker than to recall it.
         (admit.proof.is_some() || has_tokens()).then_some(member.id)
     }
 
     fn send(&mut self, key: Key, command: CallCommand, urgency: Urgency) {
-        let Some(way) = self.ways.get_mut(&key) else {
+        let Some(route) = self.routes.get_mut(&key) else {
             return;
         };
         let is_stalled = |member: &Member| {
@@ -137,26 +142,32 @@ impl Router {
             }
             member.is_stalled()
         };
-        if let Some(member) = self.members.get(&way.group).filter(|_| way.sent == 0)
-            && (self.main.is_mute() || is_stalled(member))
+        if let Some(member) = self.members.get(&route.group)
+            && route.sent == 0
+            && (self.main.lacks_lease() || is_stalled(member))
         {
-            fetch(&self.main, member, [(&key, &mut *way)]);
+            fetch(&self.main, member, [(&key, &mut *route)]);
         }
-        way.sent += 1;
-        way.is_emergency |= matches!(&command, CallCommand::Admit(it) if it.emergency);
+        route.sent += 1;
+        route.is_emergency |= matches!(&command, CallCommand::Admit(admit) if admit.emergency);
         if planted("emergency-in-two-batches") {
-            way.is_emergency = false;
+            route.is_emergency = false;
         }
-        way.is_blocked = !way.is_emergency
-            && !matches!(&command, CallCommand::Change(change) if !matches!(change, Change::Attempt(_)) && !change.concerns_all_nodes());
-        way.is_pressing |= is_end(&command) && urgency == Urgency::Urgent;
-        let member = self.members.get(&way.group);
-        let urgency = if member.is_some() && !way.is_pressing {
+        // Only a command that takes no slot or money is certain not to be proposed again.
+        let is_final = match &command {
+            CallCommand::Change(Change::Attempt(_)) => false,
+            CallCommand::Change(change) => !change.concerns_all_nodes(),
+            _ => false,
+        };
+        route.is_blocked = !route.is_emergency && !is_final;
+        route.is_urgent |= is_end(&command) && urgency == Urgency::Urgent;
+        let member = self.members.get(&route.group);
+        let urgency = if member.is_some() && !route.is_urgent {
             Urgency::Soon
         } else {
             urgency
         };
-        if member.is_none() && way.is_blocked {
+        if member.is_none() && route.is_blocked {
             // The main group decides by all that this node knows.
             self.carry_all();
         }
@@ -166,16 +177,18 @@ impl Router {
             command.into_plain()
         };
         member
-            .map_or(&self.main.proposer, |it| &it.outbox.proposer)
+            .map_or(&self.main.proposer, |member| &member.outbox.proposer)
             .propose(key.0, key.1, key.2, command, urgency);
     }
 
     /// Sends what waits, as far as it can be sent.
     fn resume(&mut self, key: Key) {
-        while let Some(way) = self.ways.get_mut(&key).filter(|way| !way.is_blocked) {
-            match way.waiting.pop_front() {
+        while let Some(route) = self.routes.get_mut(&key).filter(|route| !route.is_blocked) {
+            match route.waiting.pop_front() {
                 Some((command, urgency)) => self.send(key, command, urgency),
-                None if way.sent == 0 && way.group == ShardId::MAIN => drop(self.ways.remove(&key)),
+                None if route.sent == 0 && route.group == ShardId::MAIN => {
+                    self.routes.remove(&key);
+                }
                 None => return,
             }
         }
@@ -189,44 +202,48 @@ impl Router {
         command: &CallCommand,
         outcome: Outcome,
     ) -> Option<record::Outcome> {
-        let way = self
-            .ways
+        let route = self
+            .routes
             .get_mut(&key)
-            .filter(|way| way.group == by && way.sent > 0)?;
-        way.sent -= 1;
-        way.is_blocked &= way.sent > 0;
+            .filter(|route| route.group == by && route.sent > 0)?;
+        route.sent -= 1;
+        route.is_blocked &= route.sent > 0;
         let member = self.members.get(&by);
         if let Outcome::Requested(number) = outcome
             && let CallCommand::Change(change) = command.clone().into_plain()
         {
-            way.is_blocked = true;
+            route.is_blocked = true;
             self.requests.insert(key, (number, change));
             self.follow_request(key);
             return None;
         }
         let Outcome::Call(mut outcome) = outcome else {
-            way.waiting
+            route
+                .waiting
                 .push_front((command.clone().into_plain(), Urgency::Urgent));
             if let Some(member) = member {
-                fetch(&self.main, member, [(&key, way)]);
+                fetch(&self.main, member, [(&key, route)]);
                 self.resume(key);
             } else {
-                way.is_blocked = true;
+                route.is_blocked = true;
                 self.deferred.insert(key);
             }
             return None;
         };
         let is_stale = outcome == record::Outcome::Stale;
-        if let Some(member) = member.filter(|_| way.sent == 0 && (is_stale || is_end(command))) {
-            way.group = ShardId::MAIN;
-            if way.is_pressing {
+        if let Some(member) = member
+            && route.sent == 0
+            && (is_stale || is_end(command))
+        {
+            route.group = ShardId::MAIN;
+            if route.is_urgent {
                 member.carry_all();
             }
         }
         let holds = |state: &State| {
             state.holds(self.main.config.node, key.0, key.1) && state.call(key.2).is_none()
         };
-        if is_stale && way.is_rescued && self.main.replica.read(holds) {
+        if is_stale && route.is_rescued && self.main.replica.read(holds) {
             // Its shard had applied the End, and the main group received that event first.
             outcome = record::Outcome::Done;
         }
@@ -236,23 +253,23 @@ impl Router {
 
     /// Handles the main group's decision about a request. Every node gets every decision.
     pub(super) fn decided(&mut self, decision: &Decision) {
-        if let Some(way) = self
-            .ways
+        if let Some(route) = self
+            .routes
             .get_mut(&decision.key)
-            .filter(|way| way.group != ShardId::MAIN)
+            .filter(|route| route.group != ShardId::MAIN)
         {
-            way.decision = Some(Box::new(decision.clone()));
+            route.decision = Some(Box::new(decision.clone()));
             self.follow_request(decision.key);
         }
     }
 
     /// Continues a call whose request is decided, or whose decision this node will never see.
     fn follow_request(&mut self, key: Key) {
-        let (Some((number, _)), Some(way)) = (self.requests.get(&key), self.ways.get_mut(&key))
+        let (Some((number, _)), Some(route)) = (self.requests.get(&key), self.routes.get_mut(&key))
         else {
             return;
         };
-        let ruling = match way
+        let ruling = match route
             .decision
             .take()
             .filter(|decision| decision.number == *number)
@@ -263,7 +280,7 @@ impl Router {
                 let is_unread = |state: &State| {
                     state
                         .shards()
-                        .get(way.group)
+                        .get(route.group)
                         .is_some_and(|shard| shard.post.read < *number)
                 };
                 if self.main.replica.read(is_unread) {
@@ -276,7 +293,8 @@ impl Router {
     }
 
     fn end_request(&mut self, key: Key, ruling: Ruling) {
-        let (Some((_, change)), Some(way)) = (self.requests.remove(&key), self.ways.get_mut(&key))
+        let (Some((_, change)), Some(route)) =
+            (self.requests.remove(&key), self.routes.get_mut(&key))
         else {
             return;
         };
@@ -284,41 +302,41 @@ impl Router {
             Ruling::Made(result) => CallCommand::InShard(ShardCallCommand::Decided(change, result)),
             Ruling::Later => CallCommand::Change(change),
             Ruling::Unknown => {
-                if let Some(member) = self.members.get(&way.group) {
-                    fetch(&self.main, member, [(&key, &mut *way)]);
+                if let Some(member) = self.members.get(&route.group) {
+                    fetch(&self.main, member, [(&key, &mut *route)]);
                 }
                 CallCommand::Change(change)
             }
         };
-        way.is_blocked = false;
-        way.waiting.push_front((next, Urgency::Urgent));
+        route.is_blocked = false;
+        route.waiting.push_front((next, Urgency::Urgent));
         self.resume(key);
     }
 
     /// Handles a command whose outcome is unknown. Returns whether its call has to resume from its record.
     pub(super) fn lost(&mut self, by: ShardId, key: Key, command: &CallCommand) -> bool {
-        let Some(way) = self
-            .ways
+        let Some(route) = self
+            .routes
             .get_mut(&key)
-            .filter(|way| way.group == by && way.sent > 0)
+            .filter(|route| route.group == by && route.sent > 0)
         else {
             return false;
         };
-        way.sent -= 1;
-        way.is_blocked &= way.sent > 0;
-        way.waiting.clear();
+        route.sent -= 1;
+        route.is_blocked &= route.sent > 0;
+        route.waiting.clear();
         if self
             .members
             .get(&by)
-            .is_some_and(|it| it.read(|state| state.call(key.2).is_none()))
+            .is_some_and(|member| member.read(|state| state.call(key.2).is_none()))
         {
-            *way = CallRouting::default();
+            *route = CallRouting::default();
         } else if let (Some(member), CallCommand::InShard(ShardCallCommand::Request(_))) =
             (self.members.get(&by), command)
-            && way.sent == 0
+            && route.sent == 0
         {
             // The main group may have granted a place or slots that the record will not get. The move releases them.
-            fetch(&self.main, member, [(&key, way)]);
+            fetch(&self.main, member, [(&key, route)]);
         }
         self.resume(key);
         true
@@ -330,9 +348,9 @@ impl Router {
             self.follow_request(key);
         }
         for key in std::mem::take(&mut self.deferred) {
-            self.ways
-                .entry(key)
-                .and_modify(|way| way.is_blocked = false);
+            if let Some(route) = self.routes.get_mut(&key) {
+                route.is_blocked = false;
+            }
             self.resume(key);
         }
     }
@@ -344,7 +362,7 @@ impl Router {
         for command in member
             .outbox
             .proposer
-            .pending(|it| matches!(it, Command::Call { .. }))
+            .pending(|command| matches!(command, Command::Call { .. }))
         {
             if let Command::Call {
                 call,
@@ -360,27 +378,32 @@ impl Router {
             }
         }
         for (key, commands) in stuck {
-            let Some(way) = self.ways.get_mut(&key).filter(|way| way.group == member.id) else {
+            let Some(route) = self
+                .routes
+                .get_mut(&key)
+                .filter(|route| route.group == member.id)
+            else {
                 continue;
             };
             if matches!(commands.first(), Some(CallCommand::Admit(_))) {
-                self.main.tell(ShardCommand::Withdraw(member.id, key.2));
+                self.main.submit(ShardCommand::Withdraw(member.id, key.2));
             }
-            (way.sent, way.is_blocked, way.is_rescued) = (0, false, commands.iter().any(is_end));
-            commands
-                .into_iter()
-                .rev()
-                .for_each(|it| way.waiting.push_front((it, Urgency::Urgent)));
-            fetch(&self.main, member, [(&key, way)]);
+            route.sent = 0;
+            route.is_blocked = false;
+            route.is_rescued = commands.iter().any(is_end);
+            for command in commands.into_iter().rev() {
+                route.waiting.push_front((command, Urgency::Urgent));
+            }
+            fetch(&self.main, member, [(&key, route)]);
             self.resume(key);
         }
     }
 
     /// Whether a call waits for a shard.
     pub(super) fn waits_for(&self, shard: ShardId) -> bool {
-        self.ways
+        self.routes
             .values()
-            .any(|way| way.group == shard && way.sent > 0)
+            .any(|route| route.group == shard && route.sent > 0)
     }
 
     /// Moves at most `most` calls from a shard to the main group, of one home or of any. Returns their number.
@@ -390,24 +413,26 @@ impl Router {
         home: Option<HomeId>,
         most: usize,
     ) -> usize {
-        let is_in_scope = |key: &Key, way: &CallRouting| {
-            way.group == member.id && home.is_none_or(|home| home == key.0)
+        let is_in_scope = |key: &Key, route: &CallRouting| {
+            route.group == member.id && home.is_none_or(|home| home == key.0)
         };
-        let requesting = self
-            .requests
-            .keys()
-            .filter(|key| self.ways.get(key).is_some_and(|way| is_in_scope(key, way)));
+        let requesting = self.requests.keys().filter(|key| {
+            self.routes
+                .get(key)
+                .is_some_and(|route| is_in_scope(key, route))
+        });
         for key in requesting.copied().collect::<Vec<_>>() {
             self.end_request(key, Ruling::Unknown);
         }
-        let is_meant = |key: &Key, way: &mut CallRouting| is_in_scope(key, way) && way.sent == 0;
-        let mut resting: Vec<_> = self.ways.extract_if(.., is_meant).take(most).collect();
+        let is_meant =
+            |key: &Key, route: &mut CallRouting| is_in_scope(key, route) && route.sent == 0;
+        let mut idle: Vec<_> = self.routes.extract_if(.., is_meant).take(most).collect();
         fetch(
             &self.main,
             member,
-            resting.iter_mut().map(|(key, way)| (&*key, way)),
+            idle.iter_mut().map(|(key, route)| (&*key, route)),
         );
-        resting.len()
+        idle.len()
     }
 
     /// Forgets what shards keep of homes that this node has lost. A late outcome would reach the successor of a call, should
@@ -417,27 +442,31 @@ impl Router {
             .main
             .replica
             .read(|state| state.held(self.main.config.node));
-        let is_held = |key: &Key| held.iter().any(|it| (it.home, it.epoch) == (key.0, key.1));
-        self.ways
-            .retain(|key, way| way.group == ShardId::MAIN || is_held(key));
-        self.requests.retain(|key, _| self.ways.contains_key(key));
+        let is_held = |key: &Key| {
+            held.iter()
+                .any(|home| (home.home, home.epoch) == (key.0, key.1))
+        };
+        self.routes
+            .retain(|key, route| route.group == ShardId::MAIN || is_held(key));
+        self.requests.retain(|key, _| self.routes.contains_key(key));
     }
 
     /// Starts, continues and ends takeovers. Returns when to be called again, and whether one has just become complete.
-    pub(super) fn tend_takeovers(&mut self) -> (Option<Instant>, bool) {
+    pub(super) fn advance_takeovers(&mut self) -> (Option<Instant>, bool) {
         let claimed = self.main.replica.read(|state| {
             let mut held = state.held(self.main.config.node);
-            held.retain(|it| {
-                state.version().freezes_calls() && state.shards().claimed_at(it.home).is_some()
+            held.retain(|home| {
+                state.version().freezes_calls() && state.shards().claimed_at(home.home).is_some()
             });
             held
         });
         let mut before = std::mem::take(&mut self.takeovers);
-        let (mut next, mut has_completed) = (None, false);
+        let mut next = None;
+        let mut has_completed = false;
         for held in claimed {
             let known = before
                 .remove(&held.home)
-                .filter(|it| it.epoch() == held.epoch);
+                .filter(|takeover| takeover.epoch() == held.epoch);
             let mut takeover =
                 known.unwrap_or_else(|| Takeover::new(self.main.now(), held.home, held.epoch));
             let was_complete = takeover.is_complete();
@@ -455,15 +484,20 @@ impl Router {
     pub(super) fn takeover(&self, state: &State, home: HomeId) -> Option<&Takeover> {
         self.takeovers
             .get(&home)
-            .filter(|it| state.holds(self.main.config.node, home, it.epoch()))
+            .filter(|takeover| state.holds(self.main.config.node, home, takeover.epoch()))
     }
 
     /// Whether a shard's record is the one from which this node carries a call.
     pub(super) fn is_current(&self, state: &State, record: &CallRecord) -> bool {
-        let way = self.ways.get(&(record.home, record.epoch, record.id));
-        let fetches = |command: &Command| matches!(command, Command::Shard(it) if matches!(&**it, ShardCommand::Fetch(all) if all.iter().any(|it| it.id == record.id)));
+        let route = self.routes.get(&(record.home, record.epoch, record.id));
+        let fetches = |command: &Command| {
+            let Command::Shard(command) = command else {
+                return false;
+            };
+            matches!(&**command, ShardCommand::Fetch(calls) if calls.iter().any(|call| call.id == record.id))
+        };
         state.holds(self.main.config.node, record.home, record.epoch)
-            && (way.is_some_and(|way| way.group != ShardId::MAIN)
+            && (route.is_some_and(|route| route.group != ShardId::MAIN)
                 || state.summary(record.id).is_some()
                 || (state.call(record.id).is_none()
                     && !self.main.proposer.pending(fetches).is_empty()))
@@ -471,15 +505,17 @@ impl Router {
 
     /// The calls of which something is under way.
     pub(super) fn busy(&self) -> impl Iterator<Item = Key> {
-        self.ways
+        self.routes
             .iter()
-            .filter(|(_, way)| way.sent > 0 || way.is_blocked)
+            .filter(|(_, route)| route.sent > 0 || route.is_blocked)
             .map(|(key, _)| *key)
     }
 
     /// Sends all events of this node's shards to the main group.
     pub(super) fn carry_all(&self) {
-        self.members.values().for_each(|it| it.carry_all());
+        for member in self.members.values() {
+            member.carry_all();
+        }
     }
 }
 
@@ -490,16 +526,16 @@ fn fetch<'a>(
     calls: impl IntoIterator<Item = (&'a Key, &'a mut CallRouting)>,
 ) {
     let mut records = Vec::new();
-    for (key, way) in calls {
-        way.group = ShardId::MAIN;
+    for (key, route) in calls {
+        route.group = ShardId::MAIN;
         records.extend(from.read(|state| state.call(key.2).cloned()));
     }
     if !records.is_empty() {
         if planted("fetched-before-the-news") {
-            return main.tell(ShardCommand::Fetch(records));
+            return main.submit(ShardCommand::Fetch(records));
         }
         from.carry_all();
-        main.tell(ShardCommand::Fetch(records));
+        main.submit(ShardCommand::Fetch(records));
     }
 }
 

@@ -14,7 +14,7 @@ use super::frozen::{FrozenCalls, FrozenRange, RESPONSE_RECORDS_MAX};
 use super::member::{Member, lock};
 use super::router::Router;
 use super::upkeep::{EarlyFrames, Upkeep};
-use super::{Audience, ShardCommand, ShardId, ShardState, files, next_step};
+use super::{Listeners, ShardCommand, ShardId, ShardState, files, next_step};
 use crate::cluster::{Config, Seams};
 use crate::command::Command;
 use crate::lease_service::LeaseService;
@@ -31,7 +31,7 @@ pub(crate) struct MainGroup {
     pub(crate) group: Group,
     pub(crate) replica: Arc<Replica>,
     pub(crate) proposer: Proposer,
-    pub(crate) audience: Audience,
+    pub(crate) listeners: Listeners,
     /// The writes of its log and of theirs.
     pub(crate) syncs: Arc<SyncMetrics>,
     leases: OnceLock<Arc<LeaseService>>,
@@ -44,7 +44,7 @@ impl MainGroup {
         group: &Group,
         replica: &Arc<Replica>,
         proposer: &Proposer,
-        audience: Audience,
+        listeners: Listeners,
     ) -> MainGroup {
         MainGroup {
             config: config.clone(),
@@ -52,23 +52,23 @@ impl MainGroup {
             group: group.clone(),
             replica: replica.clone(),
             proposer: proposer.clone(),
-            audience,
+            listeners,
             syncs: Arc::default(),
             leases: OnceLock::new(),
         }
     }
 
-    pub(super) fn tell(&self, command: ShardCommand) {
+    pub(super) fn submit(&self, command: ShardCommand) {
         self.proposer
-            .tell(Command::Shard(Box::new(command)), Urgency::Urgent);
+            .submit(Command::Shard(Box::new(command)), Urgency::Urgent);
     }
 
     /// Whether this node has no lease. A shard would still commit changes that its calls can't send to their peers.
-    pub(super) fn is_mute(&self) -> bool {
+    pub(super) fn lacks_lease(&self) -> bool {
         if planted("shard-commits-for-the-mute") {
             return false;
         }
-        self.leases.get().is_some_and(|it| !it.may_send())
+        self.leases.get().is_some_and(|leases| !leases.may_send())
     }
 
     pub(super) fn now(&self) -> Instant {
@@ -96,8 +96,10 @@ impl MainGroup {
             let named = state
                 .shards()
                 .iter()
-                .filter(|(_, it)| it.replicas.contains(&self.config.node));
-            named.map(|(id, it)| (id, it.replicas.clone())).collect()
+                .filter(|(_, shard)| shard.replicas.contains(&self.config.node));
+            named
+                .map(|(id, shard)| (id, shard.replicas.clone()))
+                .collect()
         })
     }
 }
@@ -115,7 +117,8 @@ pub struct Shards {
 impl Shards {
     /// Reads the shards on disk. That is slow, so it happens before other nodes depend on this one.
     pub(crate) async fn open(main: MainGroup) -> Arc<Shards> {
-        let (main, mut opened) = (Arc::new(main), BTreeMap::new());
+        let main = Arc::new(main);
+        let mut opened = BTreeMap::new();
         for (id, replicas) in main.named() {
             // One that fails is tried again.
             if let Ok(member) = Member::open(main.clone(), id).await {
@@ -124,7 +127,7 @@ impl Shards {
         }
         let router = Arc::new(Mutex::new(Router::new(main.clone())));
         if main.config.shard_size > 0 {
-            main.audience.attach(&router);
+            main.listeners.attach(&router);
         }
         Arc::new(Shards {
             main,
@@ -141,17 +144,17 @@ impl Shards {
     }
 
     /// Takes part in the shards that name this node, and, while it leads the main group, decides which there are.
-    pub(crate) async fn run(self: Arc<Self>, life: Incarnation) {
-        futures::join!(self.keep_shards(life), self.take_over());
+    pub(crate) async fn run(self: Arc<Self>, incarnation: Incarnation) {
+        futures::join!(self.keep_shards(incarnation), self.take_over());
     }
 
     /// Takes over the frozen calls of this node's homes.
     async fn take_over(&self) {
         loop {
-            let woken = self.main.audience.woken();
-            let (next, has_completed) = lock(&self.router).tend_takeovers();
+            let woken = self.main.listeners.woken();
+            let (next, has_completed) = lock(&self.router).advance_takeovers();
             if has_completed {
-                self.main.audience.frozen_calls_read();
+                self.main.listeners.frozen_calls_read();
             }
             match next {
                 Some(next) => self.main.at_most(next.since(self.main.now()), woken).await,
@@ -163,8 +166,8 @@ impl Shards {
     /// Responds to a node that asks for frozen calls.
     pub(crate) fn send_frozen(&self, to: NodeId, range: FrozenRange) {
         let member = lock(&self.router).members.get(&range.shard).cloned();
-        let calls =
-            member.and_then(|it| it.read(|state| state.frozen(&range, RESPONSE_RECORDS_MAX)));
+        let calls = member
+            .and_then(|member| member.read(|state| state.frozen(&range, RESPONSE_RECORDS_MAX)));
         self.main.group.answer_frozen(to, range, calls);
     }
 
@@ -175,11 +178,13 @@ impl Shards {
         }
     }
 
-    async fn keep_shards(&self, life: Incarnation) {
-        let (main, mut has_wished) = (&self.main, false);
-        let (node, size) = (main.config.node, main.config.shard_size);
+    async fn keep_shards(&self, incarnation: Incarnation) {
+        let main = &self.main;
+        let mut has_wished = false;
+        let node = main.config.node;
+        let size = main.config.shard_size;
         for (id, (member, replicas)) in std::mem::take(&mut *lock(&self.opened)) {
-            self.keep(id, replicas, life, Some(member));
+            self.keep(id, replicas, incarnation, Some(member));
         }
         if main
             .replica
@@ -191,7 +196,7 @@ impl Shards {
             });
         }
         loop {
-            let woken = main.audience.woken();
+            let woken = main.listeners.woken();
             let (may_wish, is_idle) = main.replica.read(|state| {
                 let wishes = &state.shards().wishes;
                 let may_wish =
@@ -206,16 +211,17 @@ impl Shards {
                 continue;
             }
             if may_wish && !std::mem::replace(&mut has_wished, true) {
-                main.tell(ShardCommand::Wish(size));
+                main.submit(ShardCommand::Wish(size));
             }
             // The work for a shard that is gone ends by itself.
             lock(&self.upkeep)
                 .retain(|id, _| main.replica.read(|state| state.shards().get(*id).is_some()));
-            main.named()
-                .into_iter()
-                .for_each(|(id, replicas)| self.keep(id, replicas, life, None));
+            for (id, replicas) in main.named() {
+                self.keep(id, replicas, incarnation, None);
+            }
             lock(&self.router).retry();
-            let (leads, now) = (main.group.leader().0 == Leader::Me, main.replica.time());
+            let leads = main.group.leader().0 == Leader::Me;
+            let now = main.replica.time();
             if leads && let Some(step) = main.replica.read(|state| next_step(state, now)) {
                 if !matches!(step, ShardCommand::Recall(_)) {
                     tracing::info!(?step, "the shards change");
@@ -227,7 +233,13 @@ impl Shards {
         }
     }
 
-    fn keep(&self, id: ShardId, replicas: Vec<NodeId>, life: Incarnation, opened: Option<Member>) {
+    fn keep(
+        &self,
+        id: ShardId,
+        replicas: Vec<NodeId>,
+        incarnation: Incarnation,
+        opened: Option<Member>,
+    ) {
         lock(&self.upkeep).entry(id).or_insert_with(|| {
             let upkeep = Upkeep {
                 main: self.main.clone(),
@@ -242,7 +254,7 @@ impl Shards {
                     self.main
                         .group
                         .clone()
-                        .vital("shard", upkeep.run(life, opened)),
+                        .run_critical("shard", upkeep.run(incarnation, opened)),
                 ),
             )
         });
@@ -250,12 +262,14 @@ impl Shards {
 
     /// Takes part in none any more.
     pub(crate) async fn stop(&self) {
-        lock(&self.upkeep).values().for_each(|task| task.abort());
+        for task in lock(&self.upkeep).values() {
+            task.abort();
+        }
         let opened = std::mem::take(&mut *lock(&self.opened))
             .into_values()
             .map(|(member, _)| Arc::new(member));
         let all: Vec<_> = self.members().into_iter().chain(opened).collect();
-        futures::future::join_all(all.iter().map(|it| it.stop())).await;
+        futures::future::join_all(all.iter().map(|member| member.stop())).await;
     }
 
     pub(crate) fn members(&self) -> Vec<Arc<Member>> {
@@ -279,7 +293,7 @@ impl Shards {
     pub(crate) fn failure(&self) -> Option<String> {
         self.members()
             .iter()
-            .find_map(|it| Some(format!("shard {}: {}", it.id, it.failure()?)))
+            .find_map(|member| Some(format!("shard {}: {}", member.id, member.failure()?)))
     }
 
     /// Sends all events of this node's shards to the main group.
@@ -328,9 +342,12 @@ impl Shards {
         let mut backlog = self.main.proposer.backlog();
         if self.is_used() {
             let router = lock(&self.router);
-            let answering = router.members.values().filter(|it| !it.is_stalled());
+            let answering = router
+                .members
+                .values()
+                .filter(|member| !member.is_stalled());
             backlog.commands += answering
-                .map(|it| it.outbox.proposer.backlog().commands)
+                .map(|member| member.outbox.proposer.backlog().commands)
                 .sum::<usize>();
         }
         backlog
@@ -339,9 +356,12 @@ impl Shards {
     /// For how long a shard has not answered that a call waits for.
     pub fn longest_wait(&self) -> Duration {
         let router = lock(&self.router);
-        let awaited = router.members.values().filter(|it| router.waits_for(it.id));
+        let awaited = router
+            .members
+            .values()
+            .filter(|member| router.waits_for(member.id));
         awaited
-            .map(|it| it.outbox.proposer.backlog().oldest)
+            .map(|member| member.outbox.proposer.backlog().oldest)
             .max()
             .unwrap_or_default()
     }
@@ -352,7 +372,7 @@ impl Shards {
         let is_busy = || {
             before = lock(&self.router)
                 .busy()
-                .filter(|it| before.contains(it))
+                .filter(|key| before.contains(key))
                 .collect();
             !before.is_empty() && !self.main.proposer.is_fenced()
         };
@@ -366,7 +386,7 @@ impl Shards {
         while lock(&self.router)
             .takeovers
             .get_mut(&home)
-            .is_some_and(|it| it.fetch_batch(&self.main) > 0)
+            .is_some_and(|takeover| takeover.fetch_batch(&self.main) > 0)
         {
             self.main.proposer.ask(Command::Tick).await;
         }
@@ -388,7 +408,7 @@ impl Shards {
             .replica
             .read(|state| state.shards().awaited_since(state, home));
         since.is_some_and(|at| {
-            self.main.replica.time().since(at) < self.main.config.detect * CLAIM_PATIENCE
+            self.main.replica.time().since(at) < self.main.config.detect * CLAIM_TIMEOUT_FACTOR
         }) && !self.has_read_frozen_calls(home)
     }
 
@@ -398,7 +418,7 @@ impl Shards {
         self.main.replica.read(|state| {
             router
                 .takeover(state, home)
-                .is_some_and(|it| it.is_complete())
+                .is_some_and(|takeover| takeover.is_complete())
         })
     }
 
@@ -414,7 +434,7 @@ impl Shards {
             .replica
             .read(|state| state.shards().claimed_at(home).map(|_| state.live()))?;
         let ports = live.iter().filter_map(|call| match call {
-            LiveCall::Summary(it) if it.home == home => it.ports.clone(),
+            LiveCall::Summary(summary) if summary.home == home => summary.ports.clone(),
             _ => None,
         });
         Some(ports.collect())
@@ -423,13 +443,11 @@ impl Shards {
     /// The salt of a nonce. The first use of one for a call is lent to this node's shard.
     pub fn salt(&self, drawn: u64, is_for_a_call: bool) -> u64 {
         let router = lock(&self.router);
-        self.main
-            .replica
-            .read(|state| match router.own(state).filter(|_| is_for_a_call) {
-                Some(own) => own.id.salt(drawn),
-                None if state.shards().is_empty() => drawn,
-                None => ShardId::MAIN.salt(drawn),
-            })
+        self.main.replica.read(|state| match router.own(state) {
+            Some(own) if is_for_a_call => own.id.salt(drawn),
+            _ if state.shards().is_empty() => drawn,
+            _ => ShardId::MAIN.salt(drawn),
+        })
     }
 
     /// The record of a call that the main group keeps, or that this node carries.
@@ -442,7 +460,7 @@ impl Shards {
         let kept = router
             .members
             .values()
-            .find_map(|it| it.read(|state| state.call(call).cloned()));
+            .find_map(|member| member.read(|state| state.call(call).cloned()));
         let frozen = |state: &State| {
             router
                 .takeover(state, state.summary(call)?.home)?
@@ -450,30 +468,32 @@ impl Shards {
         };
         self.main.replica.read(|state| {
             whole(state)
-                .or(kept.filter(|it| router.is_current(state, it)))
+                .or(kept.filter(|record| router.is_current(state, record)))
                 .or_else(|| frozen(state))
         })
     }
 
     /// The same for all calls of a home.
     pub fn records(&self, home: HomeId) -> Vec<Arc<CallRecord>> {
-        let (router, mut records) = (lock(&self.router), Vec::new());
+        let router = lock(&self.router);
+        let mut records = Vec::new();
         for member in router.members.values() {
-            member
-                .read(|state| records.extend(state.calls().filter(|it| it.home == home).cloned()));
+            member.read(|state| {
+                records.extend(state.calls().filter(|record| record.home == home).cloned())
+            });
         }
         self.main.replica.read(|state| {
-            records.retain(|it| router.is_current(state, it));
+            records.retain(|record| router.is_current(state, record));
             records.extend(
                 router
                     .takeover(state, home)
                     .into_iter()
-                    .flat_map(|it| it.records(state)),
+                    .flat_map(|takeover| takeover.records(state)),
             );
             records.extend(
                 state
                     .calls()
-                    .filter(|it| it.home == home)
+                    .filter(|record| record.home == home)
                     .take(state.call_counts().of_home(home))
                     .cloned(),
             );
@@ -493,4 +513,4 @@ const EARLY_MAX: usize = 32;
 const POLL: Duration = Duration::from_millis(5);
 const PLAN_EVERY: Duration = Duration::from_millis(200);
 /// The longest that a home waits for its calls, as a multiple of `cluster.detect`.
-const CLAIM_PATIENCE: u32 = 6;
+const CLAIM_TIMEOUT_FACTOR: u32 = 6;

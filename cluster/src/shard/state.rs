@@ -91,7 +91,7 @@ impl ShardState {
         let mut batch = self.post.batch(after);
         let mut records = (0..)
             .zip(&batch.messages)
-            .filter(|(_, it)| matches!(it, ShardEvent::HandedOver(_)));
+            .filter(|(_, event)| matches!(event, ShardEvent::HandedOver(_)));
         if let Some((first_left, _)) = records.nth(RECORDS_MAX) {
             batch.messages.truncate(first_left);
         }
@@ -107,11 +107,12 @@ impl ShardState {
             .calls
             .range(range.first..=range.last)
             .map(|(_, record)| record);
-        let mut calls = calls.filter(|it| it.home == range.home && it.epoch < range.epoch);
+        let mut calls =
+            calls.filter(|record| record.home == range.home && record.epoch < range.epoch);
         let records = calls.by_ref().take(most).cloned().collect();
         Some(FrozenCalls {
             records,
-            more_from: calls.next().map(|it| it.id),
+            more_from: calls.next().map(|record| record.id),
             events: self.awaited,
         })
     }
@@ -172,10 +173,9 @@ impl ShardState {
                 ..
             } => self.change(batch.node, *call, change, ended),
             Command::Orders(batch) => {
-                self.post
-                    .open(batch)
-                    .iter()
-                    .for_each(|order| self.obey(order));
+                for order in self.post.open(batch) {
+                    self.apply_order(order);
+                }
                 Outcome::Done
             }
             Command::Tick => Outcome::Done,
@@ -196,13 +196,13 @@ impl ShardState {
         let Some(admitted) = Admitted::new(shard, id, home, admit) else {
             return Outcome::Elsewhere;
         };
-        let mut is_first = |it: Nonce| {
+        let mut is_first = |nonce: Nonce| {
             if planted("shard-nonce-forgotten") {
                 return true;
             }
-            self.spent.take(&it.any_use(), self.time)
+            self.spent.take(&nonce.any_use(), self.time)
         };
-        if nonce.is_some_and(|it| !shard.is_named_by(it.1) || !is_first(it)) {
+        if nonce.is_some_and(|nonce| !shard.is_named_by(nonce.1) || !is_first(nonce)) {
             return Outcome::Elsewhere;
         }
         let tokens = admitted.tokens(is_free);
@@ -210,16 +210,18 @@ impl ShardState {
             .iter()
             .any(|(scope, needed)| self.tokens(scope) < *needed);
         if is_short || self.dialogs.contains(&admit.key.dialog) {
-            nonce
-                .into_iter()
-                .for_each(|nonce| self.post.write(ShardEvent::ReturnedNonce(nonce)));
+            if let Some(nonce) = nonce {
+                self.post.write(ShardEvent::ReturnedNonce(nonce));
+            }
             return Outcome::Elsewhere;
         }
         for (scope, needed) in tokens {
             if planted("token-spent-twice") {
                 break;
             }
-            self.tokens.entry(scope).and_modify(|left| *left -= needed);
+            if let Some(left) = self.tokens.get_mut(&scope) {
+                *left -= needed;
+            }
         }
         self.keep(Arc::new(CallRecord::admitted(
             id,
@@ -358,12 +360,16 @@ impl ShardState {
         record
     }
 
-    fn obey(&mut self, order: &Order) {
+    fn apply_order(&mut self, order: &Order) {
         let answer = match order {
             Order::Lend(scope, tokens) => {
-                return *self.tokens.entry(scope.clone()).or_default() += tokens;
+                *self.tokens.entry(scope.clone()).or_default() += tokens;
+                return;
             }
-            Order::Forget(call) => return drop(self.forget(*call)),
+            Order::Forget(call) => {
+                self.forget(*call);
+                return;
+            }
             Order::Recall(scope) => {
                 let tokens = self.tokens.remove(scope);
                 if planted("returned-tokens-kept") {
@@ -378,13 +384,13 @@ impl ShardState {
             }
             Order::Fence(home, epoch) => self.fence(*home, *epoch, |_| true),
             // The main group decides whether a ringing call goes on.
-            Order::Freeze(home, epoch) => self.fence(*home, *epoch, |it| {
-                matches!(it.phase, Phase::Ringing { .. })
+            Order::Freeze(home, epoch) => self.fence(*home, *epoch, |record| {
+                matches!(record.phase, Phase::Ringing { .. })
             }),
         };
-        answer
-            .into_iter()
-            .for_each(|answer| self.post.write(answer));
+        if let Some(answer) = answer {
+            self.post.write(answer);
+        }
         self.awaited = self.post.written();
     }
 
@@ -406,8 +412,9 @@ impl ShardState {
         let orphans = self
             .calls
             .values()
-            .filter(|it| it.home == home && it.epoch < epoch);
-        let (leaving, staying): (Vec<_>, Vec<_>) = orphans.cloned().partition(|it| leaves(it));
+            .filter(|record| record.home == home && record.epoch < epoch);
+        let (leaving, staying): (Vec<_>, Vec<_>) =
+            orphans.cloned().partition(|record| leaves(record));
         for record in leaving {
             self.forget(record.id);
             self.post.write(ShardEvent::HandedOver(record));

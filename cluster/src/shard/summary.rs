@@ -121,7 +121,8 @@ impl CallSummary {
             proof: None,
         };
         let mut cdr = Cdr::refused(self.id, &known, node);
-        (cdr.direction, cdr.trunk) = (self.direction, self.billed_on().cloned());
+        cdr.direction = self.direction;
+        cdr.trunk = self.billed_on().cloned();
         cdr.answered_at = self.answered_at.map(|at| at.max(self.started_at));
         cdr.ended_at = cdr.answered_at.unwrap_or(self.started_at);
         if let Some(status) = &self.status {
@@ -207,9 +208,9 @@ pub(crate) fn tokens_for<'a>(
     trunks: impl Iterator<Item = &'a Name>,
 ) -> BTreeMap<Scope, u32> {
     let mut tokens = BTreeMap::new();
-    slots
-        .into_iter()
-        .for_each(|slot| *tokens.entry(slot.scope.clone()).or_default() += 1);
+    for slot in slots {
+        *tokens.entry(slot.scope.clone()).or_default() += 1;
+    }
     for name in trunks {
         tokens.entry(Scope::Trunk(name.clone())).or_insert(1);
     }

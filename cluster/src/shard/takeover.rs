@@ -75,7 +75,10 @@ impl Takeover {
 
     /// The record of a call that only a shard stores.
     pub(super) fn record(&self, state: &State, call: CallId) -> Option<Arc<CallRecord>> {
-        let record = self.records.get(&call).filter(|_| self.is_complete())?;
+        if !self.is_complete() {
+            return None;
+        }
+        let record = self.records.get(&call)?;
         Some(state.summary(call)?.reconcile(record.clone()))
     }
 
@@ -92,7 +95,7 @@ impl Takeover {
             self.unfetched.remove(&call);
         }
         if self.unfetched.remove(&call) {
-            main.tell(ShardCommand::FetchFrozen(
+            main.submit(ShardCommand::FetchFrozen(
                 self.records.get(&call).into_iter().cloned().collect(),
             ));
         }
@@ -106,7 +109,7 @@ impl Takeover {
             .collect();
         let count = records.len();
         if count > 0 {
-            main.tell(ShardCommand::FetchFrozen(records));
+            main.submit(ShardCommand::FetchFrozen(records));
         }
         count
     }
@@ -124,8 +127,8 @@ impl Takeover {
             self.records.extend(
                 calls
                     .into_iter()
-                    .flat_map(|it| it.records)
-                    .map(|it| (it.id, it)),
+                    .flat_map(|calls| calls.records)
+                    .map(|record| (record.id, record)),
             );
         }
     }
@@ -136,7 +139,8 @@ impl Takeover {
         main: &MainGroup,
         members: &BTreeMap<ShardId, Arc<Member>>,
     ) -> Option<Instant> {
-        let (now, detect) = (main.now(), main.config.detect);
+        let now = main.now();
+        let detect = main.config.detect;
         match self.phase {
             // A node without shards proposes directly to the main group, so it can't put a record before a command.
             Phase::Reading { .. } if main.config.shard_size == 0 => {
@@ -147,7 +151,7 @@ impl Takeover {
                     self.unfetched = self.records.keys().copied().collect();
                     // The calls are rebuilt first.
                     self.phase = Phase::Moving(now + detect);
-                } else if now.since(last_progress) >= detect * PATIENCE {
+                } else if now.since(last_progress) >= detect * READ_TIMEOUT_FACTOR {
                     tracing::warn!(
                         home = self.home.0,
                         "no shard sends the calls of a home: the main group asks for them"
@@ -173,7 +177,7 @@ impl Takeover {
     /// The shards hand over whatever is left, and the main group's claim ends.
     fn finish(&mut self, main: &MainGroup, phase: Phase) {
         self.phase = phase;
-        main.tell(ShardCommand::HandOver(self.home));
+        main.submit(ShardCommand::HandOver(self.home));
     }
 
     /// Continues reading. Returns whether every call of the home is known.
@@ -181,12 +185,13 @@ impl Takeover {
         let Phase::Reading { shards, .. } = &mut self.phase else {
             return false;
         };
-        let (now, mut is_complete) = (main.now(), true);
+        let now = main.now();
+        let mut is_complete = true;
         let claims: Vec<_> = main.replica.read(|state| {
             let claims = state
                 .shards()
                 .iter()
-                .filter_map(|(id, it)| Some((id, it.claim(self.home)?, it.post.read)));
+                .filter_map(|(id, shard)| Some((id, shard.claim(self.home)?, shard.post.read)));
             claims
                 .map(|(id, epoch, read)| (FrozenRange::all(id, self.home, epoch), read))
                 .collect()
@@ -201,11 +206,11 @@ impl Takeover {
             let source = shards.entry(all.shard).or_insert(Source::Own(now + wait));
             if let Source::Own(until) = *source {
                 if let Some(calls) =
-                    own.and_then(|it| it.read(|state| state.frozen(&all, usize::MAX)))
+                    own.and_then(|member| member.read(|state| state.frozen(&all, usize::MAX)))
                 {
                     *source = Source::Done(calls.events);
                     self.records
-                        .extend(calls.records.into_iter().map(|it| (it.id, it)));
+                        .extend(calls.records.into_iter().map(|record| (record.id, record)));
                 } else if now >= until {
                     *source = Source::Others(from_others(main, all));
                 }
@@ -231,18 +236,21 @@ fn from_others(main: &MainGroup, all: FrozenRange) -> Reading {
             .shards()
             .get(all.shard)
             .into_iter()
-            .flat_map(|it| it.replicas.iter().copied());
+            .flat_map(|shard| shard.replicas.iter().copied());
         let is_source =
-            |id: &NodeId| *id != main.config.node && state.node(*id).is_some_and(|it| it.alive);
+            |id: &NodeId| *id != main.config.node && state.node(*id).is_some_and(|node| node.alive);
         (state.live(), replicas.filter(is_source).collect())
     });
-    let is_frozen = |call: &LiveCall<'_>| matches!(call, LiveCall::Summary(it) if it.home == all.home && it.shard == all.shard);
+    let is_frozen = |call: &LiveCall<'_>| match call {
+        LiveCall::Summary(summary) => summary.home == all.home && summary.shard == all.shard,
+        LiveCall::Full(_) => false,
+    };
     let known: Vec<CallId> = live.iter().filter(is_frozen).map(LiveCall::id).collect();
     Reading::new(all, &known, sources, main.config.detect)
 }
 
 /// The time without progress after which reading is given up, as a multiple of `cluster.detect`.
-const PATIENCE: u32 = 3;
+const READ_TIMEOUT_FACTOR: u32 = 3;
 const POLL: Duration = Duration::from_millis(5);
 /// 2,560 calls a second.
 const MOVE_EVERY: Duration = Duration::from_millis(50);

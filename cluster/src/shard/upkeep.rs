@@ -8,7 +8,7 @@ use machine::museum::planted;
 use record::{Incarnation, NodeId};
 
 use super::channel::RECORDS_MAX;
-use super::elector::{Elector, Sight};
+use super::elector::{Elector, LeaderView};
 use super::forwarder::Forwarder;
 use super::member::{Member, lock};
 use super::router::Router;
@@ -31,14 +31,14 @@ pub(super) struct Upkeep {
 
 impl Upkeep {
     /// Takes part until the shard is gone, and removes its files then.
-    pub(super) async fn run(self, life: Incarnation, opened: Option<Member>) {
+    pub(super) async fn run(self, incarnation: Incarnation, opened: Option<Member>) {
         let member = if opened.is_some() {
             opened
         } else {
             self.open().await
         };
         if let Some(member) = member.map(Arc::new) {
-            member.begin(life);
+            member.begin(incarnation);
             lock(&self.router).members.insert(self.id, member.clone());
             for (_, from, bytes) in
                 lock(&self.early).extract_if(.., |(shard, ..)| *shard == self.id)
@@ -54,7 +54,7 @@ impl Upkeep {
             }
             member.stop().await;
         }
-        files::sweep(&*self.main.seams.disk, |it| it == self.id);
+        files::sweep(&*self.main.seams.disk, |id| id == self.id);
     }
 
     fn look<R>(&self, look: impl FnOnce(&Shard) -> R) -> Option<R> {
@@ -71,7 +71,7 @@ impl Upkeep {
                 Ok(member) => return Some(member),
                 Err(error) if tries == OPEN_TRIES => {
                     tracing::error!(shard = %self.id, %error, "this node can't keep a shard: another takes its place");
-                    self.main.tell(ShardCommand::Close(self.id));
+                    self.main.submit(ShardCommand::Close(self.id));
                 }
                 Err(error) => {
                     tracing::debug!(shard = %self.id, %error, "a shard can't be opened yet")
@@ -87,26 +87,29 @@ impl Upkeep {
     }
 
     async fn serve(&self, member: &Member) {
-        let (main, config, group) = (&self.main, &self.main.config, &member.outbox.group);
+        let main = &self.main;
+        let config = &self.main.config;
+        let group = &member.outbox.group;
         let place = self
             .replicas
             .iter()
-            .take_while(|it| **it != config.node)
+            .take_while(|replica| **replica != config.node)
             .count();
-        let (mut forwarder, mut elector) = (
-            Forwarder::default(),
-            Elector::new(config.detect, place as u32, main.now()),
-        );
-        let (mut write_due, mut chores_due, mut snapshot_at, mut linked) =
-            (Instant::ZERO, Instant::ZERO, 0, 0);
+        let mut forwarder = Forwarder::default();
+        let mut elector = Elector::new(config.detect, place as u32, main.now());
+        let mut write_due = Instant::ZERO;
+        let mut upkeep_due = Instant::ZERO;
+        let mut snapshot_at = 0;
+        let mut linked = 0;
         member.probe();
         if place == 0 && member.log.last().is_none() {
             self.stand(member);
         }
         while let Some((is_closing, is_lost)) =
-            self.look(|it| (it.is_closing, it.lost_at.is_some()))
+            self.look(|shard| (shard.is_closing, shard.lost_at.is_some()))
         {
-            let (woken, now) = (main.audience.woken(), main.now());
+            let woken = main.listeners.woken();
+            let now = main.now();
             forwarder.round(now, main, member);
             let mut is_stalled = member.is_stalled();
             if planted("stalled-shard-awaited") {
@@ -120,7 +123,7 @@ impl Upkeep {
                 }
             }
             let (leader, term) = group.leader();
-            let mut stands = elector.stands(now, term, self.sight(now, leader, member));
+            let mut stands = elector.stands(now, term, self.leader_view(now, leader, member));
             if planted("shard-keeps-its-leader") {
                 stands = false;
             }
@@ -132,19 +135,19 @@ impl Upkeep {
                 write_due = now.next_tick(WRITE_EVERY.min(config.detect / 4));
                 member.log.flush();
             }
-            if now >= chores_due {
-                chores_due = now.next_tick(CHORES);
+            if now >= upkeep_due {
+                upkeep_due = now.next_tick(UPKEEP_EVERY);
                 member.log.retry();
                 let frames = main.seams.frames.as_ref();
                 let now_linked = self
                     .replicas
                     .iter()
-                    .filter(|it| frames.is_some_and(|links| links.is_up(it.0)))
+                    .filter(|replica| frames.is_some_and(|links| links.is_up(replica.0)))
                     .count();
                 if now_linked > std::mem::replace(&mut linked, now_linked) {
-                    elector.hope();
+                    elector.reset_backoff();
                 }
-                if is_closing && main.proposer.backlog().oldest < CHORES {
+                if is_closing && main.proposer.backlog().oldest < UPKEEP_EVERY {
                     lock(&self.router).fetch_some(member, None, FETCHED_AT_ONCE);
                     if is_lost {
                         self.salvage(member);
@@ -163,10 +166,8 @@ impl Upkeep {
     }
 
     fn stand(&self, member: &Member) {
-        let (main, stand) = (
-            self.main.clone(),
-            member.outbox.group.clone().stand(self.replicas.clone()),
-        );
+        let main = self.main.clone();
+        let stand = member.outbox.group.clone().stand(self.replicas.clone());
         let id = self.id;
         let election = async move {
             let mut awaits_founder = false;
@@ -181,28 +182,28 @@ impl Upkeep {
             };
             // It has committed nothing, and could never return its grants.
             if awaits_founder && main.replica.read(is_abandoned) {
-                main.tell(ShardCommand::WriteOff(id));
+                main.submit(ShardCommand::WriteOff(id));
             }
         };
         member.outbox.spawn("shard election", election);
     }
 
-    fn sight(&self, now: Instant, leader: Leader, member: &Member) -> Sight {
-        let is_alive = |node| {
+    fn leader_view(&self, now: Instant, leader: Leader, member: &Member) -> LeaderView {
+        let is_alive = |id| {
             self.main
                 .replica
-                .read(|state| state.node(node).is_some_and(|it| it.alive))
+                .read(|state| state.node(id).is_some_and(|node| node.alive))
         };
         match (leader, member.outbox.proposer.backlog().oldest) {
-            (Leader::Unknown, _) => Sight::Missing,
+            (Leader::Unknown, _) => LeaderView::Missing,
             (Leader::Other(node), _) if !is_alive(node) && is_alive(self.main.config.node) => {
-                Sight::Dead
+                LeaderView::Dead
             }
-            (Leader::Other(node), waited) if waited >= BATCH_INTERVAL => Sight::Awaited {
+            (Leader::Other(node), waited) if waited >= BATCH_INTERVAL => LeaderView::Awaited {
                 waited,
-                silent: now.since(member.heard(node)),
+                silent: now.since(member.last_frame_at(node)),
             },
-            (Leader::Me | Leader::Other(_), _) => Sight::Well,
+            (Leader::Me | Leader::Other(_), _) => LeaderView::Healthy,
         }
     }
 
@@ -210,35 +211,40 @@ impl Upkeep {
     /// last remaining node writes the shard off once all are fetched.
     fn salvage(&self, member: &Member) {
         let live = self.main.replica.read(State::live);
-        let is_wanted = |call| matches!(live.get(call), Some(LiveCall::Summary(it)) if self.main.replica.read(|state| is_orphan(state, it)));
+        let is_wanted = |call| match live.get(call) {
+            Some(LiveCall::Summary(summary)) => {
+                self.main.replica.read(|state| is_orphan(state, summary))
+            }
+            _ => false,
+        };
         let known = member.last_records().into_values();
         let orphans: Vec<_> = known
-            .filter(|it| is_wanted(it.id))
+            .filter(|record| is_wanted(record.id))
             .take(RECORDS_MAX)
             .collect();
         if !orphans.is_empty() {
-            return self.main.tell(ShardCommand::Fetch(orphans));
+            return self.main.submit(ShardCommand::Fetch(orphans));
         }
         let left = self.main.replica.read(|state| {
             self.replicas
                 .iter()
-                .filter(|it| state.node(**it).is_some())
+                .filter(|replica| state.node(**replica).is_some())
                 .count()
         });
         if left == 1
             && member
                 .delivered()
-                .is_some_and(|(read, _)| read >= member.read(|it| it.post.written()))
+                .is_some_and(|(read, _)| read >= member.read(|state| state.post.written()))
         {
-            self.main.tell(ShardCommand::WriteOff(self.id));
+            self.main.submit(ShardCommand::WriteOff(self.id));
         }
     }
 }
 
 /// The flush interval for entries that were already committed when they arrived.
 const WRITE_EVERY: Duration = Duration::from_millis(100);
-const CHORES: Duration = Duration::from_millis(100);
-/// The number of a node's calls that leave a closing shard per `CHORES` interval.
+const UPKEEP_EVERY: Duration = Duration::from_millis(100);
+/// The number of a node's calls that leave a closing shard per `UPKEEP_EVERY` interval.
 const FETCHED_AT_ONCE: usize = 100;
 const OPEN_AGAIN: Duration = Duration::from_millis(500);
 const OPEN_TRIES: u64 = 10;

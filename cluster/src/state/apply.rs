@@ -58,7 +58,6 @@ impl State {
         Verdict::Applied(outcomes)
     }
 
-    #[expect(clippy::too_many_lines)]
     fn command(&mut self, batch: &Batch, command: &Command, deltas: &mut Vec<Delta>) -> Outcome {
         match command {
             Command::Boot(boot) => self
@@ -71,7 +70,7 @@ impl State {
                 command,
             } => {
                 let wish = self.shards.wishes.get(&batch.node);
-                let can_wait = wish.is_some_and(|it| it.life == batch.incarnation);
+                let can_wait = wish.is_some_and(|wish| wish.life == batch.incarnation);
                 let mut step = Step {
                     state: self,
                     deltas,
@@ -93,14 +92,7 @@ impl State {
                 Outcome::Deleted(self.delete(*kind, name, deltas))
             }
             Command::CdrsDurable(up_to) => {
-                if self.version().adopts_records() && self.cdrs.made() == 0 {
-                    // The node's files were restored from a backup, and new CDRs follow theirs.
-                    self.cdrs = super::cdrs::Cdrs::restored(*up_to);
-                    Bookkeeper::of(self).follow_adoption(*up_to);
-                }
-                self.roster
-                    .raise_cdrs_durable(batch.node, self.cdrs.made().min(*up_to));
-                self.cdrs.release(self.cdrs_safe());
+                self.note_cdrs_durable(batch.node, *up_to);
                 Outcome::Done
             }
             Command::Tick => Outcome::Done,
@@ -109,8 +101,8 @@ impl State {
                 incarnation,
                 term,
             } => outcome(self.evict(*node, *incarnation, *term, deltas)),
-            Command::Leave => outcome(self.bury(batch.node, deltas)),
-            Command::Return => outcome(self.revive(batch.node, deltas)),
+            Command::Leave => outcome(self.mark_dead(batch.node, deltas)),
+            Command::Return => outcome(self.mark_alive(batch.node, deltas)),
             Command::Yield { home, epoch } => {
                 outcome(self.yield_home(batch.node, *home, *epoch, deltas))
             }
@@ -123,11 +115,9 @@ impl State {
             Command::Restore(backup) => outcome(self.restore(backup, deltas)),
             Command::Health(health) => outcome(self.note_health(batch.node, health)),
             Command::Sink(report) => {
-                let is_its = self.deliverer(&report.sink) == Some(batch.node);
-                outcome(
-                    self.sinks
-                        .note(batch.node, is_its, self.made_for(&report.sink), report),
-                )
+                let is_deliverer = self.deliverer(&report.sink) == Some(batch.node);
+                let made = self.made_for(&report.sink);
+                outcome(self.sinks.note(batch.node, is_deliverer, made, report))
             }
             Command::Balance(order) => outcome(self.order_balance(order)),
             Command::Access(order) => outcome(self.order_access(batch.node, order)),
@@ -142,7 +132,7 @@ impl State {
                 .apply(batch, command);
                 Outcome::Done
             }
-            Command::Exhausted(is) => outcome(self.set_exhausted(batch.node, *is)),
+            Command::Exhausted(exhausted) => outcome(self.set_exhausted(batch.node, *exhausted)),
             Command::Unbind(trunk, account, device) => {
                 self.unbind(trunk, *account, *device);
                 Outcome::Done
@@ -165,6 +155,18 @@ impl State {
             Command::Orders(_) => Outcome::Refused(Refused::Stale),
             Command::Blocklist(change) => outcome(self.change_blocklist(change, deltas)),
         }
+    }
+
+    /// Records that the CDRs up to `up_to` are on a node's disk, and releases those that are on enough disks.
+    fn note_cdrs_durable(&mut self, node: NodeId, up_to: u64) {
+        if self.version().adopts_records() && self.cdrs.made() == 0 {
+            // The node's files were restored from a backup, and new CDRs follow theirs.
+            self.cdrs = super::cdrs::Cdrs::restored(up_to);
+            Bookkeeper::of(self).follow_adoption(up_to);
+        }
+        self.roster
+            .raise_cdrs_durable(node, self.cdrs.made().min(up_to));
+        self.cdrs.release(self.cdrs_safe());
     }
 
     fn order_access(&mut self, node: NodeId, order: &AccessOrder) -> Result<(), Refused> {
@@ -343,14 +345,15 @@ impl State {
             .resources
             .sinks
             .keys()
-            .map(|it| (it, self.made_for(it)))
+            .map(|sink| (sink, self.made_for(sink)))
             .collect();
         self.sinks
             .follow(&self.resources, |sink| made.get(sink).copied().unwrap_or(0));
     }
 
     fn order_balance(&mut self, order: &BalanceOrder) -> Result<(), Refused> {
-        let (resources, now) = (&self.resources, self.time);
+        let resources = &self.resources;
+        let now = self.time;
         match order {
             BalanceOrder::Pay {
                 tenant,
@@ -364,9 +367,9 @@ impl State {
                     pins: &self.pins,
                     version: self.version(),
                 };
-                calls
-                    .iter()
-                    .for_each(|call| self.balances.renew(*call, now, terms));
+                for call in calls {
+                    self.balances.renew(*call, now, terms);
+                }
                 Ok(())
             }
             BalanceOrder::Restore(tenant, balance) => self.balances.put(tenant, balance, resources),
@@ -405,7 +408,7 @@ impl State {
         // Release 0.3 applies the step to its own version too, and rewrites nothing.
         if to > super::version::THIRD && !sinks.is_empty() {
             // A sink that is stored already refers to nothing, so it is not refused.
-            drop(self.put(&sinks, deltas));
+            let _ = self.put(&sinks, deltas);
         }
         Ok(())
     }
@@ -417,7 +420,10 @@ impl State {
     ) -> Result<Vec<trunk::Applied>, trunk::ApplyError> {
         let before = self.resources.clone();
         let applied = Arc::make_mut(&mut self.resources).apply(set.to_vec())?;
-        let changed = || set.iter().map(|it| (it.kind(), it.name()));
+        let changed = || {
+            set.iter()
+                .map(|resource| (resource.kind(), resource.name()))
+        };
         Staging {
             state: self,
             deltas,
@@ -462,7 +468,7 @@ impl State {
             deltas,
         }
         .follow(
-            numbers.iter().map(|it| (Kind::Number, it.as_str())),
+            numbers.iter().map(|number| (Kind::Number, number.as_str())),
             &before,
         );
         self.resources_changed(&before, std::iter::empty(), &numbers, deltas);
@@ -480,7 +486,7 @@ impl State {
             .list
             .tenant
             .as_ref()
-            .filter(|it| !self.resources.tenants.contains_key(*it))
+            .filter(|tenant| !self.resources.tenants.contains_key(*tenant))
         {
             return Err(Refused::UnknownTenant(tenant.clone()));
         }

@@ -130,7 +130,8 @@ impl Restore {
             });
         let bindings = bindings.collect();
         let windows_behind_ms = windows_behind_ms(&state);
-        let (mut windows, mut gateway_windows) = (BTreeMap::new(), Vec::new());
+        let mut windows = BTreeMap::new();
+        let mut gateway_windows = Vec::new();
         for (scope, counted) in state.windows.clone().into_rows() {
             let counted = counted.shifted(windows_behind_ms);
             if let Scope::Gateway(gateway) = scope {
@@ -143,7 +144,7 @@ impl Restore {
         let balances = state
             .balances
             .iter()
-            .map(|(name, it)| (name.clone(), it.clone()))
+            .map(|(name, balance)| (name.clone(), balance.clone()))
             .collect();
         let tokens = state.tokens().cloned().collect();
         let users = state.users.iter().cloned().collect();
@@ -198,7 +199,7 @@ impl Restore {
         let kept = self
             .windows
             .into_iter()
-            .map(|(trunk, it)| Kept::Windows(trunk, Box::new(it)))
+            .map(|(trunk, windows)| Kept::Windows(trunk, Box::new(windows)))
             .chain(
                 self.gateway_windows
                     .into_iter()
@@ -207,19 +208,19 @@ impl Restore {
             .chain(
                 self.bindings
                     .into_iter()
-                    .map(|it| Kept::Binding(it.binding.device.clone(), Box::new(it))),
+                    .map(|bound| Kept::Binding(bound.binding.device.clone(), Box::new(bound))),
             )
             .chain(former_tenants.into_rows().map(Kept::FormerTenant))
             .chain(self.prompts.into_pieces().map(Kept::Prompt))
             .chain(
                 self.balances
                     .into_iter()
-                    .map(|(tenant, it)| Kept::Balance(tenant, Box::new(it))),
+                    .map(|(tenant, balance)| Kept::Balance(tenant, Box::new(balance))),
             )
             .chain(
                 self.journals
                     .into_iter()
-                    .map(|(tenant, it)| Kept::Journal(tenant, it)),
+                    .map(|(tenant, journal)| Kept::Journal(tenant, journal)),
             )
             .chain(BooksRow::all(self.statements, self.usage).map(Kept::Books))
             .chain(
@@ -286,9 +287,11 @@ impl State {
         usage: Option<SavedUsage>,
     ) -> impl Iterator<Item = Vec<u8>> + Send + use<> {
         // An older program accepts the bare label only.
-        let label = match domain.filter(|_| self.version().has_stages()) {
-            Some(domain) => [LABEL, b" ", domain.as_bytes()].concat(),
-            None => LABEL.to_vec(),
+        let label = match domain {
+            Some(domain) if self.version().has_stages() => {
+                [LABEL, b" ", domain.as_bytes()].concat()
+            }
+            _ => LABEL.to_vec(),
         };
         if self.version().closes_months() {
             self.billing.set_saved_usage(usage);
@@ -345,10 +348,9 @@ impl State {
         resources.version = resources.version.max(before.version) + 1;
         self.resources = Arc::new(resources);
         self.windows = AllWindows::of_trunks(backup.windows.clone());
-        backup
-            .bindings
-            .iter()
-            .for_each(|bound| self.bind_again(bound, Device::default()));
+        for bound in &backup.bindings {
+            self.bind_again(bound, Device::default());
+        }
         self.resources_changed(&before, std::iter::empty(), &backup.resources, deltas);
         Ok(())
     }
@@ -371,7 +373,7 @@ impl State {
             }
             Kept::Binding(device, bound) => self.bind_again(bound, device.clone()),
             Kept::Balance(tenant, balance) => {
-                drop(self.balances.put(tenant, balance, &self.resources));
+                let _ = self.balances.put(tenant, balance, &self.resources);
                 Bookkeeper::of(self).note_restored();
             }
             Kept::Journal(tenant, journal) => {
@@ -395,17 +397,17 @@ impl State {
             }
             // Its tenant was deleted during the upload.
             Kept::Prompt(_) => {}
-            Kept::User(user) => drop(
-                self.users
-                    .order(&UserOrder::Create(User::clone(user)), &self.resources),
-            ),
-            Kept::Right(principal, right) => {
-                drop(
-                    self.rights
-                        .set((principal.clone(), *right), true, &self.tokens, &self.users),
-                )
+            Kept::User(user) => {
+                let order = UserOrder::Create(User::clone(user));
+                let _ = self.users.order(&order, &self.resources);
             }
-            Kept::Token(token) => drop(self.tokens.grant(token, &self.resources, self.version())),
+            Kept::Right(principal, right) => {
+                let grant = (principal.clone(), *right);
+                let _ = self.rights.set(grant, true, &self.tokens, &self.users);
+            }
+            Kept::Token(token) => {
+                let _ = self.tokens.grant(token, &self.resources, self.version());
+            }
         }
     }
 

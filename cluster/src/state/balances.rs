@@ -123,7 +123,7 @@ impl<'a> Terms<'a> {
                 self.calls
                     .summaries()
                     .get(&id)
-                    .and_then(|it| it.answered_at),
+                    .and_then(|summary| summary.answered_at),
             ),
         };
         let call = Rated::outgoing(&reserve.to, caller, at.unwrap_or_default());
@@ -201,9 +201,9 @@ impl Balances {
     pub(super) fn at_rest(&self) -> Balances {
         let mut rest = self.clone();
         let calls: Vec<CallId> = rest.reserves.keys().copied().collect();
-        calls
-            .into_iter()
-            .for_each(|call| drop(rest.give_back(call)));
+        for call in calls {
+            rest.take_reserve(call);
+        }
         rest
     }
 
@@ -216,16 +216,19 @@ impl Balances {
             .cloned()
             .collect();
         for name in gone {
-            let calls = self.reserves.iter().filter(|(_, it)| it.tenant == name);
+            let calls = self
+                .reserves
+                .iter()
+                .filter(|(_, reserve)| reserve.tenant == name);
             let calls: Vec<CallId> = calls.map(|(id, _)| *id).collect();
-            calls
-                .into_iter()
-                .for_each(|call| drop(self.give_back(call)));
+            for call in calls {
+                self.take_reserve(call);
+            }
             self.spending.remove(&name);
             let balance = self
                 .all
                 .remove(&name)
-                .map_or(0, |it| of_balance(&name, &it));
+                .map_or(0, |balance| of_balance(&name, &balance));
             self.digest = self.digest.wrapping_sub(balance);
         }
     }
@@ -261,13 +264,13 @@ impl Balances {
                 if self
                     .all
                     .get(&payer.tenant.name)
-                    .is_none_or(|it| it.takes(currency)) =>
+                    .is_none_or(|balance| balance.takes(currency)) =>
             {
                 rate
             }
             _ => return refused(LimitedBy::Unpriced, trunk),
         };
-        self.give_back(call);
+        self.take_reserve(call);
         let (free, limit) = self.room(payer.tenant);
         let Some(covered) = rate.covers(AHEAD_S, free) else {
             return refused(limit, &payer.tenant.name);
@@ -306,7 +309,7 @@ impl Balances {
         money: Money,
         resources: &Resources,
     ) {
-        self.give_back(account);
+        self.take_reserve(account);
         let money = Money(
             money
                 .0
@@ -333,13 +336,11 @@ impl Balances {
         if self
             .all
             .get(&payer.tenant.name)
-            .is_none_or(|it| it.takes(currency))
+            .is_none_or(|balance| balance.takes(currency))
         {
-            let (tenant, trunk, to) = (
-                payer.tenant.name.clone(),
-                trunk.clone(),
-                rated.to.to_owned(),
-            );
+            let tenant = payer.tenant.name.clone();
+            let trunk = trunk.clone();
+            let to = rated.to.to_owned();
             let covered = Covered { seconds: 0, cost };
             self.set_aside(
                 call,
@@ -375,7 +376,7 @@ impl Balances {
                 if self
                     .all
                     .get(&tenant.name)
-                    .is_none_or(|it| it.takes(&tariff.currency)) =>
+                    .is_none_or(|balance| balance.takes(&tariff.currency)) =>
             {
                 Some(rate.covers(AHEAD_S, Money(u64::MAX))?.cost)
             }
@@ -399,7 +400,7 @@ impl Balances {
 
     /// Releases the money reserved for an unanswered leg.
     pub(super) fn release(&mut self, call: CallId) {
-        self.give_back(call);
+        self.take_reserve(call);
     }
 
     /// Sets money aside for a minute from now on, or for as much of it as there is money for.
@@ -410,7 +411,7 @@ impl Balances {
         let Some((covered, tariff)) = self.possible(call, reserve, now, terms) else {
             return;
         };
-        let Some(mut reserve) = self.give_back(call) else {
+        let Some(mut reserve) = self.take_reserve(call) else {
             return;
         };
         if covered.seconds > reserve.covered.seconds {
@@ -441,7 +442,7 @@ impl Balances {
         if self
             .all
             .get(&tenant.name)
-            .is_some_and(|it| !it.takes(&tariff.currency))
+            .is_some_and(|balance| !balance.takes(&tariff.currency))
         {
             return Some((reserve.covered, tariff));
         }
@@ -458,8 +459,8 @@ impl Balances {
         let tenant = self
             .reserves
             .get(&call)
-            .and_then(|it| limited(&it.tenant, resources));
-        tenant.map_or(LimitedBy::Credit, |it| self.room(it).1)
+            .and_then(|reserve| limited(&reserve.tenant, resources));
+        tenant.map_or(LimitedBy::Credit, |tenant| self.room(tenant).1)
     }
 
     /// Whether money is reserved for any call.
@@ -506,7 +507,7 @@ impl Balances {
         if planted("money-kept-aside") && cdr.sip_status == 487 {
             return;
         }
-        let reserve = self.give_back(cdr.id);
+        let reserve = self.take_reserve(cdr.id);
         let set_aside = reserve.as_ref().map_or(0, |reserve| reserve.covered.cost.0);
         if cdr.price.is_none() {
             return;
@@ -538,7 +539,7 @@ impl Balances {
         if self
             .all
             .get(&tenant.name)
-            .is_some_and(|it| !it.takes(&price.currency))
+            .is_some_and(|balance| !balance.takes(&price.currency))
         {
             return;
         }
@@ -547,7 +548,9 @@ impl Balances {
             Some(_) => self.room(tenant),
             None if version.keeps_payers() && !cdr.facts.is_exempt() => (cost, LimitedBy::Credit),
             None => (
-                tenant.credit.map_or(cost, |it| self.free(&tenant.name, it)),
+                tenant
+                    .credit
+                    .map_or(cost, |credit| self.free(&tenant.name, credit)),
                 LimitedBy::Credit,
             ),
         };
@@ -588,8 +591,12 @@ impl Balances {
             return Err(Refused::UnknownTenant(tenant.clone()));
         };
         let balance = self.all.get(tenant);
-        let paid = balance
-            .and_then(|it| Some((it, it.payments.iter().find(|paid| paid.id == payment.id)?)));
+        let paid = balance.and_then(|balance| {
+            Some((
+                balance,
+                balance.payments.iter().find(|paid| paid.id == payment.id)?,
+            ))
+        });
         if let Some((balance, before)) = paid {
             let is_same = before.amount == payment.amount && balance.currency == currency;
             let paid = format!("{} {}", before.amount, balance.currency);
@@ -602,7 +609,7 @@ impl Balances {
                 })
             };
         }
-        if let Some(balance) = balance.filter(|it| !it.takes(currency)) {
+        if let Some(balance) = balance.filter(|balance| !balance.takes(currency)) {
             let currency = balance.currency.clone();
             return Err(Refused::OtherCurrency {
                 tenant: tenant.clone(),
@@ -617,11 +624,12 @@ impl Balances {
             });
         }
         let money = balance
-            .map_or(0, |it| it.money.0)
+            .map_or(0, |balance| balance.money.0)
             .checked_add(payment.amount.0)
             .ok_or(Refused::TooMuch)?;
         self.change(tenant, |balance| {
-            (balance.money, balance.currency) = (Sum(money), currency.to_owned());
+            balance.money = Sum(money);
+            balance.currency = currency.to_owned();
             if balance.payments.len() == PAYMENTS_MAX {
                 balance.payments.remove(0);
             }
@@ -643,8 +651,8 @@ impl Balances {
         if self.all.contains_key(tenant) {
             return Err(Refused::NotEmpty);
         }
-        self.change(tenant, |it| {
-            *it = Balance {
+        self.change(tenant, |stored| {
+            *stored = Balance {
                 reserved: Money(0),
                 ..balance.clone()
             }
@@ -656,7 +664,8 @@ impl Balances {
     fn room(&self, tenant: &Tenant) -> (Money, LimitedBy) {
         let name = &tenant.name;
         let below = |cap: Option<Money>, minutes| {
-            let (cap, reserved) = (cap?, self.all.get(name).map_or(0, |it| it.reserved.0));
+            let cap = cap?;
+            let reserved = self.all.get(name).map_or(0, |balance| balance.reserved.0);
             Some(Money(
                 cap.0
                     .saturating_sub(self.spending.within(name, minutes).0)
@@ -701,7 +710,7 @@ impl Balances {
         debug_assert!(replaced.is_none(), "{call} has two reservations");
     }
 
-    fn give_back(&mut self, call: CallId) -> Option<Reserve> {
+    fn take_reserve(&mut self, call: CallId) -> Option<Reserve> {
         let reserve = self.reserves.remove(&call)?;
         self.digest = self.digest.wrapping_sub(of_reserve(call, &reserve));
         self.change(&reserve.tenant, |balance| {
@@ -729,40 +738,53 @@ impl Balances {
     /// Whether what is kept twice agrees.
     pub(super) fn is_consistent(&self) -> bool {
         let reserved = |tenant: &Name| {
-            let of_tenant = self.reserves.values().filter(|it| it.tenant == *tenant);
+            let of_tenant = self
+                .reserves
+                .values()
+                .filter(|reserve| reserve.tenant == *tenant);
             of_tenant
-                .map(|it| it.covered.cost.0)
+                .map(|reserve| reserve.covered.cost.0)
                 .fold(0, u64::saturating_add)
         };
-        let balances = self.all.iter().map(|(tenant, it)| of_balance(tenant, it));
-        let reserves = self.reserves.iter().map(|(call, it)| of_reserve(*call, it));
+        let balances = self
+            .all
+            .iter()
+            .map(|(tenant, balance)| of_balance(tenant, balance));
+        let reserves = self
+            .reserves
+            .iter()
+            .map(|(call, reserve)| of_reserve(*call, reserve));
         self.all
             .iter()
-            .all(|(tenant, it)| it.reserved.0 == reserved(tenant))
+            .all(|(tenant, balance)| balance.reserved.0 == reserved(tenant))
             && self.digest == balances.chain(reserves).fold(0, u64::wrapping_add)
     }
 }
 
-fn of_balance(tenant: &Name, it: &Balance) -> u64 {
+fn of_balance(tenant: &Name, balance: &Balance) -> u64 {
     let mut mixer = Mixer::new(b'm');
     mixer.bytes(tenant.as_bytes());
-    mixer.bytes(it.currency.as_bytes());
-    [it.money.0 as u64, it.reserved.0, it.payments.len() as u64]
-        .into_iter()
-        .for_each(|n| mixer.number(n));
-    it.payments
-        .last()
-        .into_iter()
-        .for_each(|last| mixer.bytes(last.id.as_bytes()));
+    mixer.bytes(balance.currency.as_bytes());
+    mixer.number(balance.money.0 as u64);
+    mixer.number(balance.reserved.0);
+    mixer.number(balance.payments.len() as u64);
+    if let Some(last) = balance.payments.last() {
+        mixer.bytes(last.id.as_bytes());
+    }
     mixer.finish()
 }
 
-fn of_reserve(call: CallId, it: &Reserve) -> u64 {
+fn of_reserve(call: CallId, reserve: &Reserve) -> u64 {
     let mut mixer = Mixer::new(b'M');
-    mixer.bytes(it.trunk.as_bytes());
-    let answered = it.answered.map_or(0, |at| at.0);
-    [call.0, it.covered.seconds, it.covered.cost.0, answered]
-        .into_iter()
-        .for_each(|n| mixer.number(n));
+    mixer.bytes(reserve.trunk.as_bytes());
+    let answered = reserve.answered.map_or(0, |at| at.0);
+    for n in [
+        call.0,
+        reserve.covered.seconds,
+        reserve.covered.cost.0,
+        answered,
+    ] {
+        mixer.number(n);
+    }
     mixer.finish()
 }

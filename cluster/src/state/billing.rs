@@ -121,14 +121,21 @@ impl Billing {
 
     pub(super) fn take(&mut self, part: Part) {
         match part {
-            Part::Head(made, restored_at) => (self.made, self.restored_at) = (made, restored_at),
-            Part::Journal(tenant, journal) => drop(self.journals.insert(tenant, journal)),
-            Part::Raised(alert) => drop(
+            Part::Head(made, restored_at) => {
+                self.made = made;
+                self.restored_at = restored_at;
+            }
+            Part::Journal(tenant, journal) => {
+                self.journals.insert(tenant, journal);
+            }
+            Part::Raised(alert) => {
                 self.raised
-                    .insert((alert.tenant.clone(), alert.kind), alert),
-            ),
+                    .insert((alert.tenant.clone(), alert.kind), alert);
+            }
             Part::Logged(alert) => self.log.push_back(Logged::Tenant(alert)),
-            Part::Unpriced(call) => drop(self.unpriced.insert(call.trunk.clone(), call)),
+            Part::Unpriced(call) => {
+                self.unpriced.insert(call.trunk.clone(), call);
+            }
             Part::LoggedUnpriced(call, cleared_at) => {
                 self.log.push_back(Logged::Unpriced(call, cleared_at))
             }
@@ -203,10 +210,15 @@ impl Billing {
     }
 
     fn alert(&mut self, alert: &TenantAlert) {
-        let (key, alert) = ((alert.tenant.clone(), alert.kind), Arc::new(alert.clone()));
+        let key = (alert.tenant.clone(), alert.kind);
+        let alert = Arc::new(alert.clone());
         match (self.raised.contains_key(&key), alert.excess.is_some()) {
-            (false, true) => drop(self.raised.insert(key, alert.clone())),
-            (true, false) => drop(self.raised.remove(&key)),
+            (false, true) => {
+                self.raised.insert(key, alert.clone());
+            }
+            (true, false) => {
+                self.raised.remove(&key);
+            }
             _ => return,
         }
         self.append(Logged::Tenant(alert));
@@ -234,7 +246,8 @@ impl Billing {
     /// The JSON lines of the kept alerts that follow a number: as many as fit, but at least one.
     pub(super) fn alerts_after(&self, seq: u64, max_bytes: usize) -> Vec<u8> {
         let Billing { log, made, .. } = self;
-        let (mut lines, first) = (String::new(), made.saturating_sub(log.len() as u64) + 1);
+        let mut lines = String::new();
+        let first = made.saturating_sub(log.len() as u64) + 1;
         for (number, alert) in (first..)
             .zip(log)
             .skip_while(|(number, _)| *number <= seq)
@@ -287,10 +300,8 @@ pub(super) struct Bookkeeper<'a> {
 
 impl<'a> Bookkeeper<'a> {
     pub(super) fn of(state: &'a mut State) -> Bookkeeper<'a> {
-        let (is_on, now) = (
-            state.version().has_billing(),
-            state.calendar.date(state.time),
-        );
+        let is_on = state.version().has_billing();
+        let now = state.calendar.date(state.time);
         let State {
             billing,
             calendar,
@@ -330,7 +341,11 @@ impl<'a> Bookkeeper<'a> {
                     self.billing.hold(tenant, *day, holdings, self.calendar);
                 }
             }
-            BillingOrder::Alerts(all) => all.iter().for_each(|alert| self.billing.alert(alert)),
+            BillingOrder::Alerts(alerts) => {
+                for alert in alerts {
+                    self.billing.alert(alert);
+                }
+            }
             BillingOrder::ClearUnpriced(at, calls) => {
                 for call in calls {
                     self.billing.clear_unpriced(call, *at);
@@ -370,7 +385,12 @@ impl<'a> Bookkeeper<'a> {
         let before = self.balances.get(tenant).cloned().unwrap_or_default();
         self.balances
             .pay(tenant, currency, payment, self.resources)?;
-        if !self.is_on || before.payments.iter().any(|it| it.id == payment.id) {
+        if !self.is_on
+            || before
+                .payments
+                .iter()
+                .any(|earlier| earlier.id == payment.id)
+        {
             return Ok(());
         }
         let journal = self
@@ -382,7 +402,7 @@ impl<'a> Bookkeeper<'a> {
                 before
                     .payments
                     .into_iter()
-                    .map(|it| (before.currency.clone(), it)),
+                    .map(|earlier| (before.currency.clone(), earlier)),
             );
         }
         journal
@@ -437,7 +457,7 @@ impl<'a> Bookkeeper<'a> {
         for tenant in before
             .tenants
             .keys()
-            .filter(|it| !resources.tenants.contains_key(*it))
+            .filter(|name| !resources.tenants.contains_key(*name))
         {
             if self.balances.get(tenant).is_some() {
                 self.unbalance(&before.tenant_id(tenant).key(), self.now);
@@ -454,7 +474,7 @@ impl<'a> Bookkeeper<'a> {
             .billing
             .journals
             .get(tenant)
-            .is_some_and(|it| it.balanced_since >= since);
+            .is_some_and(|journal| journal.balanced_since >= since);
         if self.is_on && !is_known {
             self.billing.journal(tenant).balanced_since = since;
             self.add_to_history(&(tenant, since));
@@ -493,7 +513,8 @@ impl<'a> Bookkeeper<'a> {
     }
 
     fn add_to_history(&mut self, change: &impl Serialize) {
-        let (mut bytes, mut mixer) = (Vec::new(), Mixer::new(b'B'));
+        let mut bytes = Vec::new();
+        let mut mixer = Mixer::new(b'B');
         codec::append(change, &mut bytes);
         mixer.bytes(&bytes);
         *self.history = self.history.wrapping_add(mixer.finish());

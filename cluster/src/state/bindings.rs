@@ -59,9 +59,9 @@ impl From<Stored> for Bindings {
         }: Stored,
     ) -> Bindings {
         let mut all = Bindings::default();
-        bound
-            .into_iter()
-            .for_each(|(key, binding)| all.put(key, binding));
+        for (key, binding) in bound {
+            all.put(key, binding);
+        }
         Bindings {
             soonest,
             digest,
@@ -82,7 +82,7 @@ impl From<Bindings> for Stored {
         Stored {
             bound: bound
                 .into_iter()
-                .map(|((account, _), it)| (account, it))
+                .map(|((account, _), binding)| (account, binding))
                 .collect(),
             soonest,
             digest,
@@ -101,9 +101,9 @@ impl Bindings {
         let mut all: Vec<_> = self
             .bound
             .range(key(0)..=key(u32::MAX))
-            .map(|(_, it)| it.clone())
+            .map(|(_, binding)| binding.clone())
             .collect();
-        all.sort_by_key(|it| Reverse((it.device.q, it.refreshed())));
+        all.sort_by_key(|binding| Reverse((binding.device.q, binding.refreshed())));
         all
     }
 
@@ -160,7 +160,7 @@ impl Bindings {
             == self
                 .bound
                 .iter()
-                .map(|(key, it)| digest(key, it))
+                .map(|(key, binding)| digest(key, binding))
                 .fold(0, u64::wrapping_add)
     }
 
@@ -216,10 +216,12 @@ impl Bindings {
         let gone: Vec<_> = self
             .bound
             .iter()
-            .filter(|(key, it)| !keep(key, it))
+            .filter(|(key, binding)| !keep(key, binding))
             .map(|(key, _)| key.clone())
             .collect();
-        gone.iter().for_each(|key| self.remove(key));
+        for key in &gone {
+            self.remove(key);
+        }
     }
 }
 
@@ -298,27 +300,28 @@ impl State {
         if account.is_none_or(|account| account.username != register.username) {
             return Registered::Unknown;
         }
-        let (trunk, account) = (&register.trunk, register.account);
+        let trunk = &register.trunk;
+        let account = register.account;
         let known = self.bindings.of(trunk, account);
-        let is_concerned = |it: &Binding| match &register.change {
+        let is_concerned = |binding: &Binding| match &register.change {
             Rebind::Query => false,
             Rebind::Put(_) | Rebind::Remove(_) | Rebind::Clear => true,
             Rebind::Each(updates) => updates
                 .iter()
-                .any(|update| concerns(update, &register.call_id, it)),
+                .any(|update| concerns(update, &register.call_id, binding)),
         };
-        if known.iter().any(|it| {
-            is_concerned(it) && it.call_id == register.call_id && it.cseq >= register.cseq
+        if known.iter().any(|binding| {
+            is_concerned(binding)
+                && binding.call_id == register.call_id
+                && binding.cseq >= register.cseq
         }) {
             return Registered::OutOfOrder;
         }
-        let (added, others) = (
-            self.added(node, register, &known),
-            known.iter().filter(|it| match &register.change {
-                Rebind::Remove(contact) => it.place.contact != *contact,
-                _ => !is_concerned(it),
-            }),
-        );
+        let added = self.added(node, register, &known);
+        let others = known.iter().filter(|binding| match &register.change {
+            Rebind::Remove(contact) => binding.place.contact != *contact,
+            _ => !is_concerned(binding),
+        });
         self.rebind((trunk, account), added, others.cloned().collect());
         Registered::Bound(self.bindings.of(trunk, account))
     }
@@ -349,22 +352,24 @@ impl State {
         let mut added: Vec<Arc<Binding>> = Vec::new();
         for (update, place) in updates
             .iter()
-            .filter_map(|it| Some((it, it.place.as_ref()?)))
+            .filter_map(|update| Some((update, update.place.as_ref()?)))
         {
-            let has = |all: &[Arc<Binding>], id| all.iter().any(|it| it.device.id == id);
-            let refreshed = known
-                .iter()
-                .find(|it| concerns(update, &register.call_id, it) && !has(&added, it.device.id));
-            let id = refreshed.map(|it| it.device.id).unwrap_or_else(|| {
-                let mut mixer = Mixer::new(b'd');
-                mixer.bytes(update.contact.as_bytes());
-                mixer.number(self.time.0);
-                let mut id = mixer.finish() as u32;
-                while has(known, id) || has(&added, id) {
-                    id = id.wrapping_add(1);
-                }
-                id
+            let has = |all: &[Arc<Binding>], id| all.iter().any(|binding| binding.device.id == id);
+            let refreshed = known.iter().find(|binding| {
+                concerns(update, &register.call_id, binding) && !has(&added, binding.device.id)
             });
+            let id = refreshed
+                .map(|binding| binding.device.id)
+                .unwrap_or_else(|| {
+                    let mut mixer = Mixer::new(b'd');
+                    mixer.bytes(update.contact.as_bytes());
+                    mixer.number(self.time.0);
+                    let mut id = mixer.finish() as u32;
+                    while has(known, id) || has(&added, id) {
+                        id = id.wrapping_add(1);
+                    }
+                    id
+                });
             added.push(bound(
                 place,
                 Device {
@@ -387,26 +392,32 @@ impl State {
             .resources
             .trunks
             .get(trunk)
-            .map_or(1, |it| usize::from(it.access.bindings.max(1)));
+            .map_or(1, |trunk| usize::from(trunk.access.bindings.max(1)));
         added.truncate(limit);
-        others.sort_by_key(|it| Reverse(it.refreshed()));
+        others.sort_by_key(|binding| Reverse(binding.refreshed()));
         others.truncate(limit - added.len());
         let mut gone = self.bindings.of(trunk, account);
-        gone.retain(|it| others.iter().all(|other| other.device.id != it.device.id));
-        gone.iter().for_each(|it| {
-            self.bindings
-                .remove(&((trunk.clone(), account), it.device.id))
+        gone.retain(|binding| {
+            others
+                .iter()
+                .all(|other| other.device.id != binding.device.id)
         });
-        added
-            .into_iter()
-            .for_each(|it| self.bindings.put((trunk.clone(), account), it));
-        gone.iter().for_each(|it| self.leave_health(&it.place));
+        for binding in &gone {
+            self.bindings
+                .remove(&((trunk.clone(), account), binding.device.id));
+        }
+        for binding in added {
+            self.bindings.put((trunk.clone(), account), binding);
+        }
+        for binding in &gone {
+            self.leave_health(&binding.place);
+        }
     }
 
     /// Ends one binding of an account, or all of them.
     pub(super) fn unbind(&mut self, trunk: &Name, account: u8, device: Option<u32>) {
         let mut others = self.bindings.of(trunk, account);
-        others.retain(|it| device.is_some_and(|id| id != it.device.id));
+        others.retain(|binding| device.is_some_and(|id| id != binding.device.id));
         self.rebind((trunk, account), Vec::new(), others);
     }
 
@@ -417,7 +428,7 @@ impl State {
         for (was, number) in old.accounts.iter().zip(1u8..) {
             let is = new
                 .as_ref()
-                .and_then(|it| it.accounts.get(usize::from(number) - 1));
+                .and_then(|trunk| trunk.accounts.get(usize::from(number) - 1));
             if is.is_none_or(|is| {
                 is.username != was.username
                     || (is.password != was.password && self.version().records_moves())
@@ -449,9 +460,9 @@ impl State {
         let taken = self.proofs.take(proof, self.time);
         if taken {
             let mut mixer = Mixer::new(b'p');
-            [proof.issued.0, proof.salt, u64::from(proof.nc)]
-                .into_iter()
-                .for_each(|n| mixer.number(n));
+            for n in [proof.issued.0, proof.salt, u64::from(proof.nc)] {
+                mixer.number(n);
+            }
             self.history = self.history.wrapping_add(mixer.finish());
         }
         taken
@@ -497,13 +508,13 @@ fn digest(((trunk, account), _): &Key, binding: &Binding) -> u64 {
     mixer.bytes(trunk.as_bytes());
     mixer.bytes(binding.call_id.as_bytes());
     mixer.bytes(binding.place.contact.as_bytes());
-    [
+    for n in [
         u64::from(*account),
         u64::from(binding.cseq),
         binding.expires.0,
-    ]
-    .into_iter()
-    .for_each(|n| mixer.number(n));
+    ] {
+        mixer.number(n);
+    }
     if binding.device != Device::default() {
         mixer.number(u64::from(binding.device.id) << 16 | u64::from(binding.device.q));
         mixer.bytes(

@@ -71,6 +71,8 @@ fn lower<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
     debug_assert!(counts.contains_key(key), "every live call is counted");
     match counts.get_mut(key) {
         Some(count @ 2..) => *count -= 1,
-        _ => drop(counts.remove(key)),
+        _ => {
+            counts.remove(key);
+        }
     }
 }

@@ -75,7 +75,8 @@ impl Calls {
         );
         let record = self.records.get_mut(&id)?;
         let before = digest::of_call(record);
-        let (home, was_answered) = (record.home, LiveCall::Full(record).answered_at().is_some());
+        let home = record.home;
+        let was_answered = LiveCall::Full(record).answered_at().is_some();
         self.queues.remove(LiveCall::Full(record));
         change(Arc::make_mut(record));
         self.queues.add(LiveCall::Full(record));
@@ -130,14 +131,16 @@ impl Calls {
         let rows = self
             .callers
             .range((caller.clone(), Name::least())..)
-            .take_while(|((it, _), _)| *it == caller);
+            .take_while(|((number, _), _)| *number == caller);
         rows.map(|((_, trunk), _)| trunk.clone()).collect()
     }
 
     /// Whether the census and the callers are those of the rows.
     pub(super) fn is_consistent(&self) -> bool {
         let mut again = Calls::default();
-        self.live().iter().for_each(|call| again.count(call));
+        for call in self.live().iter() {
+            again.count(call);
+        }
         again.call_counts == self.call_counts
             && again.callers == self.callers
             && again.queues == self.queues
@@ -163,7 +166,9 @@ impl Calls {
         );
         match self.callers.get_mut(&key) {
             Some(count @ 2..) => *count -= 1,
-            _ => drop(self.callers.remove(&key)),
+            _ => {
+                self.callers.remove(&key);
+            }
         }
     }
 }
@@ -173,7 +178,7 @@ fn caller_and_callee(call: LiveCall<'_>) -> Option<(SmolStr, Name)> {
     let (number, callee) = match call {
         LiveCall::Full(record) => {
             let caller = Some(&record.admit.caller)
-                .filter(|it| !it.private && it.restricted_to.is_none())?;
+                .filter(|caller| !caller.private && caller.restricted_to.is_none())?;
             (&caller.number, &record.attempts.first()?.party)
         }
         // A summary has From as it was received, and only a gateway is trusted with that.

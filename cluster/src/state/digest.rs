@@ -30,12 +30,12 @@ impl Mixer {
     pub(super) fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
         let (words, part) = bytes.as_chunks::<8>();
-        words
-            .iter()
-            .for_each(|word| self.number(u64::from_le_bytes(*word)));
+        for word in words {
+            self.number(u64::from_le_bytes(*word));
+        }
         if !part.is_empty() {
             let mut word = [0; 8];
-            word.iter_mut().zip(part).for_each(|(to, from)| *to = *from);
+            word[..part.len()].copy_from_slice(part);
             self.number(u64::from_le_bytes(word));
         }
     }
@@ -49,7 +49,8 @@ impl Mixer {
 /// The digest of a change of the resources; `None` before the `apply` version that includes it.
 pub(super) fn of_change<T: Serialize>(apply_version: u32, change: &T) -> Option<u64> {
     (apply_version >= super::version::SECOND).then(|| {
-        let (mut bytes, mut mixer) = (Vec::new(), Mixer::new(b'R'));
+        let mut bytes = Vec::new();
+        let mut mixer = Mixer::new(b'R');
         codec::append(change, &mut bytes);
         mixer.bytes(&bytes);
         mixer.finish()
@@ -71,7 +72,9 @@ pub(super) fn of_call(record: &CallRecord) -> u64 {
         moments.ingress,
         moments.egress,
     ];
-    moments.into_iter().for_each(|at| mixer.number(at.0));
+    for at in moments {
+        mixer.number(at.0);
+    }
     for mark in &record.marks {
         let (kind, source) = match mark.count {
             Count::Sent(source) => (0, source),
@@ -89,13 +92,13 @@ pub(super) fn of_call(record: &CallRecord) -> u64 {
             u64::from(ivr.step) << 32 | u64::from(ivr.tries) << 16 | u64::from(ivr.flows) << 1;
         mixer.number(place | u64::from(ivr.connecting));
         mixer.number(ivr.since.0);
-        ivr.queue
-            .iter()
-            .for_each(|place| mixer.number(place.since.0));
+        if let Some(place) = &ivr.queue {
+            mixer.number(place.since.0);
+        }
     }
     if let Some(services) = &record.services {
         mixer.number(
-            services.orders.last().map_or(0, |it| it.id)
+            services.orders.last().map_or(0, |order| order.id)
                 ^ (services.events.len() as u64) << 1
                 ^ u64::from(services.is_paused),
         );
@@ -120,30 +123,28 @@ pub(super) fn of_call(record: &CallRecord) -> u64 {
 /// The digest of the fields of a node that determine the placement of homes.
 pub(super) fn of_node(id: NodeId, node: &Node) -> u64 {
     let mut mixer = Mixer::new(b'n');
-    [
+    for n in [
         id.0,
         u64::from(node.incarnation.0),
         node.nonce,
         node.since.0,
-    ]
-    .into_iter()
-    .for_each(|n| mixer.number(n));
+    ] {
+        mixer.number(n);
+    }
     mixer.number(
         u64::from(node.supports) << 8
             | u64::from(node.exhausted) << 5
             | u64::from(node.alive) << 4
-            | node.drained.map_or(0, |it| it as u64 + 1),
+            | node.drained.map_or(0, |until| until as u64 + 1),
     );
-    node.region
-        .iter()
-        .chain(&node.floating)
-        .for_each(|name| mixer.bytes(name.as_bytes()));
+    for name in node.region.iter().chain(&node.floating) {
+        mixer.bytes(name.as_bytes());
+    }
     if node.seat != NodePlacement::default() {
         mixer.number(u64::from(node.seat.weight.get()));
-        node.seat
-            .zone
-            .iter()
-            .for_each(|zone| mixer.bytes(zone.as_bytes()));
+        if let Some(zone) = &node.seat.zone {
+            mixer.bytes(zone.as_bytes());
+        }
     }
     mixer.finish()
 }
@@ -153,12 +154,16 @@ pub(super) fn of_home(id: HomeId, home: &Home) -> u64 {
     let mut mixer = Mixer::new(b'h');
     mixer.bytes(home.name.as_bytes());
     let holder = home.holder.map_or(u64::MAX, |node| node.0);
-    [u64::from(id.0), holder, home.epoch.0, home.moved_at.0]
-        .into_iter()
-        .for_each(|n| mixer.number(n));
+    for n in [u64::from(id.0), holder, home.epoch.0, home.moved_at.0] {
+        mixer.number(n);
+    }
     match home.floating() {
         None => mixer.number(0),
-        Some(spec) => spec.nodes.iter().for_each(|node| mixer.number(node.0)),
+        Some(spec) => {
+            for node in &spec.nodes {
+                mixer.number(node.0);
+            }
+        }
     }
     mixer.finish()
 }

@@ -47,16 +47,16 @@ impl OutboundRegistrations {
     }
 
     /// The ways that they took.
-    pub(super) fn ways(&self) -> Vec<Led> {
+    pub(super) fn registration_routes(&self) -> Vec<Led> {
         self.all
             .iter()
-            .filter_map(|(key, it)| Some((key.clone(), it.way.clone()?)))
+            .filter_map(|(key, registration)| Some((key.clone(), registration.way.clone()?)))
             .collect()
     }
 
     /// Puts the ways of a snapshot back; nothing, if one belongs to none of these.
-    pub(super) fn lead(&mut self, ways: Vec<Led>) -> Option<()> {
-        ways.into_iter().try_for_each(|(key, way)| {
+    pub(super) fn restore_routes(&mut self, registration_routes: Vec<Led>) -> Option<()> {
+        registration_routes.into_iter().try_for_each(|(key, way)| {
             self.all.get_mut(&key)?.way = Some(way);
             Some(())
         })
@@ -64,16 +64,19 @@ impl OutboundRegistrations {
 
     /// Forgets those whose account is gone, or is called otherwise, or does not register any more.
     pub(super) fn follow(&mut self, resources: &Resources) {
-        let is_wanted = |(gateway, account): &Key, it: &OutboundRegistration| {
-            username(resources, gateway, *account).is_some_and(|name| *name == it.username)
+        let is_wanted = |(gateway, account): &Key, registration: &OutboundRegistration| {
+            username(resources, gateway, *account)
+                .is_some_and(|name| *name == registration.username)
         };
         let gone: Vec<Key> = self
             .all
             .iter()
-            .filter(|(key, it)| !is_wanted(key, it))
+            .filter(|(key, registration)| !is_wanted(key, registration))
             .map(|(key, _)| key.clone())
             .collect();
-        gone.iter().for_each(|key| self.set(key, None));
+        for key in &gone {
+            self.set(key, None);
+        }
     }
 
     /// Whether the digest is that of its enrolments.
@@ -82,17 +85,19 @@ impl OutboundRegistrations {
             == self
                 .all
                 .iter()
-                .map(|(key, it)| digest(key, it))
+                .map(|(key, registration)| digest(key, registration))
                 .fold(0, u64::wrapping_add)
     }
 
     fn set(&mut self, key: &Key, to: Option<OutboundRegistration>) {
-        let after = to.as_ref().map_or(0, |it| digest(key, it));
+        let after = to
+            .as_ref()
+            .map_or(0, |registration| digest(key, registration));
         let before = match to {
-            Some(it) => self.all.insert(key.clone(), it),
+            Some(registration) => self.all.insert(key.clone(), registration),
             None => self.all.remove(key),
         };
-        let before = before.map_or(0, |it| digest(key, &it));
+        let before = before.map_or(0, |registration| digest(key, &registration));
         self.digest = self.digest.wrapping_sub(before).wrapping_add(after);
     }
 }
@@ -114,7 +119,7 @@ impl State {
         self.enrolments
             .all
             .iter()
-            .map(|((gateway, account), it)| (gateway, *account, it))
+            .map(|((gateway, account), registration)| (gateway, *account, registration))
     }
 
     /// The registration that leads to a target of a gateway's now, and its way: that of this home before another's.
@@ -127,9 +132,12 @@ impl State {
         // A key is made for the look-up: few gateways register.
         let accounts = (gateway.clone(), 0)..=(gateway.clone(), u8::MAX);
         self.nearest(
-            self.enrolments.all.range(accounts).map(|(_, it)| it),
+            self.enrolments
+                .all
+                .range(accounts)
+                .map(|(_, registration)| registration),
             home,
-            |it| it == target,
+            |candidate| candidate == target,
         )
     }
 
@@ -146,13 +154,14 @@ impl State {
         &self,
         all: impl Iterator<Item = &'a OutboundRegistration>,
         home: HomeId,
-        is_it: impl Fn(&SipTarget) -> bool,
+        is_target: impl Fn(&SipTarget) -> bool,
     ) -> Option<(&'a OutboundRegistration, &'a RegistrationRoute)> {
-        let leads = |it: &'a OutboundRegistration| {
-            let (way, until) = it.way.as_ref()?;
-            (*until > self.time && is_it(&way.target)).then_some((it, way))
+        let leads = |registration: &'a OutboundRegistration| {
+            let (way, until) = registration.way.as_ref()?;
+            (*until > self.time && is_target(&way.target)).then_some((registration, way))
         };
-        all.filter_map(leads).min_by_key(|(it, _)| it.home != home)
+        all.filter_map(leads)
+            .min_by_key(|(registration, _)| registration.home != home)
     }
 
     /// Whether the carrier's calls can arrive by a registration: its last REGISTER has succeeded, the binding has not
@@ -165,11 +174,12 @@ impl State {
     }
 
     /// Whether a registration is claimed by the current holder of its home, so that no other node may make it.
-    pub fn is_claimed(&self, it: &OutboundRegistration) -> bool {
+    pub fn is_claimed(&self, registration: &OutboundRegistration) -> bool {
         if planted("claim-outlives-its-home") {
-            return !it.released;
+            return !registration.released;
         }
-        !it.released && self.holds(it.node, it.home, it.epoch)
+        !registration.released
+            && self.holds(registration.node, registration.home, registration.epoch)
     }
 
     /// The home from which each account of a gateway is to be registered: at two nodes, as long as there are two. What
@@ -186,7 +196,9 @@ impl State {
                 .filter(|(place, _)| place.is_none())
             {
                 let known = self.enrolment(&gateway.name, account);
-                let Some(known) = known.filter(|it| self.is_claimed(it) == is_made) else {
+                let Some(known) =
+                    known.filter(|registration| self.is_claimed(registration) == is_made)
+                else {
                     continue;
                 };
                 let holds = |seat: &&Candidate| {
@@ -213,7 +225,9 @@ impl State {
             });
             let Some(seat) = best else { continue };
             taken.push(seat.node);
-            let known = self.enrolment(&gateway.name, account).map(|it| it.home);
+            let known = self
+                .enrolment(&gateway.name, account)
+                .map(|registration| registration.home);
             *place = known
                 .filter(|home| seat.homes.contains(home))
                 .or_else(|| seat.homes.first().copied());
@@ -268,7 +282,7 @@ impl State {
                 .roster
                 .nodes()
                 .iter()
-                .filter(move |(_, it)| it.alive && it.drained.is_some() == drained);
+                .filter(move |(_, node)| node.alive && node.drained.is_some() == drained);
             nodes
                 .map(|(node, _)| seat(*node))
                 .filter(|seat| !seat.homes.is_empty())
@@ -297,13 +311,18 @@ impl State {
                 self.claimed(node, enrol, username, contact)?
             }
             step => {
-                let is_its = |it: &&OutboundRegistration| {
-                    self.is_claimed(it)
-                        && (it.node, it.home, it.epoch) == (node, enrol.home, enrol.epoch)
+                let is_owner = |registration: &&OutboundRegistration| {
+                    self.is_claimed(registration)
+                        && (registration.node, registration.home, registration.epoch)
+                            == (node, enrol.home, enrol.epoch)
                 };
-                let may = self.version().leads() || !matches!(step, RegistrationStep::Led { .. });
-                let known = known.filter(is_its).filter(|_| may).ok_or(Refused::Stale)?;
-                self.went_on(known, step)
+                let is_supported =
+                    self.version().leads() || !matches!(step, RegistrationStep::Led { .. });
+                let known = match known {
+                    Some(known) if is_owner(&known) && is_supported => known,
+                    _ => return Err(Refused::Stale),
+                };
+                self.advanced(known, step)
             }
         };
         self.enrolments.set(&key, Some(next));
@@ -325,12 +344,14 @@ impl State {
             .gateways
             .get(&enrol.gateway)
             .ok_or(Refused::Stale)?;
-        let is_account =
-            username(&self.resources, &enrol.gateway, enrol.account).is_some_and(|it| it == name);
+        let is_account = username(&self.resources, &enrol.gateway, enrol.account)
+            .is_some_and(|username| username == name);
         let is_seat = self.seats(gateway).get(index).copied().flatten() == Some(enrol.home);
         let known = self.enrolment(&enrol.gateway, enrol.account);
-        let is_free =
-            known.is_none_or(|it| !self.is_claimed(it) || it.node == node && it.home == enrol.home);
+        let is_free = known.is_none_or(|registration| {
+            !self.is_claimed(registration)
+                || registration.node == node && registration.home == enrol.home
+        });
         let mut may_claim = is_account && is_seat && is_free;
         if planted("everyone-registers") {
             may_claim = true;
@@ -355,7 +376,8 @@ impl State {
         let Some(known) = known else { return Ok(fresh) };
         if known.contact == contact {
             // The same Contact in other hands: what the registrar has still leads there.
-            let (epoch, released) = (enrol.epoch, false);
+            let epoch = enrol.epoch;
+            let released = false;
             return Ok(OutboundRegistration {
                 home: enrol.home,
                 epoch,
@@ -366,7 +388,7 @@ impl State {
         }
         let mut former: Vec<String> = known.former.clone();
         former.push(known.contact.clone());
-        former.retain(|it| it != contact);
+        former.retain(|other| other != contact);
         former.drain(..former.len().saturating_sub(FORMER_MAX));
         // The registrar knows the account by its former Contact still, and its Service-Route is the account's.
         Ok(OutboundRegistration {
@@ -376,7 +398,7 @@ impl State {
         })
     }
 
-    fn went_on(
+    fn advanced(
         &self,
         known: &OutboundRegistration,
         step: &RegistrationStep,
@@ -409,11 +431,13 @@ impl State {
             }
             RegistrationStep::Failed { target, status, at } => {
                 // RFC 3608 §6.1: a rejection discards the Service-Route. A timeout or a 5xx leaves it in place.
-                let way = known
-                    .way
-                    .clone()
-                    .filter(|_| matches!(status, 408 | 500..=599));
-                let (target, status, at) = (Some(target.clone()), Some(*status), Some(*at));
+                let way = match status {
+                    408 | 500..=599 => known.way.clone(),
+                    _ => None,
+                };
+                let target = Some(target.clone());
+                let status = Some(*status);
+                let at = Some(*at);
                 OutboundRegistration {
                     target,
                     status,
@@ -442,31 +466,31 @@ fn username<'a>(resources: &'a Resources, gateway: &Name, account: u8) -> Option
     Some(&gateway.accounts.get(index)?.username)
 }
 
-fn digest((gateway, account): &Key, it: &OutboundRegistration) -> u64 {
+fn digest((gateway, account): &Key, registration: &OutboundRegistration) -> u64 {
     let mut mixer = Mixer::new(b'e');
     mixer.bytes(gateway.as_bytes());
-    mixer.bytes(it.contact.as_bytes());
-    it.former
-        .iter()
-        .for_each(|contact| mixer.bytes(contact.as_bytes()));
-    let flags = u64::from(*account) << 1 | u64::from(it.released);
-    let status = it.status.map_or(0, u64::from);
-    [
+    mixer.bytes(registration.contact.as_bytes());
+    for contact in &registration.former {
+        mixer.bytes(contact.as_bytes());
+    }
+    let flags = u64::from(*account) << 1 | u64::from(registration.released);
+    let status = registration.status.map_or(0, u64::from);
+    for n in [
         flags,
-        u64::from(it.home.0),
-        it.epoch.0,
-        it.node.0,
+        u64::from(registration.home.0),
+        registration.epoch.0,
+        registration.node.0,
         status,
-        it.expires.0,
-    ]
-    .into_iter()
-    .for_each(|n| mixer.number(n));
-    if let Some((way, until)) = &it.way {
+        registration.expires.0,
+    ] {
+        mixer.number(n);
+    }
+    if let Some((way, until)) = &registration.way {
         mixer.bytes(way.target.to_string().as_bytes());
         mixer.bytes(way.address.to_string().as_bytes());
-        way.route
-            .iter()
-            .for_each(|route| mixer.bytes(route.as_bytes()));
+        for route in &way.route {
+            mixer.bytes(route.as_bytes());
+        }
         mixer.number(until.0);
     }
     mixer.finish()

@@ -43,17 +43,17 @@ impl Healths {
             == self
                 .down
                 .iter()
-                .map(|(target, it)| digest(target, it))
+                .map(|(target, down)| digest(target, down))
                 .fold(0, u64::wrapping_add)
     }
 
     fn set(&mut self, target: &SipTarget, to: Option<Down>) {
-        let after = to.as_ref().map_or(0, |it| digest(target, it));
+        let after = to.as_ref().map_or(0, |down| digest(target, down));
         let before = match to {
-            Some(it) => self.down.insert(target.clone(), it),
+            Some(down) => self.down.insert(target.clone(), down),
             None => self.down.remove(target),
         };
-        let before = before.map_or(0, |it| digest(target, &it));
+        let before = before.map_or(0, |down| digest(target, &down));
         self.digest = self.digest.wrapping_sub(before).wrapping_add(after);
     }
 }
@@ -84,7 +84,7 @@ impl State {
                 .resources
                 .trunks
                 .get(trunk)
-                .filter(|it| !it.probe.interval.is_zero());
+                .filter(|trunk| !trunk.probe.interval.is_zero());
             if let (Some(owner), Some(target)) = (owner, binding.place.asked_at()) {
                 let how = Probed {
                     probe: owner.probe.clone(),
@@ -112,7 +112,7 @@ impl State {
                 .resources
                 .trunks
                 .get(trunk)
-                .filter(|it| !it.probe.interval.is_zero())?;
+                .filter(|trunk| !trunk.probe.interval.is_zero())?;
             let how = Probed {
                 probe: owner.probe.clone(),
                 registrar: None,
@@ -230,7 +230,7 @@ impl State {
         asked: &ProbedTarget,
     ) -> Option<HomeId> {
         let ProbedTarget { how, home } = asked;
-        let is_held = |home: &HomeId| self.home(*home).is_some_and(|it| it.holder.is_some());
+        let is_held = |id: &HomeId| self.home(*id).is_some_and(|home| home.holder.is_some());
         if let Some(home) = home.filter(is_held) {
             return Some(home);
         }
@@ -256,11 +256,11 @@ impl State {
             epoch,
             turn,
         } = turned;
-        let is_its = self.apply_version >= FIRST && self.holds(node, *home, *epoch);
-        let how = self
-            .asked_target(target)
-            .filter(|_| is_its)
-            .ok_or(Refused::Stale)?;
+        let is_holder = self.apply_version >= FIRST && self.holds(node, *home, *epoch);
+        if !is_holder {
+            return Err(Refused::Stale);
+        }
+        let how = self.asked_target(target).ok_or(Refused::Stale)?;
         if self.watcher(&self.seats_free(), target, &how) != Some(*home) {
             return Err(Refused::Stale);
         }
@@ -277,11 +277,11 @@ impl State {
     }
 }
 
-fn digest(target: &SipTarget, it: &Down) -> u64 {
+fn digest(target: &SipTarget, down: &Down) -> u64 {
     let mut mixer = Mixer::new(b'o');
     mixer.bytes(target.to_string().as_bytes());
-    [u64::from(it.status), it.since.0 as u64, it.node.0]
-        .into_iter()
-        .for_each(|n| mixer.number(n));
+    for n in [u64::from(down.status), down.since.0 as u64, down.node.0] {
+        mixer.number(n);
+    }
     mixer.finish()
 }

@@ -136,7 +136,9 @@ impl State {
             let kind = HomeKind::Floating(spec.clone());
             match known.map(|(home, state)| (*home, state.clone())) {
                 Some((home, state)) => self.roster.set_home(home, Some(Home { kind, ..state })),
-                None => drop(self.add_home(&spec.name, kind)),
+                None => {
+                    self.add_home(&spec.name, kind);
+                }
             }
         }
         let own: Vec<HomeId> = self.homes_of(id);
@@ -176,11 +178,12 @@ impl State {
             .roster
             .homes()
             .iter()
-            .filter(|(_, it)| free(it))
+            .filter(|(_, home)| free(home))
             .map(|(id, _)| *id)
             .collect();
-        back.into_iter()
-            .for_each(|home| self.give(home, Some(id), deltas));
+        for home in back {
+            self.give(home, Some(id), deltas);
+        }
     }
 
     /// Reassigns the homes of a node that is no longer alive.
@@ -198,7 +201,9 @@ impl State {
                     .records()
                     .values()
                     .filter(|record| record.home == home);
-                calls.for_each(|record| self.slots.release(record.id, &record.slots));
+                for record in calls {
+                    self.slots.release(record.id, &record.slots);
+                }
             }
         }
         self.settle(deltas);
@@ -226,7 +231,7 @@ impl State {
                 && self
                     .adopters()
                     .iter()
-                    .any(|it| it.node != from && !it.drained) =>
+                    .any(|adopter| adopter.node != from && !adopter.drained) =>
             {
                 self.give(home, None, deltas);
                 self.settle(deltas);
@@ -263,7 +268,9 @@ impl State {
         for home in free {
             match self.taker(home, Place::Orphan) {
                 Some(to) => self.give(home, Some(to), deltas),
-                None => drop(lost.insert(home)),
+                None => {
+                    lost.insert(home);
+                }
             }
         }
         if lost.iter().any(|home| self.has_calls(*home)) {
@@ -291,7 +298,8 @@ impl State {
             let Some(to) = Adopter::choose(&adopters, call, region.as_ref()) else {
                 return;
             };
-            let (to, epoch) = (to.home, to.epoch);
+            let epoch = to.epoch;
+            let to = to.home;
             if let Some(record) = self.calls.update(call, |record| record.adopt(to, epoch)) {
                 deltas.push(Delta::Adopted {
                     record: record.clone(),
@@ -358,7 +366,8 @@ impl State {
             to.is_none_or(|to| self.roster.nodes().get(&to).is_some_and(|node| node.alive)),
             "only the living hold"
         );
-        let (from, mut epoch) = (home.holder, Epoch(home.epoch.0 + 1));
+        let from = home.holder;
+        let mut epoch = Epoch(home.epoch.0 + 1);
         if planted("epoch-unchanged") {
             epoch = home.epoch;
         }

@@ -75,7 +75,7 @@ impl Invites {
     }
 
     pub(super) fn call(&self, key: &InviteKey) -> Option<CallId> {
-        self.decided.get(&key.dialog).map(|it| it.call)
+        self.decided.get(&key.dialog).map(|decided| decided.call)
     }
 
     /// Notes a decision.
@@ -189,7 +189,8 @@ mod tests {
     /// RFC 3261 §8.2.2.2 covers ongoing transactions: a hunting proxy tries the next number with the same Call-ID.
     #[test]
     fn a_refused_invite_leaves_room_for_the_next_of_its_call_id() {
-        let (mut invites, at) = (Invites::default(), ClusterTime(0));
+        let mut invites = Invites::default();
+        let at = ClusterTime(0);
         invites.decide(&FIRST, call(1), None);
         assert_eq!(
             invites.known(&NEXT, true),
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answered_invite_is_merged_with_what_comes_by_another_way() {
+    fn an_answered_invite_is_merged_with_a_copy_from_another_path() {
         let mut invites = Invites::default();
         invites.decide(&FIRST, call(1), None);
         invites.finish(&FIRST, None, ClusterTime(0));

@@ -29,13 +29,17 @@ impl LiveCalls {
     pub fn iter(&self) -> impl Iterator<Item = LiveCall<'_>> {
         self.records
             .values()
-            .map(|it| LiveCall::Full(it))
-            .chain(self.summaries.values().map(|it| LiveCall::Summary(it)))
+            .map(|record| LiveCall::Full(record))
+            .chain(
+                self.summaries
+                    .values()
+                    .map(|summary| LiveCall::Summary(summary)),
+            )
     }
 
     /// One of them.
     pub fn get(&self, id: CallId) -> Option<LiveCall<'_>> {
-        let whole = self.records.get(&id).map(|it| LiveCall::Full(it));
+        let whole = self.records.get(&id).map(|record| LiveCall::Full(record));
         whole.or_else(|| Some(LiveCall::Summary(self.summaries.get(&id)?)))
     }
 
@@ -58,7 +62,7 @@ impl LiveCalls {
         let records = self
             .linked([call])
             .into_iter()
-            .filter_map(|it| self.records.get(&it.id()));
+            .filter_map(|call| self.records.get(&call.id()));
         records.flat_map(|record| record.paused_tenants()).collect()
     }
 
@@ -76,12 +80,12 @@ impl LiveCalls {
         let records = self
             .records
             .range(range)
-            .map(|(_, it)| LiveCall::Full(it))
+            .map(|(_, record)| LiveCall::Full(record))
             .filter(&is_wanted);
         let summaries = self
             .summaries
             .range(range)
-            .map(|(_, it)| LiveCall::Summary(it))
+            .map(|(_, summary)| LiveCall::Summary(summary))
             .filter(&is_wanted);
         let mut page: Vec<_> = match after {
             Some(_) => records.take(limit).chain(summaries.take(limit)).collect(),
@@ -91,7 +95,7 @@ impl LiveCalls {
                 .chain(summaries.rev().take(limit))
                 .collect(),
         };
-        page.sort_unstable_by_key(|it| it.id());
+        page.sort_unstable_by_key(|call| call.id());
         if after.is_none() {
             page.drain(..page.len().saturating_sub(limit));
         }
@@ -113,83 +117,83 @@ impl<'a> LiveCall<'a> {
     /// Its name.
     pub fn id(self) -> CallId {
         match self {
-            LiveCall::Full(it) => it.id,
-            LiveCall::Summary(it) => it.id,
+            LiveCall::Full(record) => record.id,
+            LiveCall::Summary(summary) => summary.id,
         }
     }
 
     /// The home that its peers see.
     pub fn home(self) -> HomeId {
         match self {
-            LiveCall::Full(it) => it.home,
-            LiveCall::Summary(it) => it.home,
+            LiveCall::Full(record) => record.home,
+            LiveCall::Summary(summary) => summary.home,
         }
     }
 
     /// The caller and the callee.
     pub fn parties(self) -> (&'a Party, Option<&'a Party>) {
         match self {
-            LiveCall::Full(it) => (
-                &it.admit.party,
-                it.attempts.last().map(|tried| &tried.party),
+            LiveCall::Full(record) => (
+                &record.admit.party,
+                record.attempts.last().map(|tried| &tried.party),
             ),
-            LiveCall::Summary(it) => (&it.caller, Some(&it.callee)),
+            LiveCall::Summary(summary) => (&summary.caller, Some(&summary.callee)),
         }
     }
 
     /// The tenant that owns the call.
     pub fn tenant(self) -> Option<&'a Name> {
         match self {
-            LiveCall::Full(it) => it.admit.plan.tenant.as_ref(),
-            LiveCall::Summary(it) => it.tenant.as_ref(),
+            LiveCall::Full(record) => record.admit.plan.tenant.as_ref(),
+            LiveCall::Summary(summary) => summary.tenant.as_ref(),
         }
     }
 
     /// Which way it goes.
     pub fn direction(self) -> Direction {
         match self {
-            LiveCall::Full(it) => it.admit.plan.direction,
-            LiveCall::Summary(it) => it.direction,
+            LiveCall::Full(record) => record.admit.plan.direction,
+            LiveCall::Summary(summary) => summary.direction,
         }
     }
 
     /// The Call-ID of the caller's leg.
     pub fn call_id(self) -> &'a str {
         match self {
-            LiveCall::Full(it) => &it.admit.facts.call_id,
-            LiveCall::Summary(it) => &it.call_id,
+            LiveCall::Full(record) => &record.admit.facts.call_id,
+            LiveCall::Summary(summary) => &summary.call_id,
         }
     }
 
     /// The caller's number, and the one that was called.
     pub fn numbers(self) -> [&'a str; 2] {
         match self {
-            LiveCall::Full(it) => [&it.admit.facts.from, &it.admit.facts.to],
-            LiveCall::Summary(it) => [&it.from, it.called().0],
+            LiveCall::Full(record) => [&record.admit.facts.from, &record.admit.facts.to],
+            LiveCall::Summary(summary) => [&summary.from, summary.called().0],
         }
     }
 
     /// Whether the caller's number is not shown to the tenant that is called.
     pub fn is_withheld(self) -> bool {
-        matches!(self, LiveCall::Full(it) if it.admit.facts.is_withheld())
+        matches!(self, LiveCall::Full(record) if record.admit.facts.is_withheld())
     }
 
     /// When its INVITE came.
     pub fn started_at(self) -> WallTime {
         match self {
-            LiveCall::Full(it) => it.admit.started_at,
-            LiveCall::Summary(it) => it.started_at,
+            LiveCall::Full(record) => record.admit.started_at,
+            LiveCall::Summary(summary) => summary.started_at,
         }
     }
 
     /// When it was answered.
     pub fn answered_at(self) -> Option<WallTime> {
         match self {
-            LiveCall::Full(it) => match &it.phase {
+            LiveCall::Full(record) => match &record.phase {
                 Phase::Answered { confirm, .. } => Some(confirm.answered_at),
                 Phase::Ringing { .. } => None,
             },
-            LiveCall::Summary(it) => it.answered_at,
+            LiveCall::Summary(summary) => summary.answered_at,
         }
     }
 
@@ -223,8 +227,8 @@ impl<'a> LiveCall<'a> {
     /// The slots that it occupies in call limits.
     pub fn slots(self) -> &'a [Slot] {
         match self {
-            LiveCall::Full(it) => &it.slots,
-            LiveCall::Summary(it) => &it.slots,
+            LiveCall::Full(record) => &record.slots,
+            LiveCall::Summary(summary) => &summary.slots,
         }
     }
 }

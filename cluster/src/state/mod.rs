@@ -251,13 +251,13 @@ impl State {
     /// One of them.
     pub fn live_call(&self, id: CallId) -> Option<LiveCall<'_>> {
         self.call(id)
-            .map(|it| LiveCall::Full(it))
+            .map(|record| LiveCall::Full(record))
             .or_else(|| self.summary(id).map(LiveCall::Summary))
     }
 
     /// A call that a shard keeps.
     pub fn summary(&self, id: CallId) -> Option<&CallSummary> {
-        self.calls.summaries().get(&id).map(|it| &**it)
+        self.calls.summaries().get(&id).map(|summary| &**summary)
     }
 
     /// A call that the main group keeps.
@@ -408,7 +408,7 @@ impl State {
     /// Whether this exact INVITE was already admitted or refused.
     pub fn has_decided(&self, key: &InviteKey) -> bool {
         self.known(key)
-            .is_some_and(|it| it != record::Outcome::Merged)
+            .is_some_and(|outcome| outcome != record::Outcome::Merged)
     }
 
     /// The outcome for an INVITE that was already decided.
@@ -600,7 +600,7 @@ impl State {
     pub fn attempt_sums(&self, gateway: &Name, span: std::time::Duration) -> crate::AttemptSums {
         self.qualities
             .get(gateway)
-            .map(|it| it.sums(self.time, span))
+            .map(|quality| quality.sums(self.time, span))
             .unwrap_or_default()
     }
 
@@ -662,7 +662,7 @@ impl State {
             .resources
             .sinks
             .get(sink)
-            .is_some_and(|it| it.is_for_alerts());
+            .is_some_and(|sink| sink.is_for_alerts());
         if is_for_alerts {
             self.billing.alerts_made()
         } else {

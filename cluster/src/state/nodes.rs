@@ -97,7 +97,8 @@ impl State {
         deltas: &mut Vec<Delta>,
     ) -> Result<Booted, Refused> {
         if boot.supports < self.apply_version {
-            let (needed, supported) = (self.apply_version, boot.supports);
+            let needed = self.apply_version;
+            let supported = boot.supports;
             return Err(Refused::TooOld {
                 node: id,
                 needed,
@@ -234,11 +235,11 @@ impl State {
         if term != self.term || !self.is_alive(node, incarnation) {
             return Err(Refused::Stale);
         }
-        self.bury(node, deltas)
+        self.mark_dead(node, deltas)
     }
 
     /// A node does not count any more; its homes go to others.
-    pub(super) fn bury(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
+    pub(super) fn mark_dead(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
         let mut node = self
             .roster
             .nodes()
@@ -246,7 +247,8 @@ impl State {
             .cloned()
             .ok_or(Refused::UnknownNode(id))?;
         if node.alive {
-            (node.alive, node.since) = (false, self.time);
+            node.alive = false;
+            node.since = self.time;
             self.roster.set_node(id, Some(node));
             deltas.push(Delta::Evicted(id));
             self.orphan_homes(id, deltas);
@@ -262,7 +264,11 @@ impl State {
     }
 
     /// A node that was evicted counts again.
-    pub(super) fn revive(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
+    pub(super) fn mark_alive(
+        &mut self,
+        id: NodeId,
+        deltas: &mut Vec<Delta>,
+    ) -> Result<(), Refused> {
         let mut node = self
             .roster
             .nodes()
@@ -270,7 +276,8 @@ impl State {
             .cloned()
             .ok_or(Refused::UnknownNode(id))?;
         if !node.alive {
-            (node.alive, node.since) = (true, self.time);
+            node.alive = true;
+            node.since = self.time;
             self.roster.set_node(id, Some(node));
             deltas.push(Delta::Standing(id));
             self.take_fixed_homes_back(id, deltas);
@@ -298,7 +305,7 @@ impl State {
             .roster
             .nodes()
             .iter()
-            .any(|(other, it)| *other != id && it.alive && it.drained.is_none());
+            .any(|(other, node)| *other != id && node.alive && node.drained.is_none());
         if !others {
             return Err(Refused::LastNode(id));
         }
@@ -396,7 +403,8 @@ impl State {
 
     /// Commands mean more from here on.
     pub(super) fn raise_version(&mut self, to: u32) -> Result<(), Refused> {
-        let (from, supported) = (self.apply_version, self.supported());
+        let from = self.apply_version;
+        let supported = self.supported();
         if to <= from || to > supported {
             return Err(Refused::Version {
                 from,

@@ -149,8 +149,10 @@ mod tests {
     /// A window of 64 by hand against a plain set.
     #[test]
     fn counts_agree_with_a_set_while_they_are_near() {
-        let (mut nonce_uses, mut set) = (NonceUses::default(), std::collections::BTreeSet::new());
-        let (mut draw, mut top) = (7u64, 0u32);
+        let mut nonce_uses = NonceUses::default();
+        let mut set = std::collections::BTreeSet::new();
+        let mut draw = 7u64;
+        let mut top = 0u32;
         for _ in 0..5_000 {
             draw = draw
                 .wrapping_mul(6_364_136_223_846_793_005)

@@ -40,14 +40,15 @@ impl Pins {
         }
         for call in calls.filter(|call| version.keeps_payers() || call.answered_at().is_some()) {
             for (id, scope, (number, canonical)) in rated_by(call, version) {
-                let (old, new) = (before.tariff_of(&scope), after.tariff_of(&scope));
+                let old = before.tariff_of(&scope);
+                let new = after.tariff_of(&scope);
                 if old.map(std::ptr::from_ref) == new.map(std::ptr::from_ref)
                     || self.get(id, &scope, number).is_some()
                 {
                     continue;
                 }
-                let tariff = old.map(|it| it.excerpt(number, canonical, matching));
-                if tariff != new.map(|it| it.excerpt(number, canonical, matching)) {
+                let tariff = old.map(|old| old.excerpt(number, canonical, matching));
+                if tariff != new.map(|new| new.excerpt(number, canonical, matching)) {
                     self.0.entry(id).or_default().push(Pin {
                         scope,
                         number: number.to_owned(),
@@ -103,21 +104,25 @@ fn rated_by(
     call: LiveCall<'_>,
     version: Version,
 ) -> impl Iterator<Item = (CallId, Scope, (&str, Option<&str>))> {
-    let (id, (caller, callee)) = (call.id(), call.parties());
+    let id = call.id();
+    let (caller, callee) = call.parties();
     let (number, payer, forwarded) = match call {
-        LiveCall::Summary(it) => (it.called(), None, None),
-        LiveCall::Full(it) => (
+        LiveCall::Summary(summary) => (summary.called(), None, None),
+        LiveCall::Full(record) => (
             (
-                it.admit
+                record
+                    .admit
                     .facts
-                    .rated(it.admit.plan.direction, it.admit.started_at)
+                    .rated(record.admit.plan.direction, record.admit.started_at)
                     .to,
-                it.admit.facts.canonical(),
+                record.admit.facts.canonical(),
             ),
-            it.admit
+            record
+                .admit
                 .billed_on()
                 .map(|(trunk, _)| Scope::Trunk(trunk.clone())),
-            it.attempts
+            record
+                .attempts
                 .last()
                 .and_then(|tried| tried.forwarded.as_deref()),
         ),

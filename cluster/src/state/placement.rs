@@ -51,17 +51,22 @@ impl Adopter {
                 is_foreign(region, adopter.region.as_ref()),
             )
         };
-        let draw = |it: &Adopter| score(b'c', &call.0.to_le_bytes(), it.node);
-        let first = all
-            .iter()
-            .min_by_key(|it| (class(it), std::cmp::Reverse(draw(it)), it.node))?;
-        let equals = || all.iter().filter(|it| class(it) == class(first));
-        if equals().all(|it| it.weight == first.weight) {
+        let draw = |adopter: &Adopter| score(b'c', &call.0.to_le_bytes(), adopter.node);
+        let first = all.iter().min_by_key(|adopter| {
+            (
+                class(adopter),
+                std::cmp::Reverse(draw(adopter)),
+                adopter.node,
+            )
+        })?;
+        let equals = || all.iter().filter(|adopter| class(adopter) == class(first));
+        if equals().all(|adopter| adopter.weight == first.weight) {
             return Some(first);
         }
-        let (lot, mut passed) = (draw(first) % equals().map(|it| it.weight).sum::<u64>(), 0);
-        equals().find(|it| {
-            passed += it.weight;
+        let lot = draw(first) % equals().map(|adopter| adopter.weight).sum::<u64>();
+        let mut passed = 0;
+        equals().find(|adopter| {
+            passed += adopter.weight;
             lot < passed
         })
     }
@@ -136,7 +141,7 @@ impl State {
             let others = self
                 .adopters()
                 .iter()
-                .any(|it| it.node != node && !it.drained);
+                .any(|adopter| adopter.node != node && !adopter.drained);
             let drains = state.drained.is_some() && others;
             held()
                 .find(|(_, home)| drains && home.is_fixed_of(node))
@@ -283,9 +288,8 @@ impl State {
             place == Place::Orphan || (state.drained.is_none() && !state.exhausted)
         });
         let shares = Shares::beside(self, id);
-        let lost_by = home
-            .holder
-            .filter(|_| place == Place::Orphan && self.version().freezes_calls());
+        let is_frozen = place == Place::Orphan && self.version().freezes_calls();
+        let lost_by = if is_frozen { home.holder } else { None };
         let best = able.min_by_key(|(node, state)| {
             let score = score(b'h', home.name.as_bytes(), **node);
             (
@@ -331,7 +335,8 @@ impl State {
             let (home, held) = held()
                 .find(|(_, home)| home.is_fixed_of(*node))
                 .or_else(|| held().next())?;
-            let (drained, region) = (state.drained.is_some(), state.region.clone());
+            let drained = state.drained.is_some();
+            let region = state.region.clone();
             Some(Adopter {
                 node: *node,
                 home: *home,
@@ -386,7 +391,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_score_is_the_same_for_ever() {
+    fn scores_are_stable() {
         // Written down when it was first computed: a change would split clusters of mixed versions.
         let scores = [1, 2, 3].map(|node| score(b'h', b"ams-1", NodeId(node)));
         assert_eq!(scores, GOLDEN);

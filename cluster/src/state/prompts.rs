@@ -65,7 +65,7 @@ impl Prompts {
                 name: name.to_owned(),
             })
         };
-        of(tenant.and_then(|it| Name::new(it).ok())).or_else(|| of(None))
+        of(tenant.and_then(|tenant| Name::new(tenant).ok())).or_else(|| of(None))
     }
 
     /// All of them, by tenant and name.
@@ -81,7 +81,7 @@ impl Prompts {
         has_shares: bool,
     ) -> Result<(), Refused> {
         let others = || self.iter().filter(|(other, _)| *other != key);
-        let seconds = |(_, it): (&PromptKey, &Prompt)| it.samples().div_ceil(RATE);
+        let seconds = |(_, prompt): (&PromptKey, &Prompt)| prompt.samples().div_ceil(RATE);
         let tenants =
             others().filter(|(other, _)| key.tenant.is_some() && other.tenant == key.tenant);
         let (tenant_s, all_s): (usize, usize) =
@@ -153,14 +153,16 @@ impl Prompts {
             .filter(|key| !key.has_owner(resources))
             .cloned()
             .collect();
-        orphans.iter().for_each(|key| drop(self.take(key)));
+        for key in &orphans {
+            self.take(key);
+        }
     }
 
     /// The pieces that make all prompts again.
     pub(super) fn into_pieces(self) -> impl Iterator<Item = Piece> + Send {
         self.all
             .into_iter()
-            .flat_map(|(key, it)| Piece::all(key, it.uploaded_at, it.audio.pieces))
+            .flat_map(|(key, prompt)| Piece::all(key, prompt.uploaded_at, prompt.audio.pieces))
     }
 
     pub(super) fn digest(&self) -> u64 {
@@ -173,7 +175,7 @@ impl PromptKey {
     pub(crate) fn has_owner(&self, resources: &Resources) -> bool {
         self.tenant
             .as_ref()
-            .is_none_or(|it| resources.tenants.contains_key(it))
+            .is_none_or(|tenant| resources.tenants.contains_key(tenant))
     }
 }
 
@@ -246,13 +248,15 @@ mod tests {
 
     fn key(tenant: Option<&str>, name: &str) -> PromptKey {
         PromptKey {
-            tenant: tenant.and_then(|it| Name::new(it).ok()),
+            tenant: tenant.and_then(|tenant| Name::new(tenant).ok()),
             name: name.to_owned(),
         }
     }
 
     fn put(prompts: &mut Prompts, key: PromptKey, audio: &[u8]) {
-        Piece::cut(key, WallTime(5), audio).for_each(|piece| prompts.put(&piece));
+        for piece in Piece::cut(key, WallTime(5), audio) {
+            prompts.put(&piece);
+        }
     }
 
     #[test]
@@ -336,7 +340,8 @@ mod tests {
             apply_version: crate::APPLY_VERSION,
             ..State::default()
         };
-        let (mut state, mut other) = (empty.clone(), empty);
+        let mut state = empty.clone();
+        let mut other = empty;
         let audio: Vec<u8> = (0..70_000u32).map(|n| (n % 251) as u8).collect();
         put(&mut state.prompts, key(None, "hello"), &audio);
         put(&mut other.prompts, key(None, "hello"), &[0; 70_000]);

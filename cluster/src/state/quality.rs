@@ -51,7 +51,7 @@ impl Qualities {
             == self
                 .all
                 .iter()
-                .map(|(name, it)| digest(name, it))
+                .map(|(name, row)| digest(name, row))
                 .fold(0, u64::wrapping_add)
     }
 
@@ -61,7 +61,7 @@ impl Qualities {
 
     /// Takes a row of a snapshot.
     pub(super) fn restore(&mut self, gateway: &Name, row: &GatewayQuality) {
-        self.update(gateway, |it| it.clone_from(row));
+        self.update(gateway, |stored| stored.clone_from(row));
     }
 
     /// Drops deleted gateways, and resets those whose `quality` settings have changed.
@@ -85,13 +85,14 @@ impl Qualities {
         let Some(gateway) = resources.gateways.get(note.gateway) else {
             return;
         };
-        let trunk = note
-            .trunk
-            .filter(|_| gateway.quality.is_on())
-            .and_then(|it| resources.trunks.get(it));
+        let trunk = match note.trunk {
+            Some(name) if gateway.quality.is_on() => resources.trunks.get(name),
+            _ => None,
+        };
         self.update(&gateway.name, |row| {
             row.count(now, &note.sums);
-            let Some(customer) = trunk.map(|it| it.tenant.as_ref().unwrap_or(&it.name)) else {
+            let Some(customer) = trunk.map(|trunk| trunk.tenant.as_ref().unwrap_or(&trunk.name))
+            else {
                 return;
             };
             for evidence in note.evidence.into_iter().flatten() {
@@ -101,7 +102,7 @@ impl Qualities {
     }
 
     fn update(&mut self, gateway: &Name, change: impl FnOnce(&mut GatewayQuality)) {
-        let before = self.all.get(gateway).map_or(0, |it| digest(gateway, it));
+        let before = self.all.get(gateway).map_or(0, |row| digest(gateway, row));
         let row = Arc::make_mut(self.all.entry(gateway.clone()).or_default());
         change(row);
         self.digest = self
@@ -150,7 +151,10 @@ impl<'a> Counter<'a> {
 
     /// Counts a call of the main group that `node` has just confirmed.
     pub(super) fn count_confirmed(&mut self, record: &CallRecord, node: NodeId) {
-        let Some(last) = record.attempts.last().filter(|_| !record.is_in_flow()) else {
+        if record.is_in_flow() {
+            return;
+        }
+        let Some(last) = record.attempts.last() else {
             return;
         };
         let (Party::Gateway { name: answerer }, Some(answer)) = (&last.party, last.ended) else {
@@ -160,10 +164,14 @@ impl<'a> Counter<'a> {
             &last.party,
             last.forwarded
                 .as_ref()
-                .map(|it| &it.trunk)
+                .map(|forwarded| &forwarded.trunk)
                 .or(record.admit.party.trunk()),
         );
-        if record.attempts.iter().all(|it| it.party == last.party) {
+        if record
+            .attempts
+            .iter()
+            .all(|attempt| attempt.party == last.party)
+        {
             return;
         }
         // This end only serves to classify the attempts. Its status is one that no attempt has.
@@ -178,9 +186,11 @@ impl<'a> Counter<'a> {
             events,
         };
         let cdr = Cdr::ended(record, &end, None, (node, node));
-        cdr.gateway_attempts()
-            .filter(|it| it.gateway != answerer)
-            .for_each(|it| self.count_attempt(&cdr, &it));
+        for attempt in cdr.gateway_attempts() {
+            if attempt.gateway != answerer {
+                self.count_attempt(&cdr, &attempt);
+            }
+        }
     }
 
     /// Counts what was not counted at the answer.
@@ -188,11 +198,13 @@ impl<'a> Counter<'a> {
         let answer = cdr
             .gateway_attempts()
             .last()
-            .filter(|it| it.result == AttemptResult::Answered);
+            .filter(|attempt| attempt.result == AttemptResult::Answered);
         let attempts = cdr
             .gateway_attempts()
-            .filter(|it| answer.is_none_or(|answer| answer.gateway == it.gateway));
-        attempts.for_each(|it| self.count_attempt(cdr, &it));
+            .filter(|attempt| answer.is_none_or(|answer| answer.gateway == attempt.gateway));
+        for attempt in attempts {
+            self.count_attempt(cdr, &attempt);
+        }
     }
 
     fn count_attempt(&mut self, cdr: &Cdr, attempt: &GatewayAttempt<'_>) {
@@ -236,18 +248,20 @@ fn evidence(attempt: &GatewayAttempt<'_>) -> [Option<Evidence>; 2] {
             .silence_ms
             .map(|ms| Evidence::Silence(Duration::from_millis(ms))),
     };
+    if attempt.is_repeated {
+        return [None, None];
+    }
     [
         (attempt.result == AttemptResult::Failed).then_some(failure),
         delay,
     ]
-    .map(|it| it.filter(|_| !attempt.is_repeated))
 }
 
 fn digest(gateway: &Name, row: &GatewayQuality) -> u64 {
     let mut mixer = Mixer::new(b'q');
     mixer.bytes(gateway.as_bytes());
-    row.fingerprint()
-        .into_iter()
-        .for_each(|number| mixer.number(number));
+    for number in row.fingerprint() {
+        mixer.number(number);
+    }
     mixer.finish()
 }

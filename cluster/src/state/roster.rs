@@ -80,14 +80,16 @@ impl Roster {
 
     /// Records a node's last applied batch, which is not part of the digest.
     pub(super) fn set_seq(&mut self, node: NodeId, seq: u64) {
-        self.nodes.entry(node).and_modify(|node| node.seq = seq);
+        if let Some(node) = self.nodes.get_mut(&node) {
+            node.seq = seq;
+        }
     }
 
     /// Records that a node has CDRs up to this number on disk, which is not part of the digest.
     pub(super) fn raise_cdrs_durable(&mut self, node: NodeId, up_to: u64) {
-        self.nodes
-            .entry(node)
-            .and_modify(|node| node.cdrs_durable = node.cdrs_durable.max(up_to));
+        if let Some(node) = self.nodes.get_mut(&node) {
+            node.cdrs_durable = node.cdrs_durable.max(up_to);
+        }
     }
 
     /// Adds, replaces or removes a node.

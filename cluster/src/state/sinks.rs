@@ -35,7 +35,9 @@ impl Sinks {
             .filter(|name| !resources.sinks.contains_key(*name))
             .cloned()
             .collect();
-        gone.iter().for_each(|name| self.set(name, None));
+        for name in &gone {
+            self.set(name, None);
+        }
         for (name, sink) in &resources.sinks {
             if !self.all.contains_key(name) {
                 let delivered = if sink.start == Start::Next {
@@ -75,7 +77,7 @@ impl Sinks {
         let known = self
             .all
             .get(sink)
-            .filter(|it| it.born == *born)
+            .filter(|progress| progress.born == *born)
             .ok_or(Refused::Stale)?;
         let mut now = known.clone();
         match step {
@@ -87,7 +89,8 @@ impl Sinks {
             SinkStep::Failed { .. } if !is_its => return Err(Refused::Stale),
             SinkStep::Failed { why, at } => {
                 now.errors += 1;
-                (now.fails, now.error) = (true, Some((why.clone(), *at)));
+                now.fails = true;
+                now.error = Some((why.clone(), *at));
             }
         }
         if is_its {
@@ -103,27 +106,33 @@ impl Sinks {
             == self
                 .all
                 .iter()
-                .map(|(name, it)| digest(name, it))
+                .map(|(name, progress)| digest(name, progress))
                 .fold(0, u64::wrapping_add)
     }
 
     pub(super) fn set(&mut self, name: &Name, to: Option<SinkProgress>) {
-        let after = to.as_ref().map_or(0, |it| digest(name, it));
+        let after = to.as_ref().map_or(0, |progress| digest(name, progress));
         let before = match to {
-            Some(it) => self.all.insert(name.clone(), it),
+            Some(progress) => self.all.insert(name.clone(), progress),
             None => self.all.remove(name),
         };
-        let before = before.map_or(0, |it| digest(name, &it));
+        let before = before.map_or(0, |progress| digest(name, &progress));
         self.digest = self.digest.wrapping_sub(before).wrapping_add(after);
     }
 }
 
-fn digest(name: &Name, it: &SinkProgress) -> u64 {
+fn digest(name: &Name, progress: &SinkProgress) -> u64 {
     let mut mixer = Mixer::new(b'k');
     mixer.bytes(name.as_bytes());
-    let node = it.node.map_or(0, |node| node.0);
-    [it.born, it.delivered, node, it.errors, u64::from(it.fails)]
-        .into_iter()
-        .for_each(|n| mixer.number(n));
+    let node = progress.node.map_or(0, |node| node.0);
+    for n in [
+        progress.born,
+        progress.delivered,
+        node,
+        progress.errors,
+        u64::from(progress.fails),
+    ] {
+        mixer.number(n);
+    }
     mixer.finish()
 }

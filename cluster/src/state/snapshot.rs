@@ -1,6 +1,7 @@
 //! Snapshots: the state in chunks, each with its CRC32C, made from a copy of the maps while calls go on.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -134,9 +135,128 @@ struct Head {
     proofs: nonce_uses::NonceUses,
 }
 
+/// Builds a state from the sections of a snapshot.
+#[derive(Default)]
+struct SectionReader {
+    label: Option<Vec<u8>>,
+    state: State,
+    digest: u64,
+    draft: Draft,
+    former_tenants: trunk::FormerTenants,
+}
+
+impl SectionReader {
+    /// Takes the next section. The last one gives the snapshot's label.
+    fn read(
+        &mut self,
+        section: Section,
+        damaged: SnapshotError,
+    ) -> Result<ControlFlow<Vec<u8>>, SnapshotError> {
+        let state = &mut self.state;
+        let draft = &mut self.draft;
+        match section {
+            Section::Head(head) if head.apply_version > APPLY_VERSION => {
+                return Err(SnapshotError::ApplyVersion(head.apply_version));
+            }
+            Section::Head(head) => {
+                self.digest = head.digest;
+                self.label = Some(state.take_head(*head));
+                *draft = Draft::of(&state.resources);
+            }
+            Section::Call(record) => state.take_call(record).ok_or(damaged)?,
+            Section::Cdr(number, cdr) => state.cdrs.restore(number, cdr),
+            Section::OldCall(record) => {
+                state.take_call(record.into_live().into()).ok_or(damaged)?
+            }
+            Section::OldCdr(number, cdr) => state.cdrs.restore(number, cdr.into_live().into()),
+            Section::OldPrice(number, price) => {
+                state.cdrs.price(number, price.into_live()).ok_or(damaged)?
+            }
+            Section::OldMarks(call, marks) => {
+                state
+                    .calls
+                    .update(call, |record| record.marks = marks)
+                    .ok_or(damaged)?;
+            }
+            Section::OldIvr(call, ivr) => {
+                state
+                    .calls
+                    .update(call, |record| record.ivr = Some(ivr.into_live()))
+                    .ok_or(damaged)?;
+            }
+            Section::Invite(until, dialog, invite) => state.invites.restore(until, dialog, invite),
+            Section::OutboundRegistrations(enrolments) => state.enrolments = *enrolments,
+            Section::RegistrationRoutes(registration_routes) => state
+                .enrolments
+                .restore_routes(registration_routes)
+                .ok_or(damaged)?,
+            Section::Health(health) => state.health = *health,
+            Section::Quality(gateway, quality) => state.qualities.restore(&gateway, &quality),
+            Section::QueueInterval(interval, row) => state.queue_history.put(interval, *row),
+            Section::Balances(balances) => state.balances = *balances,
+            Section::Billing(part) => state.billing.take(part),
+            Section::Spent(tenant, spent) => state.balances.spending_mut().put(tenant, spent),
+            Section::Pins(call, pins) => state.pins.put(call, pins),
+            Section::DeletedParties(call, parties) => state.deleted_parties.put(call, parties),
+            Section::FormerTenant(row) => self.former_tenants.put(row),
+            Section::FormerOwners(call, former) => state.former_owners.put(call, former),
+            Section::Calendar(calendar) => state.calendar = *calendar,
+            Section::User(row) => state.users.put(row),
+            Section::Right(principal, right) => state.rights.put((principal, right)),
+            Section::EmergencyCaller(trunk, at) => state.emergency_callers.put(trunk, at),
+            Section::Connection(home, ends) => state.connections.insert(home, ends),
+            Section::Access(access) => (state.tokens, state.audit) = access.into_tables(),
+            Section::Audit(section) => state.audit.take_section(*section),
+            Section::Certificate(certificate) => state.certificate = *certificate,
+            Section::Sinks(all, progress) => {
+                put_all(draft, all, |sink| Resource::Sink(Box::new(sink))).ok_or(damaged)?;
+                state.sinks = *progress;
+            }
+            Section::OldRoutes(all) => put_all(draft, all, Resource::Route).ok_or(damaged)?,
+            Section::Row(row) => draft.put(row).map_err(|_| damaged)?,
+            Section::Windows(trunk, windows) => state.windows.put(Scope::Trunk(trunk), *windows),
+            Section::GatewayWindows(gateway, windows) => {
+                state.windows.put(Scope::Gateway(gateway), *windows)
+            }
+            Section::Binding(key, device, binding) => state
+                .bindings
+                .put(key, Binding::with_device(&binding, device)),
+            Section::Stage(head) => {
+                state.stage = Some(Box::new(stage::Stage::new(
+                    head,
+                    &draft.clone().into_unchecked(),
+                )))
+            }
+            Section::Staged(item) => state.take_staged(item, draft).ok_or(damaged)?,
+            Section::NodePlacement(node, seat) => state.seat(node, seat).map_err(|_| damaged)?,
+            Section::Exhausted(node) => state.set_exhausted(node, true).map_err(|_| damaged)?,
+            Section::Prompt(piece) => state.prompts.put(&piece),
+            Section::Shards(shards) => state.shards = *shards,
+            Section::CallSummary(summary) => state.take_summary(summary).ok_or(damaged)?,
+            Section::CallSummaryWithStatus(mut summary, status) => {
+                summary.status = Some(status);
+                state.take_summary(summary.into()).ok_or(damaged)?;
+            }
+            Section::End => return self.label.take().map(ControlFlow::Break).ok_or(damaged),
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    fn finish(self) -> State {
+        let mut state = self.state;
+        let mut resources = self.draft.into_unchecked();
+        resources.former_tenants = self.former_tenants;
+        state.resources = Arc::new(resources);
+        let window_time = state.window_time();
+        state.balances.spending_mut().set_time(window_time);
+        state.balances.set_matching(state.version().matching());
+        state.history = self.digest.wrapping_sub(state.kept_apart());
+        state
+    }
+}
+
 impl State {
     /// The chunks of a snapshot of this state, made one by one as they are asked for.
-    #[expect(clippy::too_many_lines)]
     pub fn into_snapshot(
         mut self,
         label: Vec<u8>,
@@ -152,14 +272,13 @@ impl State {
                 .chain(stage.into_items(live).map(Section::Staged))
         });
         let is_old = !self.version().has_numbered_fields();
-        let audit = (self.version().keeps_audit_files() && self.audit.made() > 0)
-            .then(|| self.audit.section());
         let old = is_old.then(|| old_resources(&self.resources)).flatten();
         let tables = old
             .is_none()
             .then(|| self.take_tables())
             .into_iter()
             .flatten();
+        let optional = self.take_optional_tables();
         let (resources, sinks, routes) = old.unwrap_or_else(|| {
             (
                 v2::Resources::empty(self.resources.version),
@@ -189,89 +308,19 @@ impl State {
         let finished = self
             .invites
             .into_finished()
-            .map(|(at, dialog, it)| Section::Invite(at, dialog, it));
+            .map(|(at, dialog, invite)| Section::Invite(at, dialog, invite));
         let cdrs: Vec<_> = self
             .cdrs
             .iter()
             .flat_map(|(n, cdr)| cdr_sections(n, cdr, is_old))
             .collect();
-        let ways = Some(self.enrolments.ways()).filter(|ways| !ways.is_empty());
-        let enrolments = Some(self.enrolments).filter(|enrolments| !enrolments.is_empty());
-        let health = Some(self.health).filter(|health| !health.is_empty());
-        let spent = self.balances.spending().clone().into_rows();
-        let balances = Some(self.balances).filter(|balances| !balances.is_empty());
-        let access = access::Access::of(&self.tokens, &self.audit);
-        let certificate = Some(self.certificate).filter(|it| !it.is_empty());
         let sections = std::iter::once(Section::Head(Box::new(head)))
             .chain(tables)
-            .chain(enrolments.map(Box::new).map(Section::OutboundRegistrations))
-            .chain(ways.map(Section::RegistrationRoutes))
-            .chain(health.map(Box::new).map(Section::Health))
-            .chain(
-                self.qualities
-                    .into_rows()
-                    .map(|(gateway, it)| Section::Quality(gateway, it)),
-            )
-            .chain(
-                self.queue_history
-                    .into_rows()
-                    .map(|(key, row)| Section::QueueInterval(key, row.into())),
-            )
-            .chain(balances.map(Box::new).map(Section::Balances))
-            .chain(spent.map(|(tenant, it)| Section::Spent(tenant, it)))
-            .chain(
-                self.pins
-                    .into_rows()
-                    .map(|(call, pins)| Section::Pins(call, pins)),
-            )
-            .chain(access.map(Box::new).map(Section::Access))
-            .chain(audit.map(Box::new).map(Section::Audit))
-            .chain(certificate.map(Box::new).map(Section::Certificate))
-            .chain(self.billing.into_parts().map(Section::Billing))
-            .chain(self.prompts.into_pieces().map(Section::Prompt))
-            .chain(self.users.into_rows().map(Section::User))
-            .chain(
-                self.rights
-                    .into_rows()
-                    .map(|(principal, right)| Section::Right(principal, right)),
-            )
-            .chain(
-                self.emergency_callers
-                    .into_rows()
-                    .map(|(trunk, at)| Section::EmergencyCaller(trunk, at)),
-            )
-            .chain(
-                self.connections
-                    .into_rows()
-                    .map(|(home, ends)| Section::Connection(home, ends)),
-            )
-            .chain(
-                self.deleted_parties
-                    .into_rows()
-                    .map(|(call, parties)| Section::DeletedParties(call, parties)),
-            )
-            .chain(
-                self.resources
-                    .former_tenants
-                    .clone()
-                    .into_rows()
-                    .map(Section::FormerTenant),
-            )
-            .chain(
-                self.former_owners
-                    .into_rows()
-                    .map(|(call, former)| Section::FormerOwners(call, former)),
-            )
-            .chain(
-                Some(self.calendar)
-                    .filter(super::Calendar::is_kept)
-                    .map(Box::new)
-                    .map(Section::Calendar),
-            )
+            .chain(optional)
             .chain(seats)
             .chain(
                 Some(self.shards)
-                    .filter(|it| *it != Shards::default())
+                    .filter(|shards| *shards != Shards::default())
                     .map(Box::new)
                     .map(Section::Shards),
             )
@@ -282,7 +331,7 @@ impl State {
                     .records()
                     .clone()
                     .into_iter()
-                    .flat_map(move |(_, it)| call_sections(it, is_old)),
+                    .flat_map(move |(_, record)| call_sections(record, is_old)),
             )
             .chain(
                 self.calls
@@ -298,6 +347,53 @@ impl State {
         sections::write(MAGIC, sections)
     }
 
+    /// Takes out the tables that a snapshot omits when they are empty, in the order of their sections.
+    fn take_optional_tables(&mut self) -> impl Iterator<Item = Section> + Send + use<> {
+        let audit = (self.version().keeps_audit_files() && self.audit.made() > 0)
+            .then(|| self.audit.section());
+        let routes =
+            Some(self.enrolments.registration_routes()).filter(|routes| !routes.is_empty());
+        let enrolments = Some(take(&mut self.enrolments)).filter(|table| !table.is_empty());
+        let health = Some(take(&mut self.health)).filter(|health| !health.is_empty());
+        let qualities = take(&mut self.qualities).into_rows();
+        let intervals = take(&mut self.queue_history).into_rows();
+        let spent = self.balances.spending().clone().into_rows();
+        let balances = Some(take(&mut self.balances)).filter(|balances| !balances.is_empty());
+        let pins = take(&mut self.pins).into_rows();
+        let access = access::Access::of(&self.tokens, &self.audit);
+        let certificate = Some(take(&mut self.certificate)).filter(|table| !table.is_empty());
+        let rights = take(&mut self.rights).into_rows();
+        let emergency_callers = take(&mut self.emergency_callers).into_rows();
+        let connections = take(&mut self.connections).into_rows();
+        let deleted_parties = take(&mut self.deleted_parties).into_rows();
+        let former_tenants = self.resources.former_tenants.clone().into_rows();
+        let former_owners = take(&mut self.former_owners).into_rows();
+        let calendar = Some(take(&mut self.calendar)).filter(super::Calendar::is_kept);
+
+        std::iter::empty()
+            .chain(enrolments.map(Box::new).map(Section::OutboundRegistrations))
+            .chain(routes.map(Section::RegistrationRoutes))
+            .chain(health.map(Box::new).map(Section::Health))
+            .chain(qualities.map(|(gateway, quality)| Section::Quality(gateway, quality)))
+            .chain(intervals.map(|(key, row)| Section::QueueInterval(key, row.into())))
+            .chain(balances.map(Box::new).map(Section::Balances))
+            .chain(spent.map(|(tenant, spent)| Section::Spent(tenant, spent)))
+            .chain(pins.map(|(call, pins)| Section::Pins(call, pins)))
+            .chain(access.map(Box::new).map(Section::Access))
+            .chain(audit.map(Box::new).map(Section::Audit))
+            .chain(certificate.map(Box::new).map(Section::Certificate))
+            .chain(take(&mut self.billing).into_parts().map(Section::Billing))
+            .chain(take(&mut self.prompts).into_pieces().map(Section::Prompt))
+            .chain(take(&mut self.users).into_rows().map(Section::User))
+            .chain(rights.map(|(principal, right)| Section::Right(principal, right)))
+            .chain(emergency_callers.map(|(trunk, at)| Section::EmergencyCaller(trunk, at)))
+            .chain(connections.map(|(home, ends)| Section::Connection(home, ends)))
+            .chain(deleted_parties.map(|(call, parties)| Section::DeletedParties(call, parties)))
+            .chain(former_tenants.map(Section::FormerTenant))
+            .chain(former_owners.map(|(call, former)| Section::FormerOwners(call, former)))
+            .chain(calendar.map(Box::new).map(Section::Calendar))
+    }
+
     /// Takes out what grows with the resources, as sections of bounded size.
     fn take_tables(&mut self) -> impl Iterator<Item = Section> + Send + use<> {
         let resources = self.resources.clone();
@@ -305,7 +401,7 @@ impl State {
             .iter()
             .flat_map(move |kind| resources.clone().each(*kind, ""))
             .flat_map(Row::of);
-        let windows = std::mem::take(&mut self.windows)
+        let windows = take(&mut self.windows)
             .into_rows()
             .map(|(scope, windows)| match scope {
                 Scope::Gateway(name) => Section::GatewayWindows(name, Box::new(windows)),
@@ -336,117 +432,19 @@ impl State {
         State::read_snapshot(bytes, &mut || true)
     }
 
-    #[expect(clippy::too_many_lines)]
     pub(super) fn read_snapshot(
         bytes: &[u8],
         has_memory: &mut dyn FnMut() -> bool,
     ) -> Result<(Vec<u8>, State), SnapshotError> {
-        let (mut label, mut state, mut digest) = (None, State::default(), 0);
-        let mut draft = Draft::default();
-        let mut former_tenants = trunk::FormerTenants::default();
+        let mut reader = SectionReader::default();
         let label = sections::read(MAGIC, bytes, |section, damaged| {
-            match section {
-                Section::Head(head) if head.apply_version > APPLY_VERSION => {
-                    return Err(SnapshotError::ApplyVersion(head.apply_version));
-                }
-                Section::Head(head) => {
-                    digest = head.digest;
-                    label = Some(state.take_head(*head));
-                    draft = Draft::of(&state.resources);
-                }
-                Section::Call(record) => state.take_call(record).ok_or(damaged)?,
-                Section::Cdr(number, cdr) => state.cdrs.restore(number, cdr),
-                Section::OldCall(record) => {
-                    state.take_call(record.into_live().into()).ok_or(damaged)?
-                }
-                Section::OldCdr(number, cdr) => state.cdrs.restore(number, cdr.into_live().into()),
-                Section::OldPrice(number, price) => {
-                    state.cdrs.price(number, price.into_live()).ok_or(damaged)?
-                }
-                Section::OldMarks(call, marks) => {
-                    _ = state
-                        .calls
-                        .update(call, |it| it.marks = marks)
-                        .ok_or(damaged)?
-                }
-                Section::OldIvr(call, ivr) => {
-                    _ = state
-                        .calls
-                        .update(call, |it| it.ivr = Some(ivr.into_live()))
-                        .ok_or(damaged)?
-                }
-                Section::Invite(until, dialog, it) => state.invites.restore(until, dialog, it),
-                Section::OutboundRegistrations(enrolments) => state.enrolments = *enrolments,
-                Section::RegistrationRoutes(ways) => state.enrolments.lead(ways).ok_or(damaged)?,
-                Section::Health(health) => state.health = *health,
-                Section::Quality(gateway, it) => state.qualities.restore(&gateway, &it),
-                Section::QueueInterval(interval, row) => state.queue_history.put(interval, *row),
-                Section::Balances(balances) => state.balances = *balances,
-                Section::Billing(part) => state.billing.take(part),
-                Section::Spent(tenant, spent) => state.balances.spending_mut().put(tenant, spent),
-                Section::Pins(call, pins) => state.pins.put(call, pins),
-                Section::DeletedParties(call, parties) => state.deleted_parties.put(call, parties),
-                Section::FormerTenant(row) => former_tenants.put(row),
-                Section::FormerOwners(call, former) => state.former_owners.put(call, former),
-                Section::Calendar(calendar) => state.calendar = *calendar,
-                Section::User(row) => state.users.put(row),
-                Section::Right(principal, right) => state.rights.put((principal, right)),
-                Section::EmergencyCaller(trunk, at) => state.emergency_callers.put(trunk, at),
-                Section::Connection(home, ends) => state.connections.insert(home, ends),
-                Section::Access(access) => (state.tokens, state.audit) = access.into_tables(),
-                Section::Audit(section) => state.audit.take_section(*section),
-                Section::Certificate(certificate) => state.certificate = *certificate,
-                Section::Sinks(all, progress) => {
-                    put_all(&mut draft, all, |it| Resource::Sink(Box::new(it))).ok_or(damaged)?;
-                    state.sinks = *progress;
-                }
-                Section::OldRoutes(all) => {
-                    put_all(&mut draft, all, Resource::Route).ok_or(damaged)?
-                }
-                Section::Row(row) => draft.put(row).map_err(|_| damaged)?,
-                Section::Windows(trunk, windows) => {
-                    state.windows.put(Scope::Trunk(trunk), *windows)
-                }
-                Section::GatewayWindows(gateway, windows) => {
-                    state.windows.put(Scope::Gateway(gateway), *windows)
-                }
-                Section::Binding(key, device, it) => {
-                    state.bindings.put(key, Binding::with_device(&it, device))
-                }
-                Section::Stage(head) => {
-                    state.stage = Some(Box::new(stage::Stage::new(
-                        head,
-                        &draft.clone().into_unchecked(),
-                    )))
-                }
-                Section::Staged(item) => state.take_staged(item, &draft).ok_or(damaged)?,
-                Section::NodePlacement(node, seat) => {
-                    state.seat(node, seat).map_err(|_| damaged)?
-                }
-                Section::Exhausted(node) => state.set_exhausted(node, true).map_err(|_| damaged)?,
-                Section::Prompt(piece) => state.prompts.put(&piece),
-                Section::Shards(shards) => state.shards = *shards,
-                Section::CallSummary(summary) => state.take_summary(summary).ok_or(damaged)?,
-                Section::CallSummaryWithStatus(mut summary, status) => {
-                    summary.status = Some(status);
-                    state.take_summary(summary.into()).ok_or(damaged)?;
-                }
-                Section::End => return label.take().map(ControlFlow::Break).ok_or(damaged),
+            let flow = reader.read(section, damaged)?;
+            if flow.is_continue() && !has_memory() {
+                return Err(SnapshotError::Memory);
             }
-            if has_memory() {
-                Ok(ControlFlow::Continue(()))
-            } else {
-                Err(SnapshotError::Memory)
-            }
+            Ok(flow)
         })?;
-        let mut resources = draft.into_unchecked();
-        resources.former_tenants = former_tenants;
-        state.resources = Arc::new(resources);
-        let window_time = state.window_time();
-        state.balances.spending_mut().set_time(window_time);
-        state.balances.set_matching(state.version().matching());
-        state.history = digest.wrapping_sub(state.kept_apart());
-        Ok((label, state))
+        Ok((label, reader.finish()))
     }
 
     /// The digest of every byte of the state: what a snapshot of it would hold.
@@ -465,7 +463,8 @@ impl State {
         self.windows = windows::AllWindows::of_trunks(head.windows);
         self.cdrs = cdrs::Cdrs::restored(head.cdrs_made);
         self.apply_version = head.apply_version;
-        (self.bindings, self.proofs) = (head.bindings, head.proofs);
+        self.bindings = head.bindings;
+        self.proofs = head.proofs;
         head.label
     }
 
@@ -546,12 +545,12 @@ fn old_resources(live: &Resources) -> Option<(v2::Resources, Vec<v2::Sink>, Vec<
     let sinks = live
         .sinks
         .values()
-        .map(|it| v2::Sink::of(it))
+        .map(|sink| v2::Sink::of(sink))
         .collect::<Option<_>>()?;
     let routes = live
         .routes
         .values()
-        .map(|it| v2::Route::of(it))
+        .map(|route| v2::Route::of(route))
         .collect::<Option<_>>()?;
     Some((v2::Resources::of(live)?, sinks, routes))
 }
@@ -562,7 +561,7 @@ fn put_all<T: Frozen>(
     resource: fn(T::Live) -> Resource,
 ) -> Option<()> {
     all.into_iter()
-        .try_for_each(|it| draft.put(Row::Resource(resource(it.into_live()))).ok())
+        .try_for_each(|frozen| draft.put(Row::Resource(resource(frozen.into_live()))).ok())
 }
 
 fn call_sections(record: Arc<CallRecord>, is_old: bool) -> impl Iterator<Item = Section> {

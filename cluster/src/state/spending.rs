@@ -35,7 +35,8 @@ impl Spending {
     }
 
     pub(super) fn add(&mut self, tenant: &Name, amount: Money) {
-        let (minute, spent) = (self.minute, self.tenants.entry(tenant.clone()).or_default());
+        let minute = self.minute;
+        let spent = self.tenants.entry(tenant.clone()).or_default();
         if spent.minutes.back().is_none_or(|(last, _)| *last < minute) {
             spent.minutes.retain(|(at, _)| at + DAY >= minute);
             spent.minutes.push_back((minute, spent.total));

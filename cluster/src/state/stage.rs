@@ -117,7 +117,9 @@ impl Stage {
         let all = Kind::ALL
             .iter()
             .flat_map(move |kind| draft.clone().each(*kind, ""));
-        let changed = all.filter(move |it| live.get(it.kind(), it.name()).as_ref() != Some(it));
+        let changed = all.filter(move |resource| {
+            live.get(resource.kind(), resource.name()).as_ref() != Some(resource)
+        });
         changed
             .flat_map(Row::of)
             .chain(blocked)
@@ -138,11 +140,9 @@ impl Stage {
         before: &Resources,
         after: &Resources,
     ) -> bool {
-        let (old, new, staged) = (
-            before.get(kind, name),
-            after.get(kind, name),
-            self.draft.resources().get(kind, name),
-        );
+        let old = before.get(kind, name);
+        let new = after.get(kind, name);
+        let staged = self.draft.resources().get(kind, name);
         match new {
             _ if old == new || staged == new => true,
             _ if staged != old => false,
@@ -217,7 +217,7 @@ impl Staging<'_> {
                 || roster
                     .nodes()
                     .get(&node)
-                    .is_none_or(|it| it.incarnation != life)
+                    .is_none_or(|node| node.incarnation != life)
         };
         if let Some(stage) = stage.take_if(is_over) {
             self.discard(&stage);
@@ -234,7 +234,7 @@ impl Staging<'_> {
             stage, resources, ..
         } = &mut *self.state;
         if let Some(stage) =
-            stage.take_if(|stage| !changed.all(|it| stage.follow(it, before, resources)))
+            stage.take_if(|stage| !changed.all(|key| stage.follow(key, before, resources)))
         {
             self.discard(&stage);
         }
@@ -277,7 +277,9 @@ impl Staging<'_> {
             resources.former_tenants.begin_restoring(&resources.tenants);
         }
         self.state.resources = Arc::new(resources);
-        stage.kept.iter().for_each(|kept| self.state.put_back(kept));
+        for kept in &stage.kept {
+            self.state.put_back(kept);
+        }
         let trunks = stage
             .accounts
             .iter()

@@ -54,7 +54,8 @@ impl Step<'_> {
                 let forwarders = forwarders(admit, target);
                 let slots = record::slots_for(&admit.plan, target);
                 let tokens = tokens_for(&slots, admit.plan.windows.iter().chain(&forwarders));
-                let waits = waits | chosen.is_some_and(|it| self.recalls_money_for(admit, it));
+                let waits =
+                    waits | chosen.is_some_and(|chosen| self.recalls_money_for(admit, chosen));
                 let call = admit.facts.rated(admit.plan.direction, admit.started_at);
                 let is_short = admit
                     .billed_on()
@@ -78,7 +79,7 @@ impl Step<'_> {
             .calls
             .records()
             .get(&self.call)
-            .filter(|it| !it.admit.emergency)?
+            .filter(|record| !record.admit.emergency)?
             .clone();
         let admit = attempt.admit(&record.admit);
         let at = self
@@ -89,12 +90,10 @@ impl Step<'_> {
                 Grants::AreBack,
             )
             .ok()?;
-        let (target, wanted) = (
-            admit.plan.targets.get(usize::from(at))?,
-            record::slots_for(&admit.plan, at),
-        );
+        let target = admit.plan.targets.get(usize::from(at))?;
+        let wanted = record::slots_for(&admit.plan, at);
         let mut tokens = tokens_for(
-            wanted.iter().filter(|it| !record.slots.contains(it)),
+            wanted.iter().filter(|slot| !record.slots.contains(slot)),
             record.uncounted(target),
         );
         if let Some(gateway) = self.newly_called(at, target, Some((&record, attempt))) {
@@ -368,16 +367,16 @@ impl Step<'_> {
         target: u16,
         record: Option<&CallRecord>,
     ) -> Result<(), Limited> {
-        let (id, is_per_leg) = (self.call.forwarded(), self.state.version().bills_forwards());
+        let id = self.call.forwarded();
+        let is_per_leg = self.state.version().bills_forwards();
         if is_per_leg {
             self.state.balances.release(id);
         }
-        let target = admit
-            .plan
-            .targets
-            .get(usize::from(target))
-            .filter(|_| !admit.emergency);
-        let Some(by) = target.and_then(|it| it.forwarded.as_deref()) else {
+        if admit.emergency {
+            return Ok(());
+        }
+        let target = admit.plan.targets.get(usize::from(target));
+        let Some(by) = target.and_then(|target| target.forwarded.as_deref()) else {
             return Ok(());
         };
         if by.rating.as_deref() == Some(&Rating::Exempt) {
@@ -392,8 +391,9 @@ impl Step<'_> {
         {
             return Ok(());
         }
-        let in_flow = record.filter(|it| !is_per_leg && matches!(it.phase, Phase::Answered { .. }));
-        let answered = in_flow.map(|it| it.moments.answered);
+        let in_flow =
+            record.filter(|record| !is_per_leg && matches!(record.phase, Phase::Answered { .. }));
+        let answered = in_flow.map(|record| record.moments.answered);
         self.state.balances.reserve(
             id,
             &by.trunk,
@@ -406,7 +406,8 @@ impl Step<'_> {
     /// The window of a trunk or gateway that has no room for another call.
     fn window_full(&self, scope: &Scope, grants: Grants) -> Option<Limited> {
         let limits = self.state.resources.rate_limits(scope)?;
-        let (never, lent) = (Windows::default(), self.lent(scope, grants));
+        let never = Windows::default();
+        let lent = self.lent(scope, grants);
         let exceeded = self.state.windows.get(scope).unwrap_or(&never).exceeded(
             self.state.window_time(),
             limits,
@@ -610,11 +611,9 @@ impl Step<'_> {
         let Some(record) = self.state.calls.records().get(&self.call) else {
             return;
         };
-        let (answered, in_flow, leg) = (
-            record.moments.answered,
-            record.is_in_flow(),
-            self.call.forwarded(),
-        );
+        let answered = record.moments.answered;
+        let in_flow = record.is_in_flow();
+        let leg = self.call.forwarded();
         self.state.balances.answered(self.call, answered);
         match (self.state.version().bills_forwards(), in_flow) {
             (false, _) => self.state.balances.answered(leg, answered),
@@ -704,15 +703,17 @@ impl Step<'_> {
             cdr.trunk = record.called_trunks().next().cloned();
         }
         let Admit { plan, caller, .. } = &*record.admit;
-        let own = record.attempts.last().and_then(|it| {
+        let own = record.attempts.last().and_then(|attempt| {
             self.state.resources.replaced_caller(
                 &plan.called,
-                &it.party,
-                it.forwarded.as_deref(),
+                &attempt.party,
+                attempt.forwarded.as_deref(),
                 caller,
             )
         });
-        if let Some(own) = own.filter(|_| !cdr.facts.is_withheld()) {
+        if let Some(own) = own
+            && !cdr.facts.is_withheld()
+        {
             cdr.facts.presented = Some(own.number);
         }
         self.state.calls.remove(self.call);
@@ -782,7 +783,7 @@ fn forwarders(admit: &Admit, target: u16) -> Vec<Name> {
     let target = admit.plan.targets.get(usize::from(target));
     target
         .into_iter()
-        .flat_map(|it| record::uncounted(&admit.plan, &[], it))
+        .flat_map(|target| record::uncounted(&admit.plan, &[], target))
         .cloned()
         .collect()
 }

@@ -35,7 +35,8 @@ fn check_share<'a>(
     if !state.resources.has_shares() {
         return Ok(());
     }
-    let (mut held, mut free) = (0, capacity);
+    let mut held = 0;
+    let mut free = capacity;
     for owner in owners {
         held += usize::from(owner == Some(tenant));
         free = free.saturating_sub(1);

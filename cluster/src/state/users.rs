@@ -48,7 +48,9 @@ impl Users {
         let row = self.rows.get(self.owners.get(digest)?)?;
         Some((
             &row.user,
-            *row.sessions.iter().find(|it| it.digest == *digest)?,
+            *row.sessions
+                .iter()
+                .find(|session| session.digest == *digest)?,
         ))
     }
 
@@ -63,12 +65,12 @@ impl Users {
     /// The users without their sessions, for a backup.
     pub(super) fn at_rest(&self) -> Users {
         let mut rest = Users::default();
-        self.iter().for_each(|user| {
+        for user in self.iter() {
             rest.put(Arc::new(Row {
                 user: user.clone(),
                 sessions: Vec::new(),
-            }))
-        });
+            }));
+        }
         rest
     }
 
@@ -83,16 +85,18 @@ impl Users {
             UserOrder::SetRole(name, role) => self.change(name, |row| row.user.role = *role),
             UserOrder::SetPassword(name, password, kept) => self.change(name, |row| {
                 row.user.password.clone_from(password);
-                row.sessions.retain(|it| Some(it.digest) == *kept);
+                row.sessions.retain(|session| Some(session.digest) == *kept);
             }),
             UserOrder::SignIn(name, verified, _)
-                if self.get(name).is_none_or(|it| it.password != *verified) =>
+                if self.get(name).is_none_or(|user| user.password != *verified) =>
             {
                 Err(Refused::Stale)
             }
             UserOrder::SignIn(name, _, session) => self.change(name, |row| {
-                row.sessions.retain(|it| it.ends_at() > session.made_at);
-                row.sessions.sort_by_key(|it| std::cmp::Reverse(it.used_at));
+                row.sessions
+                    .retain(|other| other.ends_at() > session.made_at);
+                row.sessions
+                    .sort_by_key(|other| std::cmp::Reverse(other.used_at));
                 row.sessions.truncate(SESSIONS_MAX - 1);
                 row.sessions.push(*session);
             }),
@@ -100,12 +104,14 @@ impl Users {
                 let live = row
                     .sessions
                     .iter_mut()
-                    .filter(|it| it.digest == *digest && it.ends_at() > *at);
-                live.for_each(|it| it.used_at = it.used_at.max(*at));
+                    .filter(|session| session.digest == *digest && session.ends_at() > *at);
+                for session in live {
+                    session.used_at = session.used_at.max(*at);
+                }
             }),
-            UserOrder::SignOut(digest) => {
-                self.change_owner(digest, |row| row.sessions.retain(|it| it.digest != *digest))
-            }
+            UserOrder::SignOut(digest) => self.change_owner(digest, |row| {
+                row.sessions.retain(|session| session.digest != *digest)
+            }),
         }
     }
 
@@ -114,12 +120,13 @@ impl Users {
         let is_left = |user: &User| {
             user.tenant
                 .as_ref()
-                .is_none_or(|it| resources.tenants.contains_key(it))
+                .is_none_or(|tenant| resources.tenants.contains_key(tenant))
         };
-        self.clone()
-            .iter()
-            .filter(|user| !is_left(user))
-            .for_each(|user| drop(self.take(&user.name)));
+        for user in self.clone().iter() {
+            if !is_left(user) {
+                let _ = self.take(&user.name);
+            }
+        }
     }
 
     /// Adds a row whose name is not taken.
@@ -128,7 +135,7 @@ impl Users {
         self.owners.extend(
             row.sessions
                 .iter()
-                .map(|it| (it.digest, row.user.name.clone())),
+                .map(|session| (session.digest, row.user.name.clone())),
         );
         self.rows.insert(row.user.name.clone(), row);
     }
@@ -137,7 +144,7 @@ impl Users {
         if let Some(tenant) = user
             .tenant
             .as_ref()
-            .filter(|it| !resources.tenants.contains_key(*it))
+            .filter(|tenant| !resources.tenants.contains_key(*tenant))
         {
             return Err(Refused::UnknownTenant(tenant.clone()));
         }
@@ -160,9 +167,9 @@ impl Users {
             .remove(name)
             .ok_or_else(|| Refused::UnknownUser(name.to_owned()))?;
         self.digest = self.digest.wrapping_sub(row.digest());
-        row.sessions
-            .iter()
-            .for_each(|it| drop(self.owners.remove(&it.digest)));
+        for session in &row.sessions {
+            self.owners.remove(&session.digest);
+        }
         Ok(row)
     }
 
@@ -185,7 +192,8 @@ impl Users {
 
 impl Row {
     fn digest(&self) -> u64 {
-        let (mut bytes, mut mixer) = (Vec::new(), Mixer::new(b'U'));
+        let mut bytes = Vec::new();
+        let mut mixer = Mixer::new(b'U');
         codec::append(self, &mut bytes);
         mixer.bytes(&bytes);
         mixer.finish()

@@ -179,7 +179,8 @@ impl Version {
     /// One of them has a key, or is of a kind, that is newer than the cluster's version.
     pub fn can_read(self, set: &[Resource]) -> Result<(), ApplyError> {
         for resource in set.iter().take_while(|_| self.0 < APPLY_VERSION) {
-            let (kind, name) = (resource.kind(), resource.name().to_owned());
+            let kind = resource.kind();
+            let name = resource.name().to_owned();
             if !self.knows(kind) {
                 return Err(ApplyError::NewKind { name });
             }

@@ -364,7 +364,9 @@ mod tests {
     fn a_limit_of_none_never_refuses_and_of_zero_always() {
         let mut windows = Windows::default();
         let none = limits(None, None);
-        (0..1000).for_each(|_| windows.count(ClusterTime(5), &none));
+        for _ in 0..1000 {
+            windows.count(ClusterTime(5), &none);
+        }
         assert_eq!(windows.exceeded(ClusterTime(5), &none, 0), None);
         let zero = limits(Some(0), None);
         assert_eq!(

@@ -22,12 +22,13 @@ unchanged! {
     Moments, NodeId, Party, Peer, Ports, Provisionals, Role, Session, Side, Slot, Verstat, auth::Use
 }
 
-frozen_enum! { CallCommand = record::CallCommand { Admit(it: Arc<Admit>), Refuse(it: Box<Refuse>), Change(it: Change) } }
+frozen_enum! { CallCommand = record::CallCommand { Admit(admit: Arc<Admit>), Refuse(refuse: Box<Refuse>), Change(change: Change) } }
 
 frozen_enum! { Change = record::Change {
-    Attempt(it: Attempt), Progress(it: Box<Progress>), Cancel(at: WallTime), Confirm(it: Box<Confirm>),
-    Acked(sdp: Option<Bytes>), Update(it: Box<Update>), Advance(side: Side, cseq: u32), End(it: Box<End>),
-    Rehome(it: Box<Rehome>), Mark(it: Mark), Ivr(it: Box<IvrState>), Tagged(tag: String)
+    Attempt(attempt: Attempt), Progress(progress: Box<Progress>), Cancel(at: WallTime),
+    Confirm(confirm: Box<Confirm>), Acked(sdp: Option<Bytes>), Update(update: Box<Update>),
+    Advance(side: Side, cseq: u32), End(end: Box<End>), Rehome(rehome: Box<Rehome>),
+    Mark(mark: Mark), Ivr(ivr: Box<IvrState>), Tagged(tag: String)
 } }
 
 frozen! { Admit = record::Admit {
@@ -226,7 +227,7 @@ impl Frozen for Redirect {
             hops,
             headers,
             forwarded,
-        }) = self.0.map(|it| *it)
+        }) = self.0.map(|boxed| *boxed)
         else {
             return (None, None);
         };

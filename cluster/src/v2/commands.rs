@@ -24,14 +24,16 @@ unchanged! {
 }
 
 frozen_enum! { Command = live::Command {
-    Boot(it: Boot), Call { call: CallId, home: HomeId, epoch: Epoch, command: CallCommand }, PutResources(set: Vec<Resource>),
+    Boot(boot: Boot), Call { call: CallId, home: HomeId, epoch: Epoch, command: CallCommand }, PutResources(set: Vec<Resource>),
     DeleteResource { kind: Kind, name: String }, CdrsDurable(number: u64), Tick,
     Evict { node: NodeId, incarnation: Incarnation, term: u64 }, Leave, Return, Yield { home: HomeId, epoch: Epoch },
     Drain { node: NodeId, until: DrainedUntil }, Resume(node: NodeId), Remove(node: NodeId), RaiseVersion(to: u32),
-    Register(it: Box<Register>), RegistrationUpdate(it: Box<RegistrationUpdate>), Restore(it: Box<OldRestore>), Health(it: Box<Turned>),
-    Sink(it: Box<SinkReport>), Balance(it: Box<BalanceOrder>), Access(it: Box<AccessOrder>), Edit(it: Box<Edit>),
-    Certificate(it: Box<CertificateNote>), NodePlacement(it: NodePlacement), Shard(it: Box<ShardCommand>),
-    Orders(it: Box<crate::shard::MessageBatch<Order>>)
+    Register(register: Box<Register>), RegistrationUpdate(update: Box<RegistrationUpdate>),
+    Restore(restore: Box<OldRestore>), Health(turned: Box<Turned>), Sink(report: Box<SinkReport>),
+    Balance(order: Box<BalanceOrder>), Access(order: Box<AccessOrder>), Edit(edit: Box<Edit>),
+    Certificate(note: Box<CertificateNote>), NodePlacement(placement: NodePlacement),
+    Shard(command: Box<ShardCommand>),
+    Orders(orders: Box<crate::shard::MessageBatch<Order>>)
 } }
 
 frozen_enum! { Edit = crate::Edit { Put(seen: u64, set: Vec<Resource>), Delete(seen: u64, kind: Kind, name: String) } }
@@ -45,8 +47,8 @@ frozen_enum! { ShardCommand = crate::shard::ShardCommand {
 frozen! { MessageBatch = crate::shard::MessageBatch<crate::shard::ShardEvent> { after: u64, messages: Vec<ShardEvent>, read: u64 } }
 
 frozen_enum! { ShardEvent = crate::shard::ShardEvent {
-    Admitted(it: Admitted), Answered(call: CallId, wall: WallTime, time: ClusterTime), Ended(cdr: Arc<Cdr>, status: Option<u16>),
-    HandedOver(record: FullRecord), Cleared(home: HomeId, epoch: Epoch), Returned(scope: Scope), ReturnedNonce(it: Nonce)
+    Admitted(admitted: Admitted), Answered(call: CallId, wall: WallTime, time: ClusterTime), Ended(cdr: Arc<Cdr>, status: Option<u16>),
+    HandedOver(record: FullRecord), Cleared(home: HomeId, epoch: Epoch), Returned(scope: Scope), ReturnedNonce(nonce: Nonce)
 } }
 
 /// A backup as one command. Only logs from before version 14 hold it.

@@ -121,7 +121,8 @@ impl<T: Frozen> Frozen for Option<T> {
     type Live = Option<T::Live>;
 
     fn of(live: &Self::Live) -> Option<Self> {
-        live.as_ref().map_or(Some(None), |it| T::of(it).map(Some))
+        live.as_ref()
+            .map_or(Some(None), |value| T::of(value).map(Some))
     }
 
     fn into_live(self) -> Self::Live {

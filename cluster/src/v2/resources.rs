@@ -34,9 +34,10 @@ impl Frozen for Resource {
 }
 
 frozen_enum! { Any = trunk::Resource {
-    Region(it: Region), Tenant(it: Tenant), Gateway(it: Box<Gateway>), Trunk(it: Box<Trunk>), Number(it: Number),
-    Flow(it: Flow), Tariff(it: Tariff), Emergency(it: Emergency), Cnam(it: Cnam), Stir(it: Stir), Sink(it: Box<Sink>),
-    Route(it: Route)
+    Region(region: Region), Tenant(tenant: Tenant), Gateway(gateway: Box<Gateway>),
+    Trunk(trunk: Box<Trunk>), Number(number: Number), Flow(flow: Flow), Tariff(tariff: Tariff),
+    Emergency(emergency: Emergency), Cnam(cnam: Cnam), Stir(stir: Stir), Sink(sink: Box<Sink>),
+    Route(route: Route)
 } }
 
 frozen! { Region = trunk::Region { name: Name, signalling: Vec<IpAddr>, media: Vec<IpAddr> } ..older }
@@ -254,16 +255,30 @@ impl Frozen for Resources {
         let mut all = Resources::empty(live.version);
         for resource in Kind::ALL.iter().flat_map(|kind| live.all(*kind)) {
             match Resource::of(&resource)?.0 {
-                Any::Region(it) => drop(all.regions.insert(it.name.clone(), it)),
-                Any::Tenant(it) => drop(all.tenants.insert(it.name.clone(), it)),
-                Any::Gateway(it) => drop(all.gateways.insert(it.name.clone(), it)),
-                Any::Trunk(it) => drop(all.trunks.insert(it.0.name.clone(), it)),
-                Any::Number(it) => drop(all.numbers.insert(it.e164.clone(), it)),
-                Any::Flow(it) => drop(all.flows.insert(it.name.clone(), it)),
-                Any::Tariff(it) => drop(all.tariffs.insert(it.name.clone(), it)),
-                Any::Emergency(it) => all.emergency = Some(it),
-                Any::Cnam(it) => all.cnam = Some(it),
-                Any::Stir(it) => all.stir = Some(it),
+                Any::Region(region) => {
+                    all.regions.insert(region.name.clone(), region);
+                }
+                Any::Tenant(tenant) => {
+                    all.tenants.insert(tenant.name.clone(), tenant);
+                }
+                Any::Gateway(gateway) => {
+                    all.gateways.insert(gateway.name.clone(), gateway);
+                }
+                Any::Trunk(trunk) => {
+                    all.trunks.insert(trunk.0.name.clone(), trunk);
+                }
+                Any::Number(number) => {
+                    all.numbers.insert(number.e164.clone(), number);
+                }
+                Any::Flow(flow) => {
+                    all.flows.insert(flow.name.clone(), flow);
+                }
+                Any::Tariff(tariff) => {
+                    all.tariffs.insert(tariff.name.clone(), tariff);
+                }
+                Any::Emergency(emergency) => all.emergency = Some(emergency),
+                Any::Cnam(cnam) => all.cnam = Some(cnam),
+                Any::Stir(stir) => all.stir = Some(stir),
                 Any::Sink(_) | Any::Route(_) => {}
             }
         }
@@ -283,7 +298,9 @@ impl Frozen for Resources {
             .chain(self.stir.map(Any::Stir));
         let mut draft = Draft::default();
         // Only an account with `password_stored` is refused, and stored data has none.
-        all.for_each(|it| drop(draft.put(Row::Resource(it.into_live()))));
+        for resource in all {
+            let _ = draft.put(Row::Resource(resource.into_live()));
+        }
         let mut resources = draft.into_unchecked();
         resources.version = self.version;
         resources

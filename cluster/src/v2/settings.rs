@@ -187,8 +187,12 @@ impl Frozen for Headers {
             Tag::Only(tag) => (Trace::Memory, Some(tag)),
             Tag::Traced(trace, tag) => (trace, tag),
         };
-        let mut headers = live::Headers::default();
-        (headers.drop, headers.add, headers.tag) = (self.drop, self.add, tag);
+        let headers = live::Headers {
+            drop: self.drop,
+            add: self.add,
+            tag,
+            ..live::Headers::default()
+        };
         (headers, trace)
     }
 }

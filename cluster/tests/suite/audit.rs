@@ -8,7 +8,7 @@ use env::Disk as _;
 use machine::WallTime;
 use trunk::{Kind, TenantId};
 
-use crate::homes::Crew;
+use crate::homes::TestCluster;
 use crate::several::Nodes;
 use crate::support::{name, pause, virtually};
 use crate::tenant_shares::tenant;
@@ -207,20 +207,25 @@ fn a_later_tenant_of_a_name_gets_no_entry_of_the_former() {
 
 #[test]
 fn a_tenant_that_release_0_4_has_deleted_is_known_by_its_entries() {
-    let mut crew = Crew::empty(3, &[]);
-    assert_eq!(crew.say(1, Command::RaiseVersion(15)), Outcome::Done);
-    crew.say(1, Command::PutResources(vec![tenant("cafe")]));
-    crew.say(
+    let mut cluster = TestCluster::empty(3, &[]);
+    assert_eq!(cluster.propose(1, Command::RaiseVersion(15)), Outcome::Done);
+    cluster.propose(1, Command::PutResources(vec![tenant("cafe")]));
+    cluster.propose(
         1,
         Command::Access(Box::new(AccessOrder::Note(vec![
             deed(1, "shop"),
             deed(2, "cafe"),
         ]))),
     );
-    assert_eq!(crew.say(1, Command::RaiseVersion(16)), Outcome::Done);
-    crew.say(1, Command::PutResources(vec![tenant("shop")]));
-    let ids =
-        ["cafe", "shop"].map(|tenant| crew.state.resources().tenant_id(&name(tenant)).to_string());
+    assert_eq!(cluster.propose(1, Command::RaiseVersion(16)), Outcome::Done);
+    cluster.propose(1, Command::PutResources(vec![tenant("shop")]));
+    let ids = ["cafe", "shop"].map(|tenant| {
+        cluster
+            .state
+            .resources()
+            .tenant_id(&name(tenant))
+            .to_string()
+    });
     assert_eq!(ids, ["cafe@1", "shop@2"]);
 }
 
@@ -274,12 +279,12 @@ fn retention_removes_a_few_old_entries_too() {
 
 #[test]
 fn entries_stay_in_the_state_and_its_snapshots_until_two_nodes_have_written_them() {
-    let mut crew = Crew::empty(3, &[]);
-    assert_eq!(crew.say(1, Command::RaiseVersion(16)), Outcome::Done);
-    crew.say(1, Command::PutResources(vec![tenant("shop")]));
+    let mut cluster = TestCluster::empty(3, &[]);
+    assert_eq!(cluster.propose(1, Command::RaiseVersion(16)), Outcome::Done);
+    cluster.propose(1, Command::PutResources(vec![tenant("shop")]));
     let mut first_after = |node, order| {
-        crew.say(node, Command::Access(Box::new(order)));
-        let snapshot: Vec<u8> = crew
+        cluster.propose(node, Command::Access(Box::new(order)));
+        let snapshot: Vec<u8> = cluster
             .state
             .clone()
             .into_snapshot(Vec::new())
@@ -288,7 +293,7 @@ fn entries_stay_in_the_state_and_its_snapshots_until_two_nodes_have_written_them
         let (_, copy) = State::from_snapshot(&snapshot).unwrap();
         assert_eq!(
             (copy.digest(), copy.full_digest()),
-            (crew.state.digest(), crew.state.full_digest())
+            (cluster.state.digest(), cluster.state.full_digest())
         );
         assert!(copy.is_consistent());
         copy.deeds().next().map(|(number, _)| number)

@@ -8,41 +8,41 @@ use record::HomeId;
 use trunk::settings::{Qop, Refresh};
 use trunk::{Account, Host, Scope, Secret, Transport};
 
-use crate::homes::{Crew, floating};
+use crate::homes::{TestCluster, floating};
 use crate::support::{flow, gateway, name, trunk};
 
 /// A cluster with a trunk whose account is registered at the floating home, and some calls admitted today.
-fn busy() -> Crew {
-    let mut crew = Crew::with_homes(2, &[floating("f1", &[])]);
-    put(&mut crew);
-    let home = crew.home("f1").0;
-    let registered = crew.say(1, Command::Register(Box::new(register(home))));
+fn busy() -> TestCluster {
+    let mut cluster = TestCluster::with_homes(2, &[floating("f1", &[])]);
+    put(&mut cluster);
+    let home = cluster.home("f1").0;
+    let registered = cluster.propose(1, Command::Register(Box::new(register(home))));
     assert!(
         matches!(registered, Outcome::Registered(Registered::Bound(ref all)) if all.len() == 1),
         "{registered:?}"
     );
     for _ in 0..3 {
-        crew.call_on("f1");
+        cluster.call_on("f1");
     }
-    crew
+    cluster
 }
 
 fn restore(backup: &Restore) -> Command {
     Command::Restore(Box::new(cluster::OldRestore::of_backup(backup).unwrap()))
 }
 
-fn put(crew: &mut Crew) {
+fn put(cluster: &mut TestCluster) {
     let account = Account {
         username: "alice".to_owned(),
         password: Secret::given("x"),
         auth_username: None,
     };
-    let line = trunk("line", |it| {
-        it.settings.limits.per_day = Some(30);
-        it.accounts = vec![account];
+    let line = trunk("line", |trunk| {
+        trunk.settings.limits.per_day = Some(30);
+        trunk.accounts = vec![account];
     });
     assert!(matches!(
-        crew.say(1, Command::PutResources(vec![line, gateway("g", None)])),
+        cluster.propose(1, Command::PutResources(vec![line, gateway("g", None)])),
         Outcome::Put(Ok(_))
     ));
 }
@@ -61,7 +61,8 @@ fn register(home: HomeId) -> Register {
         user_agent: None,
         at: WallTime(0),
     };
-    let (username, call_id) = ("alice".to_owned(), "c1".to_owned());
+    let username = "alice".to_owned();
+    let call_id = "c1".to_owned();
     let proof = auth::Use {
         issued: ClusterTime(1_000_000),
         salt: 5,
@@ -80,17 +81,18 @@ fn register(home: HomeId) -> Register {
 }
 
 #[test]
-fn what_outlives_a_cluster_comes_back_into_an_empty_one() {
+fn a_backup_is_restored_into_an_empty_cluster() {
     let before = busy();
     let backup = Restore::read(&before.state.backup().flatten().collect::<Vec<u8>>()).unwrap();
     assert_eq!(backup.registrations(), 1);
     // Its homes are of other ids.
-    let mut after = Crew::empty(3, &[floating("f0", &[]), floating("f1", &[])]);
+    let mut after = TestCluster::empty(3, &[floating("f0", &[]), floating("f1", &[])]);
     assert_ne!(after.home("f1").0, before.home("f1").0);
-    assert_eq!(after.say(2, restore(&backup)), Outcome::Done);
-    let trunk = |crew: &Crew, of: &str| crew.state.resources().trunks.get(&name(of)).cloned();
+    assert_eq!(after.propose(2, restore(&backup)), Outcome::Done);
+    let trunk =
+        |cluster: &TestCluster, of: &str| cluster.state.resources().trunks.get(&name(of)).cloned();
     assert!(trunk(&after, "line").is_some() && trunk(&after, "line") == trunk(&before, "line"));
-    let day = |crew: &Crew| crew.state.usage(&Scope::Trunk(name("t"))).day;
+    let day = |cluster: &TestCluster| cluster.state.usage(&Scope::Trunk(name("t"))).day;
     assert_eq!((day(&before), day(&after)), (3, 3));
     let binding = after.state.binding(&name("line"), 1).unwrap();
     assert_eq!(
@@ -110,11 +112,11 @@ fn an_account_whose_home_is_unknown_or_whose_time_is_over_is_not_registered() {
     let before = busy();
     let backup =
         || restore(&Restore::read(&before.state.backup().flatten().collect::<Vec<u8>>()).unwrap());
-    let mut elsewhere = Crew::empty(1, &[floating("other", &[])]);
-    assert_eq!(elsewhere.say(1, backup()), Outcome::Done);
-    let mut late = Crew::empty(1, &[floating("f1", &[])]);
+    let mut elsewhere = TestCluster::empty(1, &[floating("other", &[])]);
+    assert_eq!(elsewhere.propose(1, backup()), Outcome::Done);
+    let mut late = TestCluster::empty(1, &[floating("f1", &[])]);
     late.pass(601_000);
-    assert_eq!(late.say(1, backup()), Outcome::Done);
+    assert_eq!(late.propose(1, backup()), Outcome::Done);
     assert_eq!(
         elsewhere.state.bindings().count() + late.state.bindings().count(),
         0
@@ -124,13 +126,13 @@ fn an_account_whose_home_is_unknown_or_whose_time_is_over_is_not_registered() {
 #[test]
 fn a_cluster_that_holds_something_is_not_restored() {
     let backup = Restore::read(&busy().state.backup().flatten().collect::<Vec<u8>>()).unwrap();
-    let mut crew = Crew::new(1);
+    let mut cluster = TestCluster::new(1);
     assert_eq!(
-        crew.say(1, restore(&backup)),
+        cluster.propose(1, restore(&backup)),
         Outcome::Refused(Refused::NotEmpty)
     );
-    assert_ne!(crew.state.resources().trunks.len(), 0);
-    assert!(!crew.state.resources().trunks.contains_key(&name("line")));
+    assert_ne!(cluster.state.resources().trunks.len(), 0);
+    assert!(!cluster.state.resources().trunks.contains_key(&name("line")));
 }
 
 #[test]
@@ -160,12 +162,15 @@ fn other_bytes_are_no_backup() {
 }
 
 #[test]
-fn a_version_that_knows_no_stage_says_so() {
-    let mut crew = Crew::new(1);
-    assert!(!crew.state.version().has_stages());
+fn a_version_without_staging_reports_that() {
+    let mut cluster = TestCluster::new(1);
+    assert!(!cluster.state.version().has_stages());
     for (version, knows) in [(13, false), (14, true)] {
-        assert_eq!(crew.say(1, Command::RaiseVersion(version)), Outcome::Done);
-        assert_eq!(crew.state.version().has_stages(), knows);
+        assert_eq!(
+            cluster.propose(1, Command::RaiseVersion(version)),
+            Outcome::Done
+        );
+        assert_eq!(cluster.state.version().has_stages(), knows);
     }
 }
 
@@ -189,9 +194,12 @@ fn a_key_that_older_programs_cannot_read_waits_until_there_are_none() {
         ),
     ];
     for (key, since, newer) in keys {
-        let mut crew = Crew::new(1);
-        assert_eq!(crew.say(1, Command::RaiseVersion(since - 1)), Outcome::Done);
-        let refused = crew
+        let mut cluster = TestCluster::new(1);
+        assert_eq!(
+            cluster.propose(1, Command::RaiseVersion(since - 1)),
+            Outcome::Done
+        );
+        let refused = cluster
             .state
             .version()
             .can_read(std::slice::from_ref(&newer))
@@ -200,15 +208,21 @@ fn a_key_that_older_programs_cannot_read_waits_until_there_are_none() {
             refused.to_string().contains(&format!("trunk t has {key}")),
             "{refused}"
         );
-        assert_eq!(crew.state.version().can_read(&[trunk("t", |_| {})]), Ok(()));
-        assert_eq!(crew.say(1, Command::RaiseVersion(since)), Outcome::Done);
-        assert_eq!(crew.state.version().can_read(&[newer]), Ok(()));
+        assert_eq!(
+            cluster.state.version().can_read(&[trunk("t", |_| {})]),
+            Ok(())
+        );
+        assert_eq!(
+            cluster.propose(1, Command::RaiseVersion(since)),
+            Outcome::Done
+        );
+        assert_eq!(cluster.state.version().can_read(&[newer]), Ok(()));
     }
 }
 
 #[test]
 fn reading_a_backup_ends_when_memory_runs_out() {
-    let bytes: Vec<u8> = Crew::new(1).state.backup().flatten().collect();
+    let bytes: Vec<u8> = TestCluster::new(1).state.backup().flatten().collect();
     assert_eq!(
         Restore::read_while(&bytes, &mut || false),
         Err(cluster::SnapshotError::Memory)

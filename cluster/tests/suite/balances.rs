@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use record::{CallCommand, CallId, Epoch, Incarnation, LimitedBy, NodeId, Outcome as Call};
 use trunk::{ApplyError, Money, Rate, Resource, Sum, Tariff, Tenant};
 
-use crate::homes::Crew;
+use crate::homes::TestCluster;
 use crate::support::{admit, confirm, end, gateway, name, trunk};
 
 const NUMBER: &str = "+31201234567";
@@ -45,7 +45,7 @@ pub fn tariff(increments: [u32; 2], per_minute: &str, setup: &str) -> Resource {
 
 /// Nodes that share a trunk whose tenant may owe so much.
 struct House {
-    crew: Crew,
+    cluster: TestCluster,
     calls: u64,
     /// Milliseconds since the beginning.
     now: u64,
@@ -53,18 +53,19 @@ struct House {
 
 impl House {
     fn new(nodes: u64, credit: Option<&str>, tariff: Resource) -> House {
-        let mut crew = Crew::empty(nodes, &[]);
-        assert_eq!(crew.say(1, Command::RaiseVersion(13)), Outcome::Done);
+        let mut cluster = TestCluster::empty(nodes, &[]);
+        assert_eq!(cluster.propose(1, Command::RaiseVersion(13)), Outcome::Done);
         let line = trunk("t", |t| {
-            (t.tenant, t.tariff) = (Some(name("house")), Some(name("nl")))
+            t.tenant = Some(name("house"));
+            t.tariff = Some(name("nl"));
         });
         let set = vec![tenant(credit), tariff, line, gateway("g", None)];
         assert!(matches!(
-            crew.say(1, Command::PutResources(set)),
+            cluster.propose(1, Command::PutResources(set)),
             Outcome::Put(Ok(_))
         ));
         House {
-            crew,
+            cluster,
             calls: 0,
             now: 0,
         }
@@ -74,11 +75,12 @@ impl House {
     fn call(&mut self, node: u64, to: &str) -> (CallId, Call) {
         self.calls += 1;
         let mut admit = admit(self.calls, "t", &["g"]);
-        (admit.facts.to, admit.started_at) = (to.to_owned(), self.wall());
+        admit.facts.to = to.to_owned();
+        admit.started_at = self.wall();
         let call = CallId::new(Incarnation(1), self.calls);
-        let (home, _, epoch) = self.crew.home(&format!("n{node}"));
+        let (home, _, epoch) = self.cluster.home(&format!("n{node}"));
         let command = CallCommand::Admit(admit.into());
-        match self.crew.say(
+        match self.cluster.propose(
             node,
             Command::Call {
                 call,
@@ -100,7 +102,7 @@ impl House {
 
     /// Proposes a command for the call from the holder of its home; `false` if there is none.
     fn change(&mut self, call: CallId, command: CallCommand) -> bool {
-        let state = &self.crew.state;
+        let state = &self.cluster.state;
         let home = state
             .call(call)
             .and_then(|record| Some((record.home, state.home(record.home)?.clone())));
@@ -114,7 +116,7 @@ impl House {
             epoch: home.epoch,
             command,
         };
-        self.crew.say(node, command) == Outcome::Call(Call::Done)
+        self.cluster.propose(node, command) == Outcome::Call(Call::Done)
     }
 
     fn wall(&self) -> WallTime {
@@ -133,20 +135,20 @@ impl House {
 
     fn pass(&mut self, ms: u64) {
         self.now += ms;
-        self.crew.pass(ms);
-        self.say(Command::Tick);
+        self.cluster.pass(ms);
+        self.propose(Command::Tick);
     }
 
-    fn say(&mut self, command: Command) -> Outcome {
+    fn propose(&mut self, command: Command) -> Outcome {
         let node = self
-            .crew
+            .cluster
             .state
             .nodes()
-            .find(|(_, it)| it.alive)
+            .find(|(_, node)| node.alive)
             .unwrap()
             .0
             .0;
-        self.crew.say(node, command)
+        self.cluster.propose(node, command)
     }
 
     fn pay(&mut self, id: &str, amount: &str, currency: &str) -> Outcome {
@@ -155,8 +157,9 @@ impl House {
             amount: Sum::parse(amount).unwrap(),
             at: self.wall(),
         };
-        let (tenant, currency) = (name("house"), currency.to_owned());
-        self.say(Command::Balance(Box::new(BalanceOrder::Pay {
+        let tenant = name("house");
+        let currency = currency.to_owned();
+        self.propose(Command::Balance(Box::new(BalanceOrder::Pay {
             tenant,
             currency,
             payment,
@@ -164,25 +167,28 @@ impl House {
     }
 
     /// The upkeep that nodes perform for their calls four times a second.
-    fn tend(&mut self) {
-        let ending =
-            self.crew
-                .state
-                .paid_until(&live_ids(&self.crew.state), self.crew.state.time(), 30_000);
+    fn renew_due(&mut self) {
+        let ending = self.cluster.state.paid_until(
+            &live_ids(&self.cluster.state),
+            self.cluster.state.time(),
+            30_000,
+        );
         let renewed = ending
             .iter()
             .filter(|(_, has_more, _)| *has_more)
             .map(|(id, ..)| *id)
             .collect();
-        self.say(Command::Balance(Box::new(BalanceOrder::Renew(renewed))));
+        self.propose(Command::Balance(Box::new(BalanceOrder::Renew(renewed))));
         let over = ending
             .into_iter()
             .filter(|(_, has_more, left_ms)| !has_more && *left_ms <= 500);
-        over.for_each(|(call, ..)| self.hang_up(call));
+        for (call, ..) in over {
+            self.hang_up(call);
+        }
     }
 
     fn balance(&self) -> Balance {
-        self.crew
+        self.cluster
             .state
             .balance(&name("house"))
             .cloned()
@@ -198,7 +204,7 @@ impl House {
     /// The sum of all records.
     fn billed(&self) -> i64 {
         let amounts = self
-            .crew
+            .cluster
             .state
             .cdrs()
             .filter_map(|(_, cdr)| cdr.price.as_ref()?.amount);
@@ -260,22 +266,22 @@ fn a_call_goes_on_as_long_as_there_is_money_and_no_longer() {
     assert_eq!(house.figures(), figures("0.05", "0.07"));
     house.answer(call);
     house.pass(29_000);
-    house.tend();
+    house.renew_due();
     assert_eq!(
         house.figures(),
         figures("0.05", "0.07"),
         "more than half a minute is left"
     );
     house.pass(6_000);
-    house.tend();
+    house.renew_due();
     // 90 s, all that there is.
     assert_eq!(house.figures(), figures("0.05", "0.1"));
     house.pass(54_000);
-    house.tend();
-    assert!(house.crew.state.call(call).is_some(), "a second is left");
+    house.renew_due();
+    assert!(house.cluster.state.call(call).is_some(), "a second is left");
     house.pass(600);
-    house.tend();
-    assert!(house.crew.state.call(call).is_none());
+    house.renew_due();
+    assert!(house.cluster.state.call(call).is_none());
     // 89.6 s count as 90.
     assert_eq!(house.figures(), figures("-0.05", "0"));
 }
@@ -287,10 +293,10 @@ fn a_call_of_a_tenant_that_has_no_limit_any_more_goes_on() {
     house.pay("1", "0.01", "EUR");
     let call = house.admitted();
     house.answer(call);
-    house.say(Command::PutResources(vec![tenant(None)]));
+    house.propose(Command::PutResources(vec![tenant(None)]));
     house.pass(20_000);
-    house.tend();
-    assert!(house.crew.state.call(call).is_some());
+    house.renew_due();
+    assert!(house.cluster.state.call(call).is_some());
     house.hang_up(call);
     assert_eq!(
         (house.figures(), house.billed()),
@@ -308,7 +314,7 @@ fn a_call_never_costs_more_than_there_is() {
     house.pass(3_600_000);
     house.hang_up(call);
     assert_eq!(house.figures(), figures("0", "0"));
-    let (_, cdr) = house.crew.state.cdrs().last().unwrap();
+    let (_, cdr) = house.cluster.state.cdrs().last().unwrap();
     assert_eq!(
         cdr.price.as_ref().unwrap().amount,
         Some(money("0.1")),
@@ -320,7 +326,7 @@ fn a_call_never_costs_more_than_there_is() {
 #[test]
 fn an_emergency_call_needs_no_money() {
     let mut house = House::new(1, Some("0"), tariff([1, 1], "0.06", "0"));
-    let (home, _, epoch) = house.crew.home("n1");
+    let (home, _, epoch) = house.cluster.home("n1");
     let call = CallId::new(Incarnation(1), 77);
     let command = CallCommand::Admit(
         record::Admit {
@@ -329,7 +335,7 @@ fn an_emergency_call_needs_no_money() {
         }
         .into(),
     );
-    let outcome = house.say(Command::Call {
+    let outcome = house.propose(Command::Call {
         call,
         home,
         epoch: Epoch(epoch),
@@ -345,7 +351,8 @@ fn a_payment_counts_once_and_an_id_is_for_one_payment() {
         assert_eq!(house.pay("INV-1", "50", "EUR"), Outcome::Done);
     }
     assert_eq!(house.figures().0, "50");
-    let (id, paid) = ("INV-1".to_owned(), "50 EUR".to_owned());
+    let id = "INV-1".to_owned();
+    let paid = "50 EUR".to_owned();
     assert_eq!(
         house.pay("INV-1", "60", "EUR"),
         Outcome::Refused(Refused::PaidOtherwise { id, paid })
@@ -379,7 +386,7 @@ fn a_payment_counts_once_and_an_id_is_for_one_payment() {
     };
     let unknown = Refused::UnknownTenant(name("nobody"));
     assert_eq!(
-        house.say(Command::Balance(Box::new(order))),
+        house.propose(Command::Balance(Box::new(order))),
         Outcome::Refused(unknown)
     );
 }
@@ -392,7 +399,7 @@ fn calls_of_a_tenant_without_credit_leave_no_trace() {
     house.answer(call);
     house.pass(10_000);
     house.hang_up(call);
-    assert!(house.billed() > 0 && house.crew.state.balance(&name("house")).is_none());
+    assert!(house.billed() > 0 && house.cluster.state.balance(&name("house")).is_none());
 }
 
 #[test]
@@ -401,7 +408,7 @@ fn snapshots_and_backups_keep_balances() {
     house.pay("INV-1", "50", "EUR");
     let call = house.admitted();
     house.answer(call);
-    let state = &house.crew.state;
+    let state = &house.cluster.state;
     let bytes: Vec<u8> = state.clone().into_snapshot(Vec::new()).flatten().collect();
     let (_, copy) = State::from_snapshot(&bytes).unwrap();
     assert_eq!(copy.balance(&name("house")), state.balance(&name("house")));
@@ -426,22 +433,22 @@ fn snapshots_and_backups_keep_balances() {
     );
     let restore = Command::Balance(Box::new(BalanceOrder::Restore(of.clone(), kept.clone())));
     let mut other = House::new(1, Some("1"), tariff([1, 1], "0.06", "0"));
-    assert_eq!(other.say(restore.clone()), Outcome::Done);
+    assert_eq!(other.propose(restore.clone()), Outcome::Done);
     assert_eq!(
         other.pay("INV-1", "50", "EUR"),
         Outcome::Done,
         "it was paid in the other cluster"
     );
     assert_eq!(other.figures(), figures("50", "0"));
-    assert_eq!(other.say(restore), Outcome::Refused(Refused::NotEmpty));
+    assert_eq!(other.propose(restore), Outcome::Refused(Refused::NotEmpty));
 }
 
 #[test]
 fn no_credit_is_taken_while_a_node_knows_none() {
-    let crew = Crew::new(1);
-    let refused = crew.state.version().can_read(&[tenant(Some("1"))]);
+    let cluster = TestCluster::new(1);
+    let refused = cluster.state.version().can_read(&[tenant(Some("1"))]);
     assert!(matches!(refused, Err(ApplyError::TooNew { key, .. }) if key == "credit"));
-    assert_eq!(crew.state.version().can_read(&[tenant(None)]), Ok(()));
+    assert_eq!(cluster.state.version().can_read(&[tenant(None)]), Ok(()));
 }
 
 #[derive(Clone, Debug)]
@@ -461,7 +468,7 @@ fn step() -> impl Strategy<Value = Step> {
         4 => (1..=3u64).prop_map(Step::Call),
         3 => (0..8usize).prop_map(Step::Answer),
         2 => (0..8usize).prop_map(Step::HangUp),
-        4 => (1..90_000u64, any::<bool>()).prop_map(|(ms, tends)| Step::Pass(ms, tends)),
+        4 => (1..90_000u64, any::<bool>()).prop_map(|(ms, renews)| Step::Pass(ms, renews)),
         1 => (1..=3u64).prop_map(Step::Die),
         1 => (-200_000..400_000i64).prop_map(Step::Pay),
     ]
@@ -473,33 +480,42 @@ proptest! {
     /// Despite node failures and late ends, no tenant exceeds its credit, and its balance equals its payments minus the
     /// amounts in its CDRs.
     #[test]
-    fn nobody_spends_more_than_there_is(
+    fn spending_never_exceeds_the_available_money(
         credit in 0..200_000u64,
         increments in prop_oneof![Just([1, 1]), Just([60, 1]), Just([30, 6]), Just([60, 60])],
         steps in proptest::collection::vec(step(), 1..80),
     ) {
         let credit = Money(credit);
         let mut house = House::new(3, Some(&credit.to_string()), tariff(increments, "0.061", "0.007"));
-        let (mut live, mut paid) = (Vec::<CallId>::new(), 0);
+        let mut live = Vec::<CallId>::new();
+let mut paid = 0;
         for (n, step) in steps.into_iter().enumerate() {
             match step {
-                Step::Call(node) if house.crew.home(&format!("n{node}")).1 == Some(node) => {
+                Step::Call(node) if house.cluster.home(&format!("n{node}")).1 == Some(node) => {
                     let (call, outcome) = house.call(node, NUMBER);
                     if outcome == Call::Target(0) {
                         live.push(call);
                     }
                 }
-                Step::Answer(which) => live.get(which).copied().into_iter().for_each(|call| house.answer(call)),
-                Step::HangUp(which) => live.get(which).copied().into_iter().for_each(|call| house.hang_up(call)),
-                Step::Pass(ms, tends) => {
+            Step::Answer(which) => {
+                if let Some(call) = live.get(which) {
+                    house.answer(*call);
+                }
+            }
+            Step::HangUp(which) => {
+                if let Some(call) = live.get(which) {
+                    house.hang_up(*call);
+                }
+            }
+                Step::Pass(ms, renews) => {
                     house.pass(ms);
-                    if tends {
-                        house.tend();
+                    if renews {
+                        house.renew_due();
                     }
                 }
                 Step::Die(node) => {
-                    house.crew.evict(node);
-                    house.crew.boot(node, &[]);
+                    house.cluster.evict(node);
+                    house.cluster.boot(node, &[]);
                 }
                 Step::Pay(amount) => {
                     let outcome = house.pay(&n.to_string(), &Sum(amount).to_string(), "EUR");
@@ -507,21 +523,21 @@ proptest! {
                 }
                 Step::Call(_) => {}
             }
-            live.retain(|call| house.crew.state.call(*call).is_some());
+            live.retain(|call| house.cluster.state.call(*call).is_some());
             let balance = house.balance();
             prop_assert_eq!(balance.money.0, paid - house.billed());
             let owed = i64::try_from(credit.0).unwrap() + balance.money.0;
             prop_assert!(owed >= i64::try_from(balance.reserved.0).unwrap(), "{:?}", balance);
         }
-        live.into_iter().for_each(|call| house.hang_up(call));
+        for call in live { house.hang_up(call); }
         prop_assert_eq!(house.balance().reserved, Money(0));
     }
 }
 
 #[test]
-fn a_forwarded_leg_is_paid_by_its_trunk_or_passed_over() {
+fn a_forwarded_leg_is_paid_by_its_trunk_or_skipped() {
     let mut house = House::new(1, Some("0"), tariff([60, 60], "0.06", "0"));
-    assert_eq!(house.say(Command::RaiseVersion(14)), Outcome::Done);
+    assert_eq!(house.propose(Command::RaiseVersion(14)), Outcome::Done);
     let forward = |house: &mut House, targets: &[&str]| {
         house.calls += 1;
         let mut admit = admit(house.calls, "outsider", targets);
@@ -533,15 +549,14 @@ fn a_forwarded_leg_is_paid_by_its_trunk_or_passed_over() {
             called: NUMBER.into(),
             windows: vec![name("t")],
         };
-        (admit.plan.targets[0].forwarded, admit.started_at) = (Some(Box::new(payer)), house.wall());
-        let (call, (home, _, epoch)) = (
-            CallId::new(Incarnation(1), house.calls),
-            house.crew.home("n1"),
-        );
+        admit.plan.targets[0].forwarded = Some(Box::new(payer));
+        admit.started_at = house.wall();
+        let call = CallId::new(Incarnation(1), house.calls);
+        let (home, _, epoch) = house.cluster.home("n1");
         let command = CallCommand::Admit(admit.into());
         (
             call,
-            house.say(Command::Call {
+            house.propose(Command::Call {
                 call,
                 home,
                 epoch: Epoch(epoch),
@@ -564,7 +579,11 @@ fn a_forwarded_leg_is_paid_by_its_trunk_or_passed_over() {
         (Outcome::Call(Call::Target(0)), figures("0.1", "0.06"))
     );
     assert_eq!(
-        house.crew.state.usage(&trunk::Scope::Trunk(name("t"))).day,
+        house
+            .cluster
+            .state
+            .usage(&trunk::Scope::Trunk(name("t")))
+            .day,
         1
     );
     house.answer(call);
@@ -581,7 +600,7 @@ impl House {
     fn of_today(credit: Option<&str>, tariff: Resource) -> House {
         let mut house = House::new(1, credit, tariff);
         assert_eq!(
-            house.say(Command::RaiseVersion(cluster::APPLY_VERSION)),
+            house.propose(Command::RaiseVersion(cluster::APPLY_VERSION)),
             Outcome::Done
         );
         house
@@ -589,7 +608,7 @@ impl House {
 
     fn put(&mut self, resource: Resource) {
         assert!(matches!(
-            self.say(Command::PutResources(vec![resource])),
+            self.propose(Command::PutResources(vec![resource])),
             Outcome::Put(Ok(_))
         ));
     }
@@ -597,21 +616,21 @@ impl House {
     /// Continues from a snapshot of the state.
     fn reload(&mut self) {
         let bytes: Vec<u8> = self
-            .crew
+            .cluster
             .state
             .clone()
             .into_snapshot(Vec::new())
             .flatten()
             .collect();
         let (_, copy) = State::from_snapshot(&bytes).expect("it is whole");
-        assert_eq!(copy.full_digest(), self.crew.state.full_digest());
-        self.crew.state = copy;
+        assert_eq!(copy.full_digest(), self.cluster.state.full_digest());
+        self.cluster.state = copy;
     }
 
     fn talk(&mut self, call: CallId, seconds: u64) {
         for _ in 0..seconds * 4 {
             self.pass(250);
-            self.tend();
+            self.renew_due();
         }
         self.hang_up(call);
     }
@@ -624,7 +643,8 @@ impl House {
 }
 
 fn capped(per_hour: &str, per_day: &str) -> Resource {
-    let (cap_per_hour, cap_per_day) = (Some(money(per_hour)), Some(money(per_day)));
+    let cap_per_hour = Some(money(per_hour));
+    let cap_per_day = Some(money(per_day));
     Resource::Tenant(Tenant {
         name: name("house"),
         cap_per_hour,
@@ -638,8 +658,9 @@ fn a_call_keeps_its_rate_when_the_tariff_changes() {
     // At version 15 that is the rate of its answer: 100 s at 0.06 a minute, and 100 s at 0.6. Later it is that of its admission.
     for (version, balance) in [(15, "-1.1"), (cluster::APPLY_VERSION, "-0.2")] {
         let mut house = House::new(1, Some("10"), tariff([1, 1], "0.06", "0"));
-        assert_eq!(house.say(Command::RaiseVersion(version)), Outcome::Done);
-        let (early, ringing) = (house.answered(), house.admitted());
+        assert_eq!(house.propose(Command::RaiseVersion(version)), Outcome::Done);
+        let early = house.answered();
+        let ringing = house.admitted();
         house.put(tariff([1, 1], "0.6", "0"));
         house.answer(ringing);
         house.put(tariff([60, 60], "6", "1"));
@@ -648,7 +669,7 @@ fn a_call_keeps_its_rate_when_the_tariff_changes() {
         house.hang_up(ringing);
         assert_eq!(house.figures(), (balance.to_owned(), "0".to_owned()));
         let billed = house
-            .crew
+            .cluster
             .state
             .cdrs()
             .map(|(_, cdr)| cdr.price.as_ref().unwrap().billed_s);
@@ -691,7 +712,7 @@ fn caps_count_the_last_hour_and_the_last_24_hours() {
     );
     house.pass(60 * MINUTE);
     assert_eq!(
-        house.crew.state.spent(&name("house")),
+        house.cluster.state.spent(&name("house")),
         [money("0"), money("0.5")]
     );
     house.admitted();

@@ -12,8 +12,9 @@ fn callee(supports: u32, concurrent: u32, is_private: bool) -> Value {
     bench.supports = supports;
     bench.boot(2);
     bench.apply(vec![cluster::Command::RaiseVersion(supports)]);
-    let yard = trunk("yard", |it| {
-        (it.tenant, it.settings.limits.concurrent) = (Some(name("barn")), Some(concurrent))
+    let yard = trunk("yard", |trunk| {
+        trunk.tenant = Some(name("barn"));
+        trunk.settings.limits.concurrent = Some(concurrent);
     });
     bench.put(vec![
         Resource::Tenant(Tenant {
@@ -33,7 +34,8 @@ fn callee(supports: u32, concurrent: u32, is_private: bool) -> Value {
         slots,
         ..target("g")
     }];
-    (call.caller.private, call.facts.presented) = (is_private, Some("+31207654321".to_owned()));
+    call.caller.private = is_private;
+    call.facts.presented = Some("+31207654321".to_owned());
     bench.admit(call);
     bench.call(1, confirm(1_800_000_001_000));
     bench.call(1, end(200, 1_800_000_002_000));

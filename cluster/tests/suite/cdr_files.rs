@@ -45,10 +45,8 @@ fn settled(
 
 /// Numbers of the CDRs that are wanted.
 fn find(projection: &Arc<Projection>, filter: &CdrFilter) -> Vec<u64> {
-    let (mut search, mut found) = (
-        projection.search(filter, Arc::new(|_| Vec::new())),
-        Vec::new(),
-    );
+    let mut search = projection.search(filter, Arc::new(|_| Vec::new()));
+    let mut found = Vec::new();
     while let Some(lines) = search.step().unwrap() {
         found.extend(seqs(lines));
     }
@@ -82,7 +80,8 @@ fn lines(disk: &MemDisk) -> Vec<u64> {
 #[test]
 fn every_cdr_is_in_the_files_exactly_once_wherever_a_crash_comes() {
     let bench = made(24);
-    let (mut torn, mut files) = (0, 0);
+    let mut torn = 0;
+    let mut files = 0;
     for seed in 0..200 {
         let mut rng = Rng::from_u64(seed);
         let mut disk = MemDisk::default();
@@ -132,10 +131,9 @@ fn a_damaged_line_costs_no_other() {
     let disk = MemDisk::default();
     let projection = Projection::open(Arc::new(disk.clone()), 1 << 20);
     let projection = settled(&disk, projection);
-    bench
-        .state
-        .cdrs()
-        .for_each(|(number, cdr)| projection.add(number, cdr));
+    for (number, cdr) in bench.state.cdrs() {
+        projection.add(number, cdr);
+    }
     projection.flush();
     disk.settle();
     let file = disk.list().unwrap()[0].name.clone();
@@ -168,10 +166,9 @@ fn a_full_disk_delays_cdrs_and_loses_none() {
     let disk = MemDisk::default();
     let projection = open(&disk);
     disk.limit(1000);
-    bench
-        .state
-        .cdrs()
-        .for_each(|(number, cdr)| projection.add(number, cdr));
+    for (number, cdr) in bench.state.cdrs() {
+        projection.add(number, cdr);
+    }
     for _ in 0..3 {
         projection.flush();
         disk.settle();
@@ -184,7 +181,7 @@ fn a_full_disk_delays_cdrs_and_loses_none() {
 }
 
 #[test]
-fn who_reads_on_after_the_last_number_gets_every_durable_cdr_once() {
+fn a_reader_that_resumes_gets_every_durable_cdr_once() {
     let bench = made(20);
     let disk = MemDisk::default();
     let projection = open(&disk);
@@ -203,7 +200,8 @@ fn who_reads_on_after_the_last_number_gets_every_durable_cdr_once() {
     );
     disk.settle();
     for max in [1, 2_500, 1 << 20] {
-        let (mut seen, mut calls) = (Vec::new(), 0);
+        let mut seen = Vec::new();
+        let mut calls = 0;
         while let Some(last) = Some(seqs(
             projection
                 .after(seen.last().copied().unwrap_or(0), max)
@@ -359,16 +357,12 @@ fn called(n: u64) -> (MemDisk, Arc<Projection>) {
     (disk, projection)
 }
 
-#[test]
-#[expect(clippy::too_many_lines)]
-fn an_index_finds_what_reading_everything_finds() {
-    let (disk, projection) = called(40);
-    let records = disk.list().unwrap().len();
-    assert!(records > 5, "{records} files");
+/// Filters, each with the numbers of the CDRs that it finds among those of `called(40)`.
+fn filters_and_matches() -> Vec<(CdrFilter, Vec<u64>)> {
     let text = |text: &str| Some(text.to_owned());
     let at = |ms: i64| Some(WallTime(1_800_000_002_000 + ms));
     let all = CdrFilter::default;
-    let cases = [
+    vec![
         (
             CdrFilter {
                 number: text("020 765 0007"),
@@ -454,7 +448,15 @@ fn an_index_finds_what_reading_everything_finds() {
             },
             vec![39, 40],
         ),
-    ];
+    ]
+}
+
+#[test]
+fn an_index_finds_what_reading_everything_finds() {
+    let (disk, projection) = called(40);
+    let records = disk.list().unwrap().len();
+    assert!(records > 5, "{records} files");
+    let cases = filters_and_matches();
     let check = |projection: &Arc<Projection>, how: &str| {
         for (filter, expected) in &cases {
             assert_eq!(find(projection, filter), *expected, "{how}: {filter:?}");
@@ -504,7 +506,7 @@ fn a_cdr_is_found_as_soon_as_it_is_in_a_file_that_still_grows() {
 }
 
 #[test]
-fn old_files_go_whole_once_nobody_needs_them_and_leave_no_gap() {
+fn old_files_are_removed_whole_once_unneeded_and_leave_no_gap() {
     let (disk, projection) = called(40);
     while projection.index_next() {
         disk.settle();
@@ -524,13 +526,11 @@ fn old_files_go_whole_once_nobody_needs_them_and_leave_no_gap() {
         .trim_end_matches(".jsonl")
         .parse()
         .unwrap();
-    let (day, all) = (
-        Duration::from_secs(86_400),
-        Retention {
-            age: None,
-            bytes: Some(0),
-        },
-    );
+    let day = Duration::from_secs(86_400);
+    let all = Retention {
+        age: None,
+        bytes: Some(0),
+    };
     let aged = Retention {
         age: Some(day),
         bytes: None,
@@ -579,7 +579,7 @@ fn old_files_go_whole_once_nobody_needs_them_and_leave_no_gap() {
 }
 
 #[test]
-fn a_file_that_was_to_go_when_the_node_ended_goes_after_the_next_start() {
+fn an_interrupted_removal_is_finished_after_the_next_start() {
     let (disk, projection) = called(40);
     let before = disk.copy();
     let all = Retention {

@@ -3,7 +3,7 @@
 use cluster::{Command, Connection, ConnectionUpdate, Outcome, Refused, State};
 use record::Epoch;
 
-use crate::homes::{Crew, floating};
+use crate::homes::{TestCluster, floating};
 
 const STALE: Outcome = Outcome::Refused(Refused::Stale);
 
@@ -15,8 +15,8 @@ fn connection(port: u16) -> Connection {
 }
 
 /// An update of the home `sip` in its current epoch.
-fn update(crew: &Crew, opened: &[u16], closed: &[u16]) -> Command {
-    let (home, _, epoch) = crew.home("sip");
+fn update(cluster: &TestCluster, opened: &[u16], closed: &[u16]) -> Command {
+    let (home, _, epoch) = cluster.home("sip");
     let connections = |ports: &[u16]| ports.iter().copied().map(connection).collect();
     Command::Connections(Box::new(ConnectionUpdate {
         home,
@@ -28,8 +28,8 @@ fn update(crew: &Crew, opened: &[u16], closed: &[u16]) -> Command {
 
 #[test]
 fn the_connections_of_a_home_outlive_its_holder_and_a_snapshot() {
-    let mut crew = Crew::with_homes(3, &[floating("sip", &[])]);
-    let (home, holder, _) = crew.home("sip");
+    let mut cluster = TestCluster::with_homes(3, &[floating("sip", &[])]);
+    let (home, holder, _) = cluster.home("sip");
     let holder = holder.unwrap();
     let ports = |state: &State| {
         state
@@ -38,32 +38,35 @@ fn the_connections_of_a_home_outlive_its_holder_and_a_snapshot() {
             .collect::<Vec<_>>()
     };
     assert_eq!(
-        crew.say(holder, update(&crew, &[1], &[])),
+        cluster.propose(holder, update(&cluster, &[1], &[])),
         STALE,
         "format 15 has no such table"
     );
-    assert_eq!(crew.say(holder, Command::RaiseVersion(16)), Outcome::Done);
     assert_eq!(
-        crew.say(holder, update(&crew, &[1, 2, 3], &[])),
+        cluster.propose(holder, Command::RaiseVersion(16)),
         Outcome::Done
     );
     assert_eq!(
-        crew.say(holder, update(&crew, &[3, 4], &[2, 9])),
+        cluster.propose(holder, update(&cluster, &[1, 2, 3], &[])),
         Outcome::Done
     );
     assert_eq!(
-        crew.say(holder % 3 + 1, update(&crew, &[5], &[])),
+        cluster.propose(holder, update(&cluster, &[3, 4], &[2, 9])),
+        Outcome::Done
+    );
+    assert_eq!(
+        cluster.propose(holder % 3 + 1, update(&cluster, &[5], &[])),
         STALE,
         "only the holder reports"
     );
 
-    let of_former_epoch = update(&crew, &[], &[1]);
-    crew.evict(holder);
-    let successor = crew.home("sip").1.unwrap();
-    assert_eq!(crew.say(successor, of_former_epoch), STALE);
-    assert_eq!(ports(&crew.state), [1, 3, 4]);
+    let of_former_epoch = update(&cluster, &[], &[1]);
+    cluster.evict(holder);
+    let successor = cluster.home("sip").1.unwrap();
+    assert_eq!(cluster.propose(successor, of_former_epoch), STALE);
+    assert_eq!(ports(&cluster.state), [1, 3, 4]);
 
-    let bytes: Vec<u8> = crew
+    let bytes: Vec<u8> = cluster
         .state
         .clone()
         .into_snapshot(Vec::new())
@@ -72,6 +75,6 @@ fn the_connections_of_a_home_outlive_its_holder_and_a_snapshot() {
     let (_, read) = State::from_snapshot(&bytes).unwrap();
     assert_eq!(
         (ports(&read), read.digest()),
-        (vec![1, 3, 4], crew.state.digest())
+        (vec![1, 3, 4], cluster.state.digest())
     );
 }

@@ -63,8 +63,8 @@ struct Promised {
 }
 
 impl Promised {
-    fn hear(&mut self, world: &World) {
-        for (command, outcome) in &world.heard.lock().unwrap().outcomes {
+    fn observe(&mut self, world: &World) {
+        for (command, outcome) in &world.observed.lock().unwrap().outcomes {
             let Command::Call { call, command, .. } = command else {
                 continue;
             };
@@ -85,7 +85,9 @@ impl Promised {
 fn every_acknowledged_command_exists_after_200_crashes_and_cdrs_are_single() {
     virtually(|| async {
         let mut rng = Rng::from_u64(0xC4A5);
-        let (mut disk, mut promised, mut next) = (MemDisk::default(), Promised::default(), 0);
+        let mut disk = MemDisk::default();
+        let mut promised = Promised::default();
+        let mut next = 0;
         let mut lives = 0;
         while lives < 200 {
             lives += 1;
@@ -118,11 +120,11 @@ fn every_acknowledged_command_exists_after_200_crashes_and_cdrs_are_single() {
             if lives % 7 == 0 {
                 pause(600).await;
             }
-            promised.hear(&world);
+            promised.observe(&world);
             if lives % 10 == 9 {
                 // Now and then, all of it: one CDR for each call that is not up, each number once.
                 pause(1500).await;
-                promised.hear(&world);
+                promised.observe(&world);
                 check_cdrs(&cluster, &promised);
             }
             drop(cluster);
@@ -167,10 +169,11 @@ fn check_cdrs(cluster: &Cluster, promised: &Promised) {
 }
 
 #[test]
-fn the_state_is_what_the_log_says() {
+fn the_recovered_state_matches_the_log() {
     virtually(|| async {
         let mut rng = Rng::from_u64(5);
-        let (mut disk, mut next) = (MemDisk::default(), 0);
+        let mut disk = MemDisk::default();
+        let mut next = 0;
         for life in 1..=12 {
             let world = World::new(disk, life);
             let cluster = world.open(config()).await;
@@ -195,7 +198,8 @@ fn the_state_is_what_the_log_says() {
 #[test]
 fn a_crash_between_append_and_sync_leaves_the_batch_whole_or_not_at_all() {
     virtually(|| async {
-        let (mut whole, mut absent) = (0, 0);
+        let mut whole = 0;
+        let mut absent = 0;
         for seed in 0..40 {
             let world = World::new(MemDisk::default(), seed);
             let cluster = world.open(config()).await;
@@ -217,7 +221,7 @@ fn a_crash_between_append_and_sync_leaves_the_batch_whole_or_not_at_all() {
             }
             pause(20).await;
             assert_eq!(
-                world.heard.lock().unwrap().outcomes.len(),
+                world.observed.lock().unwrap().outcomes.len(),
                 3,
                 "boot, resources, version"
             );

@@ -8,7 +8,7 @@ use machine::WallTime;
 use record::{Epoch, HomeId, NodeId};
 use trunk::{Account, Gateway, Resource, Secret, SipTarget, Transport};
 
-use crate::homes::{Crew, floating};
+use crate::homes::{TestCluster, floating};
 use crate::support::name;
 
 fn carrier(register: bool) -> Gateway {
@@ -25,42 +25,48 @@ fn carrier(register: bool) -> Gateway {
 }
 
 /// Nodes with a carrier, at a version that knows registrations of ours.
-fn crew(nodes: u64, homes: usize) -> Crew {
+fn test_cluster(nodes: u64, homes: usize) -> TestCluster {
     let homes: Vec<_> = (1..=homes)
         .map(|n| floating(&format!("f{n}"), &[]))
         .collect();
-    let mut crew = Crew::with_homes(nodes, &homes);
-    put(&mut crew, true);
-    assert_eq!(crew.say(1, Command::RaiseVersion(3)), Outcome::Done);
-    crew
+    let mut cluster = TestCluster::with_homes(nodes, &homes);
+    put(&mut cluster, true);
+    assert_eq!(cluster.propose(1, Command::RaiseVersion(3)), Outcome::Done);
+    cluster
 }
 
-fn put(crew: &mut Crew, register: bool) {
+fn put(cluster: &mut TestCluster, register: bool) {
     let set = vec![Resource::Gateway(Box::new(carrier(register)))];
-    let by = crew.state.nodes().find(|(_, it)| it.alive).unwrap().0.0;
+    let by = cluster
+        .state
+        .nodes()
+        .find(|(_, node)| node.alive)
+        .unwrap()
+        .0
+        .0;
     assert!(matches!(
-        crew.say(by, Command::PutResources(set)),
+        cluster.propose(by, Command::PutResources(set)),
         Outcome::Put(Ok(_))
     ));
 }
 
 /// The homes of both accounts, and their holders.
-fn seats(crew: &Crew) -> Vec<(HomeId, u64)> {
-    let gateway = crew.state.resources().gateways[&name("carrier")].clone();
-    let seats = crew.state.seats(&gateway);
-    let held = |home: HomeId| (home, crew.state.home(home).unwrap().holder.unwrap().0);
+fn seats(cluster: &TestCluster) -> Vec<(HomeId, u64)> {
+    let gateway = cluster.state.resources().gateways[&name("carrier")].clone();
+    let seats = cluster.state.seats(&gateway);
+    let held = |home: HomeId| (home, cluster.state.home(home).unwrap().holder.unwrap().0);
     seats
         .into_iter()
         .map(|home| held(home.expect("somebody lives")))
         .collect()
 }
 
-fn nodes(crew: &Crew) -> Vec<u64> {
-    seats(crew).into_iter().map(|(_, node)| node).collect()
+fn nodes(cluster: &TestCluster) -> Vec<u64> {
+    seats(cluster).into_iter().map(|(_, node)| node).collect()
 }
 
-fn enrol(crew: &Crew, account: u8, home: HomeId, step: RegistrationStep) -> Command {
-    let epoch = crew.state.home(home).map_or(Epoch(0), |home| home.epoch);
+fn enrol(cluster: &TestCluster, account: u8, home: HomeId, step: RegistrationStep) -> Command {
+    let epoch = cluster.state.home(home).map_or(Epoch(0), |home| home.epoch);
     Command::RegistrationUpdate(Box::new(RegistrationUpdate {
         gateway: name("carrier"),
         account,
@@ -87,11 +93,11 @@ fn bound() -> RegistrationStep {
 }
 
 /// Both claimed where they should be, and bound.
-fn settle(crew: &mut Crew) {
-    for ((home, node), account) in seats(crew).into_iter().zip(1u8..) {
+fn settle(cluster: &mut TestCluster) {
+    for ((home, node), account) in seats(cluster).into_iter().zip(1u8..) {
         for step in [claim(account, home), bound()] {
-            let command = enrol(crew, account, home, step);
-            assert_eq!(crew.say(node, command), Outcome::Done);
+            let command = enrol(cluster, account, home, step);
+            assert_eq!(cluster.propose(node, command), Outcome::Done);
         }
     }
 }
@@ -99,30 +105,31 @@ fn settle(crew: &mut Crew) {
 const STALE: Outcome = Outcome::Refused(Refused::Stale);
 
 #[test]
-fn an_older_version_knows_none_of_it() {
-    let mut crew = Crew::new(2);
-    put(&mut crew, true);
-    let (home, node) = seats(&crew)[0];
-    let command = enrol(&crew, 1, home, claim(1, home));
-    assert!(!crew.state.version().enrols());
-    assert_eq!(crew.say(node, command.clone()), STALE);
-    assert_eq!(crew.say(1, Command::RaiseVersion(3)), Outcome::Done);
-    assert!(crew.state.version().enrols());
-    assert_eq!(crew.say(node, command), Outcome::Done);
+fn an_older_version_refuses_outbound_registrations() {
+    let mut cluster = TestCluster::new(2);
+    put(&mut cluster, true);
+    let (home, node) = seats(&cluster)[0];
+    let command = enrol(&cluster, 1, home, claim(1, home));
+    assert!(!cluster.state.version().enrols());
+    assert_eq!(cluster.propose(node, command.clone()), STALE);
+    assert_eq!(cluster.propose(1, Command::RaiseVersion(3)), Outcome::Done);
+    assert!(cluster.state.version().enrols());
+    assert_eq!(cluster.propose(node, command), Outcome::Done);
 }
 
 #[test]
 fn two_accounts_are_at_two_nodes_and_only_what_a_death_took_moves() {
     for homes in [0, 5] {
-        let mut crew = crew(5, homes);
-        settle(&mut crew);
+        let mut cluster = test_cluster(5, homes);
+        settle(&mut cluster);
         // One dies after the other, always one that has an account, until one is left.
         for left in (1..5).rev() {
-            let before = nodes(&crew);
+            let before = nodes(&cluster);
             assert_ne!(before[0], before[1]);
             let dies = before[left % 2];
-            assert_eq!(crew.evict(dies), Outcome::Done);
-            let (after, other) = (nodes(&crew), (left + 1) % 2);
+            assert_eq!(cluster.evict(dies), Outcome::Done);
+            let after = nodes(&cluster);
+            let other = (left + 1) % 2;
             assert!(!after.contains(&dies));
             if left > 1 {
                 assert_ne!(after[0], after[1], "two of {left}");
@@ -130,111 +137,118 @@ fn two_accounts_are_at_two_nodes_and_only_what_a_death_took_moves() {
             } else {
                 assert_eq!(after, [before[other]; 2], "one node has both");
             }
-            settle(&mut crew);
+            settle(&mut cluster);
         }
     }
 }
 
 #[test]
 fn a_second_node_takes_one_of_two_and_a_drained_one_gives_its_own() {
-    let mut crew = crew(1, 0);
-    settle(&mut crew);
-    assert_eq!(nodes(&crew), [1, 1]);
-    crew.boot(2, &[]);
-    let spread = nodes(&crew);
+    let mut cluster = test_cluster(1, 0);
+    settle(&mut cluster);
+    assert_eq!(nodes(&cluster), [1, 1]);
+    cluster.boot(2, &[]);
+    let spread = nodes(&cluster);
     assert_eq!(spread, [1, 2]);
     // The first stays with its claim; the second is claimed still, until its node lets go of it.
-    let (home, node) = seats(&crew)[1];
-    let takes = enrol(&crew, 2, home, claim(2, home));
-    assert_eq!(crew.say(node, takes.clone()), STALE);
-    let (old, _, _) = crew.home("n1");
-    let release = enrol(&crew, 2, old, RegistrationStep::Release);
-    assert_eq!(crew.say(1, release), Outcome::Done);
-    assert_eq!(crew.say(node, takes), Outcome::Done);
+    let (home, node) = seats(&cluster)[1];
+    let takes = enrol(&cluster, 2, home, claim(2, home));
+    assert_eq!(cluster.propose(node, takes.clone()), STALE);
+    let (old, _, _) = cluster.home("n1");
+    let release = enrol(&cluster, 2, old, RegistrationStep::Release);
+    assert_eq!(cluster.propose(1, release), Outcome::Done);
+    assert_eq!(cluster.propose(node, takes), Outcome::Done);
 
     let drain = Command::Drain {
         node: NodeId(1),
         until: DrainedUntil::Resume,
     };
-    assert_eq!(crew.say(2, drain), Outcome::Done);
-    assert_eq!(nodes(&crew), [2, 2]);
-    assert_eq!(crew.say(2, Command::Resume(NodeId(1))), Outcome::Done);
-    assert_eq!(nodes(&crew), [1, 2]);
+    assert_eq!(cluster.propose(2, drain), Outcome::Done);
+    assert_eq!(nodes(&cluster), [2, 2]);
+    assert_eq!(
+        cluster.propose(2, Command::Resume(NodeId(1))),
+        Outcome::Done
+    );
+    assert_eq!(nodes(&cluster), [1, 2]);
 }
 
 #[test]
 fn a_claim_is_its_nodes_alone_and_ends_with_its_epoch() {
-    let mut crew = crew(3, 0);
-    settle(&mut crew);
-    let (home, node) = seats(&crew)[0];
-    let other = (1..=3).find(|it| !nodes(&crew).contains(it)).unwrap();
-    let (elsewhere, ..) = crew.home(&format!("n{other}"));
+    let mut cluster = test_cluster(3, 0);
+    settle(&mut cluster);
+    let (home, node) = seats(&cluster)[0];
+    let other = (1..=3).find(|id| !nodes(&cluster).contains(id)).unwrap();
+    let (elsewhere, ..) = cluster.home(&format!("n{other}"));
     for step in [claim(1, elsewhere), bound(), RegistrationStep::Release] {
-        let command = enrol(&crew, 1, elsewhere, step);
-        assert_eq!(crew.say(other, command), STALE, "it is another's");
+        let command = enrol(&cluster, 1, elsewhere, step);
+        assert_eq!(cluster.propose(other, command), STALE, "it is another's");
     }
-    let late = enrol(&crew, 1, home, bound());
-    crew.evict(node);
-    assert_eq!(crew.say(node, late), STALE, "its epoch is over");
-    let (next, taker) = seats(&crew)[0];
+    let late = enrol(&cluster, 1, home, bound());
+    cluster.evict(node);
+    assert_eq!(cluster.propose(node, late), STALE, "its epoch is over");
+    let (next, taker) = seats(&cluster)[0];
     assert_eq!(taker, other);
-    let command = enrol(&crew, 1, next, bound());
-    assert_eq!(crew.say(taker, command), STALE, "it was not claimed");
-    let command = enrol(&crew, 1, next, claim(1, next));
-    assert_eq!(crew.say(taker, command), Outcome::Done);
+    let command = enrol(&cluster, 1, next, bound());
+    assert_eq!(cluster.propose(taker, command), STALE, "it was not claimed");
+    let command = enrol(&cluster, 1, next, claim(1, next));
+    assert_eq!(cluster.propose(taker, command), Outcome::Done);
     // The former Contact is kept for the next REGISTER, and dropped after it.
     let former = |state: &State| state.enrolment(&name("carrier"), 1).unwrap().former.clone();
-    assert_eq!(former(&crew.state), [format!("sip:1@home-{}", home.0)]);
-    let command = enrol(&crew, 1, next, bound());
-    assert_eq!(crew.say(taker, command), Outcome::Done);
-    assert!(former(&crew.state).is_empty());
+    assert_eq!(former(&cluster.state), [format!("sip:1@home-{}", home.0)]);
+    let command = enrol(&cluster, 1, next, bound());
+    assert_eq!(cluster.propose(taker, command), Outcome::Done);
+    assert!(former(&cluster.state).is_empty());
 }
 
 #[test]
 fn a_home_that_moves_takes_its_registration_along() {
-    let mut crew = crew(2, 1);
-    settle(&mut crew);
+    let mut cluster = test_cluster(2, 1);
+    settle(&mut cluster);
     // The first node holds the floating home: whichever account is there is registered from it.
-    let (home, ..) = crew.home("f1");
-    let index = nodes(&crew).iter().position(|node| *node == 1).unwrap();
+    let (home, ..) = cluster.home("f1");
+    let index = nodes(&cluster).iter().position(|node| *node == 1).unwrap();
     let account = u8::try_from(index).unwrap() + 1;
-    assert_eq!(seats(&crew)[index].0, home);
-    crew.evict(1);
-    assert_eq!(seats(&crew)[index], (home, 2));
-    let command = enrol(&crew, account, home, claim(account, home));
-    assert_eq!(crew.say(2, command), Outcome::Done);
+    assert_eq!(seats(&cluster)[index].0, home);
+    cluster.evict(1);
+    assert_eq!(seats(&cluster)[index], (home, 2));
+    let command = enrol(&cluster, account, home, claim(account, home));
+    assert_eq!(cluster.propose(2, command), Outcome::Done);
     // The carrier's binding still points there, so no former Contact has to be removed.
-    let it = crew.state.enrolment(&name("carrier"), account).unwrap();
-    assert!(it.is_bound(crew.state.time()) && it.former.is_empty() && it.node == NodeId(2));
+    let registration = cluster.state.enrolment(&name("carrier"), account).unwrap();
+    assert!(
+        registration.is_bound(cluster.state.time())
+            && registration.former.is_empty()
+            && registration.node == NodeId(2)
+    );
 }
 
 #[test]
-fn a_claim_wants_the_account_and_the_seat() {
-    let mut crew = crew(3, 0);
-    let (home, node) = seats(&crew)[0];
+fn a_claim_requires_the_account_and_the_assigned_home() {
+    let mut cluster = test_cluster(3, 0);
+    let (home, node) = seats(&cluster)[0];
     let wrong = RegistrationStep::Claim {
         username: "two".to_owned(),
         contact: "sip:x".to_owned(),
     };
-    let command = enrol(&crew, 1, home, wrong);
-    assert_eq!(crew.say(node, command), STALE);
+    let command = enrol(&cluster, 1, home, wrong);
+    assert_eq!(cluster.propose(node, command), STALE);
     for account in [0, 3] {
-        let command = enrol(&crew, account, home, claim(1, home));
-        assert_eq!(crew.say(node, command), STALE);
+        let command = enrol(&cluster, account, home, claim(1, home));
+        assert_eq!(cluster.propose(node, command), STALE);
     }
-    let other = (1..=3).find(|it| *it != node).unwrap();
-    let (elsewhere, ..) = crew.home(&format!("n{other}"));
-    let command = enrol(&crew, 1, elsewhere, claim(1, elsewhere));
-    assert_eq!(crew.say(other, command), STALE);
+    let other = (1..=3).find(|id| *id != node).unwrap();
+    let (elsewhere, ..) = cluster.home(&format!("n{other}"));
+    let command = enrol(&cluster, 1, elsewhere, claim(1, elsewhere));
+    assert_eq!(cluster.propose(other, command), STALE);
 }
 
 #[test]
-fn what_nobody_wants_any_more_is_forgotten() {
-    let mut crew = crew(2, 0);
-    settle(&mut crew);
-    assert_eq!(crew.state.enrolments().len(), 2);
-    put(&mut crew, false);
-    assert_eq!(crew.state.enrolments().len(), 0);
+fn an_unconfigured_registration_is_forgotten() {
+    let mut cluster = test_cluster(2, 0);
+    settle(&mut cluster);
+    assert_eq!(cluster.state.enrolments().len(), 2);
+    put(&mut cluster, false);
+    assert_eq!(cluster.state.enrolments().len(), 0);
 }
 
 /// RFC 3608 §6.1: bound by a way with this Route.
@@ -254,60 +268,67 @@ fn led(route: &str) -> RegistrationStep {
 
 /// Which of our accounts leads to the carrier from a home, and by which Route.
 fn way(state: &State, home: HomeId) -> Option<(&str, &str)> {
-    let (it, way) = state.way(
+    let (registration, way) = state.way(
         &name("carrier"),
         &SipTarget::parse("sip:192.0.2.1").unwrap(),
         home,
     )?;
-    Some((it.username.as_str(), way.route[0].as_str()))
+    Some((registration.username.as_str(), way.route[0].as_str()))
 }
 
 #[test]
-fn calls_take_the_way_of_a_registration_until_it_ends() {
-    let mut crew = crew(2, 0);
-    settle(&mut crew);
-    let [(first, one), (second, two)] = seats(&crew)[..] else {
+fn calls_use_the_route_of_a_registration_until_it_expires() {
+    let mut cluster = test_cluster(2, 0);
+    settle(&mut cluster);
+    let [(first, one), (second, two)] = seats(&cluster)[..] else {
         panic!("two accounts")
     };
-    let say = |crew: &mut Crew, node, account, home, step| {
-        let command = enrol(crew, account, home, step);
-        crew.say(node, command)
+    let propose = |cluster: &mut TestCluster, node, account, home, step| {
+        let command = enrol(cluster, account, home, step);
+        cluster.propose(node, command)
     };
     // Nodes of version 3 could not read it.
-    assert_eq!(say(&mut crew, one, 1, first, led("r1")), STALE);
-    assert!(!crew.state.version().leads());
-    assert_eq!(crew.say(1, Command::RaiseVersion(13)), Outcome::Done);
-    assert!(crew.state.version().leads() && way(&crew.state, first).is_none());
-    assert_eq!(say(&mut crew, one, 1, first, led("r1")), Outcome::Done);
+    assert_eq!(propose(&mut cluster, one, 1, first, led("r1")), STALE);
+    assert!(!cluster.state.version().leads());
+    assert_eq!(cluster.propose(1, Command::RaiseVersion(13)), Outcome::Done);
+    assert!(cluster.state.version().leads() && way(&cluster.state, first).is_none());
     assert_eq!(
-        way(&crew.state, second),
+        propose(&mut cluster, one, 1, first, led("r1")),
+        Outcome::Done
+    );
+    assert_eq!(
+        way(&cluster.state, second),
         Some(("one", "r1")),
         "better than none"
     );
-    assert_eq!(say(&mut crew, two, 2, second, led("r2")), Outcome::Done);
     assert_eq!(
-        (way(&crew.state, first), way(&crew.state, second)),
+        propose(&mut cluster, two, 2, second, led("r2")),
+        Outcome::Done
+    );
+    assert_eq!(
+        (way(&cluster.state, first), way(&cluster.state, second)),
         (Some(("one", "r1")), Some(("two", "r2")))
     );
     let elsewhere = SipTarget::parse("sip:192.0.2.2").unwrap();
     assert!(
-        crew.state
+        cluster
+            .state
             .way(&name("carrier"), &elsewhere, first)
             .is_none()
     );
 
     // A snapshot has it.
-    let bytes: Vec<u8> = crew
+    let bytes: Vec<u8> = cluster
         .state
         .clone()
         .into_snapshot(Vec::new())
         .flatten()
         .collect();
     let (_, read) = State::from_snapshot(&bytes).unwrap();
-    assert!(read.is_consistent() && way(&read, first) == way(&crew.state, first));
+    assert!(read.is_consistent() && way(&read, first) == way(&cluster.state, first));
     assert_eq!(
         (read.digest(), read.full_digest()),
-        (crew.state.digest(), crew.state.full_digest())
+        (cluster.state.digest(), cluster.state.full_digest())
     );
 
     // A timeout keeps the Service-Route; a rejection discards it.
@@ -316,27 +337,33 @@ fn calls_take_the_way_of_a_registration_until_it_ends() {
         status,
         at: WallTime(2),
     };
-    assert_eq!(say(&mut crew, two, 2, second, failed(408)), Outcome::Done);
-    assert_eq!(way(&crew.state, second), Some(("two", "r2")));
-    assert_eq!(say(&mut crew, two, 2, second, failed(403)), Outcome::Done);
-    assert_eq!(way(&crew.state, second), Some(("one", "r1")));
-
-    // A dead node's successor uses the same route before it has registered, and none after the binding expires.
-    assert_eq!(crew.evict(one), Outcome::Done);
     assert_eq!(
-        say(&mut crew, two, 1, second, claim(1, second)),
+        propose(&mut cluster, two, 2, second, failed(408)),
         Outcome::Done
     );
-    assert_eq!(way(&crew.state, second), Some(("one", "r1")));
-    crew.pass(61_000);
-    assert_eq!(crew.say(two, Command::Tick), Outcome::Done);
-    assert_eq!(way(&crew.state, second), None);
+    assert_eq!(way(&cluster.state, second), Some(("two", "r2")));
+    assert_eq!(
+        propose(&mut cluster, two, 2, second, failed(403)),
+        Outcome::Done
+    );
+    assert_eq!(way(&cluster.state, second), Some(("one", "r1")));
+
+    // A dead node's successor uses the same route before it has registered, and none after the binding expires.
+    assert_eq!(cluster.evict(one), Outcome::Done);
+    assert_eq!(
+        propose(&mut cluster, two, 1, second, claim(1, second)),
+        Outcome::Done
+    );
+    assert_eq!(way(&cluster.state, second), Some(("one", "r1")));
+    cluster.pass(61_000);
+    assert_eq!(cluster.propose(two, Command::Tick), Outcome::Done);
+    assert_eq!(way(&cluster.state, second), None);
 }
 
 /// The snapshot of a cluster that registers nowhere is what it was before there were registrations.
 #[test]
-fn a_snapshot_keeps_registrations_and_says_nothing_where_there_are_none() {
-    let mut crew = crew(2, 0);
+fn a_snapshot_keeps_registrations_and_omits_an_empty_table() {
+    let mut cluster = test_cluster(2, 0);
     let snapshot = |state: &State| {
         state
             .clone()
@@ -344,23 +371,23 @@ fn a_snapshot_keeps_registrations_and_says_nothing_where_there_are_none() {
             .flatten()
             .collect::<Vec<u8>>()
     };
-    let empty = snapshot(&crew.state);
-    settle(&mut crew);
-    let bytes = snapshot(&crew.state);
+    let empty = snapshot(&cluster.state);
+    settle(&mut cluster);
+    let bytes = snapshot(&cluster.state);
     assert!(bytes.len() > empty.len());
     let (_, read) = State::from_snapshot(&bytes).unwrap();
     assert!(read.is_consistent());
     assert_eq!(
         (read.digest(), read.full_digest()),
-        (crew.state.digest(), crew.state.full_digest())
+        (cluster.state.digest(), cluster.state.full_digest())
     );
     let known = |state: &State| {
         state
             .enrolments()
-            .map(|(_, n, it)| (n, it.clone()))
+            .map(|(_, n, registration)| (n, registration.clone()))
             .collect::<Vec<_>>()
     };
-    assert_eq!(known(&read), known(&crew.state));
+    assert_eq!(known(&read), known(&cluster.state));
     assert_eq!(
         State::from_snapshot(&empty).unwrap().1.enrolments().len(),
         0

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cluster::{CdrFilter, State};
 use env::Purpose;
 use futures::future::join_all;
-use record::{CallCommand, CallId, HomeId, NodeId, Outcome as Said};
+use record::{CallCommand, CallId, HomeId, NodeId, Outcome as CallOutcome};
 
 use crate::homes::floating;
 use crate::several::Nodes;
@@ -24,9 +24,10 @@ struct Scene {
 
 impl Scene {
     async fn new(candidates: &[u64], supports: u32) -> Scene {
-        let settings = |it: &mut Nodes| {
-            (it.shard_size, it.supports, it.floating) =
-                (3, supports, vec![floating("f", candidates)]);
+        let settings = |config: &mut Nodes| {
+            config.shard_size = 3;
+            config.supports = supports;
+            config.floating = vec![floating("f", candidates)];
         };
         let nodes = Nodes::found_with(7, 9, settings).await;
         pause(3_000).await;
@@ -39,7 +40,7 @@ impl Scene {
         let home = read(&nodes, |state| {
             state
                 .homes()
-                .find(|(_, it)| it.floating().is_some())
+                .find(|(_, home)| home.floating().is_some())
                 .unwrap()
                 .0
         });
@@ -48,18 +49,19 @@ impl Scene {
             home,
             calls: Vec::new(),
         };
-        let (nodes, holder) = (&scene.nodes, scene.holder().unwrap());
+        let nodes = &scene.nodes;
+        let holder = scene.holder().unwrap();
         let place = async |number: u64| {
             pause(number * 5).await;
             let id = CallId::new(nodes.node(holder).booted().incarnation, number);
             let admit = CallCommand::Admit(admit(number, "t", &["g"]).into());
             assert_eq!(
                 ask_at(nodes, holder, home, id, admit).await,
-                Said::Target(0)
+                CallOutcome::Target(0)
             );
             assert_eq!(
                 ask_at(nodes, holder, home, id, confirm(1_800_000_001_000)).await,
-                Said::Done
+                CallOutcome::Done
             );
             id
         };
@@ -71,7 +73,7 @@ impl Scene {
 
     fn holder(&self) -> Option<u64> {
         read(&self.nodes, |state| {
-            state.home(self.home)?.holder.map(|it| it.0)
+            state.home(self.home)?.holder.map(|node| node.0)
         })
     }
 
@@ -82,7 +84,7 @@ impl Scene {
             pause(1).await;
             let mut all = self.nodes.up.iter();
             if let Some((id, _)) =
-                all.find(|(_, (_, it))| it.shards().has_read_frozen_calls(self.home))
+                all.find(|(_, (_, cluster))| cluster.shards().has_read_frozen_calls(self.home))
             {
                 return *id;
             }
@@ -97,7 +99,7 @@ impl Scene {
             .shards()
             .records(self.home)
             .iter()
-            .map(|it| it.id)
+            .map(|record| record.id)
             .collect()
     }
 
@@ -121,7 +123,8 @@ fn the_next_holder_has_all_calls_before_the_main_group_has_any() {
     for (candidates, is_replica) in [([7, 8], true), ([7, 5], false)] {
         virtually(|| async move {
             let mut scene = Scene::new(&candidates, cluster::APPLY_VERSION).await;
-            let (before, frames) = (kept(&scene.nodes), scene.nodes.net.sent(Purpose::Snapshot));
+            let before = kept(&scene.nodes);
+            let frames = scene.nodes.net.sent(Purpose::Snapshot);
             let taker = scene.fail_over().await;
             assert_eq!(scene.known_to(taker), scene.calls.iter().copied().collect());
             assert_eq!(kept(&scene.nodes), before);
@@ -139,8 +142,9 @@ fn the_next_holder_has_all_calls_before_the_main_group_has_any() {
 fn a_frozen_call_ends_before_its_turn_to_move_and_leaves_one_record() {
     virtually(|| async {
         let mut scene = Scene::new(&[7, 5], cluster::APPLY_VERSION).await;
-        let (taker, last) = (scene.fail_over().await, scene.calls[CALLS - 1]);
-        let said = ask_at(
+        let taker = scene.fail_over().await;
+        let last = scene.calls[CALLS - 1];
+        let replies = ask_at(
             &scene.nodes,
             taker,
             scene.home,
@@ -148,7 +152,10 @@ fn a_frozen_call_ends_before_its_turn_to_move_and_leaves_one_record() {
             end(200, 1_800_000_061_000),
         )
         .await;
-        assert_eq!((said, kept(&scene.nodes).1 > 256), (Said::Done, true));
+        assert_eq!(
+            (replies, kept(&scene.nodes).1 > 256),
+            (CallOutcome::Done, true)
+        );
         assert!(!scene.known_to(taker).contains(&last));
         pause(2_000).await;
         scene.assert_moved(CALLS - 1).await;
@@ -197,9 +204,9 @@ fn a_holder_that_reaches_no_replica_gets_the_calls_through_the_main_group() {
         let taker = 15 - dead;
         assert!(scene.nodes.leader().await <= 3);
         scene.nodes.kill(dead);
-        [dead - 2, dead - 1]
-            .into_iter()
-            .for_each(|replica| scene.nodes.net.separate(taker, replica));
+        for replica in [dead - 2, dead - 1] {
+            scene.nodes.net.separate(taker, replica);
+        }
         pause(4_000).await;
         assert!(read(&scene.nodes, |state| state
             .home(scene.home)

@@ -82,7 +82,9 @@ fn refused(started_at: WallTime) -> Refuse {
 
 /// Larger ones by length and CRC32C.
 fn large(command: CallCommand) -> (usize, u32) {
-    let (call, home, epoch) = (CallId(5), HomeId(6), Epoch(7));
+    let call = CallId(5);
+    let home = HomeId(6);
+    let epoch = Epoch(7);
     let out = bytes(Command::Call {
         call,
         home,
@@ -94,7 +96,8 @@ fn large(command: CallCommand) -> (usize, u32) {
 
 #[test]
 fn commands_of_the_cluster() {
-    let (homes, supports) = (vec![name("h")], 2);
+    let homes = vec![name("h")];
+    let supports = 2;
     let boot = Boot {
         nonce: 9,
         name: "a".to_owned(),
@@ -118,7 +121,8 @@ fn commands_of_the_cluster() {
         nodes: vec![NodeId(1), NodeId(3)],
         region: Some(name("eu")),
     };
-    let (region, supports) = (Some(name("r")), 7);
+    let region = Some(name("r"));
+    let supports = 7;
     small(
         Command::Boot(Boot {
             floating: vec![home],
@@ -211,7 +215,8 @@ fn a_tag_is_stored_as_it_was_before_there_was_trace() {
                 .headers
                 .add
                 .insert("X".to_owned(), "y".to_owned());
-            (t.settings.headers.tag, t.settings.trace) = (tag, trace);
+            t.settings.headers.tag = tag;
+            t.settings.trace = trace;
         })]));
         // Nothing is dropped, X: y is added.
         let expected = [&[0, 1, 1, b'X', 1, b'y'], expected].concat();
@@ -241,7 +246,9 @@ fn facts_are_stored_as_they_were_before_there_were_details() {
             facts,
             ..refused(WallTime(8))
         };
-        let (call, home, epoch) = (CallId(5), HomeId(6), Epoch(7));
+        let call = CallId(5);
+        let home = HomeId(6);
+        let epoch = Epoch(7);
         let command = CallCommand::Refuse(Box::new(refuse));
         let stored = bytes(Command::Call {
             call,
@@ -279,7 +286,8 @@ fn facts_are_stored_as_they_were_before_there_were_details() {
 
 #[test]
 fn commands_of_nodes_and_homes() {
-    let (node, incarnation) = (NodeId(1), Incarnation(2));
+    let node = NodeId(1);
+    let incarnation = Incarnation(2);
     small(
         Command::Evict {
             node,
@@ -335,7 +343,8 @@ fn commands_of_registrations() {
             salt: 5,
             nc: 6,
         };
-        let (username, call_id) = ("u".to_owned(), "c".to_owned());
+        let username = "u".to_owned();
+        let call_id = "c".to_owned();
         let trunk = name("t");
         let register = Register {
             trunk,
@@ -392,7 +401,9 @@ fn commands_of_registrations() {
 #[test]
 fn commands_of_registrations_of_ours() {
     let enrol = |step| {
-        let (gateway, home, epoch) = (name("g"), HomeId(6), Epoch(7));
+        let gateway = name("g");
+        let home = HomeId(6);
+        let epoch = Epoch(7);
         Command::RegistrationUpdate(Box::new(RegistrationUpdate {
             gateway,
             account: 1,
@@ -403,7 +414,8 @@ fn commands_of_registrations_of_ours() {
     };
     // Gateway g, account 1, home 6 in epoch 7.
     let head = [15, 1, b'g', 1, 6, 7];
-    let (target, at) = ("t".to_owned(), WallTime(8));
+    let target = "t".to_owned();
+    let at = WallTime(8);
     let claim = RegistrationStep::Claim {
         username: "u".to_owned(),
         contact: "c".to_owned(),
@@ -470,9 +482,10 @@ fn commands_of_health() {
 }
 
 #[test]
-fn sinks_and_what_is_said_of_them() {
+fn sinks_and_their_reports() {
     let report = |step| {
-        let (sink, born) = (name("s"), 5);
+        let sink = name("s");
+        let born = 5;
         Command::Sink(Box::new(SinkReport { sink, born, step }))
     };
     // Sink s, made in version 5 of the resources.
@@ -497,7 +510,8 @@ fn sinks_and_what_is_said_of_them() {
     };
     // One resource of kind 10, called s, from the first record on.
     let head = [2, 1, 10, 1, b's', 0];
-    let (url, format) = ("u".to_owned(), BodyFormat::Array);
+    let url = "u".to_owned();
+    let format = BodyFormat::Array;
     let hook = Destination::Http {
         url,
         format,
@@ -508,7 +522,8 @@ fn sinks_and_what_is_said_of_them() {
         put(Start::First, hook),
         &[&head[..], &[0, 1, b'u', 1, 0, 1, 0, 1, b'x']].concat(),
     );
-    let (connection, table) = ("c".to_owned(), "t".to_owned());
+    let connection = "c".to_owned();
+    let table = "t".to_owned();
     let table = Destination::Postgres {
         connection,
         table,
@@ -546,9 +561,10 @@ fn sinks_and_what_is_said_of_them() {
 }
 
 #[test]
-fn balances_and_what_is_ordered_of_them() {
+fn balances_and_their_commands() {
     let order = |order| Command::Balance(Box::new(order));
-    let (tenant, currency) = (name("t"), "EUR".to_owned());
+    let tenant = name("t");
+    let currency = "EUR".to_owned();
     let payment = Payment {
         id: "i".to_owned(),
         amount: Sum(-2),
@@ -576,7 +592,7 @@ fn balances_and_what_is_ordered_of_them() {
 }
 
 #[test]
-fn tokens_and_changes_that_may_come_too_late() {
+fn tokens_and_conditional_changes() {
     let order = |order| Command::Access(Box::new(order));
     let token = Token {
         name: name("n"),
@@ -612,7 +628,7 @@ fn tokens_and_changes_that_may_come_too_late() {
 }
 
 #[test]
-fn where_a_node_stands_and_how_large_it_is() {
+fn node_zone_and_weight() {
     small(
         Command::NodePlacement(cluster::NodePlacement::default()),
         &[23, 0, 1],
@@ -627,7 +643,7 @@ fn where_a_node_stands_and_how_large_it_is() {
 }
 
 #[test]
-fn what_nodes_share_of_their_certificate() {
+fn the_shared_certificate() {
     let note = CertificateNote {
         follows: 3,
         text: "{}".to_owned(),
@@ -642,8 +658,9 @@ fn what_nodes_share_of_their_certificate() {
 fn a_gateway_is_stored_as_it_was_before_it_could_be_a_tenants() {
     let has = |register, [tenant, tariff]: [Option<&str>; 2], expected: &[u8]| {
         let mut gateway = crate::support::positional_gateway("g");
-        (gateway.register, gateway.tenant, gateway.tariff) =
-            (register, tenant.map(name), tariff.map(name));
+        gateway.register = register;
+        gateway.tenant = tenant.map(name);
+        gateway.tariff = tariff.map(name);
         let stored = bytes(Command::PutResources(vec![Resource::Gateway(Box::new(
             gateway,
         ))]));
@@ -666,7 +683,8 @@ fn routes() {
     let mut route = trunk::Route::new(name("r"));
     route.takes_extensions = true;
     route.prefixes = vec!["+31".to_owned()];
-    (route.gateways, route.order) = (vec![name("g")], trunk::RouteOrder::Price);
+    route.gateways = vec![name("g")];
+    route.order = trunk::RouteOrder::Price;
     // One resource of kind 11, called r, everybody's; one prefix, one gateway, the second order.
     let stored = [2, 1, 11, 1, b'r', 0, 1, 3, b'+', b'3', b'1', 1, 1, b'g', 1];
     small(Command::PutResources(vec![Resource::Route(route)]), &stored);
@@ -722,7 +740,9 @@ fn a_command_that_is_not_known_is_an_error_and_never_skipped() {
 #[test]
 fn commands_of_calls() {
     let change = |change| CallCommand::Change(change);
-    let (call, home, epoch) = (CallId(5), HomeId(6), Epoch(7));
+    let call = CallId(5);
+    let home = HomeId(6);
+    let epoch = Epoch(7);
     let at = WallTime(8);
     let small_call = |change, expected: &[u8]| {
         let command = Command::Call {
@@ -856,13 +876,11 @@ proptest! {
 }
 
 #[test]
-fn what_the_main_group_and_shards_tell_each_other() {
+fn messages_between_the_main_group_and_shards() {
     use cluster::shard::{MessageBatch, Nonce, Order, ShardCommand, ShardEvent, ShardId};
-    let (shard, scope, nonce) = (
-        ShardId(2),
-        || trunk::Scope::Gateway(name("g")),
-        Nonce(ClusterTime(8), 9),
-    );
+    let shard = ShardId(2);
+    let scope = || trunk::Scope::Gateway(name("g"));
+    let nonce = Nonce(ClusterTime(8), 9);
     let is = |command, expected: &[u8]| small(Command::Shard(Box::new(command)), expected);
     is(ShardCommand::Wish(3), &[24, 0, 3]);
     is(

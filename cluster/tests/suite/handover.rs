@@ -3,7 +3,7 @@
 use cluster::shard::{ShardCommand, ShardId, ShardState};
 use cluster::{Command, Outcome, State, Verdict};
 use machine::ClusterTime;
-use record::{Admit, CallCommand, Change, Count, Mark, NodeId, Outcome as Said, Side};
+use record::{Admit, CallCommand, Change, Count, Mark, NodeId, Outcome as CallOutcome, Side};
 use trunk::Scope;
 
 use crate::support::{Bench, admit, confirm, end, gateway, name, trunk};
@@ -29,17 +29,17 @@ impl Pair {
             seq: 0,
         };
         pair.main.put(vec![trunk("t", |_| ()), gateway("g", None)]);
-        pair.tell(ShardCommand::Wish(3));
-        pair.tell(ShardCommand::Found {
+        pair.submit(ShardCommand::Wish(3));
+        pair.submit(ShardCommand::Found {
             replicas: vec![NodeId(1)],
             users: vec![NodeId(1)],
         });
-        assert_eq!(pair.main.call(1, asks(1)), Said::Target(0));
+        assert_eq!(pair.main.call(1, asks(1)), CallOutcome::Target(0));
         pair.carry();
         pair
     }
 
-    pub fn tell(&mut self, command: ShardCommand) {
+    pub fn submit(&mut self, command: ShardCommand) {
         self.main.apply(vec![Command::Shard(Box::new(command))]);
     }
 
@@ -75,7 +75,7 @@ impl Pair {
 
     /// Forwards events to the main group, and directives back.
     pub fn carry(&mut self) {
-        self.tell(ShardCommand::Events(SHARD, self.shard.events(0)));
+        self.submit(ShardCommand::Events(SHARD, self.shard.events(0)));
         self.order();
         assert!(self.main.state.is_consistent());
     }
@@ -97,23 +97,23 @@ fn asks(number: u64) -> CallCommand {
 }
 
 #[test]
-fn a_call_that_both_groups_let_in_counts_once_whichever_is_heard_first() {
+fn a_call_that_both_groups_admit_counts_once_in_either_order() {
     for is_shard_first in [true, false] {
         let mut pair = Pair::new();
-        assert_eq!(pair.call(2, asks(2)), Outcome::Call(Said::Target(0)));
+        assert_eq!(pair.call(2, asks(2)), Outcome::Call(CallOutcome::Target(0)));
         if is_shard_first {
             pair.carry();
         }
-        pair.tell(ShardCommand::Withdraw(SHARD, pair.main.id(2)));
-        assert_eq!(pair.main.call(2, asks(2)), Said::Target(0));
+        pair.submit(ShardCommand::Withdraw(SHARD, pair.main.id(2)));
+        assert_eq!(pair.main.call(2, asks(2)), CallOutcome::Target(0));
         pair.carry();
         assert_eq!(pair.counts(), (2, 2, 0, 0));
     }
 }
 
 #[test]
-fn a_call_that_both_groups_end_leaves_one_record_whichever_is_heard_first() {
-    for (is_shard_first, said) in [(true, Said::Stale), (false, Said::Done)] {
+fn a_call_that_both_groups_end_leaves_one_record_in_either_order() {
+    for (is_shard_first, replies) in [(true, CallOutcome::Stale), (false, CallOutcome::Done)] {
         let mut pair = Pair::new();
         pair.call(2, asks(2));
         pair.carry();
@@ -122,8 +122,8 @@ fn a_call_that_both_groups_end_leaves_one_record_whichever_is_heard_first() {
         if is_shard_first {
             pair.carry();
         }
-        pair.tell(ShardCommand::Fetch(vec![known]));
-        assert_eq!(pair.main.call(2, end(487, 0)), said);
+        pair.submit(ShardCommand::Fetch(vec![known]));
+        assert_eq!(pair.main.call(2, end(487, 0)), replies);
         pair.carry();
         assert_eq!(pair.counts(), (1, 2, 1, 0));
     }
@@ -138,11 +138,14 @@ fn an_invite_that_reaches_two_groups_at_once_is_two_calls_and_its_copies_find_th
         Outcome::Elsewhere,
         "one shard knows its own"
     );
-    assert_eq!(pair.main.call(4, asks(9)), Said::Target(0));
+    assert_eq!(pair.main.call(4, asks(9)), CallOutcome::Target(0));
     pair.carry();
     pair.call(2, end(487, 0));
     pair.carry();
-    assert_eq!(pair.main.call(5, asks(9)), Said::Duplicate(pair.main.id(4)));
+    assert_eq!(
+        pair.main.call(5, asks(9)),
+        CallOutcome::Duplicate(pair.main.id(4))
+    );
     assert_eq!(pair.counts(), (2, 3, 1, 0));
 }
 
@@ -152,14 +155,14 @@ fn a_call_that_is_handed_over_after_its_invite_came_again_does_not_ring_too() {
     let late = pair.main.id(2);
     pair.call(2, asks(9));
     pair.main.boot(2);
-    assert_eq!(pair.main.call(1, asks(9)), Said::Target(0));
+    assert_eq!(pair.main.call(1, asks(9)), CallOutcome::Target(0));
     pair.order();
     pair.carry();
     let records: Vec<_> = pair
         .main
         .state
         .cdrs()
-        .map(|(_, it)| (it.id, it.sip_status))
+        .map(|(_, cdr)| (cdr.id, cdr.sip_status))
         .collect();
     assert_eq!((records, pair.counts()), (vec![(late, 482)], (2, 3, 1, 0)));
 }
@@ -182,13 +185,16 @@ fn a_call_whose_caller_was_challenged_anew_does_not_ring_when_it_is_handed_over(
         )
     };
     let late = pair.main.id(2);
-    assert_eq!(pair.call(2, invite()), Outcome::Call(Said::Target(0)));
+    assert_eq!(
+        pair.call(2, invite()),
+        Outcome::Call(CallOutcome::Target(0))
+    );
 
     pair.main.boot(2);
 
     assert_eq!(
         pair.main.call(1, invite()),
-        Said::Replayed,
+        CallOutcome::Replayed,
         "the shard has the nonce"
     );
     pair.order();
@@ -197,8 +203,8 @@ fn a_call_whose_caller_was_challenged_anew_does_not_ring_when_it_is_handed_over(
         .main
         .state
         .cdrs()
-        .find(|(_, it)| it.id == late)
-        .map(|(_, it)| it.sip_status);
+        .find(|(_, cdr)| cdr.id == late)
+        .map(|(_, cdr)| cdr.sip_status);
     assert_eq!(
         (ended, pair.main.state.call(late).is_some()),
         (Some(482), false)
@@ -211,7 +217,7 @@ fn a_dead_nodes_calls_come_128_at_a_time_and_its_home_waits_for_the_last() {
     for number in 2..302 {
         assert_eq!(
             pair.call(number, asks(number)),
-            Outcome::Call(Said::Target(0))
+            Outcome::Call(CallOutcome::Target(0))
         );
         pair.carry();
     }
@@ -237,7 +243,9 @@ fn a_shard_hands_over_what_a_former_holder_had_and_both_states_are_stored_whole(
         count: Count::Control,
         value: 4,
     };
-    let (second, late, epoch) = (pair.main.id(2), pair.main.id(4), pair.main.epoch);
+    let second = pair.main.id(2);
+    let late = pair.main.id(4);
+    let epoch = pair.main.epoch;
     for command in [asks(2), confirm(5), CallCommand::Change(Change::Mark(mark))] {
         pair.call(2, command);
     }
@@ -254,7 +262,7 @@ fn a_shard_hands_over_what_a_former_holder_had_and_both_states_are_stored_whole(
             epoch,
             command: asks(4)
         }),
-        Outcome::Call(Said::Stale)
+        Outcome::Call(CallOutcome::Stale)
     );
     pair.call(5, asks(5));
 
@@ -273,7 +281,7 @@ fn a_shard_hands_over_what_a_former_holder_had_and_both_states_are_stored_whole(
         .collect();
     // The snapshots of version 13, as 80f8b23 reads them.
     assert_eq!(
-        [&main, &shard].map(|it| (it.len(), crc32c::crc32c(it))),
+        [&main, &shard].map(|bytes| (bytes.len(), crc32c::crc32c(bytes))),
         [(994, 2_799_731_835), (1_336, 2_210_984_222)]
     );
     assert!((0..shard.len()).all(|len| ShardState::from_snapshot(&shard[..len]).is_err()));

@@ -8,22 +8,22 @@ use machine::{ClusterTime, WallTime};
 use record::{Epoch, HomeId, NodeId};
 use trunk::{Account, Host, Resource, Secret, SipTarget, Transport, Trunk};
 
-use crate::homes::Crew;
+use crate::homes::TestCluster;
 use crate::support::{flow, name};
 
 /// Nodes with a gateway of `targets` targets, at a version that probes them.
-fn crew(nodes: u64, targets: u8) -> Crew {
-    let mut crew = Crew::new(nodes);
-    put(&mut crew, targets, false);
-    assert_eq!(crew.say(1, Command::RaiseVersion(3)), Outcome::Done);
-    crew
+fn test_cluster(nodes: u64, targets: u8) -> TestCluster {
+    let mut cluster = TestCluster::new(nodes);
+    put(&mut cluster, targets, false);
+    assert_eq!(cluster.propose(1, Command::RaiseVersion(3)), Outcome::Done);
+    cluster
 }
 
 fn target(last: u8) -> SipTarget {
     SipTarget::parse(&format!("sip:192.0.2.{last}")).unwrap()
 }
 
-fn put(crew: &mut Crew, targets: u8, register: bool) {
+fn put(cluster: &mut TestCluster, targets: u8, register: bool) {
     let mut gateway = crate::support::positional_gateway("carrier");
     gateway.targets = (1..=targets).map(target).collect();
     gateway.register = register;
@@ -32,15 +32,21 @@ fn put(crew: &mut Crew, targets: u8, register: bool) {
         password: Secret::given("x"),
         auth_username: None,
     }];
-    let by = crew.state.nodes().find(|(_, it)| it.alive).unwrap().0.0;
+    let by = cluster
+        .state
+        .nodes()
+        .find(|(_, node)| node.alive)
+        .unwrap()
+        .0
+        .0;
     let set = vec![Resource::Gateway(Box::new(gateway))];
     assert!(matches!(
-        crew.say(by, Command::PutResources(set)),
+        cluster.propose(by, Command::PutResources(set)),
         Outcome::Put(Ok(_))
     ));
 }
 
-fn says(watched: &Watched, turn: Turn) -> Command {
+fn health_report(watched: &Watched, turn: Turn) -> Command {
     let Watched {
         target,
         home,
@@ -55,27 +61,32 @@ fn says(watched: &Watched, turn: Turn) -> Command {
     }))
 }
 
-fn watched(crew: &Crew, last: u8) -> Watched {
-    crew.state
+fn watched(cluster: &TestCluster, last: u8) -> Watched {
+    cluster
+        .state
         .watched()
         .into_iter()
-        .find(|it| it.target == target(last))
+        .find(|watched| watched.target == target(last))
         .expect("it is asked")
 }
 
 /// The probes of the carrier's targets.
-fn all_watched(crew: &Crew) -> Vec<Watched> {
+fn all_watched(cluster: &TestCluster) -> Vec<Watched> {
     let ours: Vec<SipTarget> = (0..=255).map(target).collect();
-    crew.state
+    cluster
+        .state
         .watched()
         .into_iter()
-        .filter(|it| ours.contains(&it.target))
+        .filter(|watched| ours.contains(&watched.target))
         .collect()
 }
 
 /// The nodes that ask, by target.
-fn watchers(crew: &Crew) -> Vec<u64> {
-    all_watched(crew).iter().map(|it| it.node.0).collect()
+fn watchers(cluster: &TestCluster) -> Vec<u64> {
+    all_watched(cluster)
+        .iter()
+        .map(|watched| watched.node.0)
+        .collect()
 }
 
 const DOWN: Turn = Turn::Down {
@@ -85,65 +96,90 @@ const DOWN: Turn = Turn::Down {
 const STALE: Outcome = Outcome::Refused(Refused::Stale);
 
 #[test]
-fn a_target_is_down_until_its_watcher_says_otherwise() {
-    let mut crew = crew(3, 2);
-    let it = watched(&crew, 1);
-    assert_eq!(crew.say(it.node.0, says(&it, DOWN)), Outcome::Done);
+fn a_target_is_down_until_its_prober_reports_it_up() {
+    let mut cluster = test_cluster(3, 2);
+    let probe = watched(&cluster, 1);
+    assert_eq!(
+        cluster.propose(probe.node.0, health_report(&probe, DOWN)),
+        Outcome::Done
+    );
     let down = |state: &State, last| {
         state
             .down(&target(last))
-            .map(|it| (it.status, it.since, it.node))
+            .map(|down| (down.status, down.since, down.node))
     };
-    assert_eq!(down(&crew.state, 1), Some((408, WallTime(8), it.node)));
-    assert_eq!((down(&crew.state, 2), crew.state.targets_down()), (None, 1));
+    assert_eq!(
+        down(&cluster.state, 1),
+        Some((408, WallTime(8), probe.node))
+    );
+    assert_eq!(
+        (down(&cluster.state, 2), cluster.state.targets_down()),
+        (None, 1)
+    );
     // The user part of the URI is ignored.
     assert!(
-        crew.state
+        cluster
+            .state
             .down(&SipTarget::parse("sip:desk@192.0.2.1").unwrap())
             .is_some()
     );
-    assert_eq!(crew.say(it.node.0, says(&it, Turn::Up)), Outcome::Done);
-    assert_eq!((down(&crew.state, 1), crew.state.targets_down()), (None, 0));
+    assert_eq!(
+        cluster.propose(probe.node.0, health_report(&probe, Turn::Up)),
+        Outcome::Done
+    );
+    assert_eq!(
+        (down(&cluster.state, 1), cluster.state.targets_down()),
+        (None, 0)
+    );
 }
 
 #[test]
-fn only_the_one_that_asks_says_so_and_only_in_its_epoch() {
-    let mut crew = crew(3, 1);
-    let it = watched(&crew, 1);
-    let other = (1..=3).find(|node| *node != it.node.0).unwrap();
-    let (home, _, epoch) = crew.home(&format!("n{other}"));
+fn only_the_prober_reports_and_only_in_its_epoch() {
+    let mut cluster = test_cluster(3, 1);
+    let probe = watched(&cluster, 1);
+    let other = (1..=3).find(|node| *node != probe.node.0).unwrap();
+    let (home, _, epoch) = cluster.home(&format!("n{other}"));
     let foreign = Watched {
         home,
         epoch: Epoch(epoch),
-        ..it.clone()
+        ..probe.clone()
     };
-    assert_eq!(crew.say(other, says(&foreign, DOWN)), STALE);
-    assert_eq!(crew.say(other, says(&it, DOWN)), STALE);
+    assert_eq!(cluster.propose(other, health_report(&foreign, DOWN)), STALE);
+    assert_eq!(cluster.propose(other, health_report(&probe, DOWN)), STALE);
     let unknown = Watched {
         target: target(9),
-        ..it.clone()
+        ..probe.clone()
     };
-    assert_eq!(crew.say(it.node.0, says(&unknown, DOWN)), STALE);
-    crew.evict(it.node.0);
-    assert_eq!(crew.say(it.node.0, says(&it, DOWN)), STALE);
-    assert_eq!(crew.state.targets_down(), 0);
+    assert_eq!(
+        cluster.propose(probe.node.0, health_report(&unknown, DOWN)),
+        STALE
+    );
+    cluster.evict(probe.node.0);
+    assert_eq!(
+        cluster.propose(probe.node.0, health_report(&probe, DOWN)),
+        STALE
+    );
+    assert_eq!(cluster.state.targets_down(), 0);
 }
 
 /// A target's health survives the death of its prober; no other probe moves.
 #[test]
-fn a_death_moves_what_the_dead_node_asked_and_forgets_nothing() {
-    let mut crew = crew(4, 40);
-    let before = watchers(&crew);
+fn a_death_moves_the_probes_of_the_dead_node_and_keeps_their_results() {
+    let mut cluster = test_cluster(4, 40);
+    let before = watchers(&cluster);
     for node in 1..=4 {
-        let share = before.iter().filter(|it| **it == node).count();
+        let share = before.iter().filter(|watcher| **watcher == node).count();
         assert!((3..=20).contains(&share), "node {node} asks {share} of 40");
     }
-    let it = watched(&crew, 7);
-    assert_eq!(crew.say(it.node.0, says(&it, DOWN)), Outcome::Done);
-    crew.evict(it.node.0);
-    for (was, is) in before.iter().zip(watchers(&crew)) {
+    let probe = watched(&cluster, 7);
+    assert_eq!(
+        cluster.propose(probe.node.0, health_report(&probe, DOWN)),
+        Outcome::Done
+    );
+    cluster.evict(probe.node.0);
+    for (was, is) in before.iter().zip(watchers(&cluster)) {
         assert!(
-            if *was == it.node.0 {
+            if *was == probe.node.0 {
                 is != *was
             } else {
                 is == *was
@@ -151,46 +187,49 @@ fn a_death_moves_what_the_dead_node_asked_and_forgets_nothing() {
             "{was} became {is}"
         );
     }
-    assert!(crew.state.down(&target(7)).is_some());
-    let next = watched(&crew, 7);
-    assert_eq!(crew.say(next.node.0, says(&next, Turn::Up)), Outcome::Done);
-    assert!(crew.state.down(&target(7)).is_none());
+    assert!(cluster.state.down(&target(7)).is_some());
+    let next = watched(&cluster, 7);
+    assert_eq!(
+        cluster.propose(next.node.0, health_report(&next, Turn::Up)),
+        Outcome::Done
+    );
+    assert!(cluster.state.down(&target(7)).is_none());
 }
 
 /// A carrier sees one address of ours for REGISTER, OPTIONS and calls; the twin does not register.
 #[test]
-fn who_registers_with_a_gateway_asks_its_targets_too() {
-    let mut crew = crew(4, 40);
-    put(&mut crew, 40, true);
-    let gateway = crew.state.resources().gateways[&name("carrier")].clone();
-    let seat = crew.state.seats(&gateway)[0].unwrap();
-    assert!(all_watched(&crew).iter().all(|it| it.home == seat));
-    put(&mut crew, 40, false);
-    assert!(all_watched(&crew).iter().any(|it| it.home != seat));
+fn the_node_that_registers_with_a_gateway_probes_its_targets() {
+    let mut cluster = test_cluster(4, 40);
+    put(&mut cluster, 40, true);
+    let gateway = cluster.state.resources().gateways[&name("carrier")].clone();
+    let seat = cluster.state.seats(&gateway)[0].unwrap();
+    assert!(all_watched(&cluster).iter().all(|probe| probe.home == seat));
+    put(&mut cluster, 40, false);
+    assert!(all_watched(&cluster).iter().any(|probe| probe.home != seat));
 }
 
 #[test]
-fn a_drained_node_asks_nothing_and_an_older_cluster_neither() {
-    let mut crew = Crew::new(2);
-    put(&mut crew, 20, false);
-    assert_eq!(crew.state.watched(), []);
+fn neither_a_drained_node_nor_an_older_cluster_probes() {
+    let mut cluster = TestCluster::new(2);
+    put(&mut cluster, 20, false);
+    assert_eq!(cluster.state.watched(), []);
 
-    let version = crew.state.watch_version();
-    assert_eq!(crew.say(1, Command::RaiseVersion(3)), Outcome::Done);
-    assert_ne!(crew.state.watch_version(), version);
-    assert!(watchers(&crew).contains(&1));
+    let version = cluster.state.watch_version();
+    assert_eq!(cluster.propose(1, Command::RaiseVersion(3)), Outcome::Done);
+    assert_ne!(cluster.state.watch_version(), version);
+    assert!(watchers(&cluster).contains(&1));
     let drain = Command::Drain {
         node: NodeId(1),
         until: DrainedUntil::Resume,
     };
-    assert_eq!(crew.say(2, drain), Outcome::Done);
-    assert_eq!(watchers(&crew), [2; 20]);
+    assert_eq!(cluster.propose(2, drain), Outcome::Done);
+    assert_eq!(watchers(&cluster), [2; 20]);
 }
 
 /// The snapshot of a cluster whose targets are all up is what it was before any was asked.
 #[test]
-fn a_snapshot_keeps_what_is_down_until_nobody_names_it() {
-    let mut crew = crew(2, 2);
+fn a_snapshot_keeps_down_targets_while_they_are_configured() {
+    let mut cluster = test_cluster(2, 2);
     let snapshot = |state: &State| {
         state
             .clone()
@@ -198,23 +237,26 @@ fn a_snapshot_keeps_what_is_down_until_nobody_names_it() {
             .flatten()
             .collect::<Vec<u8>>()
     };
-    let empty = snapshot(&crew.state).len();
-    let it = watched(&crew, 2);
-    assert_eq!(crew.say(it.node.0, says(&it, DOWN)), Outcome::Done);
-    let bytes = snapshot(&crew.state);
+    let empty = snapshot(&cluster.state).len();
+    let probe = watched(&cluster, 2);
+    assert_eq!(
+        cluster.propose(probe.node.0, health_report(&probe, DOWN)),
+        Outcome::Done
+    );
+    let bytes = snapshot(&cluster.state);
     assert!(bytes.len() > empty);
     let (_, read) = State::from_snapshot(&bytes).unwrap();
     assert!(read.is_consistent() && read.down(&target(2)).is_some());
     assert_eq!(
         (read.digest(), read.full_digest()),
-        (crew.state.digest(), crew.state.full_digest())
+        (cluster.state.digest(), cluster.state.full_digest())
     );
-    put(&mut crew, 1, false);
-    assert_eq!(crew.state.targets_down(), 0);
+    put(&mut cluster, 1, false);
+    assert_eq!(cluster.state.targets_down(), 0);
 }
 
 /// A PBX with one account, which probes or not.
-fn put_pbx(crew: &mut Crew, seconds: u64) {
+fn put_pbx(cluster: &mut TestCluster, seconds: u64) {
     let mut pbx = Trunk::new(name("pbx"));
     pbx.accounts = vec![Account {
         username: "one".to_owned(),
@@ -223,7 +265,7 @@ fn put_pbx(crew: &mut Crew, seconds: u64) {
     }];
     pbx.settings.probe.interval = std::time::Duration::from_secs(seconds);
     assert!(matches!(
-        crew.say(
+        cluster.propose(
             1,
             Command::PutResources(vec![Resource::Trunk(Box::new(pbx))])
         ),
@@ -232,7 +274,7 @@ fn put_pbx(crew: &mut Crew, seconds: u64) {
 }
 
 /// Its account registers at a home, as being there; or leaves.
-fn register(crew: &mut Crew, cseq: u32, home: HomeId, at: Option<(u8, Transport, bool)>) {
+fn register(cluster: &mut TestCluster, cseq: u32, home: HomeId, at: Option<(u8, Transport, bool)>) {
     let place = |(last, transport, behind_nat): (u8, Transport, bool)| Place {
         contact: "sip:one@10.0.0.1".to_owned(),
         path: Vec::new(),
@@ -260,50 +302,60 @@ fn register(crew: &mut Crew, cseq: u32, home: HomeId, at: Option<(u8, Transport,
         change: at.map_or(Rebind::Clear, |at| Rebind::Put(Box::new(place(at)))),
     };
     assert!(matches!(
-        crew.say(1, Command::Register(Box::new(register))),
+        cluster.propose(1, Command::Register(Box::new(register))),
         Outcome::Registered(Registered::Bound(_))
     ));
 }
 
 /// KW27: an account is probed from the home at which it registered, which may be the only one that its NAT admits.
 #[test]
-fn an_account_is_asked_where_it_is_registered_and_forgotten_when_it_leaves() {
-    let mut crew = crew(3, 0);
-    put_pbx(&mut crew, 20);
-    let (home, ..) = crew.home("n2");
-    register(&mut crew, 1, home, Some((50, Transport::Udp, true)));
-    let it = watched(&crew, 50);
+fn an_account_is_probed_from_its_home_until_it_unregisters() {
+    let mut cluster = test_cluster(3, 0);
+    put_pbx(&mut cluster, 20);
+    let (home, ..) = cluster.home("n2");
+    register(&mut cluster, 1, home, Some((50, Transport::Udp, true)));
+    let probe = watched(&cluster, 50);
     assert_eq!(
-        (it.home, it.node, it.probe.interval.as_secs()),
+        (probe.home, probe.node, probe.probe.interval.as_secs()),
         (home, NodeId(2), 20)
     );
-    assert_eq!(crew.say(2, says(&it, DOWN)), Outcome::Done);
-    assert!(crew.state.down(&target(50)).is_some());
-    // It registers again, from there: that is no answer to OPTIONS.
-    register(&mut crew, 2, home, Some((50, Transport::Udp, true)));
-    assert!(crew.state.down(&target(50)).is_some());
-    let before = crew.state.bindings_version();
-    register(&mut crew, 3, home, Some((51, Transport::Udp, true)));
-    assert_ne!(crew.state.bindings_version(), before);
-    assert!(crew.state.down(&target(50)).is_none() && crew.state.targets_down() == 0);
-    let it = watched(&crew, 51);
-    assert_eq!(crew.say(2, says(&it, DOWN)), Outcome::Done);
-    register(&mut crew, 4, home, None);
     assert_eq!(
-        (all_watched(&crew), crew.state.targets_down()),
+        cluster.propose(2, health_report(&probe, DOWN)),
+        Outcome::Done
+    );
+    assert!(cluster.state.down(&target(50)).is_some());
+    // It registers again, from there: that is no answer to OPTIONS.
+    register(&mut cluster, 2, home, Some((50, Transport::Udp, true)));
+    assert!(cluster.state.down(&target(50)).is_some());
+    let before = cluster.state.bindings_version();
+    register(&mut cluster, 3, home, Some((51, Transport::Udp, true)));
+    assert_ne!(cluster.state.bindings_version(), before);
+    assert!(cluster.state.down(&target(50)).is_none() && cluster.state.targets_down() == 0);
+    let probe = watched(&cluster, 51);
+    assert_eq!(
+        cluster.propose(2, health_report(&probe, DOWN)),
+        Outcome::Done
+    );
+    register(&mut cluster, 4, home, None);
+    assert_eq!(
+        (all_watched(&cluster), cluster.state.targets_down()),
         (Vec::new(), 0)
     );
 }
 
 /// Control cases: no probes without `probe`, nor on a connection that only the peer can open: its state shows health.
 #[test]
-fn accounts_that_are_not_asked() {
-    let mut crew = crew(3, 0);
-    put_pbx(&mut crew, 20);
-    let (home, ..) = crew.home("n2");
+fn accounts_that_are_not_probed() {
+    let mut cluster = test_cluster(3, 0);
+    put_pbx(&mut cluster, 20);
+    let (home, ..) = cluster.home("n2");
     let mut asked = |cseq, transport, behind_nat| {
-        register(&mut crew, cseq, home, Some((50, transport, behind_nat)));
-        crew.state.watched().into_iter().any(|it| it.home == home)
+        register(&mut cluster, cseq, home, Some((50, transport, behind_nat)));
+        cluster
+            .state
+            .watched()
+            .into_iter()
+            .any(|probe| probe.home == home)
     };
     assert!(
         asked(1, Transport::Udp, false)
@@ -311,7 +363,7 @@ fn accounts_that_are_not_asked() {
             && asked(3, Transport::Tcp, false)
     );
     assert!(!asked(4, Transport::Tcp, true) && !asked(5, Transport::Tls, false));
-    register(&mut crew, 6, home, Some((50, Transport::Udp, false)));
-    put_pbx(&mut crew, 0);
-    assert_eq!(all_watched(&crew), []);
+    register(&mut cluster, 6, home, Some((50, Transport::Udp, false)));
+    put_pbx(&mut cluster, 0);
+    assert_eq!(all_watched(&cluster), []);
 }

@@ -11,7 +11,8 @@ use crate::several::Nodes;
 use crate::support::{pause, virtually};
 
 fn counts(seen_by: &Cluster, node: &Cluster) -> bool {
-    let (id, life) = (node.node(), node.booted().incarnation);
+    let id = node.node();
+    let life = node.booted().incarnation;
     seen_by.read(|state| state.is_alive(id, life))
 }
 
@@ -27,7 +28,7 @@ async fn until(what: impl Fn() -> bool, most_ms: u64) -> u64 {
 }
 
 #[test]
-fn every_node_may_speak_soon_after_it_has_booted() {
+fn every_node_may_send_soon_after_it_has_booted() {
     virtually(|| async {
         let nodes = Nodes::found(80, 3).await;
         for id in 1..=3 {
@@ -49,7 +50,8 @@ fn an_isolated_node_is_silent_before_it_is_evicted_and_comes_back() {
             let nodes = Nodes::found(80 + lone, 3).await;
             nodes.leader().await;
             pause(200).await;
-            let (alone, other) = (nodes.node(lone), nodes.node(lone % 3 + 1));
+            let alone = nodes.node(lone);
+            let other = nodes.node(lone % 3 + 1);
             assert!(alone.may_send() && counts(other, alone));
             nodes.net.isolate(lone);
             let silent = until(|| !alone.may_send(), 251).await;
@@ -58,8 +60,9 @@ fn an_isolated_node_is_silent_before_it_is_evicted_and_comes_back() {
             let evicted = silent + until(|| !counts(other, alone), 700).await;
             assert!((450..800).contains(&evicted), "{evicted}");
             assert!(!alone.may_send() && counts(alone, alone));
-            let homes = other.read(|it| {
-                it.homes()
+            let homes = other.read(|state| {
+                state
+                    .homes()
                     .filter(|(_, home)| home.holder == Some(NodeId(lone)))
                     .count()
             });
@@ -72,8 +75,8 @@ fn an_isolated_node_is_silent_before_it_is_evicted_and_comes_back() {
     });
 }
 
-/// The time from a follower's death to its eviction, given a death notice for the incarnation that `word` returns.
-async fn evicted_after(seed: u64, word: impl Fn(Incarnation) -> Option<Incarnation>) -> u64 {
+/// The time from a follower's death to its eviction, given a death notice for the incarnation that `notice` returns.
+async fn evicted_after(seed: u64, notice: impl Fn(Incarnation) -> Option<Incarnation>) -> u64 {
     let mut nodes = Nodes::found(seed, 3).await;
     let leader = nodes.leader().await;
     pause(200).await;
@@ -81,11 +84,11 @@ async fn evicted_after(seed: u64, word: impl Fn(Incarnation) -> Option<Incarnati
     let life = nodes.node(lone).booted().incarnation;
     nodes.kill(lone);
     let other = nodes.node(leader);
-    if let Some(life) = word(life) {
+    if let Some(life) = notice(life) {
         // Every node gets the notice; only the leader acts on it.
-        (1..=3)
-            .filter(|id| *id != lone)
-            .for_each(|id| nodes.node(id).died(NodeId(lone), life));
+        for id in (1..=3).filter(|id| *id != lone) {
+            nodes.node(id).died(NodeId(lone), life);
+        }
     }
     until(
         || !other.read(|state| state.is_alive(NodeId(lone), life)),
@@ -95,10 +98,10 @@ async fn evicted_after(seed: u64, word: impl Fn(Incarnation) -> Option<Incarnati
 }
 
 #[test]
-fn a_guards_word_permits_eviction_at_once_and_nothing_but_silence_does_otherwise() {
+fn a_death_notice_permits_eviction_at_once_and_otherwise_only_a_timeout_does() {
     virtually(|| async {
-        let told = evicted_after(310, Some).await;
-        assert!(told < 40, "{told}");
+        let notified = evicted_after(310, Some).await;
+        assert!(notified < 40, "{notified}");
         let untold = evicted_after(310, |_| None).await;
         assert!((400..800).contains(&untold), "{untold}");
         // A replayed notice for an earlier incarnation does not affect this one.
@@ -108,20 +111,20 @@ fn a_guards_word_permits_eviction_at_once_and_nothing_but_silence_does_otherwise
 }
 
 #[test]
-fn followers_that_are_told_of_their_leaders_death_elect_and_evict_without_waiting() {
+fn followers_notified_of_their_leaders_death_elect_and_evict_without_waiting() {
     virtually(|| async {
         let mut took = Vec::new();
-        for (seed, is_told) in [(311, true), (312, true), (313, true), (311, false)] {
+        for (seed, is_notified) in [(311, true), (312, true), (313, true), (311, false)] {
             let mut nodes = Nodes::found(seed, 3).await;
             let dead = nodes.leader().await;
             pause(200).await;
             let life = nodes.node(dead).booted().incarnation;
             nodes.kill(dead);
             let others = [dead % 3 + 1, (dead + 1) % 3 + 1];
-            if is_told {
-                others
-                    .iter()
-                    .for_each(|id| nodes.node(*id).died(NodeId(dead), life));
+            if is_notified {
+                for id in &others {
+                    nodes.node(*id).died(NodeId(dead), life);
+                }
             }
             let first = nodes.node(others[0]);
             took.push(
@@ -132,16 +135,16 @@ fn followers_that_are_told_of_their_leaders_death_elect_and_evict_without_waitin
                 .await,
             );
         }
-        let [told @ .., untold] = took.as_slice() else {
+        let [notified @ .., untold] = took.as_slice() else {
             panic!("four rounds")
         };
-        assert!(told.iter().all(|ms| *ms < 120), "{told:?}");
+        assert!(notified.iter().all(|ms| *ms < 120), "{notified:?}");
         assert!(*untold > 400, "{untold}");
     });
 }
 
 #[test]
-fn when_the_leader_dies_the_others_are_silent_for_a_blink_at_most() {
+fn when_the_leader_dies_the_others_lose_their_leases_only_briefly() {
     virtually(|| async {
         let mut blinks = Vec::new();
         for seed in 90..98 {
@@ -150,11 +153,10 @@ fn when_the_leader_dies_the_others_are_silent_for_a_blink_at_most() {
             pause(200).await;
             let life: Incarnation = nodes.node(dead).booted().incarnation;
             nodes.kill(dead);
-            let (a, b) = (
-                nodes.node(dead % 3 + 1).clone(),
-                nodes.node((dead + 1) % 3 + 1).clone(),
-            );
-            let (mut blink, mut evicted) = (0, None);
+            let a = nodes.node(dead % 3 + 1).clone();
+            let b = nodes.node((dead + 1) % 3 + 1).clone();
+            let mut blink = 0;
+            let mut evicted = None;
             for ms in 0..1500 {
                 blink += u64::from(!a.may_send()) + u64::from(!b.may_send());
                 if evicted.is_none() && !a.read(|state| state.is_alive(NodeId(dead), life)) {
@@ -175,12 +177,12 @@ fn when_the_leader_dies_the_others_are_silent_for_a_blink_at_most() {
 /// Advances time and checks that no two nodes may send for one home. Counts each sender's ticks in `voices`.
 async fn listen(nodes: &Nodes, ms: u64, voices: &mut BTreeMap<HomeId, BTreeMap<NodeId, u64>>) {
     for _ in 0..ms {
-        let mut speakers = BTreeMap::new();
+        let mut senders = BTreeMap::new();
         for cluster in nodes.all().filter(|cluster| cluster.may_send()) {
             let id = cluster.node();
             for held in cluster.read(|state| state.held(id)) {
                 assert_eq!(
-                    speakers.insert(held.home, id),
+                    senders.insert(held.home, id),
                     None,
                     "two speak for {:?}",
                     held.home
@@ -193,7 +195,7 @@ async fn listen(nodes: &Nodes, ms: u64, voices: &mut BTreeMap<HomeId, BTreeMap<N
 }
 
 #[test]
-fn two_nodes_never_speak_for_one_home_whatever_dies_or_is_cut_off() {
+fn two_nodes_never_send_for_one_home_in_crashes_or_partitions() {
     virtually(|| async {
         let mut nodes = Nodes::found(140, 3).await;
         nodes.floating = (1..=3).map(|n| floating(&format!("f{n}"), &[])).collect();
@@ -201,7 +203,8 @@ fn two_nodes_never_speak_for_one_home_whatever_dies_or_is_cut_off() {
             nodes.kill(id);
         }
         nodes.start_all().await;
-        let (mut rng, mut voices) = (Rng::from_u64(141), BTreeMap::new());
+        let mut rng = Rng::from_u64(141);
+        let mut voices = BTreeMap::new();
         for _ in 0..20 {
             let id = rng.below(3) + 1;
             match rng.below(3) {
@@ -228,9 +231,12 @@ fn two_nodes_never_speak_for_one_home_whatever_dies_or_is_cut_off() {
         nodes.agree().await;
         // Floating homes did move, and all have a holder in the end.
         assert!(voices.values().any(|by| by.len() > 1), "{voices:?}");
-        let orphans = nodes
-            .node(1)
-            .read(|it| it.homes().filter(|(_, home)| home.holder.is_none()).count());
+        let orphans = nodes.node(1).read(|state| {
+            state
+                .homes()
+                .filter(|(_, home)| home.holder.is_none())
+                .count()
+        });
         assert_eq!(orphans, 0);
     });
 }

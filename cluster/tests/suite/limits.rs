@@ -121,7 +121,8 @@ proptest! {
                     let names: Vec<_> = gateways.iter().map(|g| name_of("g", usize::from(*g))).collect();
                     let names: Vec<_> = names.iter().map(String::as_str).collect();
                     let mut wanted = admit(next, &name_of("t", usize::from(trunk)), &names);
-                    (wanted.emergency, wanted.plan.emergency) = (emergency, emergency);
+                    wanted.emergency = emergency;
+wanted.plan.emergency = emergency;
                     let expected = model.expect(bench.time, usize::from(trunk), &gateways, emergency);
                     match (bench.admit(wanted), expected) {
                         (Call::Target(target), Some(chosen)) => {

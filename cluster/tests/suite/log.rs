@@ -46,12 +46,13 @@ fn payload(index: u64) -> Vec<u8> {
     vec![index as u8 | 0x80; 100 + (index as usize * 37) % 3000]
 }
 
-type Told = Arc<Mutex<Vec<io::Result<u64>>>>;
+type Completions = Arc<Mutex<Vec<io::Result<u64>>>>;
 
-fn append(log: &Log, index: u64, told: &Told) {
-    let told = told.clone();
-    let done =
-        Box::new(move |result: io::Result<()>| told.lock().unwrap().push(result.map(|()| index)));
+fn append(log: &Log, index: u64, completed: &Completions) {
+    let completed = completed.clone();
+    let done = Box::new(move |result: io::Result<()>| {
+        completed.lock().unwrap().push(result.map(|()| index))
+    });
     log.append(
         |a| {
             a.push(position(index), |out| {
@@ -62,8 +63,9 @@ fn append(log: &Log, index: u64, told: &Told) {
     );
 }
 
-fn told(told: &Told) -> Vec<u64> {
-    told.lock()
+fn completed(completed: &Completions) -> Vec<u64> {
+    completed
+        .lock()
         .unwrap()
         .iter()
         .map(|result| *result.as_ref().unwrap())
@@ -72,18 +74,19 @@ fn told(told: &Told) -> Vec<u64> {
 
 #[test]
 fn entries_that_a_majority_has_wait_for_a_flush_or_for_one_that_it_has_not() {
-    let (disk, heard) = (MemDisk::default(), Told::default());
+    let disk = MemDisk::default();
+    let observed = Completions::default();
     let log = open(&disk).unwrap();
     let after = |work: &dyn Fn()| {
         work();
         disk.settle();
-        told(&heard)
+        completed(&observed)
     };
     log.set_settled(3);
-    assert_eq!(after(&|| append(&log, 1, &heard)), [0; 0]);
+    assert_eq!(after(&|| append(&log, 1, &observed)), [0; 0]);
     assert_eq!(after(&|| log.flush()), [1]);
-    assert_eq!(after(&|| append(&log, 2, &heard)), [1]);
-    assert_eq!(after(&|| append(&log, 3, &heard)), [1, 2, 3]);
+    assert_eq!(after(&|| append(&log, 2, &observed)), [1]);
+    assert_eq!(after(&|| append(&log, 3, &observed)), [1, 2, 3]);
 }
 
 /// Every entry of a log, checked against what was written.
@@ -98,15 +101,16 @@ fn entries(log: &Log) -> Vec<u64> {
 #[test]
 fn what_was_acknowledged_is_read_back_from_one_segment_or_many() {
     let disk = MemDisk::default();
-    let (log, heard) = (open(&disk).unwrap(), Told::default());
+    let log = open(&disk).unwrap();
+    let observed = Completions::default();
     for index in 0..100 {
-        append(&log, index, &heard);
+        append(&log, index, &observed);
         if index % 3 == 0 {
             disk.settle();
         }
     }
     disk.settle();
-    assert_eq!(told(&heard), (0..100).collect::<Vec<_>>());
+    assert_eq!(completed(&observed), (0..100).collect::<Vec<_>>());
     assert_eq!(entries(&log), (0..100).collect::<Vec<_>>());
     let segments = env::Disk::list(&disk).unwrap().len();
     assert!(segments > 4, "{segments} segments");
@@ -116,41 +120,48 @@ fn what_was_acknowledged_is_read_back_from_one_segment_or_many() {
 }
 
 #[test]
-fn one_write_is_under_way_and_the_next_carries_all_that_came_meanwhile() {
+fn one_write_is_in_flight_and_the_next_carries_all_later_entries() {
     let disk = MemDisk::default();
-    let (log, heard) = (open(&disk).unwrap(), Told::default());
-    (0..50).for_each(|index| append(&log, index, &heard));
+    let log = open(&disk).unwrap();
+    let observed = Completions::default();
+    for index in 0..50 {
+        append(&log, index, &observed);
+    }
     assert_eq!(disk.waiting(Lane::Log), 1);
     // The segment's header, then the first entry.
     disk.step(Lane::Log);
-    assert_eq!((told(&heard).len(), disk.waiting(Lane::Log)), (0, 1));
+    assert_eq!(
+        (completed(&observed).len(), disk.waiting(Lane::Log)),
+        (0, 1)
+    );
     // An entry can't be read while its write is in flight.
     assert_eq!((entries(&log), log.durable()), (vec![], 0));
     disk.step(Lane::Log);
-    assert_eq!(told(&heard), [0]);
+    assert_eq!(completed(&observed), [0]);
     assert_eq!((entries(&log), log.durable()), (vec![0], 1));
     disk.step(Lane::Log);
-    assert_eq!(told(&heard).len(), 50);
+    assert_eq!(completed(&observed).len(), 50);
     assert_eq!(log.syncs().sample().count, 2);
 }
 
 #[test]
 fn vote_committed_index_truncation_and_purge_survive_in_the_same_stream() {
     let disk = MemDisk::default();
-    let (log, heard) = (open(&disk).unwrap(), Told::default());
+    let log = open(&disk).unwrap();
+    let observed = Completions::default();
     let vote = Vote {
         term: 3,
         node: 2,
         committed: true,
     };
     log.save_vote(vote, Box::new(|result| result.unwrap()));
-    (0..60).for_each(|index| {
-        append(&log, index, &heard);
+    for index in 0..60 {
+        append(&log, index, &observed);
         disk.settle();
-    });
+    }
     log.truncate(50, Box::new(|result| result.unwrap()));
     log.save_committed(position(45));
-    append(&log, 50, &heard);
+    append(&log, 50, &observed);
     disk.settle();
     let before = env::Disk::list(&disk).unwrap().len();
     log.purge(position(30), Box::new(|result| result.unwrap()));
@@ -170,7 +181,7 @@ fn vote_committed_index_truncation_and_purge_survive_in_the_same_stream() {
     );
     assert_eq!(entries(&again), (31..=50).collect::<Vec<_>>());
     // And it goes on.
-    append(&again, 51, &heard);
+    append(&again, 51, &observed);
     disk.settle();
     assert_eq!(
         entries(&open(&disk).unwrap()),
@@ -181,9 +192,10 @@ fn vote_committed_index_truncation_and_purge_survive_in_the_same_stream() {
 #[test]
 fn a_log_cut_at_any_byte_opens_with_every_whole_group_and_goes_on() {
     let disk = MemDisk::default();
-    let (log, heard) = (open(&disk).unwrap(), Told::default());
+    let log = open(&disk).unwrap();
+    let observed = Completions::default();
     for index in 0..4 {
-        append(&log, index, &heard);
+        append(&log, index, &observed);
         disk.settle();
     }
     let name = "log-0000000001.seg";
@@ -207,7 +219,7 @@ fn a_log_cut_at_any_byte_opens_with_every_whole_group_and_goes_on() {
             assert_eq!(left, (0..left.len() as u64).collect::<Vec<_>>());
             assert!(left.len() >= seen, "cut at {cut}");
             seen = left.len();
-            append(&log, left.len() as u64, &Told::default());
+            append(&log, left.len() as u64, &Completions::default());
             torn.settle();
             assert_eq!(
                 entries(&open(&torn).unwrap()).len(),
@@ -222,9 +234,10 @@ fn a_log_cut_at_any_byte_opens_with_every_whole_group_and_goes_on() {
 #[test]
 fn damage_in_the_middle_is_one_clear_error() {
     let disk = MemDisk::default();
-    let (log, heard) = (open(&disk).unwrap(), Told::default());
+    let log = open(&disk).unwrap();
+    let observed = Completions::default();
     for index in 0..40 {
-        append(&log, index, &heard);
+        append(&log, index, &observed);
         disk.settle();
     }
     let damaged = disk.copy();
@@ -250,12 +263,13 @@ fn a_crash_at_any_moment_loses_nothing_acknowledged_and_invents_nothing() {
     let mut torn = 0;
     for seed in 0..300 {
         let mut rng = Rng::from_u64(seed);
-        let (mut disk, heard) = (MemDisk::default(), Told::default());
+        let mut disk = MemDisk::default();
+        let observed = Completions::default();
         let mut log = open(&disk).unwrap();
         let mut next = 0;
         for _ in 0..6 {
             for _ in 0..rng.below(12) {
-                append(&log, next, &heard);
+                append(&log, next, &observed);
                 next += 1;
                 for _ in 0..rng.below(4) {
                     disk.step(if rng.below(3) == 0 {
@@ -268,15 +282,17 @@ fn a_crash_at_any_moment_loses_nothing_acknowledged_and_invents_nothing() {
             disk = disk.crash(&mut rng);
             log = open(&disk).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
             let left = entries(&log).len() as u64;
-            let acknowledged = told(&heard).last().map_or(0, |last| last + 1);
+            let acknowledged = completed(&observed).last().map_or(0, |last| last + 1);
             assert!(
                 (acknowledged..=next).contains(&left),
                 "seed {seed}: {acknowledged} {left} {next}"
             );
             // Unacknowledged entries that survived count as written from now on.
             next = left;
-            heard.lock().unwrap().clear();
-            (0..next).for_each(|index| heard.lock().unwrap().push(Ok(index)));
+            observed.lock().unwrap().clear();
+            for index in 0..next {
+                observed.lock().unwrap().push(Ok(index));
+            }
         }
         torn += disk.counts().torn;
     }
@@ -286,17 +302,18 @@ fn a_crash_at_any_moment_loses_nothing_acknowledged_and_invents_nothing() {
 #[test]
 fn a_full_disk_delays_and_does_not_fail() {
     let disk = MemDisk::default();
-    let (log, heard) = (open(&disk).unwrap(), Told::default());
+    let log = open(&disk).unwrap();
+    let observed = Completions::default();
     disk.limit(80 << 10);
     let mut index = 0;
     while log.health() == LogHealth::Writing {
-        append(&log, index, &heard);
+        append(&log, index, &observed);
         disk.settle();
         index += 1;
     }
     assert_eq!(log.health(), LogHealth::Full);
-    assert_eq!(told(&heard).len() as u64, index - 1);
-    append(&log, index, &heard);
+    assert_eq!(completed(&observed).len() as u64, index - 1);
+    append(&log, index, &observed);
     log.retry();
     disk.settle();
     assert_eq!(log.health(), LogHealth::Full);
@@ -305,7 +322,7 @@ fn a_full_disk_delays_and_does_not_fail() {
     log.retry();
     disk.settle();
     assert_eq!(log.health(), LogHealth::Writing);
-    assert_eq!(told(&heard), (0..=index).collect::<Vec<_>>());
+    assert_eq!(completed(&observed), (0..=index).collect::<Vec<_>>());
     assert_eq!(
         entries(&open(&disk).unwrap()),
         (0..=index).collect::<Vec<_>>()

@@ -28,27 +28,27 @@ fn three_empty_nodes_found_a_cluster_at_once() {
 }
 
 #[test]
-fn two_of_three_empty_nodes_wait_for_the_third_and_say_so() {
+fn two_of_three_empty_nodes_report_that_they_wait_for_the_third() {
     virtually(|| async {
         let mut nodes = Nodes::found(201, 3).await;
         for id in 1..=3 {
             nodes.kill(id);
         }
         nodes.disks.clear();
-        let (first, said) = begin(&mut nodes, 1);
+        let (first, waiting) = begin(&mut nodes, 1);
         let (second, _) = begin(&mut nodes, 2);
         pause(5_000).await;
         assert!(!first.is_finished() && !second.is_finished());
         assert!(
-            said.words().contains("No word yet of 3@10.0.0.3:7000"),
+            waiting.words().contains("No word yet of 3@10.0.0.3:7000"),
             "{}",
-            said.words()
+            waiting.words()
         );
         let (third, _) = begin(&mut nodes, 3);
         for (id, coming) in [(1, first), (2, second), (3, third)] {
             nodes.up.insert(id, coming.await.unwrap());
         }
-        assert_eq!(said.words(), "");
+        assert_eq!(waiting.words(), "");
         put(nodes.node(2), "t").await;
         nodes.agree().await;
     });
@@ -66,7 +66,7 @@ fn an_empty_disk_makes_no_majority_that_forgets_what_was_committed() {
             nodes.kill(1);
             nodes.kill(2);
             nodes.disks.remove(&lost);
-            let (empty, said) = begin(&mut nodes, lost);
+            let (empty, waiting) = begin(&mut nodes, lost);
             let (third, _) = begin(&mut nodes, 3);
             pause(10_000).await;
             assert!(
@@ -74,9 +74,9 @@ fn an_empty_disk_makes_no_majority_that_forgets_what_was_committed() {
                 "they are no majority"
             );
             assert!(
-                said.words().contains(&format!("the id {lost} was used")),
+                waiting.words().contains(&format!("the id {lost} was used")),
                 "{}",
-                said.words()
+                waiting.words()
             );
 
             nodes.start(3 - lost).await;
@@ -93,12 +93,12 @@ fn an_empty_disk_makes_no_majority_that_forgets_what_was_committed() {
             nodes.node(3).remove(NodeId(lost)).await.unwrap();
             assert_eq!(nodes.node(3).join(NodeId(lost), peer(lost).at).await, used);
             nodes.net.kill(lost);
-            let (coming, said) = begin(&mut nodes, 4);
+            let (coming, waiting) = begin(&mut nodes, 4);
             pause(1_000).await;
             assert!(
-                said.words().contains("`banyan node join 4@"),
+                waiting.words().contains("`banyan node join 4@"),
                 "{}",
-                said.words()
+                waiting.words()
             );
             nodes.node(3).join(NodeId(4), peer(4).at).await.unwrap();
             nodes.up.insert(4, coming.await.unwrap());
@@ -124,13 +124,13 @@ fn the_first_node_of_a_grown_cluster_does_not_found_another_when_its_disk_is_los
         }
         nodes.kill(1);
         nodes.disks.remove(&1);
-        let (empty, said) = begin(&mut nodes, 1);
+        let (empty, waiting) = begin(&mut nodes, 1);
         pause(20_000).await;
         assert!(!empty.is_finished());
         assert!(
-            said.words().contains("the id 1 was used"),
+            waiting.words().contains("the id 1 was used"),
             "{}",
-            said.words()
+            waiting.words()
         );
         put(nodes.node(2), "u").await;
         nodes.agree().await;
@@ -168,7 +168,9 @@ fn an_older_copy_of_a_disk_is_refused_by_what_the_others_remember_and_stays_refu
 
             // No other node is up to remember.
             let others: Vec<u64> = nodes.up.keys().copied().collect();
-            others.iter().for_each(|id| nodes.kill(*id));
+            for id in &others {
+                nodes.kill(*id);
+            }
             let copy = world.disk.copy();
             nodes.disks.insert(node, copy);
             let (world, config) = nodes.prepare(node, |_| ());
@@ -191,7 +193,7 @@ fn an_older_copy_of_a_disk_is_refused_by_what_the_others_remember_and_stays_refu
 /// The cluster has changed its members twice, and its first leader is gone with them, when the next ends while it lets a node
 /// in.
 #[test]
-fn a_node_that_was_being_let_in_when_the_leader_ended_is_let_in_by_the_next() {
+fn a_join_that_the_leaders_death_interrupts_is_finished_by_the_next_leader() {
     virtually(|| async {
         for (turn, seed) in (240..252).enumerate() {
             let mut nodes = Nodes::found(seed, 3).await;

@@ -45,18 +45,18 @@ fn a_proposal_comes_back_as_an_outcome_and_survives_a_restart() {
             place_call(&cluster, n).await;
         }
         pause(1000).await;
-        let heard = std::mem::take(&mut *world.heard.lock().unwrap());
-        let told = heard
+        let observed = std::mem::take(&mut *world.observed.lock().unwrap());
+        let reported = observed
             .outcomes
             .iter()
             .filter(|(command, _)| matches!(command, Command::Call { .. }));
-        assert!(told.clone().all(|(_, outcome)| {
+        assert!(reported.clone().all(|(_, outcome)| {
             matches!(
                 outcome,
                 Outcome::Call(record::Outcome::Target(0) | record::Outcome::Done)
             )
         }));
-        assert_eq!(told.count(), 10 + 10 + 5);
+        assert_eq!(reported.count(), 10 + 10 + 5);
         let (digest, full) = cluster.read(|state| (state.digest(), state.full_digest()));
         assert_eq!(
             cluster.read(|state| (state.calls().len(), state.cdrs_made())),
@@ -184,7 +184,7 @@ fn a_snapshot_shortens_the_log_and_both_ways_of_recovery_agree() {
 }
 
 #[test]
-fn a_damaged_log_or_snapshot_is_one_clear_sentence() {
+fn a_damaged_log_or_snapshot_gives_a_clear_error() {
     virtually(|| async {
         let world = World::new(MemDisk::default(), 8);
         let cluster = world.open(config()).await;
@@ -233,7 +233,7 @@ fn a_damaged_log_or_snapshot_is_one_clear_sentence() {
 }
 
 #[test]
-fn an_audience_that_panics_ends_the_membership_with_a_reason() {
+fn a_listener_that_panics_ends_the_membership_with_a_reason() {
     struct Panics;
     impl cluster::Applied for Panics {
         fn outcomes(&mut self, batch: &cluster::Batch, _: Vec<Outcome>) {

@@ -21,7 +21,7 @@ struct Inner {
     lost: u64,
     ports: BTreeMap<u64, Port>,
     cut: BTreeSet<(u64, u64)>,
-    on_the_way: BTreeMap<(u64, u64, Purpose), VecDeque<LinkEvent>>,
+    in_flight: BTreeMap<(u64, u64, Purpose), VecDeque<LinkEvent>>,
     last: BTreeMap<(u64, u64, Purpose), tokio::time::Instant>,
     sent: BTreeMap<Purpose, u64>,
 }
@@ -49,7 +49,7 @@ impl Net {
             lost: 0,
             ports: BTreeMap::new(),
             cut: BTreeSet::new(),
-            on_the_way: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             last: BTreeMap::new(),
             sent: BTreeMap::new(),
         })))
@@ -65,10 +65,8 @@ impl Net {
             .filter(|other| *other != node)
             .collect();
         let port = inner.ports.entry(node).or_default();
-        (port.life, port.arrived) = (
-            port.life + 1,
-            others.iter().map(|it| LinkEvent::Up(*it)).collect(),
-        );
+        port.life += 1;
+        port.arrived = others.iter().map(|other| LinkEvent::Up(*other)).collect();
         let life = port.life;
         for other in others {
             inner.arrive(other, LinkEvent::Down(node));
@@ -152,8 +150,8 @@ impl Frames for Link {
     fn send(&self, to: u64, purpose: Purpose, bytes: Vec<u8>) -> bool {
         let mut inner = self.net.lock();
         let lives = (
-            inner.ports.get(&self.node).map(|it| it.life),
-            inner.ports.get(&to).map(|it| it.life),
+            inner.ports.get(&self.node).map(|port| port.life),
+            inner.ports.get(&to).map(|port| port.life),
         );
         let (Some(own), Some(life)) = lives else {
             return false;
@@ -183,16 +181,16 @@ impl Frames for Link {
             purpose,
             bytes,
         };
-        inner.on_the_way.entry(way).or_default().push_back(event);
+        inner.in_flight.entry(way).or_default().push_back(event);
         let net = self.net.clone();
         tokio::spawn(async move {
             tokio::time::sleep_until(at).await;
             let mut inner = net.lock();
-            let Some(event) = inner.on_the_way.get_mut(&way).and_then(VecDeque::pop_front) else {
+            let Some(event) = inner.in_flight.get_mut(&way).and_then(VecDeque::pop_front) else {
                 return;
             };
-            let is_same_life = inner.ports.get(&to).is_some_and(|port| port.life == life);
-            if is_same_life && !inner.cut.contains(&(way.0, way.1)) {
+            let is_same_process = inner.ports.get(&to).is_some_and(|port| port.life == life);
+            if is_same_process && !inner.cut.contains(&(way.0, way.1)) {
                 inner.arrive(to, event);
             }
         });

@@ -23,7 +23,7 @@ fn change(change: Change) -> Command {
 }
 
 fn read(command: &[u8]) -> Result<Command, DecodeError> {
-    decode_entry(&[&NUMBERED, command].concat()).map(|mut it| it.batch.commands.remove(0))
+    decode_entry(&[&NUMBERED, command].concat()).map(|mut entry| entry.batch.commands.remove(0))
 }
 
 #[test]
@@ -97,7 +97,9 @@ fn a_rate_for_incoming_calls_of_80f8b23_has_a_mark_before_its_prefix() {
 
 #[test]
 fn an_optional_field_may_be_absent_and_an_unknown_number_is_an_error() {
-    let (reason, by, at) = ("r".to_owned(), HangupBy::Callee, WallTime(8));
+    let reason = "r".to_owned();
+    let by = HangupBy::Callee;
+    let at = WallTime(8);
     let end = End {
         status: 200,
         reason,

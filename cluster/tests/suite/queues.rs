@@ -6,8 +6,8 @@ use cluster::shard::{Ruling, ShardCommand, ShardId, ShardState};
 use cluster::{APPLY_VERSION, Command, Delta, Outcome, QueueFigures, State};
 use machine::{ClusterTime, Rng, WallTime};
 use record::{
-    Admit, Attempt, AttemptEnd, CallCommand, Change, IvrState, Outcome as Said, QueueOutcome,
-    QueuePlace, ShardCallCommand,
+    Admit, Attempt, AttemptEnd, CallCommand, Change, IvrState, Outcome as CallOutcome,
+    QueueOutcome, QueuePlace, ShardCallCommand,
 };
 use trunk::{Direction, Party, Scope, Side, Target};
 
@@ -187,7 +187,7 @@ fn play_day(bench: &mut Bench, callers: &[Caller]) {
         bench.time = start + (at - MIDNIGHT) as u64;
         let outcome = bench.call(number, command);
         assert!(
-            matches!(outcome, Said::Done | Said::Target(_)),
+            matches!(outcome, CallOutcome::Done | CallOutcome::Target(_)),
             "call {number}: {outcome:?}"
         );
     }
@@ -277,17 +277,20 @@ impl Centre {
             let free = ShardCallCommand::AdmitFree(incoming(number, MIDNIGHT).into());
             assert_eq!(
                 centre.pair.call(number, CallCommand::InShard(free)),
-                Outcome::Call(Said::Target(0))
+                Outcome::Call(CallOutcome::Target(0))
             );
-            assert_eq!(centre.change(number, in_menu()), Said::Done);
+            assert_eq!(centre.change(number, in_menu()), CallOutcome::Done);
             centre.pair.call(number, answered_by_flow(MIDNIGHT));
-            assert_eq!(centre.change(number, in_queue(MIDNIGHT, false)), Said::Done);
+            assert_eq!(
+                centre.change(number, in_queue(MIDNIGHT, false)),
+                CallOutcome::Done
+            );
         }
         centre
     }
 
     /// Proposes a change, and gives the main group its request. Returns the outcome if there is no request.
-    fn request(&mut self, number: u64, change: Change) -> Option<Said> {
+    fn request(&mut self, number: u64, change: Change) -> Option<CallOutcome> {
         let outcome = self.pair.call(
             number,
             CallCommand::InShard(ShardCallCommand::Request(change)),
@@ -299,16 +302,16 @@ impl Centre {
             }
         }
         match outcome {
-            Outcome::Call(said) => Some(said),
+            Outcome::Call(replies) => Some(replies),
             Outcome::Requested(_) => None,
             other => panic!("{other:?}"),
         }
     }
 
     /// A change with all its steps, as the call's node takes them.
-    fn change(&mut self, number: u64, change: Change) -> Said {
-        if let Some(said) = self.request(number, change.clone()) {
-            return said;
+    fn change(&mut self, number: u64, change: Change) -> CallOutcome {
+        if let Some(replies) = self.request(number, change.clone()) {
+            return replies;
         }
         let Some(Ruling::Made(result)) = self.rulings.pop_front() else {
             panic!("no decision")
@@ -318,10 +321,10 @@ impl Centre {
             CallCommand::InShard(ShardCallCommand::Decided(change, result)),
         );
         self.pair.carry();
-        let Outcome::Call(said) = outcome else {
+        let Outcome::Call(replies) = outcome else {
             panic!("{outcome:?}")
         };
-        said
+        replies
     }
 
     fn busy_agents(&self) -> u32 {
@@ -341,11 +344,14 @@ fn callers_in_a_shard_get_the_agent_in_order_and_stay_there() {
     let mut centre = Centre::new();
     assert_eq!(centre.turns(), [2]);
     assert!(
-        matches!(centre.change(3, to_agent(MIDNIGHT)), Said::Limited(_)),
+        matches!(
+            centre.change(3, to_agent(MIDNIGHT)),
+            CallOutcome::Limited(_)
+        ),
         "the channel is kept for call 2"
     );
     centre.change(2, in_queue(MIDNIGHT, true));
-    assert_eq!(centre.change(2, to_agent(MIDNIGHT)), Said::Target(1));
+    assert_eq!(centre.change(2, to_agent(MIDNIGHT)), CallOutcome::Target(1));
     assert_eq!((centre.busy_agents(), centre.turns()), (1, vec![]));
 
     // Both states are stored whole.
@@ -414,10 +420,13 @@ fn a_call_that_moves_to_the_main_group_keeps_its_place_and_only_the_slots_that_b
             // The replica that supplies the record has yet to apply this.
             centre.change(2, in_queue(MIDNIGHT, false));
         }
-        centre.pair.tell(ShardCommand::Fetch(vec![record]));
+        centre.pair.submit(ShardCommand::Fetch(vec![record]));
         assert!(centre.pair.main.state.is_consistent());
         assert_eq!((centre.busy_agents(), centre.turns()), (0, vec![2]));
-        assert_eq!(centre.pair.main.call(2, end(200, MIDNIGHT)), Said::Done);
+        assert_eq!(
+            centre.pair.main.call(2, end(200, MIDNIGHT)),
+            CallOutcome::Done
+        );
     }
 }
 
@@ -448,8 +457,11 @@ fn a_shard_that_closes_stays_until_its_free_calls_are_known() {
         centre.pair.call(number, end(200, MIDNIGHT));
     }
     centre.pair.carry();
-    assert_eq!(centre.pair.call(4, free(4)), Outcome::Call(Said::Target(0)));
-    centre.pair.tell(ShardCommand::Close(ShardId(1)));
+    assert_eq!(
+        centre.pair.call(4, free(4)),
+        Outcome::Call(CallOutcome::Target(0))
+    );
+    centre.pair.submit(ShardCommand::Close(ShardId(1)));
     centre.pair.carry();
     assert!(
         centre

@@ -35,7 +35,8 @@ async fn open(node: u64, frames: Arc<dyn Frames>, peers: Vec<Peer>) -> (World, C
     let mut world = World::new(MemDisk::default(), node);
     world.seams.frames = Some(frames);
     let mut config = Config::alone(NodeId(node), name(&format!("n{node}")));
-    (config.peers, config.detect) = (peers, DETECT);
+    config.peers = peers;
+    config.detect = DETECT;
     let cluster = world.open(config).await;
     (world, cluster)
 }

@@ -130,7 +130,7 @@ impl Registry {
         self.state
             .bindings_of(&name("t"), 1)
             .iter()
-            .map(|it| it.place.contact.clone())
+            .map(|binding| binding.place.contact.clone())
             .collect()
     }
 
@@ -138,7 +138,7 @@ impl Registry {
         self.state
             .bindings_of(&name("t"), 1)
             .iter()
-            .map(|it| it.device.id)
+            .map(|binding| binding.device.id)
             .collect()
     }
 }
@@ -327,10 +327,8 @@ fn contact(uri: &str, expires_s: u32) -> ContactUpdate {
     let Rebind::Put(place) = put(uri, expires_s) else {
         panic!("a place")
     };
-    let (source, place) = (
-        place.flow.remote.ip(),
-        Some(*place).filter(|_| expires_s > 0),
-    );
+    let source = place.flow.remote.ip();
+    let place = (expires_s > 0).then_some(*place);
     ContactUpdate {
         contact: uri.to_owned(),
         source,

@@ -8,7 +8,9 @@ use machine::Rng;
 use record::{CallCommand, CallId, NodeId};
 
 use crate::net::{Net, peer};
-use crate::support::{Heard, MemDisk, World, admit, end, gateway, name, pause, trunk, virtually};
+use crate::support::{
+    MemDisk, Observed, World, admit, end, gateway, name, pause, trunk, virtually,
+};
 
 /// Nodes and their network.
 pub struct Nodes {
@@ -33,12 +35,12 @@ impl Nodes {
     /// The same with other settings.
     pub async fn found_with(seed: u64, founders: u64, change: impl FnOnce(&mut Nodes)) -> Nodes {
         let net = Net::new(seed);
-        let (up, disks, rng) = (
-            BTreeMap::new(),
-            BTreeMap::new(),
-            Rng::from_u64(seed ^ 0xD15C),
-        );
-        let (snapshot_every, floating, supports) = (128 << 20, Vec::new(), cluster::APPLY_VERSION);
+        let up = BTreeMap::new();
+        let disks = BTreeMap::new();
+        let rng = Rng::from_u64(seed ^ 0xD15C);
+        let snapshot_every = 128 << 20;
+        let floating = Vec::new();
+        let supports = cluster::APPLY_VERSION;
         let mut nodes = Nodes {
             net,
             snapshot_every,
@@ -65,8 +67,8 @@ impl Nodes {
         }
     }
 
-    pub fn heard(&self, id: u64) -> std::sync::MutexGuard<'_, Heard> {
-        self.up[&id].0.heard.lock().unwrap()
+    pub fn observed(&self, id: u64) -> std::sync::MutexGuard<'_, Observed> {
+        self.up[&id].0.observed.lock().unwrap()
     }
 
     /// Starts a node's next incarnation; it may have to wait for others.
@@ -89,9 +91,11 @@ impl Nodes {
         let mut world = World::new(disk, self.seed);
         world.seams.frames = Some(self.net.link(id));
         let mut config = Config::alone(NodeId(id), name(&format!("n{id}")));
-        (config.segment_len, config.cdr_file_len) = (128 << 10, 8 << 10);
+        config.segment_len = 128 << 10;
+        config.cdr_file_len = 8 << 10;
         config.snapshot_every = self.snapshot_every;
-        (config.shard_size, config.supports) = (self.shard_size, self.supports);
+        config.shard_size = self.shard_size;
+        config.supports = self.supports;
         config.peers = (1..=self.founders).map(peer).collect();
         config.floating = self.floating.clone();
         change(&mut config);
@@ -122,20 +126,20 @@ impl Nodes {
     /// Waits until all running nodes agree on a leader, and returns it.
     pub async fn leader(&self) -> u64 {
         for _ in 0..2000 {
-            let said: Vec<_> = self
+            let views: Vec<_> = self
                 .up
                 .values()
-                .map(|(_, it)| (it.status().leader, it.status().term))
+                .map(|(_, cluster)| (cluster.status().leader, cluster.status().term))
                 .collect();
             let leads = self
                 .up
                 .iter()
-                .filter(|(_, (_, it))| it.status().leads)
+                .filter(|(_, (_, cluster))| cluster.status().leads)
                 .map(|(id, _)| *id);
             let leads: Vec<_> = leads.collect();
-            if let ([(Some(leader), _), rest @ ..], [one]) = (said.as_slice(), leads.as_slice())
+            if let ([(Some(leader), _), rest @ ..], [one]) = (views.as_slice(), leads.as_slice())
                 && leader.0 == *one
-                && rest.iter().all(|other| *other == said[0])
+                && rest.iter().all(|other| *other == views[0])
             {
                 return leader.0;
             }
@@ -145,7 +149,7 @@ impl Nodes {
             "no leader: {:?}",
             self.up
                 .values()
-                .map(|(_, it)| it.status())
+                .map(|(_, cluster)| cluster.status())
                 .collect::<Vec<_>>()
         )
     }
@@ -174,15 +178,17 @@ impl Nodes {
             let applied: Vec<_> = self
                 .up
                 .values()
-                .map(|(_, it)| it.status().applied)
+                .map(|(_, cluster)| cluster.status().applied)
                 .collect();
             if applied.iter().all(|at| *at == applied[0]) {
-                let digests = self
-                    .up
-                    .values()
-                    .map(|(_, it)| it.read(|state| (state.digest(), state.full_digest())));
+                let digests = self.up.values().map(|(_, cluster)| {
+                    cluster.read(|state| (state.digest(), state.full_digest()))
+                });
                 let digests: Vec<_> = digests.collect();
-                assert!(digests.iter().all(|it| *it == digests[0]), "{digests:?}");
+                assert!(
+                    digests.iter().all(|digest| *digest == digests[0]),
+                    "{digests:?}"
+                );
                 return;
             }
             pause(5).await;
@@ -191,7 +197,7 @@ impl Nodes {
             "they don't come together: {:?}",
             self.up
                 .values()
-                .map(|(_, it)| it.status())
+                .map(|(_, cluster)| cluster.status())
                 .collect::<Vec<_>>()
         )
     }
@@ -234,10 +240,10 @@ fn three_nodes_elect_one_of_them_and_commit_what_each_proposes() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_course() {
+fn the_same_seed_gives_the_same_run() {
     fn course(seed: u64) -> (u64, u64, u64, u64) {
-        let told = std::sync::Arc::new(std::sync::Mutex::new((0, 0, 0, 0)));
-        let tell = told.clone();
+        let reported = std::sync::Arc::new(std::sync::Mutex::new((0, 0, 0, 0)));
+        let writer = reported.clone();
         virtually(|| async move {
             let began = tokio::time::Instant::now();
             let nodes = Nodes::found(seed, 3).await;
@@ -245,9 +251,9 @@ fn the_same_seed_gives_the_same_course() {
             put(nodes.node(leader % 3 + 1), "t").await;
             let took = u64::try_from(began.elapsed().as_nanos()).unwrap();
             let frames = nodes.net.sent(env::Purpose::Raft);
-            *tell.lock().unwrap() = (leader, nodes.node(leader).status().term, frames, took);
+            *writer.lock().unwrap() = (leader, nodes.node(leader).status().term, frames, took);
         });
-        std::sync::Arc::into_inner(told)
+        std::sync::Arc::into_inner(reported)
             .unwrap()
             .into_inner()
             .unwrap()
@@ -257,7 +263,7 @@ fn the_same_seed_gives_the_same_course() {
 }
 
 #[test]
-fn commands_told_to_a_follower_are_applied_in_their_order() {
+fn commands_proposed_at_a_follower_are_applied_in_order() {
     virtually(|| async {
         let nodes = Nodes::found(2, 3).await;
         let follower = nodes.node(nodes.leader().await % 3 + 1);
@@ -288,7 +294,7 @@ fn kw10_ex8_ps10_a_limit_holds_over_all_nodes_and_so_does_a_change_of_it() {
     virtually(|| async {
         let nodes = Nodes::found(7, 3).await;
         let limit = async |most| {
-            let trunk = trunk("t", |it| it.settings.limits.concurrent = Some(most));
+            let trunk = trunk("t", |trunk| trunk.settings.limits.concurrent = Some(most));
             nodes
                 .node(1)
                 .put(vec![trunk, gateway("g", None)])
@@ -297,7 +303,8 @@ fn kw10_ex8_ps10_a_limit_holds_over_all_nodes_and_so_does_a_change_of_it() {
                 .unwrap();
         };
         let is_let_in = async |id: u64, n: u64, account: u8| {
-            let (node, mut admit) = (nodes.node(id), admit(n, "t", &["g"]));
+            let node = nodes.node(id);
+            let mut admit = admit(n, "t", &["g"]);
             admit.party = trunk::Party::Trunk {
                 name: name("t"),
                 account: Some(account),
@@ -321,8 +328,9 @@ fn kw10_ex8_ps10_a_limit_holds_over_all_nodes_and_so_does_a_change_of_it() {
         assert!(!is_let_in(2, 3, 1).await && !is_let_in(3, 4, 2).await);
         limit(3).await;
         pause(1_000).await;
-        let known =
-            |it: &Cluster| it.read(|state| state.resources().trunks[&name("t")].limits.concurrent);
+        let known = |cluster: &Cluster| {
+            cluster.read(|state| state.resources().trunks[&name("t")].limits.concurrent)
+        };
         assert_eq!(nodes.all().map(known).collect::<Vec<_>>(), [Some(3); 3]);
         assert!(is_let_in(3, 5, 2).await && !is_let_in(2, 6, 1).await);
     });
@@ -333,7 +341,8 @@ fn when_the_leader_dies_another_goes_on_within_half_a_second_and_what_was_commit
     virtually(|| async {
         for seed in [3, 4, 5] {
             let mut nodes = Nodes::found(seed, 3).await;
-            let (first, term) = (nodes.leader().await, nodes.node(1).status().term);
+            let first = nodes.leader().await;
+            let term = nodes.node(1).status().term;
             put(nodes.node(first), "before").await;
             nodes.kill(first);
             let died = tokio::time::Instant::now();
@@ -352,14 +361,14 @@ fn when_the_leader_dies_another_goes_on_within_half_a_second_and_what_was_commit
 }
 
 #[test]
-fn a_batch_under_way_when_the_leader_dies_is_applied_once() {
+fn a_batch_in_flight_when_the_leader_dies_is_applied_once() {
     virtually(|| async {
         for seed in 10..18 {
             let mut nodes = Nodes::found(seed, 3).await;
             let leader = nodes.leader().await;
             let follower = leader % 3 + 1;
             let before: BTreeMap<_, _> = (1..=3)
-                .map(|id| (id, nodes.node(id).read(|it| it.resources().version)))
+                .map(|id| (id, nodes.node(id).read(|state| state.resources().version)))
                 .collect();
             let asked = {
                 let cluster = nodes.node(follower).clone();
@@ -373,7 +382,7 @@ fn a_batch_under_way_when_the_leader_dies_is_applied_once() {
             nodes.agree().await;
             for id in 1..=3 {
                 assert_eq!(
-                    nodes.node(id).read(|it| it.resources().version),
+                    nodes.node(id).read(|state| state.resources().version),
                     before[&id] + 1
                 );
             }
@@ -416,7 +425,8 @@ fn i31_i32_chaos_leaves_one_leader_per_term_and_the_same_state_on_all() {
             let id = rng.below(3) + 1;
             let asked: Vec<_> = (1..=3)
                 .map(|id| {
-                    let (cluster, text) = (nodes.node(id).clone(), format!("t{round}-{id}"));
+                    let cluster = nodes.node(id).clone();
+                    let text = format!("t{round}-{id}");
                     tokio::spawn(async move { cluster.put(vec![trunk(&text, |_| ())]).await })
                 })
                 .collect();
@@ -479,7 +489,8 @@ fn a_node_that_is_too_far_behind_gets_a_snapshot_and_then_follows() {
 /// A call from admission to end, at the home of a node.
 async fn one_call(cluster: &Cluster, n: u64) {
     let booted = cluster.booted();
-    let (call, held) = (CallId::new(booted.incarnation, n), booted.homes[0].clone());
+    let call = CallId::new(booted.incarnation, n);
+    let held = booted.homes[0].clone();
     let steps = [
         CallCommand::Admit(Arc::new(admit(n, "t", &["g"]))),
         end(200, 1_800_000_002_000),
@@ -589,7 +600,7 @@ fn i29_cdrs_that_a_node_never_applied_come_from_the_files_of_others() {
 }
 
 #[test]
-fn an_outcome_that_comes_back_in_a_snapshot_is_said_to_be_unknown_and_the_next_goes_on() {
+fn an_outcome_that_arrives_in_a_snapshot_is_reported_as_unknown() {
     virtually(|| async {
         let mut nodes = Nodes::found(60, 3).await;
         nodes.snapshot_every = 32 << 10;
@@ -623,13 +634,13 @@ fn an_outcome_that_comes_back_in_a_snapshot_is_said_to_be_unknown_and_the_next_g
         assert!(has(nodes.node(lone), "t"));
         put(nodes.node(lone), "u").await;
         nodes.agree().await;
-        let heard = nodes.heard(lone);
-        assert_eq!((heard.replaced, heard.unknown), (1, 1));
+        let observed = nodes.observed(lone);
+        assert_eq!((observed.replaced, observed.unknown), (1, 1));
     });
 }
 
 #[test]
-fn a_node_joins_learns_votes_and_goes_again() {
+fn a_node_joins_as_a_learner_becomes_a_voter_and_is_removed() {
     virtually(|| async {
         let mut nodes = Nodes::found(70, 3).await;
         let leader = nodes.leader().await;
@@ -649,7 +660,7 @@ fn a_node_joins_learns_votes_and_goes_again() {
         assert!(
             members
                 .iter()
-                .all(|it| it.is_voter && it.at == Some(peer(it.node.0).at))
+                .all(|member| member.is_voter && member.at == Some(peer(member.node.0).at))
         );
         assert_eq!(nodes.net.peers(1), [peer(2), peer(3), peer(4)]);
         assert_eq!(nodes.net.peers(4), [peer(1), peer(2), peer(3)]);
@@ -674,7 +685,7 @@ fn a_node_joins_learns_votes_and_goes_again() {
 }
 
 #[test]
-fn a_voter_whose_disk_is_full_holds_nobody_up_and_catches_up_when_there_is_room() {
+fn a_voter_with_a_full_disk_blocks_no_commit_and_catches_up_later() {
     virtually(|| async {
         for full in 1..=3 {
             let nodes = Nodes::found(100 + full, 3).await;
@@ -762,7 +773,7 @@ fn frames_that_are_lost_cost_time_and_nothing_else() {
 #[test]
 fn a_node_joins_though_it_takes_long_to_read_the_snapshot() {
     virtually(|| async {
-        let mut nodes = Nodes::found_with(71, 3, |it| it.snapshot_every = 32 << 10).await;
+        let mut nodes = Nodes::found_with(71, 3, |config| config.snapshot_every = 32 << 10).await;
         let leader = nodes.leader().await;
         pause(1000).await;
         // A thousand entries stay in the log behind a snapshot.
@@ -784,10 +795,8 @@ fn a_node_joins_though_it_takes_long_to_read_the_snapshot() {
         pause(2000).await;
         // The join of an unresponsive node times out after 8 s.
         crate::support::ASIDE_MS.set(12_000);
-        let (coming, began) = (
-            nodes.begin(4, |config| config.joins = true),
-            tokio::time::Instant::now(),
-        );
+        let coming = nodes.begin(4, |config| config.joins = true);
+        let began = tokio::time::Instant::now();
         nodes
             .node(leader)
             .join(NodeId(4), peer(4).at)
@@ -798,7 +807,7 @@ fn a_node_joins_though_it_takes_long_to_read_the_snapshot() {
         assert_eq!(
             nodes
                 .node(4)
-                .read(|it| it.resources().get(trunk::Kind::Tariff, "deck")),
+                .read(|state| state.resources().get(trunk::Kind::Tariff, "deck")),
             Some(deck)
         );
     });

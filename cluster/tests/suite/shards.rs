@@ -7,7 +7,7 @@ use cluster::shard::ShardId;
 use cluster::{CdrFilter, Command, NodePlacement, Outcome, State, Urgency};
 use env::{Disk as _, Purpose};
 use futures::future::{join, join_all};
-use record::{Admit, CallCommand, CallId, HomeId, LimitedBy, NodeId, Outcome as Said};
+use record::{Admit, CallCommand, CallId, HomeId, LimitedBy, NodeId, Outcome as CallOutcome};
 use trunk::{Resource, Scope};
 
 use crate::balances::{tariff, tenant};
@@ -17,8 +17,9 @@ use crate::support::{admit, confirm, end, gateway, name, pause, trunk, virtually
 
 /// `count` nodes in shards of three, with a trunk `t` and gateways `g` and `h`, which `set` may override.
 async fn sharded(count: u64, set: Vec<Resource>) -> Nodes {
-    let nodes = Nodes::found_with(7, count, |it| {
-        (it.shard_size, it.snapshot_every) = (3, 256 << 10)
+    let nodes = Nodes::found_with(7, count, |config| {
+        config.shard_size = 3;
+        config.snapshot_every = 256 << 10;
     })
     .await;
     pause(3_000).await;
@@ -34,7 +35,7 @@ async fn sharded(count: u64, set: Vec<Resource>) -> Nodes {
 pub fn read<R>(nodes: &Nodes, look: impl FnOnce(&State) -> R) -> R {
     nodes
         .all()
-        .max_by_key(|it| it.applied())
+        .max_by_key(|cluster| cluster.applied())
         .unwrap()
         .read(look)
 }
@@ -45,7 +46,7 @@ fn shards(nodes: &Nodes) -> Vec<Vec<u64>> {
         state
             .shards()
             .iter()
-            .map(|(_, it)| it.replicas.iter().map(|id| id.0).collect())
+            .map(|(_, shard)| shard.replicas.iter().map(|id| id.0).collect())
             .collect()
     })
 }
@@ -65,7 +66,7 @@ pub fn pbx() -> Scope {
 }
 
 /// Proposes a command for a node's call of this number, and waits for the outcome.
-async fn ask(nodes: &Nodes, node: u64, number: u64, command: CallCommand) -> Said {
+async fn ask(nodes: &Nodes, node: u64, number: u64, command: CallCommand) -> CallOutcome {
     let cluster = nodes.node(node);
     let home = cluster
         .read(|state| state.held(NodeId(node)))
@@ -88,27 +89,33 @@ pub async fn ask_at(
     home: HomeId,
     id: CallId,
     command: CallCommand,
-) -> Said {
-    let (cluster, mut looked) = (nodes.node(node), nodes.heard(node).outcomes.len());
+) -> CallOutcome {
+    let cluster = nodes.node(node);
+    let mut looked = nodes.observed(node).outcomes.len();
     let epoch = cluster.read(|state| state.home(home).unwrap().epoch);
     cluster
         .shards()
         .propose(home, epoch, id, command, Urgency::Urgent);
     for _ in 0..5_000 {
         pause(1).await;
-        let heard = nodes.heard(node);
-        for pair in &heard.outcomes[std::mem::replace(&mut looked, heard.outcomes.len())..] {
-            if let (Command::Call { call, .. }, Outcome::Call(said)) = pair
+        let observed = nodes.observed(node);
+        for pair in &observed.outcomes[std::mem::replace(&mut looked, observed.outcomes.len())..] {
+            if let (Command::Call { call, .. }, Outcome::Call(replies)) = pair
                 && *call == id
             {
-                return said.clone();
+                return replies.clone();
             }
         }
     }
     panic!("call {id} gets no outcome on node {node}")
 }
 
-async fn call(nodes: &Nodes, node: u64, number: u64, change: impl FnOnce(&mut Admit)) -> Said {
+async fn call(
+    nodes: &Nodes,
+    node: u64,
+    number: u64,
+    change: impl FnOnce(&mut Admit),
+) -> CallOutcome {
     let mut admit = admit(number, "t", &["g", "h"]);
     admit.facts.to = "+31201234567".to_owned();
     change(&mut admit);
@@ -116,46 +123,56 @@ async fn call(nodes: &Nodes, node: u64, number: u64, change: impl FnOnce(&mut Ad
 }
 
 /// Places calls of these numbers, 5 ms apart, at these nodes in turn. Admitted calls are answered.
-async fn calls(nodes: &Nodes, at: &[u64], numbers: std::ops::Range<u64>) -> Vec<Said> {
+async fn calls(nodes: &Nodes, at: &[u64], numbers: std::ops::Range<u64>) -> Vec<CallOutcome> {
     let first = numbers.start;
     let one = async |(number, node): (u64, &u64)| {
         pause((number - first) * 5).await;
-        let said = call(nodes, *node, number, |_| ()).await;
-        if matches!(said, Said::Target(_)) {
+        let replies = call(nodes, *node, number, |_| ()).await;
+        if matches!(replies, CallOutcome::Target(_)) {
             assert_eq!(
                 ask(nodes, *node, number, confirm(1_800_000_001_000)).await,
-                Said::Done
+                CallOutcome::Done
             );
         }
-        said
+        replies
     };
-    let said = join_all(numbers.zip(at.iter().cycle()).map(one)).await;
+    let replies = join_all(numbers.zip(at.iter().cycle()).map(one)).await;
     pause(500).await;
-    said
+    replies
 }
 
-fn let_in(said: &[Said]) -> usize {
-    said.iter().filter(|it| **it == Said::Target(0)).count()
+fn let_in(replies: &[CallOutcome]) -> usize {
+    replies
+        .iter()
+        .filter(|outcome| **outcome == CallOutcome::Target(0))
+        .count()
 }
 
 const NINE: [u64; 9] = [1, 2, 3, 4, 5, 6, 7, 8, 9];
 
 #[test]
 fn every_kind_of_limit_is_reached_to_the_last_call_and_never_passed() {
-    let paid = trunk("t", |it| {
-        (it.tenant, it.tariff) = (Some(name("house")), Some(name("nl")))
+    let paid = trunk("t", |trunk| {
+        trunk.tenant = Some(name("house"));
+        trunk.tariff = Some(name("nl"));
     });
     let limits = [
         (
-            vec![trunk("t", |it| it.settings.limits.concurrent = Some(300))],
+            vec![trunk("t", |trunk| {
+                trunk.settings.limits.concurrent = Some(300)
+            })],
             Some(LimitedBy::Concurrent),
         ),
         (
-            vec![trunk("t", |it| it.settings.limits.per_minute = Some(300))],
+            vec![trunk("t", |trunk| {
+                trunk.settings.limits.per_minute = Some(300)
+            })],
             Some(LimitedBy::Minute),
         ),
         (
-            vec![trunk("t", |it| it.settings.limits.per_day = Some(300))],
+            vec![trunk("t", |trunk| {
+                trunk.settings.limits.per_day = Some(300)
+            })],
             Some(LimitedBy::Day),
         ),
         // 300 first minutes at ten cents.
@@ -170,14 +187,14 @@ fn every_kind_of_limit_is_reached_to_the_last_call_and_never_passed() {
         virtually(|| async {
             let nodes = sharded(9, set).await;
             // Two shards keep what they have borrowed, while the third needs all that is left.
-            let mut said = calls(&nodes, &NINE, 0..150).await;
-            said.extend(calls(&nodes, &[9], 150..330).await);
-            let is_right = |it: &&Said| match it {
-                Said::Limited(limited) => Some(limited.kind) == by,
-                other => by.is_none() && **other == Said::Target(1),
+            let mut replies = calls(&nodes, &NINE, 0..150).await;
+            replies.extend(calls(&nodes, &[9], 150..330).await);
+            let is_right = |outcome: &&CallOutcome| match outcome {
+                CallOutcome::Limited(limited) => Some(limited.kind) == by,
+                other => by.is_none() && **other == CallOutcome::Target(1),
             };
             assert_eq!(
-                (let_in(&said), said.iter().filter(is_right).count()),
+                (let_in(&replies), replies.iter().filter(is_right).count()),
                 (300, 30),
                 "{by:?}"
             );
@@ -189,11 +206,11 @@ fn every_kind_of_limit_is_reached_to_the_last_call_and_never_passed() {
 }
 
 #[test]
-fn a_lower_limit_holds_as_soon_as_it_is_said_to_and_a_loan_that_nobody_needs_comes_back() {
+fn a_lower_limit_holds_once_acknowledged_and_an_unused_loan_is_returned() {
     virtually(|| async {
         let nodes = sharded(6, Vec::new()).await;
         assert_eq!(let_in(&calls(&nodes, &[1, 6], 0..60).await), 60);
-        let lower = trunk("t", |it| it.settings.limits.concurrent = Some(62));
+        let lower = trunk("t", |trunk| trunk.settings.limits.concurrent = Some(62));
         nodes.node(1).put(vec![lower]).await.unwrap().unwrap();
         assert_eq!(let_in(&calls(&nodes, &[6], 60..70).await), 2);
         let lent = || {
@@ -212,7 +229,7 @@ fn a_loan_lasts_for_seconds() {
     // 200 calls a second are 20 or 21 per event batch. A quota is refilled when half of it is left.
     let tokens = 16 * 20..=32 * 21;
     virtually(|| async move {
-        let nodes = Nodes::found_with(7, 6, |it| it.shard_size = 3).await;
+        let nodes = Nodes::found_with(7, 6, |config| config.shard_size = 3).await;
         pause(3_000).await;
         nodes
             .node(1)
@@ -227,11 +244,11 @@ fn a_loan_lasts_for_seconds() {
 }
 
 #[test]
-fn calls_that_find_no_token_make_the_loan_larger_as_long_as_its_shard_is_heard() {
+fn calls_that_find_no_token_enlarge_the_loan_while_its_shard_responds() {
     // The first of a hundred calls at once makes a loan of 32, and each of the others adds 4.
     let tokens = 32 + 99 * 4;
     virtually(|| async move {
-        let nodes = Nodes::found_with(7, 6, |it| it.shard_size = 3).await;
+        let nodes = Nodes::found_with(7, 6, |config| config.shard_size = 3).await;
         pause(3_000).await;
         nodes
             .node(1)
@@ -245,7 +262,8 @@ fn calls_that_find_no_token_make_the_loan_larger_as_long_as_its_shard_is_heard()
         pause(1_500).await;
         assert_eq!(lent(), tokens);
         // Emergency calls never go to a shard.
-        join_all((100..110).map(|number| call(&nodes, 6, number, |it| it.emergency = true))).await;
+        join_all((100..110).map(|number| call(&nodes, 6, number, |admit| admit.emergency = true)))
+            .await;
         pause(500).await;
         assert_eq!(lent(), tokens, "nothing of it was spent for over a second");
     });
@@ -263,7 +281,7 @@ fn a_node_whose_shard_log_was_set_back_is_given_it_again() {
             .list()
             .unwrap()
             .iter()
-            .filter(|it| it.name.starts_with("shard-"))
+            .filter(|file| file.name.starts_with("shard-"))
         {
             nodes.disks[&5].set_file(&file.name, before.file(&file.name));
         }
@@ -287,7 +305,7 @@ fn a_node_whose_shard_log_was_set_back_is_given_it_again() {
 }
 
 #[test]
-fn a_nonce_counts_once_wherever_it_is_shown() {
+fn a_nonce_counts_once_at_any_node() {
     virtually(|| async {
         let nodes = sharded(6, Vec::new()).await;
         calls(&nodes, &[1, 4], 0..2).await;
@@ -297,19 +315,19 @@ fn a_nonce_counts_once_wherever_it_is_shown() {
             nc,
         };
         let show = async |node, number, proof| {
-            call(&nodes, node, number, |it| it.proof = Some(proof)).await
+            call(&nodes, node, number, |admit| admit.proof = Some(proof)).await
         };
         let first = issue(1, 1);
-        assert_eq!(show(1, 10, first).await, Said::Target(0));
+        assert_eq!(show(1, 10, first).await, CallOutcome::Target(0));
         assert_eq!(kept(&nodes).0, 2, "its shard has let it in alone");
-        assert_eq!(show(4, 11, first).await, Said::Replayed);
+        assert_eq!(show(4, 11, first).await, CallOutcome::Replayed);
         assert_eq!(
             show(1, 12, auth::Use { nc: 2, ..first }).await,
-            Said::Target(0)
+            CallOutcome::Target(0)
         );
         assert_eq!(
             show(4, 13, issue(2, 1)).await,
-            Said::Target(0),
+            CallOutcome::Target(0),
             "a balancer has sent it elsewhere"
         );
         // At another shard, and so many milliseconds later at two nodes of its own.
@@ -325,11 +343,11 @@ fn a_nonce_counts_once_wherever_it_is_shown() {
 }
 
 #[test]
-fn idle_shards_say_nothing() {
+fn idle_shards_send_no_frames() {
     virtually(|| async {
         let mut frames = Vec::new();
         for size in [0, 3] {
-            let nodes = Nodes::found_with(7, 9, |it| it.shard_size = size).await;
+            let nodes = Nodes::found_with(7, 9, |config| config.shard_size = size).await;
             pause(3_000).await;
             let before = nodes.net.sent(Purpose::Raft);
             pause(5_000).await;
@@ -351,14 +369,15 @@ fn shards_follow_zones_and_nodes_that_come_and_go_while_they_have_calls() {
             zone: Some(name(&format!("z{}", id.div_ceil(3) % 3))),
             ..NodePlacement::default()
         };
-        NINE.iter()
-            .for_each(|id| nodes.node(*id).set_placement(&seat(*id)));
+        for id in &NINE {
+            nodes.node(*id).set_placement(&seat(*id));
+        }
         pause(3_000).await;
         assert_eq!(shards(&nodes), [[1, 4, 7], [2, 5, 8], [3, 6, 9]]);
         assert_eq!(kept(&nodes), (90, 0));
         let files = nodes.up[&1].0.disk.list().unwrap();
         assert!(
-            !files.iter().any(|it| it.name.starts_with("shard-1-")),
+            !files.iter().any(|file| file.name.starts_with("shard-1-")),
             "{files:?}"
         );
 
@@ -371,7 +390,8 @@ fn shards_follow_zones_and_nodes_that_come_and_go_while_they_have_calls() {
             "another of its zone helps out"
         );
         let tenth = nodes.begin(10, |config| {
-            (config.joins, config.peers) = (true, Vec::new())
+            config.joins = true;
+            config.peers = Vec::new();
         });
         nodes.node(1).join(NodeId(10), peer(10).at).await.unwrap();
         nodes.up.insert(10, tenth.await.unwrap());
@@ -405,7 +425,8 @@ fn calls_of_shards_come_back_from_snapshots_after_a_power_cut() {
         nodes.start(3).await;
         pause(1_000).await;
         assert!(nodes.net.sent(Purpose::Snapshot) > before);
-        let (in_shard, mut known) = (kept(&nodes).1, 0);
+        let in_shard = kept(&nodes).1;
+        let mut known = 0;
         nodes
             .node(3)
             .shards()
@@ -415,7 +436,9 @@ fn calls_of_shards_come_back_from_snapshots_after_a_power_cut() {
             "{known} of {in_shard}"
         );
 
-        (1..=6).for_each(|id| nodes.kill(id));
+        for id in 1..=6 {
+            nodes.kill(id);
+        }
         nodes.start_all().await;
         pause(2_000).await;
         assert_eq!(kept(&nodes), (1_300, 0));
@@ -432,15 +455,19 @@ fn a_shard_without_a_majority_holds_up_only_the_calls_of_its_dead() {
     virtually(|| async {
         let mut nodes = sharded(
             9,
-            vec![trunk("t", |it| it.settings.limits.concurrent = Some(300))],
+            vec![trunk("t", |trunk| {
+                trunk.settings.limits.concurrent = Some(300)
+            })],
         )
         .await;
         calls(&nodes, &[7, 8, 9], 0..90).await;
         let lent = read(&nodes, |state| state.shards().lent(&pbx())) as usize;
-        [8, 9].into_iter().for_each(|id| nodes.kill(id));
+        for id in [8, 9] {
+            nodes.kill(id);
+        }
         assert_eq!(
             ask(&nodes, 7, 87, end(200, 1_800_000_002_000)).await,
-            Said::Done
+            CallOutcome::Done
         );
         // The amount that it has spent of its quota is unknown.
         assert_eq!(
@@ -462,7 +489,9 @@ fn of_a_shard_that_is_lost_its_last_node_brings_the_calls_and_without_one_they_a
             // The first call is the main group's.
             calls(&nodes, &[7], 0..1).await;
             calls(&nodes, &[7, 8, 9], 1..31).await;
-            dead.iter().for_each(|id| nodes.kill(*id));
+            for id in dead {
+                nodes.kill(*id);
+            }
             pause(2_000).await;
             for id in dead {
                 assert_eq!(
@@ -481,7 +510,7 @@ fn of_a_shard_that_is_lost_its_last_node_brings_the_calls_and_without_one_they_a
                 assert!(
                     state
                         .calls()
-                        .all(|it| state.home(it.home).unwrap().holder.is_some())
+                        .all(|call| state.home(call.home).unwrap().holder.is_some())
                 );
                 assert_eq!(
                     (
@@ -492,12 +521,12 @@ fn of_a_shard_that_is_lost_its_last_node_brings_the_calls_and_without_one_they_a
                 );
             });
             let records = nodes.node(1).cdrs(&CdrFilter::default()).unwrap();
-            let ids: BTreeSet<_> = records.iter().map(|it| it["id"].as_str()).collect();
+            let ids: BTreeSet<_> = records.iter().map(|record| record["id"].as_str()).collect();
             assert_eq!((records.len(), ids.len()), (written_off, written_off));
             assert!(
                 records
                     .iter()
-                    .all(|it| it["reason"] == "shard 3 was lost with most of its nodes")
+                    .all(|record| record["reason"] == "shard 3 was lost with most of its nodes")
             );
         });
     }
@@ -510,14 +539,19 @@ fn the_last_node_of_a_shard_brings_the_last_change_of_a_call_though_it_has_resta
         let mut nodes = sharded(9, Vec::new()).await;
         // The first call is the main group's.
         calls(&nodes, &[7], 0..4).await;
-        assert!(matches!(call(&nodes, 7, 4, |_| ()).await, Said::Target(_)));
+        assert!(matches!(
+            call(&nodes, 7, 4, |_| ()).await,
+            CallOutcome::Target(_)
+        ));
         pause(500).await;
         let id = CallId::new(nodes.node(7).booted().incarnation, 4);
         assert_eq!(
             ask(&nodes, 7, 4, confirm(1_800_000_001_000)).await,
-            Said::Done
+            CallOutcome::Done
         );
-        [7, 8, 9].into_iter().for_each(|id| nodes.kill(id));
+        for id in [7, 8, 9] {
+            nodes.kill(id);
+        }
         nodes.start(7).await;
         pause(2_000).await;
         for id in [8, 9] {
@@ -531,7 +565,9 @@ fn the_last_node_of_a_shard_brings_the_last_change_of_a_call_though_it_has_resta
             );
         }
         pause(12_000).await;
-        let phase = read(&nodes, |state| state.call(id).map(|it| it.phase.clone()));
+        let phase = read(&nodes, |state| {
+            state.call(id).map(|call| call.phase.clone())
+        });
         assert!(
             matches!(phase, Some(record::Phase::Answered { .. })),
             "{phase:?}"
@@ -572,7 +608,9 @@ fn a_limit_that_too_many_want_is_used_to_99_percent_while_a_borrower_dies() {
         virtually(|| async move {
             let mut nodes = sharded(
                 count,
-                vec![trunk("t", |it| it.settings.limits.concurrent = Some(LIMIT))],
+                vec![trunk("t", |trunk| {
+                    trunk.settings.limits.concurrent = Some(LIMIT)
+                })],
             )
             .await;
             // The last shard borrows, loses its leader, and has no calls from then on.
@@ -585,7 +623,7 @@ fn a_limit_that_too_many_want_is_used_to_99_percent_while_a_borrower_dies() {
             let one = async |number: u64| {
                 let node = 1 + number % (count - 3);
                 pause(number * 2).await;
-                if call(&nodes, node, number, |_| ()).await == Said::Target(0) {
+                if call(&nodes, node, number, |_| ()).await == CallOutcome::Target(0) {
                     up.set(up.get() + 1);
                     assert!(up.get() <= LIMIT);
                     pause(1_100 + number * 617 % 1_000).await;
@@ -620,10 +658,12 @@ fn every_node_knows_the_ports_of_calls_that_wait_for_their_shard() {
             ingress: vec![20_000].into(),
             egress: vec![20_002].into(),
         };
-        call(&nodes, 9, 1, |it| it.ports = Some(ports.clone())).await;
+        call(&nodes, 9, 1, |admit| admit.ports = Some(ports.clone())).await;
         pause(500).await;
         let home = read(&nodes, |state| state.held(NodeId(9))).remove(0).home;
-        [8, 9].into_iter().for_each(|id| nodes.kill(id));
+        for id in [8, 9] {
+            nodes.kill(id);
+        }
         pause(2_000).await;
         assert_eq!(
             nodes.node(1).shards().awaited_ports(home),
@@ -647,7 +687,7 @@ fn a_call_with_a_spare_port_is_the_main_groups() {
                 egress: vec![egress].into(),
             };
             pause(500).await;
-            call(&nodes, 9, number, |it| it.ports = Some(ports)).await;
+            call(&nodes, 9, number, |admit| admit.ports = Some(ports)).await;
             pause(500).await;
             assert_eq!(
                 kept(&nodes),
@@ -682,9 +722,9 @@ fn a_busy_shard_writes_once_a_beat_on_two_disks_and_on_the_third_when_that_is_ne
         let before = writes(&nodes);
         calls(&nodes, &[7, 8, 9], 100..500).await;
         let mut made = writes(&nodes);
-        made.iter_mut()
-            .zip(before)
-            .for_each(|(now, before)| now.0 -= before.0);
+        for (now, before) in made.iter_mut().zip(before) {
+            now.0 -= before.0;
+        }
         made.sort_unstable();
         // Two seconds have 40 beats and 20 tenths; each node writes the main log about 14 times besides.
         let [(seldom, far), (second, one), (most, other)] = made;
@@ -703,8 +743,9 @@ fn a_busy_shard_writes_once_a_beat_on_two_disks_and_on_the_third_when_that_is_ne
 #[test]
 fn a_shards_call_is_reserved_and_pinned_by_its_canonical_number() {
     virtually(|| async {
-        let paid = trunk("t", |it| {
-            (it.tenant, it.tariff) = (Some(name("house")), Some(name("nl")))
+        let paid = trunk("t", |trunk| {
+            trunk.tenant = Some(name("house"));
+            trunk.tariff = Some(name("nl"));
         });
         let nodes = sharded(
             9,
@@ -718,7 +759,10 @@ fn a_shards_call_is_reserved_and_pinned_by_its_canonical_number() {
             )));
         };
         for number in 0..20 {
-            assert_eq!(call(&nodes, 9, number, national).await, Said::Target(0));
+            assert_eq!(
+                call(&nodes, 9, number, national).await,
+                CallOutcome::Target(0)
+            );
             ask(&nodes, 9, number, confirm(1_800_000_001_000)).await;
         }
         pause(500).await;

@@ -5,7 +5,7 @@ use machine::WallTime;
 use record::Epoch;
 use trunk::{ApplyError, Destination, Kind, Resource, Sink, Start};
 
-use crate::homes::Crew;
+use crate::homes::TestCluster;
 use crate::support::{end, name};
 
 fn sink(of: &str, start: Start) -> Resource {
@@ -22,33 +22,33 @@ fn sink(of: &str, start: Start) -> Resource {
 }
 
 /// Nodes at a version that knows sinks, with one that begins at the first record.
-fn crew(nodes: u64) -> Crew {
-    let mut crew = Crew::new(nodes);
-    assert_eq!(crew.say(1, Command::RaiseVersion(13)), Outcome::Done);
-    put(&mut crew, Start::First);
-    crew
+fn test_cluster(nodes: u64) -> TestCluster {
+    let mut cluster = TestCluster::new(nodes);
+    assert_eq!(cluster.propose(1, Command::RaiseVersion(13)), Outcome::Done);
+    put(&mut cluster, Start::First);
+    cluster
 }
 
-fn put(crew: &mut Crew, start: Start) {
+fn put(cluster: &mut TestCluster, start: Start) {
     assert!(matches!(
-        crew.say(1, Command::PutResources(vec![sink("billing", start)])),
+        cluster.propose(1, Command::PutResources(vec![sink("billing", start)])),
         Outcome::Put(Ok(_))
     ));
 }
 
-fn delete(crew: &mut Crew) {
+fn delete(cluster: &mut TestCluster) {
     let command = Command::DeleteResource {
         kind: Kind::Sink,
         name: "billing".to_owned(),
     };
-    assert_eq!(crew.say(1, command), Outcome::Deleted(Ok(())));
+    assert_eq!(cluster.propose(1, command), Outcome::Deleted(Ok(())));
 }
 
 /// Places and ends `count` calls.
-fn calls(crew: &mut Crew, count: u64) {
+fn calls(cluster: &mut TestCluster, count: u64) {
     for _ in 0..count {
-        let call = crew.call_on("n1");
-        let (home, node, epoch) = crew.home("n1");
+        let call = cluster.call_on("n1");
+        let (home, node, epoch) = cluster.home("n1");
         let command = Command::Call {
             call,
             home,
@@ -56,24 +56,27 @@ fn calls(crew: &mut Crew, count: u64) {
             command: end(487, 8),
         };
         assert_eq!(
-            crew.say(node.unwrap(), command),
+            cluster.propose(node.unwrap(), command),
             Outcome::Call(record::Outcome::Done)
         );
     }
 }
 
-fn deliverer(crew: &Crew) -> u64 {
-    crew.state.deliverer(&name("billing")).unwrap().0
+fn deliverer(cluster: &TestCluster) -> u64 {
+    cluster.state.deliverer(&name("billing")).unwrap().0
 }
 
 /// The sink's progress: last delivered record, number of failures, and whether the last delivery failed.
 fn known(state: &State) -> (u64, u64, bool) {
-    let it = state.sink(&name("billing")).unwrap();
-    (it.delivered, it.errors, it.fails)
+    let progress = state.sink(&name("billing")).unwrap();
+    (progress.delivered, progress.errors, progress.fails)
 }
 
-fn report(crew: &Crew, step: SinkStep) -> Command {
-    let born = crew.state.sink(&name("billing")).map_or(0, |it| it.born);
+fn report(cluster: &TestCluster, step: SinkStep) -> Command {
+    let born = cluster
+        .state
+        .sink(&name("billing"))
+        .map_or(0, |progress| progress.born);
     Command::Sink(Box::new(SinkReport {
         sink: name("billing"),
         born,
@@ -92,93 +95,93 @@ const STALE: Outcome = Outcome::Refused(Refused::Stale);
 
 #[test]
 fn a_sink_has_what_was_delivered_and_never_less() {
-    let mut crew = crew(3);
-    calls(&mut crew, 5);
-    let by = deliverer(&crew);
-    assert_eq!(known(&crew.state), (0, 0, false));
-    let say = |crew: &mut Crew, step| crew.say(by, report(crew, step));
-    assert_eq!(say(&mut crew, SinkStep::Delivered(3)), Outcome::Done);
-    assert_eq!(say(&mut crew, SinkStep::Delivered(2)), Outcome::Done);
-    assert_eq!(known(&crew.state), (3, 0, false));
-    assert_eq!(say(&mut crew, failed()), Outcome::Done);
-    assert_eq!(known(&crew.state), (3, 1, true));
+    let mut cluster = test_cluster(3);
+    calls(&mut cluster, 5);
+    let by = deliverer(&cluster);
+    assert_eq!(known(&cluster.state), (0, 0, false));
+    let propose = |cluster: &mut TestCluster, step| cluster.propose(by, report(cluster, step));
+    assert_eq!(propose(&mut cluster, SinkStep::Delivered(3)), Outcome::Done);
+    assert_eq!(propose(&mut cluster, SinkStep::Delivered(2)), Outcome::Done);
+    assert_eq!(known(&cluster.state), (3, 0, false));
+    assert_eq!(propose(&mut cluster, failed()), Outcome::Done);
+    assert_eq!(known(&cluster.state), (3, 1, true));
     // There are five records, and so it can't have seven.
-    assert_eq!(say(&mut crew, SinkStep::Delivered(7)), Outcome::Done);
-    assert_eq!(known(&crew.state), (5, 1, false));
-    let error = &crew.state.sink(&name("billing")).unwrap().error;
+    assert_eq!(propose(&mut cluster, SinkStep::Delivered(7)), Outcome::Done);
+    assert_eq!(known(&cluster.state), (5, 1, false));
+    let error = &cluster.state.sink(&name("billing")).unwrap().error;
     assert_eq!(error, &Some(("full".to_owned(), WallTime(8))));
-    assert!(crew.state.is_consistent());
+    assert!(cluster.state.is_consistent());
 }
 
 #[test]
-fn who_delivered_last_goes_on_until_it_dies_or_is_drained() {
-    let mut crew = crew(3);
-    calls(&mut crew, 3);
-    let first = deliverer(&crew);
+fn the_delivering_node_continues_until_it_dies_or_is_drained() {
+    let mut cluster = test_cluster(3);
+    calls(&mut cluster, 3);
+    let first = deliverer(&cluster);
     assert_eq!(
-        crew.say(first, report(&crew, SinkStep::Delivered(1))),
+        cluster.propose(first, report(&cluster, SinkStep::Delivered(1))),
         Outcome::Done
     );
-    assert_eq!(crew.evict(first), Outcome::Done);
-    let second = deliverer(&crew);
+    assert_eq!(cluster.evict(first), Outcome::Done);
+    let second = deliverer(&cluster);
     assert_ne!(first, second);
     assert_eq!(
-        crew.say(second, report(&crew, SinkStep::Delivered(2))),
+        cluster.propose(second, report(&cluster, SinkStep::Delivered(2))),
         Outcome::Done
     );
-    crew.boot(first, &[]);
-    assert_eq!(deliverer(&crew), second, "nothing moves without need");
+    cluster.boot(first, &[]);
+    assert_eq!(deliverer(&cluster), second, "nothing moves without need");
     // The first node's deliveries from before its death count; its failure reports are refused.
     assert_eq!(
-        crew.say(first, report(&crew, SinkStep::Delivered(3))),
+        cluster.propose(first, report(&cluster, SinkStep::Delivered(3))),
         Outcome::Done
     );
-    assert_eq!(crew.say(first, report(&crew, failed())), STALE);
+    assert_eq!(cluster.propose(first, report(&cluster, failed())), STALE);
     assert_eq!(
-        (known(&crew.state), deliverer(&crew)),
+        (known(&cluster.state), deliverer(&cluster)),
         ((3, 0, false), second)
     );
     let drain = Command::Drain {
         node: record::NodeId(second),
         until: DrainedUntil::Resume,
     };
-    assert_eq!(crew.say(first, drain), Outcome::Done);
-    assert_ne!(deliverer(&crew), second);
+    assert_eq!(cluster.propose(first, drain), Outcome::Done);
+    assert_ne!(deliverer(&cluster), second);
 }
 
 #[test]
-fn a_sink_that_is_made_again_begins_anew_and_old_words_do_not_count() {
-    let mut crew = crew(1);
-    calls(&mut crew, 4);
-    let old = report(&crew, SinkStep::Delivered(4));
-    delete(&mut crew);
+fn a_recreated_sink_starts_anew_and_ignores_old_reports() {
+    let mut cluster = test_cluster(1);
+    calls(&mut cluster, 4);
+    let old = report(&cluster, SinkStep::Delivered(4));
+    delete(&mut cluster);
     assert!(
-        crew.state.sink(&name("billing")).is_none()
-            && crew.state.deliverer(&name("billing")).is_none()
+        cluster.state.sink(&name("billing")).is_none()
+            && cluster.state.deliverer(&name("billing")).is_none()
     );
-    assert_eq!(crew.say(1, old.clone()), STALE);
-    put(&mut crew, Start::First);
-    assert_eq!(crew.say(1, old), STALE);
-    assert_eq!(known(&crew.state), (0, 0, false));
-    delete(&mut crew);
-    put(&mut crew, Start::Next);
-    assert_eq!(known(&crew.state), (4, 0, false));
+    assert_eq!(cluster.propose(1, old.clone()), STALE);
+    put(&mut cluster, Start::First);
+    assert_eq!(cluster.propose(1, old), STALE);
+    assert_eq!(known(&cluster.state), (0, 0, false));
+    delete(&mut cluster);
+    put(&mut cluster, Start::Next);
+    assert_eq!(known(&cluster.state), (4, 0, false));
     // Applied again, with other keys, it goes on.
-    put(&mut crew, Start::First);
-    assert_eq!(known(&crew.state), (4, 0, false));
+    put(&mut cluster, Start::First);
+    assert_eq!(known(&cluster.state), (4, 0, false));
 }
 
 /// The snapshot of a cluster without sinks is what it was before there were any.
 #[test]
 fn a_snapshot_keeps_sinks_and_how_far_they_are() {
-    let mut crew = crew(2);
-    calls(&mut crew, 2);
-    let by = deliverer(&crew);
+    let mut cluster = test_cluster(2);
+    calls(&mut cluster, 2);
+    let by = deliverer(&cluster);
     assert_eq!(
-        crew.say(by, report(&crew, SinkStep::Delivered(2))),
+        cluster.propose(by, report(&cluster, SinkStep::Delivered(2))),
         Outcome::Done
     );
-    let bytes: Vec<u8> = crew
+    let bytes: Vec<u8> = cluster
         .state
         .clone()
         .into_snapshot(Vec::new())
@@ -186,14 +189,14 @@ fn a_snapshot_keeps_sinks_and_how_far_they_are() {
         .collect();
     let (_, read) = State::from_snapshot(&bytes).unwrap();
     assert_eq!(known(&read), (2, 0, false));
-    assert_eq!(read.resources(), crew.state.resources());
+    assert_eq!(read.resources(), cluster.state.resources());
     assert_eq!(
         (read.digest(), read.full_digest()),
-        (crew.state.digest(), crew.state.full_digest())
+        (cluster.state.digest(), cluster.state.full_digest())
     );
     assert!(read.is_consistent());
-    delete(&mut crew);
-    let without: Vec<u8> = crew
+    delete(&mut cluster);
+    let without: Vec<u8> = cluster
         .state
         .clone()
         .into_snapshot(Vec::new())
@@ -205,13 +208,13 @@ fn a_snapshot_keeps_sinks_and_how_far_they_are() {
 /// In another cluster the numbers of records begin anew.
 #[test]
 fn a_backup_has_the_sinks_and_they_begin_anew() {
-    let mut crew = crew(1);
-    calls(&mut crew, 2);
+    let mut cluster = test_cluster(1);
+    calls(&mut cluster, 2);
     assert_eq!(
-        crew.say(1, report(&crew, SinkStep::Delivered(2))),
+        cluster.propose(1, report(&cluster, SinkStep::Delivered(2))),
         Outcome::Done
     );
-    let backup = Restore::read(&crew.state.backup().flatten().collect::<Vec<u8>>()).unwrap();
+    let backup = Restore::read(&cluster.state.backup().flatten().collect::<Vec<u8>>()).unwrap();
     assert_eq!(
         backup.resources().all(trunk::Kind::Sink),
         [sink("billing", Start::First)]
@@ -220,8 +223,8 @@ fn a_backup_has_the_sinks_and_they_begin_anew() {
 
 #[test]
 fn no_sink_is_taken_while_a_node_knows_none() {
-    let crew = Crew::new(1);
-    let refused = crew
+    let cluster = TestCluster::new(1);
+    let refused = cluster
         .state
         .version()
         .can_read(&[sink("billing", Start::First)]);
@@ -242,15 +245,15 @@ fn database(connection: &str) -> Destination {
 }
 
 /// A cluster at version 13 whose sink has this connection.
-fn old_crew(connection: &str) -> Crew {
-    let mut crew = crew(1);
+fn old_cluster(connection: &str) -> TestCluster {
+    let mut cluster = test_cluster(1);
     let sink = Sink {
         to: database(connection),
-        ..Sink::clone(&crew.state.resources().sinks["billing"])
+        ..Sink::clone(&cluster.state.resources().sinks["billing"])
     };
     let put = Command::PutResources(vec![Resource::Sink(Box::new(sink))]);
-    assert!(matches!(crew.say(1, put), Outcome::Put(Ok(_))));
-    crew
+    assert!(matches!(cluster.propose(1, put), Outcome::Put(Ok(_))));
+    cluster
 }
 
 /// The sink's destination as it is stored, as it is delivered to, and as a backup restores it.
@@ -285,23 +288,26 @@ fn a_sink_of_version_13_verifies_its_server_during_and_after_the_upgrade() {
             "host=h sslmode=prefer user=require",
         ),
     ] {
-        let mut crew = old_crew(old);
-        calls(&mut crew, 2);
-        crew.say(1, report(&crew, SinkStep::Delivered(2)));
-        assert_eq!(destinations(&crew.state), [old, new, new].map(database));
-        assert_eq!(crew.say(1, Command::RaiseVersion(15)), Outcome::Done);
-        assert_eq!(destinations(&crew.state), [new; 3].map(database));
-        assert_eq!(known(&crew.state), (2, 0, false));
+        let mut cluster = old_cluster(old);
+        calls(&mut cluster, 2);
+        cluster.propose(1, report(&cluster, SinkStep::Delivered(2)));
+        assert_eq!(destinations(&cluster.state), [old, new, new].map(database));
+        assert_eq!(cluster.propose(1, Command::RaiseVersion(15)), Outcome::Done);
+        assert_eq!(destinations(&cluster.state), [new; 3].map(database));
+        assert_eq!(known(&cluster.state), (2, 0, false));
     }
 }
 
 #[test]
 fn a_sink_that_has_run_at_version_14_keeps_its_sslmode() {
-    let mut crew = old_crew("host=h sslmode=require");
+    let mut cluster = old_cluster("host=h sslmode=require");
     for version in [14, 15] {
-        assert_eq!(crew.say(1, Command::RaiseVersion(version)), Outcome::Done);
         assert_eq!(
-            destinations(&crew.state),
+            cluster.propose(1, Command::RaiseVersion(version)),
+            Outcome::Done
+        );
+        assert_eq!(
+            destinations(&cluster.state),
             ["host=h sslmode=require"; 3].map(database)
         );
     }

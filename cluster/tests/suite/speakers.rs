@@ -73,7 +73,7 @@ enum Event {
         message: Message,
     },
     Fault,
-    Mend(usize, usize),
+    Heal(usize, usize),
     Resume(usize),
     Restart(usize),
 }
@@ -97,7 +97,7 @@ struct Node {
     voted: Option<usize>,
     role: Role,
     leader: Option<usize>,
-    heard_at: Instant,
+    received_at: Instant,
     patience: Duration,
     log: Rc<Vec<Entry>>,
     log_term: u64,
@@ -130,7 +130,7 @@ struct Seen {
     stalls: u32,
     /// The number of checks of a home, and of those in which it had a sender.
     homes: u64,
-    spoken: u64,
+    sent_count: u64,
 }
 
 struct World {
@@ -175,7 +175,7 @@ impl World {
                 voted: None,
                 role: Role::Follower,
                 leader: None,
-                heard_at: start,
+                received_at: start,
                 patience: Duration::from_millis(100 + rng.below(60)),
                 log: Rc::default(),
                 log_term: 0,
@@ -197,8 +197,12 @@ impl World {
         });
         let nodes = nodes.collect();
         let cut = vec![vec![false; count]; count];
-        let (heap, events, seen) = (BinaryHeap::new(), BTreeMap::new(), Seen::default());
-        let (now, next, doubles) = (0, 0, Vec::new());
+        let heap = BinaryHeap::new();
+        let events = BTreeMap::new();
+        let seen = Seen::default();
+        let now = 0;
+        let next = 0;
+        let doubles = Vec::new();
         let mut world = World {
             broken,
             times,
@@ -214,7 +218,9 @@ impl World {
             seen,
             doubles,
         };
-        (0..count).for_each(|n| world.at(n as u64 * 700, Event::Tick(n)));
+        for n in 0..count {
+            world.at(n as u64 * 700, Event::Tick(n));
+        }
         world.at(400_000 * scale, Event::Fault);
         world
     }
@@ -262,7 +268,7 @@ impl World {
                 }
             }
             Event::Fault => self.fault(),
-            Event::Mend(from, to) => self.cut[from][to] = false,
+            Event::Heal(from, to) => self.cut[from][to] = false,
             Event::Resume(n) => {
                 self.nodes[n].paused = false;
                 // The first thing it does may be to send: `look` sees it before its tick and its inbox.
@@ -284,16 +290,20 @@ impl World {
 
     /// Checks which node may send for each home at this instant.
     fn look(&mut self) {
-        let speaks = |n: &usize| {
+        let sends = |n: &usize| {
             let node = &self.nodes[*n];
             let lives = !node.paused && !node.down && node.incarnation.0 != 0;
             lives && node.holder.may_send(self.local(*n))
         };
         let mut by_home: BTreeMap<HomeId, usize> = BTreeMap::new();
-        let speaking: Vec<usize> = (0..self.nodes.len()).filter(speaks).collect();
-        for n in speaking {
+        let sending: Vec<usize> = (0..self.nodes.len()).filter(sends).collect();
+        for n in sending {
             let node = &self.nodes[n];
-            let silent = node.yielding.filter(|_| self.broken != Broken::Silence);
+            let silent = if self.broken == Broken::Silence {
+                None
+            } else {
+                node.yielding
+            };
             for (home, state) in node.state.homes() {
                 if state.holder != Some(id(n)) || silent == Some(home) {
                     continue;
@@ -306,7 +316,7 @@ impl World {
                 }
             }
         }
-        self.seen.spoken += by_home.len() as u64;
+        self.seen.sent_count += by_home.len() as u64;
         self.seen.homes += self.nodes[0].state.homes().len() as u64;
     }
 
@@ -338,7 +348,11 @@ impl World {
                     until: DrainedUntil::Resume,
                 },
             ),
-            9 => (0..self.nodes.len()).for_each(|of| self.command(n, Command::Resume(id(of)))),
+            9 => {
+                for of in 0..self.nodes.len() {
+                    self.command(n, Command::Resume(id(of)));
+                }
+            }
             _ => {}
         }
         let next = self.now + (10_000 + self.rng.below(200_000)) * self.scale;
@@ -354,17 +368,23 @@ impl World {
 
     fn break_link(&mut self, from: usize, to: usize, us: u64) {
         self.cut[from][to] = true;
-        self.at(self.now + us, Event::Mend(from, to));
+        self.at(self.now + us, Event::Heal(from, to));
     }
 
     fn restart(&mut self, n: usize) {
-        let (now, times) = (self.local(n), self.times);
+        let now = self.local(n);
+        let times = self.times;
         let node = &mut self.nodes[n];
-        (node.down, node.role, node.leader, node.heard_at) = (false, Role::Follower, None, now);
-        (node.grantor, node.holder) =
-            (Grantor::new(times), Holder::new(times, Incarnation(0), now));
-        (node.incarnation, node.seq, node.under_way, node.yielding) =
-            (Incarnation(0), 0, None, None);
+        node.down = false;
+        node.role = Role::Follower;
+        node.leader = None;
+        node.received_at = now;
+        node.grantor = Grantor::new(times);
+        node.holder = Holder::new(times, Incarnation(0), now);
+        node.incarnation = Incarnation(0);
+        node.seq = 0;
+        node.under_way = None;
+        node.yielding = None;
         node.nonce += 1;
         let nonce = node.nonce * 100 + n as u64;
         self.command(n, Command::Boot(boot(n, nonce)));
@@ -401,7 +421,8 @@ impl World {
             node.yielding = Some(*home);
         }
         node.seq += u64::from(!boots);
-        let (incarnation, seq) = (node.incarnation, node.seq);
+        let incarnation = node.incarnation;
+        let seq = node.seq;
         let batch = Batch {
             node: id(n),
             incarnation,
@@ -436,7 +457,7 @@ impl World {
                 self.beat(n);
             }
             self.evict(n);
-        } else if now.since(node.heard_at) > node.patience {
+        } else if now.since(node.received_at) > node.patience {
             self.stand(n);
         }
         let node = &mut self.nodes[n];
@@ -457,7 +478,7 @@ impl World {
             return;
         }
         let node = &self.nodes[n];
-        if node.state.node(id(n)).is_some_and(|it| !it.alive) {
+        if node.state.node(id(n)).is_some_and(|member| !member.alive) {
             return self.command(n, Command::Return);
         }
         let time = ClusterTime(1_000_000 + self.now / 1000);
@@ -480,8 +501,10 @@ impl World {
         let others = node
             .state
             .nodes()
-            .filter(|(other, it)| it.alive && *other != id(n));
-        let others: Vec<_> = others.map(|(other, it)| (other, it.incarnation)).collect();
+            .filter(|(other, member)| member.alive && *other != id(n));
+        let others: Vec<_> = others
+            .map(|(other, member)| (other, member.incarnation))
+            .collect();
         let due = others
             .into_iter()
             .find_map(|(other, life)| node.grantor.evict(other, life, now));
@@ -504,17 +527,20 @@ impl World {
     // ---- consensus
 
     fn stand(&mut self, n: usize) {
-        let (now, patience) = (
-            self.local(n),
-            Duration::from_millis(100 + self.rng.below(60)),
-        );
+        let now = self.local(n);
+        let patience = Duration::from_millis(100 + self.rng.below(60));
         let node = &mut self.nodes[n];
-        (node.term, node.voted, node.role, node.leader) =
-            (node.term + 1, Some(n), Role::Candidate(vec![n]), None);
-        (node.heard_at, node.patience) = (now, patience);
-        let (term, last) = (node.term, last(&node.log));
-        self.others(n)
-            .for_each(|other| self.send(n, other, Message::Vote { term, last }));
+        node.term += 1;
+        node.voted = Some(n);
+        node.role = Role::Candidate(vec![n]);
+        node.leader = None;
+        node.received_at = now;
+        node.patience = patience;
+        let term = node.term;
+        let last = last(&node.log);
+        for other in self.others(n) {
+            self.send(n, other, Message::Vote { term, last });
+        }
     }
 
     fn others(&self, n: usize) -> impl Iterator<Item = usize> + use<> {
@@ -530,7 +556,9 @@ impl World {
             Duration::ZERO
         };
         let node = &mut self.nodes[n];
-        (node.role, node.leader, node.log_term) = (Role::Leader, Some(n), node.term);
+        node.role = Role::Leader;
+        node.leader = Some(n);
+        node.log_term = node.term;
         node.acked.fill((Instant::ZERO, 0));
         node.grantor.elected(node.term, now - early);
         Rc::make_mut(&mut node.log).push((node.term, None));
@@ -541,7 +569,9 @@ impl World {
         let now = self.local(n);
         self.nodes[n].beat_at = now;
         let node = &self.nodes[n];
-        let (term, log, commit) = (node.term, node.log.clone(), node.commit);
+        let term = node.term;
+        let log = node.log.clone();
+        let commit = node.commit;
         for other in self.others(n) {
             self.send(
                 n,
@@ -560,7 +590,10 @@ impl World {
     fn follow(&mut self, n: usize, term: u64) {
         let node = &mut self.nodes[n];
         if term > node.term {
-            (node.term, node.voted, node.role, node.leader) = (term, None, Role::Follower, None);
+            node.term = term;
+            node.voted = None;
+            node.role = Role::Follower;
+            node.leader = None;
             node.grantor.deposed();
         }
     }
@@ -573,7 +606,8 @@ impl World {
                 let node = &mut self.nodes[n];
                 let free = node.voted.is_none() || node.voted == Some(from);
                 if term == node.term && free && theirs >= last(&node.log) {
-                    (node.voted, node.heard_at) = (Some(from), now);
+                    node.voted = Some(from);
+                    node.received_at = now;
                     self.send(n, from, Message::Voted { term });
                 }
             }
@@ -602,12 +636,15 @@ impl World {
                     return;
                 }
                 node.grantor.deposed();
-                (node.role, node.leader, node.heard_at) = (Role::Follower, Some(from), now);
+                node.role = Role::Follower;
+                node.leader = Some(from);
+                node.received_at = now;
                 let len = log.len();
                 if term > node.log_term || len >= node.log.len() {
                     let same = |at: usize| log.get(at).map(|entry| entry.0) == Some(node.log[at].0);
                     assert!((0..node.applied).all(same), "this Raft is none");
-                    (node.log, node.log_term) = (log, term);
+                    node.log = log;
+                    node.log_term = term;
                 }
                 node.commit = node.commit.max(commit.min(len));
                 self.send(n, from, Message::Appended { term, len, sent_at });
@@ -647,8 +684,8 @@ impl World {
         node.acked[from] = (before.0.max(sent_at), before.1.max(len));
         node.acked[n] = (now, node.log.len());
         let middle = node.acked.len() / 2;
-        let mut times: Vec<_> = node.acked.iter().map(|it| it.0).collect();
-        let mut lens: Vec<_> = node.acked.iter().map(|it| it.1).collect();
+        let mut times: Vec<_> = node.acked.iter().map(|acked| acked.0).collect();
+        let mut lens: Vec<_> = node.acked.iter().map(|acked| acked.1).collect();
         times.sort_unstable_by(|a, b| b.cmp(a));
         lens.sort_unstable_by(|a, b| b.cmp(a));
         if times[middle] > Instant::ZERO {
@@ -666,7 +703,12 @@ impl World {
     fn append(&mut self, n: usize, batch: &Rc<Stamped>) {
         let time = ClusterTime(1_000_000 + self.now / 1000);
         let node = &mut self.nodes[n];
-        let known = |entry: &Entry| entry.1.as_ref().is_some_and(|it| it.batch == batch.batch);
+        let known = |entry: &Entry| {
+            entry
+                .1
+                .as_ref()
+                .is_some_and(|stamped| stamped.batch == batch.batch)
+        };
         if node.role != Role::Leader || node.log.iter().any(known) {
             return;
         }
@@ -698,7 +740,11 @@ impl World {
                 ] => Some((*node, *incarnation, *term)),
                 _ => None,
             };
-            let counts = decided.filter(|_| self.broken == Broken::Term);
+            let counts = if self.broken == Broken::Term {
+                decided
+            } else {
+                None
+            };
             node.state
                 .enter_term(counts.map_or(term, |(_, _, decided)| decided));
             let verdict = node.state.apply(&stamped, &mut Vec::new());
@@ -714,7 +760,7 @@ impl World {
     fn outcome(&mut self, n: usize, stamped: &Stamped, verdict: Verdict, now: Instant) {
         let times = self.times;
         let node = &mut self.nodes[n];
-        let Some(under_way) = node.under_way.take_if(|it| it.batch == stamped.batch) else {
+        let Some(under_way) = node.under_way.take_if(|sent| sent.batch == stamped.batch) else {
             return;
         };
         node.yielding = None;
@@ -723,7 +769,8 @@ impl World {
         };
         match (&under_way.batch.commands[0], &outcomes[0]) {
             (_, Outcome::Booted(booted)) => {
-                (node.incarnation, node.seq) = (booted.incarnation, 0);
+                node.incarnation = booted.incarnation;
+                node.seq = 0;
                 node.holder = Holder::new(times, booted.incarnation, now);
                 self.seen.boots += 1;
             }
@@ -793,17 +840,21 @@ fn first_double(broken: Broken, from: u64) -> Option<(u64, String)> {
 }
 
 #[test]
-fn i07_two_nodes_never_speak_for_one_home() {
+fn i07_two_nodes_never_send_for_one_home() {
     let mut seen = Seen::default();
     for seed in 0..SCHEDULES {
         let mut world = World::new(seed, Broken::None);
         world.run();
         assert!(world.doubles.is_empty(), "seed {seed}: {:?}", world.doubles);
-        let it = &world.seen;
-        (seen.evictions, seen.returns) = (seen.evictions + it.evictions, seen.returns + it.returns);
-        (seen.yields, seen.boots) = (seen.yields + it.yields, seen.boots + it.boots);
-        (seen.elections, seen.stalls) = (seen.elections + it.elections, seen.stalls + it.stalls);
-        (seen.spoken, seen.homes) = (seen.spoken + it.spoken, seen.homes + it.homes);
+        let run = &world.seen;
+        seen.evictions += run.evictions;
+        seen.returns += run.returns;
+        seen.yields += run.yields;
+        seen.boots += run.boots;
+        seen.elections += run.elections;
+        seen.stalls += run.stalls;
+        seen.sent_count += run.sent_count;
+        seen.homes += run.homes;
     }
     // The faults bit, and homes were spoken for most of the time nevertheless.
     let each = SCHEDULES as u32;
@@ -815,11 +866,11 @@ fn i07_two_nodes_never_speak_for_one_home() {
         seen.yields > each && seen.boots > each / 2 && seen.stalls > each / 4,
         "{seen:?}"
     );
-    assert!(seen.spoken * 2 > seen.homes, "{seen:?}");
+    assert!(seen.sent_count * 2 > seen.homes, "{seen:?}");
 }
 
 #[test]
-fn i07_each_rule_is_missed_when_it_is_broken() {
+fn i07_breaking_any_rule_is_detected() {
     // Each with the seed from which it is searched: where it was found when this was written.
     let rules = [
         (Broken::Margin, 632),

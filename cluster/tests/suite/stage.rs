@@ -3,20 +3,21 @@
 use cluster::{Activation, Command, Outcome, Refused, StageOrder, State};
 use trunk::{Account, ApplyError, Kind, Money, Number, Rate, Resource, Row, Secret, Tariff};
 
-use crate::homes::Crew;
+use crate::homes::TestCluster;
 use crate::support::{name, trunk};
 
-fn crew() -> Crew {
-    let mut crew = Crew::new(2);
+fn test_cluster() -> TestCluster {
+    let mut cluster = TestCluster::new(2);
     assert_eq!(
-        crew.say(1, Command::RaiseVersion(cluster::APPLY_VERSION)),
+        cluster.propose(1, Command::RaiseVersion(cluster::APPLY_VERSION)),
         Outcome::Done
     );
-    crew
+    cluster
 }
 
 pub fn number(n: u32, of: &str) -> Resource {
-    let (e164, trunk) = (name(&format!("+3120{n:07}")), name(of));
+    let e164 = name(&format!("+3120{n:07}"));
+    let trunk = name(of);
     Resource::Number(Number::new(e164, trunk))
 }
 
@@ -38,13 +39,13 @@ pub fn deck(rates: u32) -> Resource {
     })
 }
 
-fn order(crew: &mut Crew, order: StageOrder) -> Outcome {
-    crew.say(1, Command::Stage(order))
+fn order(cluster: &mut TestCluster, order: StageOrder) -> Outcome {
+    cluster.propose(1, Command::Stage(order))
 }
 
 /// Opens a stage of node 1 with these resources.
-fn staged(crew: &mut Crew, set: Vec<Resource>) {
-    assert_eq!(order(crew, StageOrder::Begin(7)), Outcome::Done);
+fn staged(cluster: &mut TestCluster, set: Vec<Resource>) {
+    assert_eq!(order(cluster, StageOrder::Begin(7)), Outcome::Done);
     for row in set.into_iter().flat_map(Row::of) {
         // An item of the first kind is a row (`Item` in state/stage.rs).
         let bytes = [
@@ -52,47 +53,47 @@ fn staged(crew: &mut Crew, set: Vec<Resource>) {
             bincode::serde::encode_to_vec(&row, bincode::config::standard()).unwrap(),
         ]
         .concat();
-        assert_eq!(order(crew, StageOrder::Chunk(7, bytes)), Outcome::Done);
+        assert_eq!(order(cluster, StageOrder::Chunk(7, bytes)), Outcome::Done);
     }
 }
 
-fn activate(crew: &mut Crew) -> Outcome {
-    order(crew, StageOrder::Activate(7, Activation::Always))
+fn activate(cluster: &mut TestCluster) -> Outcome {
+    order(cluster, StageOrder::Activate(7, Activation::Always))
 }
 
-fn put(crew: &mut Crew, resource: Resource) {
+fn put(cluster: &mut TestCluster, resource: Resource) {
     assert!(matches!(
-        crew.say(2, Command::PutResources(vec![resource])),
+        cluster.propose(2, Command::PutResources(vec![resource])),
         Outcome::Put(Ok(_))
     ));
 }
 
-fn numbers(crew: &Crew) -> usize {
-    crew.state.resources().numbers.len()
+fn numbers(cluster: &TestCluster) -> usize {
+    cluster.state.resources().numbers.len()
 }
 
 const STALE: Outcome = Outcome::Refused(Refused::Stale);
 
 #[test]
 fn rows_count_from_their_activation_on_with_other_changes_made_meanwhile() {
-    let mut crew = crew();
+    let mut cluster = test_cluster();
     // A number may come before its trunk.
     staged(
-        &mut crew,
+        &mut cluster,
         vec![number(1, "new"), deck(1_200), trunk("new", |_| {})],
     );
-    put(&mut crew, number(2, "t"));
+    put(&mut cluster, number(2, "t"));
     assert_eq!(
-        (numbers(&crew), crew.state.resources().tariffs.len()),
+        (numbers(&cluster), cluster.state.resources().tariffs.len()),
         (1, 0)
     );
-    assert_eq!(activate(&mut crew), Outcome::Done);
-    assert_eq!(numbers(&crew), 2);
+    assert_eq!(activate(&mut cluster), Outcome::Done);
+    assert_eq!(numbers(&cluster), 2);
     assert_eq!(
-        crew.state.resources().get(Kind::Tariff, "deck"),
+        cluster.state.resources().get(Kind::Tariff, "deck"),
         Some(deck(1_200))
     );
-    assert_eq!(crew.state.stage_progress(), None);
+    assert_eq!(cluster.state.stage_progress(), None);
 }
 
 #[test]
@@ -105,110 +106,116 @@ fn a_change_of_what_a_stage_changes_or_names_ends_the_stage() {
         delete(Kind::Trunk, "u"),
         Command::PutResources(vec![number(1, "t")]),
     ] {
-        let mut crew = crew();
-        put(&mut crew, trunk("u", |_| {}));
-        staged(&mut crew, vec![number(1, "u"), number(2, "u")]);
+        let mut cluster = test_cluster();
+        put(&mut cluster, trunk("u", |_| {}));
+        staged(&mut cluster, vec![number(1, "u"), number(2, "u")]);
         assert!(matches!(
-            crew.say(2, other),
+            cluster.propose(2, other),
             Outcome::Deleted(Ok(())) | Outcome::Put(Ok(_))
         ));
-        assert_eq!(activate(&mut crew), STALE);
-        assert_eq!(crew.state.resources().numbers_of("u").count(), 0);
+        assert_eq!(activate(&mut cluster), STALE);
+        assert_eq!(cluster.state.resources().numbers_of("u").count(), 0);
     }
 }
 
 #[test]
 fn a_stage_that_does_not_fit_changes_nothing() {
-    let mut crew = crew();
-    let before = crew.state.resources().clone();
-    staged(&mut crew, vec![number(1, "t"), number(2, "nobody")]);
-    let Outcome::Put(Err(error)) = activate(&mut crew) else {
+    let mut cluster = test_cluster();
+    let before = cluster.state.resources().clone();
+    staged(&mut cluster, vec![number(1, "t"), number(2, "nobody")]);
+    let Outcome::Put(Err(error)) = activate(&mut cluster) else {
         panic!("it is refused")
     };
     assert_eq!(
         error.to_string(),
         "number +31200000002 names trunk nobody, which does not exist"
     );
-    let alice = |it: &mut trunk::Trunk| {
-        it.accounts = vec![Account {
+    let alice = |trunk: &mut trunk::Trunk| {
+        trunk.accounts = vec![Account {
             username: "alice".to_owned(),
             password: Secret::given("x"),
             auth_username: None,
         }]
     };
-    staged(&mut crew, vec![trunk("a", alice), trunk("b", alice)]);
+    staged(&mut cluster, vec![trunk("a", alice), trunk("b", alice)]);
     assert!(matches!(
-        activate(&mut crew),
+        activate(&mut cluster),
         Outcome::Put(Err(ApplyError::SharedUsername { .. }))
     ));
-    staged(&mut crew, vec![number(1, "t")]);
+    staged(&mut cluster, vec![number(1, "t")]);
     assert_eq!(
-        order(&mut crew, StageOrder::Chunk(7, vec![0, 0, 99])),
+        order(&mut cluster, StageOrder::Chunk(7, vec![0, 0, 99])),
         Outcome::Refused(Refused::DamagedChunk)
     );
-    assert_eq!(activate(&mut crew), STALE);
-    staged(&mut crew, vec![number(1, "t")]);
+    assert_eq!(activate(&mut cluster), STALE);
+    staged(&mut cluster, vec![number(1, "t")]);
     assert_eq!(
         order(
-            &mut crew,
+            &mut cluster,
             StageOrder::Activate(7, Activation::At(before.version - 1))
         ),
         STALE
     );
-    staged(&mut crew, vec![number(1, "t")]);
+    staged(&mut cluster, vec![number(1, "t")]);
     assert_eq!(
-        order(&mut crew, StageOrder::Activate(7, Activation::IfEmpty)),
+        order(&mut cluster, StageOrder::Activate(7, Activation::IfEmpty)),
         Outcome::Refused(Refused::NotEmpty)
     );
-    assert_eq!(*crew.state.resources(), before);
+    assert_eq!(*cluster.state.resources(), before);
 }
 
 #[test]
 fn an_abandoned_stage_expires_and_makes_room() {
-    let mut crew = crew();
-    let begin = |crew: &mut Crew| crew.say(2, Command::Stage(StageOrder::Begin(7)));
-    staged(&mut crew, vec![number(1, "t")]);
-    crew.pass(29_999);
-    assert_eq!(begin(&mut crew), Outcome::Refused(Refused::Busy));
-    crew.pass(1);
-    assert_eq!(begin(&mut crew), Outcome::Done);
-    assert_eq!((activate(&mut crew), numbers(&crew)), (STALE, 0));
+    let mut cluster = test_cluster();
+    let begin =
+        |cluster: &mut TestCluster| cluster.propose(2, Command::Stage(StageOrder::Begin(7)));
+    staged(&mut cluster, vec![number(1, "t")]);
+    cluster.pass(29_999);
+    assert_eq!(begin(&mut cluster), Outcome::Refused(Refused::Busy));
+    cluster.pass(1);
+    assert_eq!(begin(&mut cluster), Outcome::Done);
+    assert_eq!((activate(&mut cluster), numbers(&cluster)), (STALE, 0));
     // That of a node that has restarted goes at once.
-    crew.boot(2, &[]);
-    assert_eq!(order(&mut crew, StageOrder::Begin(8)), Outcome::Done);
+    cluster.boot(2, &[]);
+    assert_eq!(order(&mut cluster, StageOrder::Begin(8)), Outcome::Done);
 }
 
 #[test]
 fn a_snapshot_holds_an_open_stage_and_has_no_large_chunk() {
-    let mut crew = crew();
-    put(&mut crew, deck(200_000));
-    staged(&mut crew, vec![number(1, "t"), deck(700)]);
-    put(&mut crew, number(2, "t"));
-    let chunks: Vec<Vec<u8>> = crew.state.clone().into_snapshot(Vec::new()).collect();
-    assert!(chunks.len() > 3 && chunks.iter().all(|it| it.len() < (1 << 20) + (16 << 10)));
+    let mut cluster = test_cluster();
+    put(&mut cluster, deck(200_000));
+    staged(&mut cluster, vec![number(1, "t"), deck(700)]);
+    put(&mut cluster, number(2, "t"));
+    let chunks: Vec<Vec<u8>> = cluster.state.clone().into_snapshot(Vec::new()).collect();
+    assert!(
+        chunks.len() > 3
+            && chunks
+                .iter()
+                .all(|chunk| chunk.len() < (1 << 20) + (16 << 10))
+    );
     let (_, read) = State::from_snapshot(&chunks.concat()).unwrap();
-    assert_eq!(read.full_digest(), crew.state.full_digest());
+    assert_eq!(read.full_digest(), cluster.state.full_digest());
     let mut ends = Vec::new();
-    for state in [crew.state.clone(), read] {
-        let mut crew = crew.clone();
-        crew.state = state;
-        assert_eq!(activate(&mut crew), Outcome::Done);
+    for state in [cluster.state.clone(), read] {
+        let mut cluster = cluster.clone();
+        cluster.state = state;
+        assert_eq!(activate(&mut cluster), Outcome::Done);
         assert_eq!(
             (
-                numbers(&crew),
-                crew.state.resources().get(Kind::Tariff, "deck")
+                numbers(&cluster),
+                cluster.state.resources().get(Kind::Tariff, "deck")
             ),
             (2, Some(deck(700)))
         );
-        ends.push((crew.state.digest(), crew.state.full_digest()));
+        ends.push((cluster.state.digest(), cluster.state.full_digest()));
     }
     assert_eq!(ends[0], ends[1]);
 }
 
 #[test]
 fn a_snapshot_of_80f8b23_with_all_resources_in_one_section_above_64_mib_is_read() {
-    let mut crew = Crew::new(1);
-    assert_eq!(crew.say(1, Command::RaiseVersion(13)), Outcome::Done);
+    let mut cluster = TestCluster::new(1);
+    assert_eq!(cluster.propose(1, Command::RaiseVersion(13)), Outcome::Done);
     let tenant = |n| trunk::Tenant {
         name: name(&format!("t{n}")),
         account_sid: Some("x".repeat(8 << 20)),
@@ -216,11 +223,11 @@ fn a_snapshot_of_80f8b23_with_all_resources_in_one_section_above_64_mib_is_read(
         credit: None,
         ..Default::default()
     };
-    crew.say(
+    cluster.propose(
         1,
         Command::PutResources((0..9).map(tenant).map(Resource::Tenant).collect()),
     );
-    let bytes = crew
+    let bytes = cluster
         .state
         .clone()
         .into_snapshot(Vec::new())
@@ -237,7 +244,11 @@ fn a_snapshot_of_80f8b23_with_all_resources_in_one_section_above_64_mib_is_read(
     );
 }
 
-fn block(crew: &mut Crew, tenant: Option<&str>, entries: std::ops::Range<u32>) -> Outcome {
+fn block(
+    cluster: &mut TestCluster,
+    tenant: Option<&str>,
+    entries: std::ops::Range<u32>,
+) -> Outcome {
     let add = entries
         .map(|n| trunk::Pattern::parse(&format!("+3161{n:07}"), None).unwrap())
         .collect();
@@ -245,7 +256,7 @@ fn block(crew: &mut Crew, tenant: Option<&str>, entries: std::ops::Range<u32>) -
         tenant: tenant.map(name),
         kind: trunk::ListKind::Callers,
     };
-    crew.say(
+    cluster.propose(
         2,
         Command::Blocklist(Box::new(trunk::ListChange {
             list,
@@ -257,17 +268,18 @@ fn block(crew: &mut Crew, tenant: Option<&str>, entries: std::ops::Range<u32>) -
 
 #[test]
 fn block_lists_survive_an_open_stage_a_snapshot_and_a_backup() {
-    let mut crew = crew();
-    let (version, digest) = (crew.state.resources().version, crew.state.digest());
+    let mut cluster = test_cluster();
+    let version = cluster.state.resources().version;
+    let digest = cluster.state.digest();
     assert_eq!(
-        block(&mut crew, Some("nobody"), 0..1),
+        block(&mut cluster, Some("nobody"), 0..1),
         Outcome::Refused(Refused::UnknownTenant(name("nobody")))
     );
-    assert_eq!(block(&mut crew, None, 0..4_500), Outcome::Done);
-    assert!(crew.state.resources().version == version && crew.state.digest() != digest);
-    staged(&mut crew, vec![number(1, "t")]);
-    assert_eq!(block(&mut crew, None, 4_500..4_501), Outcome::Done);
-    let snapshot: Vec<u8> = crew
+    assert_eq!(block(&mut cluster, None, 0..4_500), Outcome::Done);
+    assert!(cluster.state.resources().version == version && cluster.state.digest() != digest);
+    staged(&mut cluster, vec![number(1, "t")]);
+    assert_eq!(block(&mut cluster, None, 4_500..4_501), Outcome::Done);
+    let snapshot: Vec<u8> = cluster
         .state
         .clone()
         .into_snapshot(Vec::new())
@@ -276,36 +288,44 @@ fn block_lists_survive_an_open_stage_a_snapshot_and_a_backup() {
     let (_, read) = State::from_snapshot(&snapshot).unwrap();
     assert_eq!(
         (read.digest(), read.full_digest()),
-        (crew.state.digest(), crew.state.full_digest())
+        (cluster.state.digest(), cluster.state.full_digest())
     );
-    crew.state = read;
-    assert_eq!(activate(&mut crew), Outcome::Done);
+    cluster.state = read;
+    assert_eq!(activate(&mut cluster), Outcome::Done);
     assert_eq!(
-        (numbers(&crew), crew.state.resources().blocklists.count()),
+        (
+            numbers(&cluster),
+            cluster.state.resources().blocklists.count()
+        ),
         (1, 4_501)
     );
     let backup =
-        cluster::Restore::read(&crew.state.backup().flatten().collect::<Vec<u8>>()).unwrap();
+        cluster::Restore::read(&cluster.state.backup().flatten().collect::<Vec<u8>>()).unwrap();
     assert_eq!(
         backup.resources().blocklists,
-        crew.state.resources().blocklists
+        cluster.state.resources().blocklists
     );
 }
 
 #[test]
 fn numbers_are_deleted_all_or_none_and_stay_deleted_behind_a_stage() {
-    let mut crew = crew();
-    (1..=3).for_each(|n| put(&mut crew, number(n, "t")));
-    staged(&mut crew, vec![number(4, "t")]);
+    let mut cluster = test_cluster();
+    for n in 1..=3 {
+        put(&mut cluster, number(n, "t"));
+    }
+    staged(&mut cluster, vec![number(4, "t")]);
     let mut delete = |all: [&str; 2]| {
         let edit =
-            cluster::Edit::DeleteNumbers(crew.state.resources().version, all.map(name).to_vec());
+            cluster::Edit::DeleteNumbers(cluster.state.resources().version, all.map(name).to_vec());
         matches!(
-            crew.say(2, Command::Edit(Box::new(edit))),
+            cluster.propose(2, Command::Edit(Box::new(edit))),
             Outcome::Deleted(Ok(()))
         )
     };
     assert!(!delete(["+31200000001", "+31200000009"]));
     assert!(delete(["+31200000001", "+31200000002"]));
-    assert_eq!((activate(&mut crew), numbers(&crew)), (Outcome::Done, 2));
+    assert_eq!(
+        (activate(&mut cluster), numbers(&cluster)),
+        (Outcome::Done, 2)
+    );
 }

@@ -9,8 +9,8 @@ use crate::support::{Bench, admit, confirm, end, gateway, name, slot, target, tr
 
 fn limited(outcome: &Call) -> (&'static str, LimitedBy, u32) {
     match outcome {
-        Call::Limited(it) if it.egress => ("egress", it.kind, it.limit),
-        Call::Limited(it) => ("ingress", it.kind, it.limit),
+        Call::Limited(limited) if limited.egress => ("egress", limited.kind, limited.limit),
+        Call::Limited(limited) => ("ingress", limited.kind, limited.limit),
         other => panic!("{other:?}"),
     }
 }
@@ -44,7 +44,8 @@ fn attempt(number: u16, from_target: u16) -> CallCommand {
 #[test]
 fn a_call_takes_slots_at_admission_and_gives_them_back_at_its_end_once() {
     let mut bench = bench();
-    let (t, g) = (Scope::Trunk(name("t")), Scope::Gateway(name("g")));
+    let t = Scope::Trunk(name("t"));
+    let g = Scope::Gateway(name("g"));
     assert_eq!(bench.admit(admit(1, "t", &["g"])), Call::Target(0));
     assert_eq!((bench.used(&t), bench.used(&g)), (1, 1));
     assert_eq!(bench.call(1, confirm(1_800_000_001_000)), Call::Done);
@@ -95,7 +96,8 @@ fn the_first_target_with_room_is_chosen_in_the_same_step() {
 #[test]
 fn a_further_attempt_takes_the_next_slot_and_releases_the_last_in_one_step() {
     let mut bench = bench();
-    let (g, h) = (Scope::Gateway(name("g")), Scope::Gateway(name("h")));
+    let g = Scope::Gateway(name("g"));
+    let h = Scope::Gateway(name("h"));
     bench.admit(admit(1, "t", &["g", "h"]));
     assert_eq!((bench.used(&g), bench.used(&h)), (1, 0));
     assert_eq!(bench.call(1, attempt(1, 1)), Call::Target(1));
@@ -129,7 +131,8 @@ fn a_further_attempt_takes_the_next_slot_and_releases_the_last_in_one_step() {
 fn ps20_a_forwarded_call_is_counted_by_the_trunk_that_forwards_it() {
     let mut bench = bench();
     let limits = |t: &mut trunk::Trunk| {
-        (t.settings.limits.concurrent, t.settings.limits.per_hour) = (Some(1), Some(2));
+        t.settings.limits.concurrent = Some(1);
+        t.settings.limits.per_hour = Some(2);
     };
     bench.put(vec![trunk("f", limits)]);
     let onward = || {
@@ -232,9 +235,11 @@ fn a_call_that_turns_back_to_its_own_full_trunk_finds_the_callee_full() {
 }
 
 #[test]
-fn a_lowered_limit_drops_nobody_and_admits_nobody_until_below() {
+fn a_lowered_limit_ends_no_call_and_admits_none_until_below() {
     let mut bench = bench();
-    (1..=3).for_each(|n| drop(bench.admit(admit(n, "t", &["h", "h"]))));
+    for n in 1..=3 {
+        bench.admit(admit(n, "t", &["h", "h"]));
+    }
     bench.put(vec![trunk("t", |t| t.settings.limits.concurrent = Some(2))]);
     assert_eq!(bench.state.calls().len(), 3);
     // Failover of a call that is up keeps its slot, although the trunk is above its limit.
@@ -249,10 +254,12 @@ fn a_lowered_limit_drops_nobody_and_admits_nobody_until_below() {
 fn emergency_calls_bypass_limits_and_windows_and_are_not_counted_in_them() {
     let mut bench = Bench::new();
     bench.put(vec![trunk("t", |t| {
-        (t.settings.limits.concurrent, t.settings.limits.per_minute) = (Some(0), Some(0));
+        t.settings.limits.concurrent = Some(0);
+        t.settings.limits.per_minute = Some(0);
     })]);
     let mut emergency = admit(1, "t", &["g"]);
-    (emergency.emergency, emergency.plan.emergency) = (true, true);
+    emergency.emergency = true;
+    emergency.plan.emergency = true;
     assert_eq!(bench.admit(emergency), Call::Target(0));
     assert_eq!(bench.state.usage(&Scope::Trunk(name("t"))).hour, 0);
     assert_eq!(
@@ -282,8 +289,8 @@ fn a_repeated_invite_finds_its_call_and_a_merged_one_is_known_until_64_t1_after_
 }
 
 #[test]
-fn a_repeated_invite_hears_how_it_was_refused_unless_it_was_answered_first() {
-    for (answered, heard) in [
+fn a_repeated_invite_gets_the_same_refusal_unless_it_was_answered_first() {
+    for (answered, observed) in [
         (false, Call::Refused(503)),
         (true, Call::Duplicate(bench().id(1))),
     ] {
@@ -295,7 +302,7 @@ fn a_repeated_invite_hears_how_it_was_refused_unless_it_was_answered_first() {
         bench.call(1, end(if answered { 200 } else { 503 }, 1_800_000_002_000));
         let again =
             |state: &mut Bench| state.call(2, CallCommand::Admit(admit(1, "t", &["h"]).into()));
-        assert_eq!(again(&mut bench), heard);
+        assert_eq!(again(&mut bench), observed);
         // A successor that got a snapshot instead of the entries knows it too.
         let snapshot: Vec<u8> = bench
             .state
@@ -304,12 +311,12 @@ fn a_repeated_invite_hears_how_it_was_refused_unless_it_was_answered_first() {
             .flatten()
             .collect();
         bench.state = State::from_snapshot(&snapshot).expect("whole").1;
-        assert_eq!(again(&mut bench), heard);
+        assert_eq!(again(&mut bench), observed);
     }
 }
 
 #[test]
-fn a_repeated_invite_of_a_refused_call_hears_the_same_and_makes_no_second_cdr() {
+fn a_repeated_invite_of_a_refused_call_gets_the_same_refusal_and_no_second_cdr() {
     let mut bench = bench();
     bench.admit(admit(1, "t", &["g"]));
     let refused = bench.admit(admit(2, "t", &["g"]));
@@ -395,7 +402,7 @@ fn a_process_that_was_succeeded_is_fenced_and_its_epoch_is_stale() {
 }
 
 #[test]
-fn a_repeated_boot_begins_no_second_life() {
+fn a_repeated_boot_starts_no_second_incarnation() {
     let mut bench = bench();
     let boot = cluster::Boot {
         nonce: 1,
@@ -481,13 +488,17 @@ fn cdrs_leave_the_state_when_they_are_on_disk() {
 }
 
 #[test]
-fn a_snapshot_is_the_state() {
+fn a_snapshot_restores_the_same_state() {
     let mut bench = bench();
     for n in 1..=40 {
         bench.admit(admit(n, "t", &["g", "h"]));
         match n % 3 {
-            0 => drop(bench.call(n, end(487, 1_800_000_000_500))),
-            1 => drop(bench.call(n, confirm(1_800_000_000_500))),
+            0 => {
+                bench.call(n, end(487, 1_800_000_000_500));
+            }
+            1 => {
+                bench.call(n, confirm(1_800_000_000_500));
+            }
             _ => {}
         }
         bench.time += 700;

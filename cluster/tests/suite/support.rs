@@ -72,13 +72,15 @@ impl Spawn for Tasks {
     fn aside(&self, work: Box<dyn FnOnce() + Send>) {
         match ASIDE_MS.get() {
             0 => work(),
-            ms => drop(self.spawn(
-                "aside",
-                Box::pin(async move {
-                    pause(ms).await;
-                    work();
-                }),
-            )),
+            ms => {
+                self.spawn(
+                    "aside",
+                    Box::pin(async move {
+                        pause(ms).await;
+                        work();
+                    }),
+                );
+            }
         }
     }
 
@@ -99,12 +101,12 @@ pub struct World {
     pub seams: Seams,
     pub disk: MemDisk,
     tasks: Tasks,
-    pub heard: Arc<Mutex<Heard>>,
+    pub observed: Arc<Mutex<Observed>>,
 }
 
 /// The events that the sink received.
 #[derive(Default)]
-pub struct Heard {
+pub struct Observed {
     pub outcomes: Vec<(Command, Outcome)>,
     pub deltas: Vec<Delta>,
     pub fenced: bool,
@@ -112,7 +114,7 @@ pub struct Heard {
     pub unknown: usize,
 }
 
-struct Sink(Arc<Mutex<Heard>>);
+struct Sink(Arc<Mutex<Observed>>);
 
 impl Applied for Sink {
     fn outcomes(&mut self, batch: &Batch, outcomes: Vec<Outcome>) {
@@ -150,10 +152,12 @@ impl World {
             all: Arc::default(),
         };
         let rng = Arc::new(Mutex::new(Rng::from_u64(seed)));
-        let (slow, handle) = (rng.clone(), disk.clone());
+        let slow = rng.clone();
+        let handle = disk.clone();
         let all = tasks.all.clone();
         disk.on_submit(Arc::new(move |lane: Lane| {
-            let (handle, us) = (handle.clone(), 200 + slow.lock().unwrap().below(3000));
+            let handle = handle.clone();
+            let us = 200 + slow.lock().unwrap().below(3000);
             let task = tokio::spawn(async move {
                 tokio::time::sleep(Duration::from_micros(us)).await;
                 handle.step(lane);
@@ -172,7 +176,7 @@ impl World {
             seams,
             disk,
             tasks,
-            heard: Arc::default(),
+            observed: Arc::default(),
         }
     }
 
@@ -186,7 +190,7 @@ impl World {
         Cluster::open(
             config,
             self.seams.clone(),
-            Box::new(Sink(self.heard.clone())),
+            Box::new(Sink(self.observed.clone())),
             Arc::new(()),
         )
         .await
@@ -204,7 +208,8 @@ impl World {
 
 pub fn config() -> Config {
     let mut config = Config::alone(NodeId(1), name("a"));
-    (config.segment_len, config.cdr_file_len) = (128 << 10, 8 << 10);
+    config.segment_len = 128 << 10;
+    config.cdr_file_len = 8 << 10;
     config
 }
 
@@ -424,7 +429,8 @@ impl Bench {
             supports: self.supports,
             ..cluster::Boot::default()
         };
-        (self.incarnation, self.seq) = (Incarnation(0), 0);
+        self.incarnation = Incarnation(0);
+        self.seq = 0;
         let stamped = self.stamped(0, vec![Command::Boot(boot)]);
         let Verdict::Applied(outcomes) = self.state.apply(&stamped, &mut self.deltas) else {
             panic!("the boot is refused")
@@ -433,11 +439,13 @@ impl Bench {
             panic!("{outcomes:?}")
         };
         self.incarnation = booted.incarnation;
-        (self.home, self.epoch) = (booted.homes[0].home, booted.homes[0].epoch);
+        self.home = booted.homes[0].home;
+        self.epoch = booted.homes[0].epoch;
     }
 
     pub fn stamped(&self, seq: u64, commands: Vec<Command>) -> Stamped {
-        let (node, incarnation) = (NodeId(1), self.incarnation);
+        let node = NodeId(1);
+        let incarnation = self.incarnation;
         let encoding = if self.state.version().has_numbered_fields() {
             cluster::Encoding::Numbered
         } else {

@@ -17,7 +17,8 @@ pub fn tenant(called: &str) -> Resource {
 fn token(tenant: &str, number: u16) -> Token {
     let mut digest = [0; 32];
     digest[..2].copy_from_slice(&number.to_le_bytes());
-    let (name, tenant) = (name(&format!("t{number}")), Some(name(tenant)));
+    let tenant = Some(name(tenant));
+    let name = name(&format!("t{number}"));
     Token {
         name,
         digest,

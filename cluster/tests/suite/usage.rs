@@ -20,15 +20,16 @@ const START: i64 = 1_800_000_000_000;
 
 /// Three nodes with a tenant whose calls cost 0.01 a second.
 async fn house(seed: u64, change: impl FnOnce(&mut Tenant)) -> Nodes {
-    let nodes = Nodes::found_with(seed, 3, |it| it.snapshot_every = 32 << 10).await;
+    let nodes = Nodes::found_with(seed, 3, |config| config.snapshot_every = 32 << 10).await;
     pause(2_000).await;
     let mut tenant = Tenant {
         name: name("house"),
         ..Tenant::default()
     };
     change(&mut tenant);
-    let line = trunk("t", |it| {
-        (it.tenant, it.tariff) = (Some(name("house")), Some(name("nl")))
+    let line = trunk("t", |trunk| {
+        trunk.tenant = Some(name("house"));
+        trunk.tariff = Some(name("nl"));
     });
     let set = vec![
         Resource::Tenant(tenant),
@@ -42,10 +43,13 @@ async fn house(seed: u64, change: impl FnOnce(&mut Tenant)) -> Nodes {
 
 /// A call of so many seconds that begins at a time.
 async fn call(cluster: &Cluster, n: u64, at: i64, seconds: i64) {
-    let (booted, mut admit) = (cluster.booted(), admit(n, "t", &["g"]));
-    (admit.started_at, admit.plan.tenant) = (WallTime(at), Some(name("house")));
+    let booted = cluster.booted();
+    let mut admit = admit(n, "t", &["g"]);
+    admit.started_at = WallTime(at);
+    admit.plan.tenant = Some(name("house"));
     admit.facts.to = "+31201234567".to_owned();
-    let (call, held) = (CallId::new(booted.incarnation, n), &booted.homes[0]);
+    let call = CallId::new(booted.incarnation, n);
+    let held = &booted.homes[0];
     for command in [
         CallCommand::Admit(Arc::new(admit)),
         confirm(at),
@@ -64,10 +68,12 @@ async fn call(cluster: &Cluster, n: u64, at: i64, seconds: i64) {
     }
 }
 
-async fn tend(nodes: &Nodes, retention: Retention) {
+async fn maintain(nodes: &Nodes, retention: Retention) {
     for _ in 0..4 {
         pause(1_000).await;
-        nodes.all().for_each(|it| _ = it.tend_cdrs(retention));
+        for cluster in nodes.all() {
+            cluster.tend_cdrs(retention);
+        }
     }
 }
 
@@ -95,7 +101,7 @@ fn a_node_that_joins_after_retention_has_removed_the_records_has_their_usage() {
         }
         // 1 + 2 + … + 500 seconds.
         let expected = Some((500, 125_250, "1252.5".to_owned()));
-        tend(
+        maintain(
             &nodes,
             Retention {
                 age: None,
@@ -124,15 +130,15 @@ fn a_node_that_joins_after_retention_has_removed_the_records_has_their_usage() {
             "it has a snapshot, and gives no sum that is too low"
         );
         nodes.kill(leader);
-        tend(&nodes, Retention::default()).await;
+        maintain(&nodes, Retention::default()).await;
         assert_eq!(usage(nodes.node(4)), expected);
         nodes.kill(4);
         nodes.start(4).await;
         call(nodes.node(4), 501, START, 50).await;
-        tend(&nodes, Retention::default()).await;
-        nodes
-            .all()
-            .for_each(|it| assert_eq!(usage(it), Some((501, 125_300, "1253".to_owned()))));
+        maintain(&nodes, Retention::default()).await;
+        for cluster in nodes.all() {
+            assert_eq!(usage(cluster), Some((501, 125_300, "1253".to_owned())));
+        }
     });
 }
 
@@ -175,8 +181,9 @@ async fn pay(cluster: &Cluster, id: &str, amount: &str) {
 #[test]
 fn a_low_balance_is_one_alert_for_the_cluster_whichever_node_leads() {
     virtually(|| async {
-        let mut nodes = house(81, |it| {
-            (it.credit, it.balance_alert) = (Money::parse("1"), Money::parse("5"))
+        let mut nodes = house(81, |tenant| {
+            tenant.credit = Money::parse("1");
+            tenant.balance_alert = Money::parse("5");
         })
         .await;
         pay(nodes.node(1), "first", "4").await;
@@ -195,7 +202,7 @@ fn a_low_balance_is_one_alert_for_the_cluster_whichever_node_leads() {
 #[test]
 fn spending_is_unusual_above_its_floor_and_three_times_the_usual_dearest_hour() {
     virtually(|| async {
-        let nodes = house(82, |it| it.spending_alert = Money::parse("1")).await;
+        let nodes = house(82, |tenant| tenant.spending_alert = Money::parse("1")).await;
         // The dearest hour of each of seven days costs 2, and another hour 1.
         for day in 1..=7 {
             call(nodes.node(1), day as u64, START - day * DAY_MS, 200).await;
@@ -248,7 +255,7 @@ fn a_journal_keeps_holdings_by_day_and_all_payments_through_snapshots_and_backup
             journal
                 .holdings_on(START / DAY_MS + day)
                 .first()
-                .map(|it| it.trunk_fee.to_string())
+                .map(|holding| holding.trunk_fee.to_string())
         };
         let six = Some("6".to_owned());
         assert_eq!([-1, 0, 3, 4].map(fee), [None, six.clone(), six, None]);

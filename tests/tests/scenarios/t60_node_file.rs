@@ -253,7 +253,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[records]",
         &["keep_days", "max_gib"],
-        "old_files_go_whole_once_nobody_needs_them_and_leave_no_gap",
+        "old_files_are_removed_whole_once_unneeded_and_leave_no_gap",
     ),
     (
         "[http]",

@@ -46,7 +46,9 @@ impl Head {
     /// Notes that the numbers up to `number` that were not summed are missing.
     pub(super) fn skip_to(&mut self, number: u64) {
         if number > self.up_to {
-            (self.up_to, self.last_missing, self.resumed_at) = (number, number, None);
+            self.up_to = number;
+            self.last_missing = number;
+            self.resumed_at = None;
         }
     }
 
@@ -57,7 +59,8 @@ impl Head {
         let (first, last) = self.quarters.unwrap_or((quarter, quarter));
         self.quarters = Some((first.min(quarter), last.max(quarter)));
         self.resumed_at.get_or_insert(ended_at);
-        (self.up_to, self.count) = (number, self.count + 1);
+        self.up_to = number;
+        self.count += 1;
     }
 
     /// Reads the head from the first [`HEAD_MAX`] bytes of a file, unchecked.
@@ -109,7 +112,9 @@ pub(super) struct Builder {
 impl Builder {
     pub(super) fn of(body: Body) -> Builder {
         let mut names = NameTable::default();
-        body.names.iter().for_each(|name| _ = names.number(name));
+        for name in &body.names {
+            names.number(name);
+        }
         Builder {
             names,
             rows: body.rows.into_iter().collect(),
@@ -166,7 +171,8 @@ pub(super) fn encode(head: &Head, body: &Body) -> Vec<u8> {
 /// The head of a file whose CRC holds.
 pub(super) fn check(bytes: &[u8]) -> Option<Head> {
     let (crc, rest) = bytes.strip_prefix(MAGIC)?.split_first_chunk()?;
-    Head::peek(bytes).filter(|_| crc32c::crc32c(rest) == u32::from_le_bytes(*crc))
+    let head = Head::peek(bytes)?;
+    (crc32c::crc32c(rest) == u32::from_le_bytes(*crc)).then_some(head)
 }
 
 /// Reads a file. Any bytes may be given.

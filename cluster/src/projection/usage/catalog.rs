@@ -90,7 +90,8 @@ impl Catalog {
             is_writing: false,
         };
         let entry = self.entries.entry(head.index).or_insert(new);
-        (entry.head, entry.unwritten) = (head, bytes.map(Arc::new));
+        entry.head = head;
+        entry.unwritten = bytes.map(Arc::new);
         if head.count == 0 {
             entry.written = head.up_to;
         }
@@ -145,7 +146,7 @@ impl Rollups {
                 .files
                 .disk
                 .read(&file.name, 0, block::HEAD_MAX)
-                .map_err(|it| failed(&file.name, it))?;
+                .map_err(|error| failed(&file.name, error))?;
             if let Some(head) = Head::peek(&bytes).filter(|head| *name_of(head.index) == *file.name)
             {
                 entries.insert(
@@ -161,7 +162,8 @@ impl Rollups {
         }
         let mut catalog = self.catalog();
         if !catalog.is_read {
-            (catalog.entries, catalog.is_read) = (entries, true);
+            catalog.entries = entries;
+            catalog.is_read = true;
         }
         Ok(())
     }
@@ -181,7 +183,8 @@ impl Rollups {
             }) => return Ok(Some(bytes.clone())),
             Some(_) => {}
         }
-        let (name, mut bytes) = (name_of(index), Vec::new());
+        let name = name_of(index);
+        let mut bytes = Vec::new();
         loop {
             let piece = match self.files.disk.read(&name, bytes.len() as u64, PIECE) {
                 Ok(piece) => piece,
@@ -256,14 +259,15 @@ impl Rollups {
             .filter(|entry| !entry.is_writing)
         {
             let is_due = entry.head.up_to == entry.head.end() || entry.written < needed;
-            if let Some(bytes) = entry.unwritten.clone().filter(|_| is_due) {
+            if is_due && let Some(bytes) = entry.unwritten.clone() {
                 entry.is_writing = true;
                 due.push((entry.head, bytes));
             }
         }
         let is_any = !due.is_empty();
-        due.into_iter()
-            .for_each(|(head, bytes)| self.write_rollup(head, &bytes));
+        for (head, bytes) in due {
+            self.write_rollup(head, &bytes);
+        }
         is_any
     }
 
@@ -279,7 +283,10 @@ impl Rollups {
             match result {
                 Ok(()) => {
                     entry.written = head.up_to;
-                    entry.unwritten.take_if(|_| entry.head == head);
+                    // A newer rollup may have replaced this one during the write.
+                    if entry.head == head {
+                        entry.unwritten = None;
+                    }
                 }
                 Err(error) => {
                     tracing::warn!(%error, "a usage rollup can't be written; trying again")

@@ -35,7 +35,8 @@ impl RollupsWanted {
 impl Rollups {
     /// The blocks that lack some of the `made` CDRs which this node's files can't supply.
     pub(crate) fn rollups_wanted(&self, made: u64) -> Option<RollupsWanted> {
-        let (inner, catalog) = (self.files.lock(), self.catalog());
+        let inner = self.files.lock();
+        let catalog = self.catalog();
         let mut wanted = RollupsWanted {
             runs: Vec::new(),
             up_to: 0,

@@ -69,7 +69,8 @@ impl<'a> Grouping<'a> {
     /// Adds the rows of these quarter-hours that pass the query's filters. `minute` is their period, if it is that short.
     pub(super) fn add(&mut self, body: &Body, quarters: &Range<i64>, minute: Option<i64>) {
         let query = self.query;
-        let number = |name: &String| Some(body.names.iter().position(|it| it == name)? as u32 + 1);
+        let number =
+            |name: &String| Some(body.names.iter().position(|known| known == name)? as u32 + 1);
         let only = query
             .only
             .iter()
@@ -100,7 +101,9 @@ impl<'a> Grouping<'a> {
             if is_received && !with_received {
                 continue;
             }
-            if let Some(start) = query.period.as_ref().filter(|_| period.0 != *quarter) {
+            if let Some(start) = &query.period
+                && period.0 != *quarter
+            {
                 period = (
                     *quarter,
                     start(WallTime(quarter.saturating_mul(QUARTER_MS))).0,
@@ -128,7 +131,8 @@ impl<'a> Grouping<'a> {
 
     /// The rows, ordered by period, names and currencies.
     pub(super) fn finish(self) -> Vec<UsageRow> {
-        let (query, texts) = (self.query, self.names.into_names());
+        let query = self.query;
+        let texts = self.names.into_names();
         let text = |number: u32| texts.get((number as usize).wrapping_sub(1)).cloned();
         let row = |((period, key), figures): (Key, Figures)| UsageRow {
             period: query.period.as_ref().map(|_| WallTime(period)),
@@ -173,8 +177,9 @@ fn merged(group: &[UsageRow]) -> Vec<UsageRow> {
     let mut rows: Vec<UsageRow> = Vec::new();
     for row in sorted {
         let agree = |a: &Option<String>, b: &Option<String>| a.is_none() || b.is_none() || a == b;
-        let fits = |it: &&mut UsageRow| {
-            agree(&it.currency, &row.currency) && agree(&it.cost_currency, &row.cost_currency)
+        let fits = |merged: &&mut UsageRow| {
+            agree(&merged.currency, &row.currency)
+                && agree(&merged.cost_currency, &row.cost_currency)
         };
         match rows.iter_mut().find(fits) {
             Some(into) => {

@@ -126,12 +126,13 @@ impl UsageQuery {
         };
         let to_read = heads
             .iter()
-            .map(|it| unsummed(it) + if run.touches(it) { it.count } else { 0 });
+            .map(|head| unsummed(head) + if run.touches(head) { head.count } else { 0 });
         if self.is_by_minute && to_read.sum::<u64>() > BY_MINUTE_MAX {
             return Err(UsageError::TooFine);
         }
         // The time of the first CDR after the last lost one, and whether one is lost.
-        let (mut resumed_at, mut is_any_lost) = (None, false);
+        let mut resumed_at = None;
+        let mut is_any_lost = false;
         let mut left = UNSUMMED_MAX;
         // The newest block comes first: it is the one that changes, and the one that may have to be waited for.
         for known in heads.into_iter().rev() {
@@ -143,7 +144,8 @@ impl UsageQuery {
                 return Err(UsageError::Pending);
             }
             if !is_any_lost {
-                (resumed_at, is_any_lost) = (head.resumed_at.or(resumed_at), head.last_missing > 0);
+                resumed_at = head.resumed_at.or(resumed_at);
+                is_any_lost = head.last_missing > 0;
             }
             if let Some(most) = self.rows_max.filter(|most| run.grouping.len() > *most) {
                 return Err(UsageError::TooLarge(most));
@@ -209,15 +211,13 @@ impl Run<'_> {
             return Ok((head, 0));
         }
         let mut found = 0;
-        let (
-            UsageQuery {
-                since,
-                until,
-                is_by_minute,
-                ..
-            },
-            after,
-        ) = (self.query, head.up_to);
+        let UsageQuery {
+            since,
+            until,
+            is_by_minute,
+            ..
+        } = self.query;
+        let after = head.up_to;
         let mut builders = BTreeMap::<Option<i64>, Builder>::new();
         let mut take = |number: u64, line: &[u8]| {
             let Some((ended_at, record)) = Record::read(line) else {
@@ -229,7 +229,9 @@ impl Run<'_> {
                 return;
             }
             found += 1;
-            if since.is_none_or(|it| ended_at >= it) && until.is_none_or(|it| ended_at < it) {
+            if since.is_none_or(|bound| ended_at >= bound)
+                && until.is_none_or(|bound| ended_at < bound)
+            {
                 let minute = is_by_minute.then(|| ended_at.0 - ended_at.0.rem_euclid(60_000));
                 builders.entry(minute).or_default().add(ended_at, &record);
             }

@@ -82,7 +82,8 @@ impl<'a> Record<'a> {
         let own = text(&self.gateway);
         let names = |gateway, cost_currency| {
             let tenant = self.tenant_id.map_or(text(&self.tenant), TenantId::key_of);
-            let (trunk, destination) = (text(&self.trunk), text(&self.destination));
+            let trunk = text(&self.trunk);
+            let destination = text(&self.destination);
             [
                 tenant,
                 trunk,
@@ -153,10 +154,8 @@ impl<'a> Record<'a> {
 
     fn figures(&self) -> Figures {
         let is_answered = self.answered_at.is_some();
-        let (amount, cost) = (
-            self.amount.and_then(Money::parse),
-            self.cost.and_then(Money::parse),
-        );
+        let amount = self.amount.and_then(Money::parse);
+        let cost = self.cost.and_then(Money::parse);
         let is_to_gateway = self.gateway.is_some() && self.direction != "in";
         let pdd = delay(self.started_at, self.ringing_at.or(self.answered_at));
         Figures {
@@ -171,7 +170,7 @@ impl<'a> Record<'a> {
             uncosted: (is_answered && is_to_gateway && cost.is_none()).into(),
             pdd_ms: pdd.unwrap_or(0),
             pdd_count: pdd.is_some().into(),
-            mos: self.mos.map_or(0, |it| (it * 100.0).round() as u64),
+            mos: self.mos.map_or(0, |mos| (mos * 100.0).round() as u64),
             mos_count: self.mos.is_some().into(),
             ..Figures::default()
         }
@@ -183,10 +182,8 @@ impl Attempt<'_> {
         let is_answered = self
             .status
             .is_some_and(|status| (200..300).contains(&status));
-        let pdd = delay(
-            self.started_at,
-            self.ringing_at.or(self.ended_at.filter(|_| is_answered)),
-        );
+        let answered_at = if is_answered { self.ended_at } else { None };
+        let pdd = delay(self.started_at, self.ringing_at.or(answered_at));
         Figures {
             attempts: 1,
             attempts_answered: is_answered.into(),
@@ -198,7 +195,7 @@ impl Attempt<'_> {
 }
 
 fn text<'a>(field: &'a Option<Text<'_>>) -> &'a str {
-    field.as_ref().map_or("", |it| &it.0)
+    field.as_ref().map_or("", |text| &text.0)
 }
 
 fn delay(from: &str, to: Option<&str>) -> Option<u64> {

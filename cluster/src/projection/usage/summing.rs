@@ -12,7 +12,8 @@ impl Rollups {
     /// Sums the CDRs that no rollup has yet, a bounded number of them. Returns whether work is left. Blocks.
     pub(crate) fn sum_next(&self) -> Result<bool, ProjectionError> {
         self.read_catalog()?;
-        let (durable, mut left) = (self.files.durable(), STEP);
+        let durable = self.files.durable();
+        let mut left = STEP;
         for index in 0..block::blocks_to(durable) {
             let head = self.catalog().head(index);
             let complete = self.files.lock().gaps.complete_after(head.up_to);
@@ -38,7 +39,8 @@ impl Rollups {
     /// Extends a block's rollup. Returns the number of CDRs that it read.
     fn sum_block(&self, index: u64) -> Result<u64, ProjectionError> {
         let (mut head, body) = self.rollup(index)?;
-        let (mut builder, before) = (Builder::of(body), head.count);
+        let mut builder = Builder::of(body);
+        let before = head.count;
         let reached = self.scan(head.up_to, head.end(), |number, line| {
             if let Some((ended_at, record)) = Record::read(line) {
                 head.count(number, ended_at);
@@ -65,7 +67,8 @@ impl Rollups {
             .iter()
             .take_while(|part| part.first <= reached && after < reached)
         {
-            let (File { name, len, .. }, end) = (&part.file, reached.min(part.last));
+            let File { name, len, .. } = &part.file;
+            let end = reached.min(part.last);
             let give = |line: &[u8]| {
                 match whole_number(line) {
                     Some(number) if number > end => return ControlFlow::Break(()),

@@ -25,9 +25,9 @@ impl Disk for Files {
         let all = self.all.lock().expect("no panic");
         Ok(all
             .iter()
-            .map(|(name, it)| FileEntry {
+            .map(|(name, bytes)| FileEntry {
                 name: name.clone(),
-                len: it.len() as u64,
+                len: bytes.len() as u64,
             })
             .collect())
     }
@@ -55,13 +55,15 @@ impl Disk for Files {
             _ => panic!("no test appends to a file"),
         };
         match bytes {
-            Some(bytes) => drop(
+            Some(bytes) => {
                 self.all
                     .lock()
                     .expect("no panic")
-                    .insert(file.to_string(), bytes),
-            ),
-            None => drop(self.all.lock().expect("no panic").remove(&*file)),
+                    .insert(file.to_string(), bytes);
+            }
+            None => {
+                self.all.lock().expect("no panic").remove(&*file);
+            }
         }
         done(Ok(()), Vec::new());
     }
@@ -84,11 +86,9 @@ fn record(seq: u64, fields: &Value) -> Value {
         "attempts": [{"target": "sip:2@g", "status": 200, "started_at": at(64_000), "ended_at": at(60_000)}],
         "tariff": "nl", "amount": seq.to_string(), "currency": "EUR",
     });
-    fields
-        .as_object()
-        .into_iter()
-        .flatten()
-        .for_each(|(key, value)| record[key] = value.clone());
+    for (key, value) in fields.as_object().into_iter().flatten() {
+        record[key] = value.clone();
+    }
     record
 }
 
@@ -102,7 +102,7 @@ fn disk(records: &[Value]) -> Arc<Files> {
         (
             name,
             some.iter()
-                .flat_map(|it| format!("{it}\n").into_bytes())
+                .flat_map(|record| format!("{record}\n").into_bytes())
                 .collect(),
         )
     };
@@ -128,7 +128,7 @@ fn open(disk: &Arc<Files>) -> Arc<Projection> {
 }
 
 /// Sums, and removes every file that may go.
-fn tend(projection: &Arc<Projection>) {
+fn maintain(projection: &Arc<Projection>) {
     rollups(projection)
         .sum_next()
         .expect("the files can be read");
@@ -197,12 +197,12 @@ fn sums_are_the_same_before_and_after_summing_retention_and_a_restart() {
     // Calls 3 to 5 ended from minute 30 to minute 50. Minutes 31 and 50 cut quarter-hours.
     assert_eq!(sum(&projection, (30, 60), 11).unwrap(), (3, 12));
     assert_eq!(sum(&projection, (31, 50), 11).unwrap(), (1, 4));
-    tend(&projection);
+    maintain(&projection);
     assert_eq!(
         disk.list()
             .unwrap()
             .iter()
-            .filter(|it| it.name.ends_with(".jsonl"))
+            .filter(|file| file.name.ends_with(".jsonl"))
             .count(),
         1
     );
@@ -269,10 +269,10 @@ fn no_record_is_removed_before_its_rollup_is_on_disk() {
     let disk = plain(1..=7);
     let projection = open(&disk);
     disk.is_full.store(true, Ordering::Relaxed);
-    tend(&projection);
+    maintain(&projection);
     assert_eq!(disk.list().unwrap().len(), 3);
     disk.is_full.store(false, Ordering::Relaxed);
-    tend(&projection);
+    maintain(&projection);
     assert!(disk.read("cdrs-000000000004.jsonl", 0, 1).is_err());
     assert_eq!(sum(&open(&disk), ALL, 7).unwrap(), (7, 28));
 }
@@ -280,7 +280,7 @@ fn no_record_is_removed_before_its_rollup_is_on_disk() {
 #[test]
 fn a_node_that_lacks_records_fetches_their_rollups_and_answers_only_then() {
     let old = open(&plain(1..=11));
-    tend(&old);
+    maintain(&old);
     // One has the records that retention has left, the other a snapshot and no record.
     for disk in [plain(10..=11), Arc::default()] {
         let new = open(&disk);
@@ -307,9 +307,9 @@ fn records_that_were_deleted_unsummed_are_reported_and_the_fullest_rollup_counts
         rollups(&projection).give_up_missing(true, &[]);
         projection
     });
-    let since = |it: &Arc<Projection>, from| {
+    let since = |projection: &Arc<Projection>, from| {
         ask(
-            it,
+            projection,
             &UsageQuery {
                 since: Some(minute(from)),
                 ..UsageQuery::default()
@@ -376,7 +376,7 @@ fn currencies_stay_apart_and_gateways_count_each_attempt_once() {
     let projection = open(&disk(
         &(1..)
             .zip(&fields)
-            .map(|(seq, it)| record(seq, it))
+            .map(|(seq, fields)| record(seq, fields))
             .collect::<Vec<_>>(),
     ));
     rollups(&projection).sum_next().unwrap();
@@ -393,12 +393,14 @@ fn currencies_stay_apart_and_gateways_count_each_attempt_once() {
         .unwrap();
         let row = |row: &super::UsageRow| {
             let [name, currency, of_cost] = [&row.names[0], &row.currency, &row.cost_currency]
-                .map(|it| it.as_deref().unwrap_or("-"));
-            let (it, cost) = (row.figures, if with_cost { row.figures.cost } else { 0 });
-            let (amount, cost) = (Money(it.amount), Money(cost));
+                .map(|text| text.as_deref().unwrap_or("-"));
+            let figures = row.figures;
+            let cost = if with_cost { row.figures.cost } else { 0 };
+            let amount = Money(figures.amount);
+            let cost = Money(cost);
             format!(
                 "{name}: {} for {amount} {currency}, {cost} {of_cost}, {}/{}",
-                it.calls, it.attempts_answered, it.attempts
+                figures.calls, figures.attempts_answered, figures.attempts
             )
         };
         report.rows.iter().map(row).collect()

@@ -49,12 +49,19 @@ impl Escrow<'_> {
 
     /// Fills a loan up. Half of all room stays with the main group.
     pub(super) fn grant_quota(&mut self, id: ShardId, scope: &Scope, need: Need, price: Money) {
-        let (now, state) = (self.state.time, &mut *self.state);
+        let now = self.state.time;
+        let state = &mut *self.state;
         let parts = state.shards.all.len() as u64 * 2;
 
         let unlent = room(state, scope).saturating_sub(state.shards.lent(scope));
-        let free = trunk_of(scope).and_then(|it| state.balances.free_for(it, &state.resources));
-        let Some(shard) = state.shards.all.get_mut(&id).filter(|it| !it.is_closing) else {
+        let free =
+            trunk_of(scope).and_then(|trunk| state.balances.free_for(trunk, &state.resources));
+        let Some(shard) = state
+            .shards
+            .all
+            .get_mut(&id)
+            .filter(|shard| !shard.is_closing)
+        else {
             return;
         };
         let (has, paid, is_in_use) = match shard.grants.get_mut(scope) {
@@ -96,7 +103,8 @@ impl Escrow<'_> {
                 recalled_at: None,
             }
         });
-        (grant.tokens, grant.price) = (block as u32, price);
+        grant.tokens = block as u32;
+        grant.price = price;
         shard
             .post
             .write(Order::Lend(scope.clone(), (block - has) as u32));
@@ -114,7 +122,7 @@ impl Escrow<'_> {
         let Some(grant) = shards
             .all
             .get_mut(&shard)
-            .and_then(|it| it.grants.get_mut(scope))
+            .and_then(|shard| shard.grants.get_mut(scope))
         else {
             return;
         };
@@ -136,11 +144,9 @@ impl Escrow<'_> {
             tokens = 0;
         }
         self.spend(shard, scope, tokens);
-        self.state
-            .shards
-            .all
-            .entry(shard)
-            .and_modify(|it| _ = it.grants.remove(scope));
+        if let Some(shard) = self.state.shards.all.get_mut(&shard) {
+            shard.grants.remove(scope);
+        }
     }
 
     /// Asks for a loan back, once. Gives whether it is still worth waiting for.
@@ -194,9 +200,9 @@ impl Escrow<'_> {
                     continue;
                 }
                 let shards: Vec<ShardId> = self.state.shards.all.keys().copied().collect();
-                shards
-                    .into_iter()
-                    .for_each(|shard| waits |= self.recall(shard, scope));
+                for shard in shards {
+                    waits |= self.recall(shard, scope);
+                }
             }
         }
         waits
@@ -227,7 +233,8 @@ impl Escrow<'_> {
         if planted("nonce-not-recalled") {
             return false;
         }
-        let (nonce, now) = (Nonce::of(proof), self.state.time);
+        let nonce = Nonce::of(proof);
+        let now = self.state.time;
         let Some(shard) =
             borrower(self.state, proof).and_then(|id| self.state.shards.all.get_mut(&id))
         else {
@@ -259,7 +266,7 @@ pub(crate) fn may_admit(
     tokens: &BTreeMap<Scope, u32>,
 ) -> bool {
     let (Some(grants), Some(target)) = (
-        state.shards.get(shard).map(|it| &it.grants),
+        state.shards.get(shard).map(|shard| &shard.grants),
         admit.plan.targets.first(),
     ) else {
         return false;
@@ -269,14 +276,14 @@ pub(crate) fn may_admit(
     };
     !admit.emergency
         && admit.facts.psap_callback.is_none()
-        && tokens.keys().filter_map(|it| grants.get(it)).all(|grant| grant.recalled_at.is_none())
+        && tokens.keys().filter_map(|scope| grants.get(scope)).all(|grant| grant.recalled_at.is_none())
         && !admit.key.is_placed()
         && PlacedChannel::passing_to(state, admit).is_none()
         && target.redirected.is_none() && target.forwarded.is_none()
 // A summary can't record that its caller is withheld.
 && !admit.facts.is_withheld()
         && state.known(&admit.key).is_none()
-        && admit.proof.is_none_or(|it| borrower(state, &it) == Some(shard))
+        && admit.proof.is_none_or(|proof| borrower(state, &proof) == Some(shard))
         && billed(state, admit).is_none_or(is_paid)
         && state.resources.replaced_caller(&admit.plan.called, &target.party, None, &admit.caller).is_none()
 }
@@ -349,19 +356,20 @@ fn grants(state: &State) -> impl Iterator<Item = (ShardId, &Scope, &Grant)> {
 /// The trunk that pays for a call, and what has to be set aside for it, if that is known.
 fn billed(state: &State, admit: &Admit) -> Option<(Scope, Option<Money>)> {
     let (trunk, _) = admit.billed_on()?;
-    let (scope, call) = (
-        Scope::Trunk(trunk.clone()),
-        admit.facts.rated(admit.plan.direction, admit.started_at),
-    );
+    let scope = Scope::Trunk(trunk.clone());
+    let call = admit.facts.rated(admit.plan.direction, admit.started_at);
     // The summary of a shard's call has only the called number to rate it by.
     let needs_more = call.to != admit.facts.to
         || state
             .resources
             .tariff_of(&scope)
-            .is_some_and(|it| it.rates.depend_on_caller());
+            .is_some_and(|tariff| tariff.rates.depend_on_caller());
     let is_limited = || state.balances.free_for(trunk, &state.resources).is_some();
     let price = state.balances.first_minute(trunk, call, &state.resources);
-    Some((scope, price.filter(|_| !(needs_more && is_limited()))))
+    if needs_more && price.is_some() && is_limited() {
+        return Some((scope, None));
+    }
+    Some((scope, price))
 }
 
 /// For how many more calls all limits of a trunk or gateway have room, lent or not.

@@ -25,12 +25,18 @@ pub(in crate::state) struct Ledger<'a> {
 impl Ledger<'_> {
     /// Applies a command. One about a shard that is gone does nothing.
     pub(in crate::state) fn apply(&mut self, batch: &Batch, command: &ShardCommand) {
-        let (shards, now) = (&mut self.state.shards, self.state.time);
+        let shards = &mut self.state.shards;
+        let now = self.state.time;
         let before = shards.all.len();
         match command {
-            ShardCommand::Wish(0) => _ = shards.wishes.remove(&batch.node),
+            ShardCommand::Wish(0) => {
+                shards.wishes.remove(&batch.node);
+            }
             ShardCommand::Wish(size) => {
-                let since = shards.wishes.get(&batch.node).map_or(now, |it| it.since);
+                let since = shards
+                    .wishes
+                    .get(&batch.node)
+                    .map_or(now, |wish| wish.since);
                 shards.wishes.insert(
                     batch.node,
                     Wish {
@@ -42,14 +48,14 @@ impl Ledger<'_> {
                 self.deltas.push(Delta::Shards);
             }
             ShardCommand::Found { replicas, users }
-                if replicas.iter().all(|it| shards.wishes.contains_key(it)) =>
+                if replicas.iter().all(|node| shards.wishes.contains_key(node)) =>
             {
                 shards.founded += 1;
                 while shards
                     .all
                     .keys()
                     .chain([&ShardId::MAIN])
-                    .any(|it| it.is_named_by(ShardId(shards.founded).salt(0)))
+                    .any(|id| id.is_named_by(ShardId(shards.founded).salt(0)))
                 {
                     shards.founded += 1;
                 }
@@ -65,16 +71,18 @@ impl Ledger<'_> {
                 self.change(*id, |shard| shard.is_closing = true);
                 self.escrow().revoke_all(|_, of, _, _| of == *id);
             }
-            ShardCommand::Recall(grants) => grants
-                .iter()
-                .for_each(|(scope, id)| _ = self.escrow().recall(*id, scope)),
+            ShardCommand::Recall(grants) => {
+                for (scope, id) in grants {
+                    self.escrow().recall(*id, scope);
+                }
+            }
             ShardCommand::Events(id, batch) => self.read(*id, batch),
             ShardCommand::Fetch(calls) => self.fetch(batch.node, calls),
             ShardCommand::Withdraw(..) if planted("withdrawal-forgotten") => {}
             ShardCommand::Withdraw(_, call) if self.state.calls.summaries().contains_key(call) => {}
-            ShardCommand::Withdraw(id, call) => {
-                self.change(*id, |shard| _ = shard.withdrawn.insert(*call))
-            }
+            ShardCommand::Withdraw(id, call) => self.change(*id, |shard| {
+                shard.withdrawn.insert(*call);
+            }),
             ShardCommand::WriteOff(id) => self.write_off(*id),
             ShardCommand::FetchFrozen(calls) => self.fetch_frozen(calls),
             ShardCommand::HandOver(home) => {
@@ -82,13 +90,13 @@ impl Ledger<'_> {
                 self.deltas.push(Delta::Shards);
             }
         }
-        let is_over = |it: &Shard| {
+        let is_over = |shard: &Shard| {
             if planted("shard-gone-with-its-calls") {
-                return it.is_closing;
+                return shard.is_closing;
             }
-            it.is_closing && it.is_empty()
+            shard.is_closing && shard.is_empty()
         };
-        self.state.shards.all.retain(|_, it| !is_over(it));
+        self.state.shards.all.retain(|_, shard| !is_over(shard));
         if self.state.shards.all.len() != before {
             self.deltas.push(Delta::Shards);
         }
@@ -101,10 +109,12 @@ impl Ledger<'_> {
         if shard.lost_at.is_some() {
             shard.post.skip_to(batch);
         }
-        shard.nonces.retain(|it, _| {
-            !it.any_use().is_stale(self.state.time) && !self.state.proofs.knows(&it.any_use())
+        shard.nonces.retain(|nonce, _| {
+            !nonce.any_use().is_stale(self.state.time) && !self.state.proofs.knows(&nonce.any_use())
         });
-        let (mut spent, mut is_awaited, mut has_orphans) = (BTreeMap::new(), false, false);
+        let mut spent = BTreeMap::new();
+        let mut is_awaited = false;
+        let mut has_orphans = false;
         for news in shard.post.open(batch) {
             match news {
                 ShardEvent::Admitted(admitted) => self.admit(id, admitted, false, &mut spent),
@@ -136,7 +146,8 @@ impl Ledger<'_> {
                             .claims
                             .retain(|of, (to, _)| of != home || *to > *epoch)
                     });
-                    (is_awaited, has_orphans) = (true, true);
+                    is_awaited = true;
+                    has_orphans = true;
                 }
                 ShardEvent::Returned(scope) => {
                     self.escrow().end(id, scope);
@@ -148,10 +159,10 @@ impl Ledger<'_> {
                 }),
             }
         }
-        spent.iter().for_each(|(scope, tokens)| {
+        for (scope, tokens) in &spent {
             self.escrow()
-                .grant_quota(id, scope, Need::Spent(*tokens), Money(0))
-        });
+                .grant_quota(id, scope, Need::Spent(*tokens), Money(0));
+        }
         if has_orphans {
             self.state.settle(self.deltas);
         }
@@ -168,16 +179,16 @@ impl Ledger<'_> {
         is_free: bool,
         spent: &mut BTreeMap<Scope, u32>,
     ) {
-        let (mut summary, call) = (admitted.summary.clone(), admitted.summary.id);
+        let mut summary = admitted.summary.clone();
+        let call = admitted.summary.id;
         for (scope, tokens) in admitted.tokens(is_free) {
             self.escrow().spend(id, &scope, tokens);
             *spent.entry(scope).or_default() += tokens;
         }
         let state = &mut *self.state;
-        admitted
-            .proof
-            .iter()
-            .for_each(|proof| _ = state.proofs.take(proof, state.time));
+        if let Some(proof) = &admitted.proof {
+            state.proofs.take(proof, state.time);
+        }
         debug_assert!(
             state.shards.get(id).is_some(),
             "only the events of a known shard are read"
@@ -249,7 +260,7 @@ impl Ledger<'_> {
                 .state
                 .shards
                 .get(summary.shard)
-                .is_some_and(|it| it.lost_at.is_some());
+                .is_some_and(|shard| shard.lost_at.is_some());
             if self.state.holds(by, record.home, record.epoch) {
                 self.take_over(record.clone());
             } else if is_lost && is_orphan(self.state, summary) {
@@ -268,14 +279,14 @@ impl Ledger<'_> {
             let Some(summary) = self
                 .state
                 .summary(record.id)
-                .filter(|it| is_orphan(self.state, it))
+                .filter(|summary| is_orphan(self.state, summary))
             else {
                 continue;
             };
             has_no_holder |= self
                 .state
                 .home(summary.home)
-                .is_none_or(|it| it.holder.is_none());
+                .is_none_or(|home| home.holder.is_none());
             self.change(summary.shard, |shard| {
                 shard.post.write(Order::Forget(record.id))
             });
@@ -298,7 +309,7 @@ impl Ledger<'_> {
         let is_second = self
             .state
             .summary(record.id)
-            .is_some_and(|it| it.key != record.admit.key);
+            .is_some_and(|summary| summary.key != record.admit.key);
         let was_repeated =
             is_second && self.state.known(&record.admit.key) != Some(record::Outcome::Merged);
         let mut is_overtaken = was_repeated && matches!(record.phase, Phase::Ringing { .. });
@@ -355,19 +366,19 @@ impl Ledger<'_> {
             return;
         }
         let grants: Vec<Scope> = shard.grants.keys().cloned().collect();
-        grants.iter().for_each(|scope| self.escrow().end(id, scope));
+        for scope in &grants {
+            self.escrow().end(id, scope);
+        }
         for summary in self
             .state
             .calls
             .summaries()
             .clone()
             .values()
-            .filter(|it| it.shard == id)
+            .filter(|summary| summary.shard == id)
         {
-            if let Some(node) = self
-                .state
-                .node_of(summary.id)
-                .filter(|_| is_orphan(self.state, summary))
+            if let Some(node) = self.state.node_of(summary.id)
+                && is_orphan(self.state, summary)
             {
                 let cdr = summary.written_off(node);
                 let refused = summary.answered_at.is_none().then_some(cdr.sip_status);
@@ -379,7 +390,9 @@ impl Ledger<'_> {
     }
 
     fn change(&mut self, id: ShardId, change: impl FnOnce(&mut Shard)) {
-        self.state.shards.all.entry(id).and_modify(change);
+        if let Some(shard) = self.state.shards.all.get_mut(&id) {
+            change(shard);
+        }
     }
 
     fn escrow(&mut self) -> Escrow<'_> {

@@ -88,7 +88,7 @@ impl Shard {
     pub fn alive(&self, state: &State) -> usize {
         self.replicas
             .iter()
-            .filter(|id| state.node(**id).is_some_and(|it| it.alive))
+            .filter(|id| state.node(**id).is_some_and(|node| node.alive))
             .count()
     }
 
@@ -132,7 +132,7 @@ impl Shards {
     /// The shard for a node's new calls.
     pub fn used_by(&self, node: NodeId) -> Option<ShardId> {
         self.iter()
-            .rfind(|(_, it)| !it.is_closing && it.users.contains(&node))
+            .rfind(|(_, shard)| !shard.is_closing && shard.users.contains(&node))
             .map(|(id, _)| id)
     }
 
@@ -154,13 +154,12 @@ impl Shards {
         let can_answer = self
             .all
             .values()
-            .any(|it| it.claims.contains_key(&home) && it.has_majority(state));
-        self.claimed_at(home).max(
-            state
-                .home(home)
-                .filter(|_| can_answer)
-                .map(|it| it.moved_at),
-        )
+            .any(|shard| shard.claims.contains_key(&home) && shard.has_majority(state));
+        let moved_at = match state.home(home) {
+            Some(home) if can_answer => Some(home.moved_at),
+            _ => None,
+        };
+        self.claimed_at(home).max(moved_at)
     }
 
     /// Fences the shards that may have a home's calls, because the home has left a node or one of its incarnations. With
@@ -173,8 +172,12 @@ impl Shards {
         now: ClusterTime,
         freezes: bool,
     ) -> bool {
-        let mut is_told = false;
-        for shard in self.all.values_mut().filter(|it| it.users.contains(&from)) {
+        let mut has_ordered = false;
+        for shard in self
+            .all
+            .values_mut()
+            .filter(|shard| shard.users.contains(&from))
+        {
             // An empty one may be lent something before a late admission of that node reaches it.
             let order = if freezes && !shard.is_empty() {
                 Order::Freeze
@@ -185,26 +188,25 @@ impl Shards {
             if !shard.is_empty() {
                 shard.claims.insert(home, (epoch, now));
             }
-            is_told = true;
+            has_ordered = true;
         }
-        is_told
+        has_ordered
     }
 
     /// Directs the shards to hand over the calls of a home that they have frozen.
     pub(super) fn hand_over(&mut self, home: HomeId) {
         for shard in self.all.values_mut() {
-            shard
-                .claim(home)
-                .into_iter()
-                .for_each(|epoch| shard.post.write(Order::Fence(home, epoch)));
+            if let Some(epoch) = shard.claim(home) {
+                shard.post.write(Order::Fence(home, epoch));
+            }
         }
     }
 
     /// Whether a node is a replica of a shard that stores calls of another.
     pub(super) fn is_replica_for(&self, node: NodeId, user: NodeId) -> bool {
-        self.all
-            .values()
-            .any(|it| it.calls > 0 && it.users.contains(&user) && it.replicas.contains(&node))
+        self.all.values().any(|shard| {
+            shard.calls > 0 && shard.users.contains(&user) && shard.replicas.contains(&node)
+        })
     }
 
     /// A node is gone for good.
@@ -216,7 +218,13 @@ impl Shards {
     ) {
         self.wishes.remove(&node);
         for shard in self.all.values_mut() {
-            if shard.replicas.iter().filter(|it| is_member(it)).count() * 2 <= shard.replicas.len()
+            if shard
+                .replicas
+                .iter()
+                .filter(|replica| is_member(replica))
+                .count()
+                * 2
+                <= shard.replicas.len()
             {
                 shard.lost_at.get_or_insert(now);
             }

@@ -465,13 +465,13 @@ pub static PLANTS: &[Plant] = &[
         "a successor does not know the status with which an INVITE was refused",
         "I-8",
     )
-    .by_test("a_repeated_invite_hears_how_it_was_refused_unless_it_was_answered_first"),
+    .by_test("a_repeated_invite_gets_the_same_refusal_unless_it_was_answered_first"),
     plant(
         "late-heartbeat-answer-ignored",
         "an answer to a heartbeat counts only before the next heartbeat",
         "healing",
     )
-    .by_test("an_answer_counts_from_when_its_question_was_sent_however_late_it_comes"),
+    .by_test("an_acknowledgement_counts_from_when_its_request_was_sent"),
     plant(
         "drain-requested-once",
         "a node that stops without a majority does not request its drain again",

@@ -1,4 +1,4 @@
-//! Between the groups and the node: outcomes of calls pass the router, and what concerns shards wakes their tasks.
+//! Passes what the groups apply to the node. Outcomes of calls go through the router, and changes of shards wake their tasks.
 
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
@@ -15,7 +15,7 @@ use crate::state::Delta;
 
 /// The listener for all groups of a node. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Audience(Arc<Shared>);
+pub(crate) struct Listeners(Arc<Shared>);
 
 struct Shared {
     node: Mutex<Box<dyn Applied>>,
@@ -24,9 +24,9 @@ struct Shared {
     wake: Notify,
 }
 
-impl Audience {
-    pub(crate) fn new(node: Box<dyn Applied>) -> Audience {
-        Audience(Arc::new(Shared {
+impl Listeners {
+    pub(crate) fn new(node: Box<dyn Applied>) -> Listeners {
+        Listeners(Arc::new(Shared {
             node: Mutex::new(node),
             router: OnceLock::new(),
             wake: Notify::new(),
@@ -65,10 +65,14 @@ impl Audience {
                     command,
                 } = command
                 {
-                    let said = std::mem::replace(outcome, Outcome::Elsewhere);
-                    let heard =
-                        router.applied(ShardId(batch.shard), (*home, *epoch, *call), command, said);
-                    *outcome = heard.map_or(Outcome::Elsewhere, Outcome::Call);
+                    let applied = std::mem::replace(outcome, Outcome::Elsewhere);
+                    let routed = router.applied(
+                        ShardId(batch.shard),
+                        (*home, *epoch, *call),
+                        command,
+                        applied,
+                    );
+                    *outcome = routed.map_or(Outcome::Elsewhere, Outcome::Call);
                 }
             }
         });
@@ -99,13 +103,13 @@ impl Audience {
 
     /// Calls of this node's have ended in a shard.
     pub(super) fn ended(&self, records: &[Arc<CallRecord>]) {
-        records
-            .iter()
-            .for_each(|record| lock(&self.0.node).ended(record));
+        for record in records {
+            lock(&self.0.node).ended(record);
+        }
     }
 }
 
-impl Applied for Audience {
+impl Applied for Listeners {
     fn outcomes(&mut self, batch: &Batch, outcomes: Vec<Outcome>) {
         self.applied(batch, outcomes);
     }

@@ -22,7 +22,7 @@ pub struct Retention {
 
 /// The state of retention: which files were removed, and which may be.
 #[derive(Default)]
-pub(super) struct Old {
+pub(super) struct RetentionState {
     /// CDRs up to this number were removed here.
     removed: u64,
     /// Up to which one that is written down: otherwise they would be asked of others after the next start.
@@ -35,7 +35,7 @@ pub(super) struct Old {
     pub(super) split_at: Option<WallTime>,
 }
 
-impl Old {
+impl RetentionState {
     /// CDRs up to this number were removed here.
     pub(super) fn removed(&self) -> u64 {
         self.removed
@@ -49,7 +49,7 @@ impl Old {
 
 impl Inner {
     /// Finds what is known of the files that a disk has.
-    pub(super) fn recall(
+    pub(super) fn restore(
         &mut self,
         disk: &dyn Disk,
         series: Series,
@@ -66,7 +66,8 @@ impl Inner {
             let number = std::str::from_utf8(&text)
                 .ok()
                 .and_then(|text| text.parse().ok());
-            (self.old.removed, self.old.noted) = (number.unwrap_or(0), number.unwrap_or(0));
+            self.old.removed = number.unwrap_or(0);
+            self.old.noted = number.unwrap_or(0);
         }
         let newest = self.files.last_key_value().map(|(first, _)| *first);
         for (first, file) in self
@@ -138,7 +139,8 @@ impl Projection {
                 return true;
             }
         };
-        let (projection, file) = (self.clone(), self.series.index_file(first));
+        let projection = self.clone();
+        let file = self.series.index_file(first);
         let op = DiskOp::WriteWhole {
             file: file.clone(),
             chunks: Box::new(std::iter::once(bytes)),
@@ -190,12 +192,12 @@ impl Projection {
             let part = inner.oldest()?;
             let is_needed = inner.old.needs(&part, safe);
             let is_large = retention.bytes.is_some_and(|most| inner.bytes() > most);
-            // One that was to go when this node ended goes now.
-            let was_to_go = part.last <= inner.old.removed;
-            (
-                Some(part).filter(|_| was_to_go || !is_needed)?,
-                was_to_go || is_large,
-            )
+            // A removal that a restart interrupted is finished now.
+            let was_interrupted = part.last <= inner.old.removed;
+            if is_needed && !was_interrupted {
+                return None;
+            }
+            (part, was_interrupted || is_large)
         };
         if !is_due && !Expiry::new(self, now, retention.age?).covers(&part) {
             return None;
@@ -223,7 +225,7 @@ impl Projection {
 
     /// Writes down up to where files were removed, if that is not known yet.
     fn note_removed(self: &Arc<Self>) {
-        let Old { removed, noted, .. } = self.lock().old;
+        let RetentionState { removed, noted, .. } = self.lock().old;
         if removed == noted {
             return;
         }

@@ -53,15 +53,15 @@ pub(super) async fn newest(
              other nodes",
             series.plural()
         );
-        let sound = behind.get(damaged..).unwrap_or_default().to_vec();
-        let (of_damaged, after) = (
-            behind.get(..damaged).unwrap_or_default().to_vec(),
-            series.file(next),
-        );
+        let valid = behind.get(damaged..).unwrap_or_default().to_vec();
+        let of_damaged = behind.get(..damaged).unwrap_or_default().to_vec();
+        let after = series.file(next);
         write(disk, &aside, of_damaged).await.map_err(failed)?;
-        write(disk, &after, sound.clone()).await.map_err(failed)?;
+        write(disk, &after, valid.clone()).await.map_err(failed)?;
         cut(disk, &name, whole).await.map_err(failed)?;
-        (first, name, bytes) = (next, after, sound);
+        first = next;
+        name = after;
+        bytes = valid;
     }
 }
 
@@ -92,10 +92,14 @@ async fn cut(disk: &dyn Disk, file: &str, len: usize) -> io::Result<()> {
 
 /// The byte length of the leading valid lines whose numbers rise from `first`, and the number of the last.
 fn whole_lines(bytes: &[u8], first: u64) -> (usize, u64) {
-    let (mut whole, mut last) = (0, first.saturating_sub(1));
+    let mut whole = 0;
+    let mut last = first.saturating_sub(1);
     for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-        match sound_number(line).filter(|number| *number > last) {
-            Some(number) => (whole, last) = (whole + line.len(), number),
+        match valid_number(line).filter(|number| *number > last) {
+            Some(number) => {
+                whole += line.len();
+                last = number;
+            }
             None => break,
         }
     }
@@ -107,7 +111,7 @@ fn whole_lines(bytes: &[u8], first: u64) -> (usize, u64) {
 fn damaged(bytes: &[u8], last: u64) -> Option<(usize, u64)> {
     let mut len = 0;
     for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-        match sound_number(line).filter(|number| *number > last) {
+        match valid_number(line).filter(|number| *number > last) {
             Some(number) => return Some((len, number)),
             None if line.contains(&0) => return None,
             None => len += line.len(),
@@ -117,8 +121,10 @@ fn damaged(bytes: &[u8], last: u64) -> Option<(usize, u64)> {
 }
 
 /// The number of a line that is whole and can be read.
-fn sound_number(line: &[u8]) -> Option<u64> {
-    whole_number(line).filter(|_| serde_json::from_slice::<serde::de::IgnoredAny>(line).is_ok())
+fn valid_number(line: &[u8]) -> Option<u64> {
+    let number = whole_number(line)?;
+    let is_json = serde_json::from_slice::<serde::de::IgnoredAny>(line).is_ok();
+    is_json.then_some(number)
 }
 
 #[cfg(test)]
@@ -141,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_before_a_sound_line_is_told_from_a_torn_end() {
+    fn damage_before_a_valid_line_is_distinguished_from_a_torn_tail() {
         let behind = |text: &str| damaged(text.as_bytes(), 3);
         assert_eq!(
             behind(&("{\"seq\":4,\"a\"*1}\n".to_owned() + &line(5))),
