@@ -124,7 +124,7 @@ impl SharedCertificate {
     ) -> Result<(), String> {
         if ends <= now {
             return Err(format!(
-                "the certificate has ended at {}: is the clock right?",
+                "the certificate expired at {}: check this node's clock",
                 ends.to_rfc3339()
             ));
         }
@@ -269,7 +269,7 @@ mod tests {
         assert_eq!(
             ended,
             Err(
-                "the certificate has ended at 1970-01-02T00:00:00.000Z: is the clock right?"
+                "the certificate expired at 1970-01-02T00:00:00.000Z: check this node's clock"
                     .to_owned()
             )
         );

@@ -126,12 +126,13 @@ pub enum OpenError {
     #[error(transparent)]
     Projection(#[from] ProjectionError),
     /// Another process with this node's id booted meanwhile.
-    #[error("another process runs as node {0}")]
+    #[error("another process is running as node {0}: stop one of them, or give each its own id")]
     Fenced(NodeId),
     /// The state on this disk is not that of the other nodes.
     #[error(
-        "this node's state is not what the others have; up to index {0} of the log it was. Its files are kept: with the server \
-         stopped, `banyan node rebuild --config FILE` fetches the state anew"
+        "this node's state is not what the others have: it diverged after log index {0}. Its \
+         files are kept: stop the server, then run `banyan node rebuild --config FILE` to fetch \
+         the state again"
     )]
     Differs(u64),
     /// An operator has taken this node out of the cluster.
@@ -307,7 +308,7 @@ impl Cluster {
         };
         leases.begin(booted.incarnation);
         records::check_numbers(&projection, &replica);
-        tracing::info!(%node, incarnation = booted.incarnation.0, "part of the cluster");
+        tracing::info!(%node, incarnation = booted.incarnation.0, "joined the cluster");
         let shared = Arc::new(Shared {
             node,
             booted,
@@ -413,7 +414,7 @@ impl Cluster {
         let why = match condemn(&*self.shared.seams.disk, agreed).await {
             Ok(()) => OpenError::Differs(agreed).to_string(),
             Err(error) => format!(
-                "{}, and that can't be written down: {error}",
+                "{}; this can't be recorded on disk: {error}",
                 OpenError::Differs(agreed)
             ),
         };
@@ -709,7 +710,7 @@ impl Shared {
             self.proposer
                 .submit(Command::RaiseVersion(version), Urgency::Urgent);
         } else if let Some(node) = self.stale_node() {
-            tracing::info!(%node, "a node that is no member any more is forgotten");
+            tracing::info!(%node, "removing a former member from the state");
             self.proposer.submit(Command::Remove(node), Urgency::Urgent);
         } else if self
             .seams
@@ -927,7 +928,7 @@ async fn run_upkeep(shared: std::sync::Weak<Shared>, seams: Seams) {
                 .snapshot_at
                 .store(written, Ordering::Relaxed);
             if let Err(error) = shared.raft.group.snapshot().await {
-                tracing::warn!(%error, "no snapshot is made");
+                tracing::warn!(%error, "can't take a snapshot; the log keeps growing until the next one");
             }
         }
     }

@@ -22,10 +22,10 @@ pub enum DecodeError {
     #[error("nothing to decode")]
     Empty,
     /// A version that this program does not know.
-    #[error("encoding version {0} is not known: it needs another version of this program")]
+    #[error("unknown encoding version {0}: run the release that wrote this data, or a later one")]
     Version(u8),
     /// The bytes are no value of this version, or one that is too large.
-    #[error("the bytes make no sense")]
+    #[error("the data is malformed or too large")]
     Nonsense,
     /// Bytes are left over.
     #[error("{0} bytes are left over")]

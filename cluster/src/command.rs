@@ -356,7 +356,7 @@ pub enum Refused {
     #[error("no node has the id {0}")]
     UnknownNode(NodeId),
     /// The command refers to an outdated incarnation, epoch or leader term.
-    #[error("the cluster has changed since this was decided")]
+    #[error("the cluster has changed since this request was made: try again")]
     Stale,
     /// No other node could hold homes.
     #[error("node {0} is the last that can hold homes; resume or start another first")]
@@ -365,11 +365,12 @@ pub enum Refused {
     #[error("node {0} still holds homes; drain it first")]
     HoldsHomes(NodeId),
     /// Its calls have nowhere to go.
-    #[error("no other node can take what home {} has", .0.0)]
+    #[error("no other node can take over the calls of home {}: start or resume one", .0.0)]
     NoTaker(HomeId),
     /// A restore would overwrite existing resources or calls.
     #[error(
-        "the cluster holds resources or calls already; a backup goes into an empty one: start it with empty data_dirs"
+        "the cluster holds resources or calls already; restore a backup into an empty one, \
+         started with empty data_dirs"
     )]
     NotEmpty,
     /// Some node's program is too old for a version, or it is not above the present one.
@@ -401,7 +402,7 @@ pub enum Refused {
     #[error("no tenant is called {0}; `banyan get tenants` lists them")]
     UnknownTenant(Name),
     /// The id of a payment was used for another one.
-    #[error("{id} was a payment of {paid} already: give this one an id of its own")]
+    #[error("payment id {id} was already used for {paid}: use another id")]
     PaidOtherwise {
         /// The id.
         id: String,
@@ -418,7 +419,7 @@ pub enum Refused {
     },
     /// A refund exceeds the available amount.
     #[error(
-        "{tenant} has {free} that is neither spent nor set aside for calls: no more can be taken back"
+        "{tenant} has only {free} that is neither spent nor reserved for calls: refund at most that"
     )]
     NotThere {
         /// The tenant.
@@ -433,10 +434,10 @@ pub enum Refused {
     #[error("no token is called {0}; `banyan token list` shows them")]
     UnknownToken(Name),
     /// There are too many.
-    #[error("there are {0} tokens, and there can be no more: withdraw some first")]
+    #[error("the limit of {0} tokens is reached: withdraw some first")]
     TooManyTokens(usize),
     /// Another large change is under way.
-    #[error("another large change is being loaded")]
+    #[error("another large change is being loaded: try again when it is done")]
     Busy,
     /// A chunk of a large change can't be decoded.
     #[error("a part of the change is damaged, and nothing of it was applied: apply it again")]
@@ -454,7 +455,7 @@ pub enum Refused {
         max_s: usize,
     },
     /// No balance is that large.
-    #[error("no balance can be that large")]
+    #[error("the balance would overflow: use a smaller amount")]
     TooMuch,
     /// Two users would have one name.
     #[error("there is a user {0} already: take another name")]
@@ -463,7 +464,7 @@ pub enum Refused {
     #[error("no user is called {0}; `banyan user list` shows them")]
     UnknownUser(String),
     /// There are too many.
-    #[error("there are {0} users, and there can be no more: delete some first")]
+    #[error("the limit of {0} users is reached: delete some first")]
     TooManyUsers(usize),
     /// A tenant has its share of the tokens or users.
     #[error(

@@ -132,7 +132,7 @@ impl Dispatch {
                 }
             }
             LinkEvent::Down(node) => {
-                tracing::info!(node, "the link is gone");
+                tracing::info!(node, "the link to a node is down");
                 self.raft.group.lost(NodeId(node));
                 for member in self.shards.members() {
                     member.outbox.group.lost(NodeId(node));

@@ -267,7 +267,7 @@ impl LeaseService {
             .read(|state| state.is_alive(self.node, ask.incarnation));
         if is_evicted && !watch.returning {
             watch.returning = true;
-            tracing::warn!("this node was held dead; it asks to count again");
+            tracing::warn!("this node was held dead by the leader and is rejoining");
             let leases = self.clone();
             let task = async move {
                 leases.proposer.ask(Command::Return).await;
@@ -287,7 +287,7 @@ impl LeaseService {
         {
             tracing::warn!(
                 late_ms = late.as_millis() as u64,
-                "this node stood still: silent until it is granted a lease"
+                "this node stood still and sends nothing until it gets a new lease; check CPU load and swap"
             );
             watch.stalls += 1;
             watch.ask_at = now;
@@ -382,12 +382,12 @@ impl LeaseService {
             let Some(command) = watch.grantor.evict(node, incarnation, now) else {
                 continue;
             };
-            tracing::warn!(%node, is_dead, "a node is silent: its homes go to others");
+            tracing::warn!(%node, is_dead, "evicting an unresponsive node: its homes move to other nodes");
             let leases = self.clone();
             let task = async move {
                 let outcome = leases.proposer.ask(command).await;
                 if !matches!(outcome, Some(Outcome::Done)) {
-                    tracing::info!(%node, ?outcome, "it was not evicted");
+                    tracing::info!(%node, ?outcome, "the node was not evicted: the command was refused or lost");
                 }
                 leases.lock().grantor.decided(node, incarnation, term);
             };

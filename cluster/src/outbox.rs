@@ -92,7 +92,7 @@ impl Outbox {
     /// Takes a batch of another node's into the log, if this node leads.
     pub(crate) fn take(&self, from: NodeId, mut stamped: Arc<Stamped>) {
         if stamped.batch.node != from {
-            tracing::warn!(%from, of = %stamped.batch.node, "a node proposes in the name of another");
+            tracing::warn!(%from, of = %stamped.batch.node, "ignoring a batch that a node sent under another node's id");
             return;
         }
         let (Leader::Me, term) = self.group.leader() else {

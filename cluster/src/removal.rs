@@ -16,9 +16,9 @@ use crate::state::State;
 /// The error that a removed node exits with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error(
-    "node {node} was removed from the cluster, and an id is that of one disk for ever. To let this machine in again: an empty \
-     data_dir, id = {next} in [node] of its file and no peers there, start it, then `banyan node join {next}@ADDRESS`, asked of \
-     any member"
+    "node {node} was removed from the cluster, and its id can't be reused. To add this \
+     machine again: empty its data_dir, set id = {next} in [node] of its file and remove the \
+     peers there, start it, then run `banyan node join {next}@ADDRESS` at any member"
 )]
 pub struct Removal {
     node: NodeId,

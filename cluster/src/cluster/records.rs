@@ -132,7 +132,7 @@ impl Cluster {
         let rollups = Rollups::from(&self.shared.projection);
         let raft = &self.shared.raft;
         let is_busy = rollups.sum_next().unwrap_or_else(|error| {
-            tracing::warn!(%error, "call detail records can't be summed, and none is removed until they are");
+            tracing::warn!(%error, "can't sum call detail records into usage; retention removes none until this is fixed");
             false
         });
         let peers: Vec<u64> = raft.peers().iter().map(|peer| peer.node).collect();

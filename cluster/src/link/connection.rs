@@ -63,13 +63,13 @@ async fn handshake(
         Err(error) => {
             let refusal = Refusal::from(&error);
             if !refusal.is_of_stranger() {
-                debug!(%from, "a handshake came to nothing: {refusal}");
+                debug!(%from, "handshake failed: {refusal}");
                 return None;
             }
             let count = foreign_peers.fetch_add(1, Ordering::Relaxed) + 1;
             // Rate-limit the warning. A peer that stops during the handshake is not a stranger.
             if count.is_power_of_two() && refusal != Refusal::Stopped {
-                warn!(%from, count, "a stranger dialled this node: {refusal}");
+                warn!(%from, count, "refused a cluster connection: {refusal}");
             }
             return None;
         }
@@ -83,7 +83,7 @@ async fn handshake(
     match named.filter(|node| table.is_peer(*node, from)) {
         Some(node) => Some((node, connection)),
         None => {
-            debug!(%from, "a node dialled that is none of our peers");
+            debug!(%from, "refused a connection from a node that is not a peer");
             let rejection = named.map_or(Refusal::NotPeer, |node| table.rejection(node));
             connection.close(rejection.code(), &rejection.reason());
             // Wait for the close to be sent: if the connection is dropped at once, the peer might not receive it.
@@ -175,7 +175,7 @@ async fn read(table: Arc<Table>, who: (u64, u64), mut stream: RecvStream) -> Opt
             Ok(true) => {}
             Ok(false) => return None,
             Err(error) => {
-                warn!(node = who.0, %error, "a peer broke the protocol of links");
+                warn!(node = who.0, %error, "a peer violated the link protocol; closing the link");
                 return Some(Refusal::Protocol);
             }
         }

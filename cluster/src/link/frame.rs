@@ -7,7 +7,7 @@ use thiserror::Error;
 
 /// A peer announced a frame that is longer than any may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("a frame of {0} bytes")]
+#[error("a frame of {0} bytes exceeds the limit")]
 pub(super) struct TooLong(usize);
 
 /// The bytes of frames, joined where they are small, so that many go into one packet.

@@ -46,13 +46,13 @@ pub enum IdentityError {
     #[error("[cluster] certificate does not name this node: its subjectAltName needs DNS:{0}")]
     NamesAnother(NodeName),
     /// TLS rejects the combination of certificate, key and CA.
-    #[error("[cluster] certificate, key and ca do not go together: {0}")]
+    #[error("[cluster] certificate, key and ca do not match: {0}")]
     Tls(#[from] rustls::Error),
     /// The authority's certificate can't be trusted.
-    #[error("[cluster] ca is no authority for peers: {0}")]
+    #[error("[cluster] ca can't be used to verify peers: {0}")]
     Verifier(#[from] rustls::server::VerifierBuilderError),
     /// A certificate of our own could not be made.
-    #[error("a certificate can't be made: {0}")]
+    #[error("can't issue this node's cluster certificate: {0}")]
     Issue(#[from] rcgen::Error),
 }
 

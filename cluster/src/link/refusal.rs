@@ -8,11 +8,12 @@ use thiserror::Error;
 #[non_exhaustive]
 pub enum Refusal {
     /// It does not answer.
-    #[error("it does not answer; is it running, and may UDP pass?")]
+    #[error("the peer does not answer; check that it is running and that the firewall allows UDP")]
     Silent,
     /// The peer belongs to a different cluster.
     #[error(
-        "it and we are not of one cluster; is secret_file (or ca) the same on both, and is it the node it should be?"
+        "the peer and this node are not of one cluster; check that secret_file (or ca) is the \
+         same on both nodes, and the peer's id and address"
     )]
     Stranger,
     /// A certificate of either side is outside its validity period.
@@ -21,10 +22,10 @@ pub enum Refusal {
     )]
     Expired,
     /// One side does not list the other as a member.
-    #[error("one of us does not count the other among its peers (yet)")]
+    #[error("the peer or this node does not list the other as a member yet")]
     NotPeer,
     /// One of both was removed from the cluster.
-    #[error("it was removed from the cluster, or we were")]
+    #[error("the peer or this node was removed from the cluster")]
     Removed {
         /// The lowest id that was never used.
         next: u64,
@@ -33,16 +34,18 @@ pub enum Refusal {
     #[error("another process with the same node id is linked in its place; stop one of them")]
     Twin,
     /// The peer uses another version of the protocol.
-    #[error("it speaks another version of the protocol; are both of a release that can be mixed?")]
+    #[error(
+        "the peer uses another version of the link protocol; check that both releases are compatible"
+    )]
     Version,
     /// It broke the protocol.
-    #[error("it broke the protocol of links; please report it")]
+    #[error("the peer violated the link protocol; please report this as a bug")]
     Protocol,
     /// There is a link already: both dialled at once.
     #[error("there is a link already")]
     Linked,
     /// One side stopped.
-    #[error("it has been stopped")]
+    #[error("the peer or this node has been stopped")]
     Stopped,
 }
 

@@ -77,10 +77,10 @@ pub enum ScanError {
     #[error("format version {0} is not known")]
     Version(u32),
     /// A damaged group with a sound one behind it: no torn write looks like this.
-    #[error("damaged at byte {0}, with sound data behind it")]
+    #[error("damaged at byte {0}, with valid data after it")]
     Middle(u64),
     /// A group whose CRC holds but whose records make no sense.
-    #[error("nonsense at byte {0}")]
+    #[error("invalid records at byte {0}")]
     Nonsense(u64),
 }
 

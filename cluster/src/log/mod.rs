@@ -548,7 +548,7 @@ impl Shared {
                 let file = recover::segment_name(segment.number).into();
                 let done = move |result: io::Result<()>, _| {
                     if let Err(error) = result {
-                        tracing::warn!(%error, segment = segment.number, "an old log segment stays");
+                        tracing::warn!(%error, segment = segment.number, "can't remove an old log segment");
                     }
                 };
                 self.disk

@@ -12,9 +12,10 @@ use super::format::{BLOCK, GROUP_HEADER, Record, Scan, ScanError, begin_group, r
 use super::{Inner, Log, LogHealth, Next, Place, Segment, Shared, SyncMetrics};
 
 /// Operator instructions for a disk that can't be trusted.
-pub(crate) const AS_LOST: &str = "What this disk has promised can't be known any more, so it counts as lost. In a cluster: \
-    `banyan node remove ID --force` at another node; here an empty data_dir, the next free id and no peers in the node's file, \
-    then `banyan node join`. Alone: an empty data_dir, then `banyan restore FILE`";
+pub(crate) const AS_LOST: &str = "Treat this disk as lost. In a cluster: run `banyan node remove ID --force` at another \
+ node; give this node an empty data_dir, the next free id and no peers in its file; then \
+ run `banyan node join`. On a single node: start with an empty data_dir, then run `banyan \
+ restore FILE`";
 
 /// Why a log can't be opened.
 #[derive(Debug, Error)]

@@ -316,7 +316,7 @@ impl Projection {
             ANSWER_MAX,
             &mut bytes,
         ) {
-            tracing::warn!(%error, "another node is not given these {}", self.series.plural());
+            tracing::warn!(%error, "can't read the {} that another node requested", self.series.plural());
         }
         Lines { span, bytes }
     }

@@ -49,8 +49,8 @@ pub(super) async fn newest(
         let line = bytes.iter().filter(|byte| **byte == b'\n').count() + 1;
         let aside = format!("damaged-{next}-{name}");
         tracing::error!(
-            "{name}:{line}: the {} between {last} and {next} are damaged: they are in {aside} now, and are asked of the \
-             other nodes",
+            "{name}:{line}: the {} between {last} and {next} are damaged: moved them to {aside}, and \
+             fetching them from the other nodes",
             series.plural()
         );
         let valid = behind.get(damaged..).unwrap_or_default().to_vec();

@@ -278,7 +278,7 @@ impl Machine {
             // One that stays is only older: the newest is read.
             let done = Box::new(|result: io::Result<()>, _| {
                 if let Err(error) = result {
-                    tracing::warn!(%error, "an old snapshot stays");
+                    tracing::warn!(%error, "can't remove an old snapshot");
                 }
             });
             self.disk

@@ -162,11 +162,15 @@ impl Raft {
             .group
             .scope(self.group.raft.change_membership(none, true));
         match TypeConfig::timeout(END_WITHIN, ended).await {
-            Ok(Ok(_)) => tracing::info!("a change of the members that was left half done is done"),
+            Ok(Ok(_)) => tracing::info!("completed an interrupted membership change"),
             // Tried again.
-            Ok(Err(error)) => tracing::warn!(%error, "a change of the members stays half done"),
+            Ok(Err(error)) => {
+                tracing::warn!(%error, "can't complete an interrupted membership change; trying again")
+            }
             Err(_) => {
-                tracing::warn!("a change of the members stays half done: no majority answers")
+                tracing::warn!(
+                    "can't complete an interrupted membership change: no majority of the voters responds"
+                )
             }
         }
     }
@@ -182,7 +186,7 @@ impl Raft {
             .replica
             .read(|state| voters::wanted(now, state, &members, self.node.0));
         let Some(voters) = wanted else { return };
-        tracing::info!(?voters, "others are to vote");
+        tracing::info!(?voters, "changing the set of voters");
         let change = ChangeMembers::ReplaceAllVoters(voters);
         // Upkeep completes a half-done change; a refused change is retried.
         match TypeConfig::timeout(
@@ -193,8 +197,10 @@ impl Raft {
         .await
         {
             Ok(Ok(_)) => {}
-            Ok(Err(error)) => tracing::info!(%error, "who votes stays as it is for now"),
-            Err(_) => tracing::warn!("who votes changes slowly: few voters answer"),
+            Ok(Err(error)) => {
+                tracing::info!(%error, "the change of voters was refused; trying again")
+            }
+            Err(_) => tracing::warn!("the change of voters timed out: too few voters respond"),
         }
     }
 

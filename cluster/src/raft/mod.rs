@@ -77,7 +77,7 @@ pub enum RaftError {
     #[error(transparent)]
     Snapshot(#[from] UnusableSnapshot),
     /// openraft stopped at once.
-    #[error("consensus can't begin: {0}")]
+    #[error("can't start Raft: {0}")]
     Stopped(Stopped),
 }
 
@@ -257,7 +257,7 @@ impl Raft {
                     .map_err(|error| stopped(&error))?;
             } else {
                 if is_initialized {
-                    tracing::info!(?voters, "waiting until a majority of the voters is there");
+                    tracing::info!(?voters, "waiting for a majority of the voters");
                 }
                 return Ok(());
             }
@@ -452,7 +452,7 @@ impl Raft {
         let over =
             async { while raft.group.leader().0 == Leader::Me && raft.group.changed().await {} };
         if TypeConfig::timeout(HAND_OVER_WITHIN, over).await.is_err() {
-            tracing::warn!(heir = %heir.node, "the lead could not be handed over");
+            tracing::warn!(heir = %heir.node, "the leadership transfer timed out; the other nodes will elect a leader");
         }
     }
 }

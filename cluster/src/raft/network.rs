@@ -71,7 +71,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
 impl Client {
     fn unreachable(&self) -> Unreachable<TypeConfig> {
-        Unreachable::from_string(format_args!("node {} gives no answer", self.to))
+        Unreachable::from_string(format_args!("node {} does not respond", self.to))
     }
 
     async fn ask(

@@ -286,7 +286,7 @@ impl Raft {
             // If Raft has stopped, the task that waits for the boot reports why.
             self.newcomer
                 .waiting
-                .set(format!("this node can't take part: {error}"));
+                .set(format!("this node can't join the cluster: {error}"));
         }
     }
 
@@ -409,7 +409,7 @@ impl Raft {
             members
                 .entry(self.node.0)
                 .or_insert(types::Place { at: None });
-            tracing::info!(nodes = ?members.keys().collect::<Vec<_>>(), "all disks are empty: a cluster is founded");
+            tracing::info!(nodes = ?members.keys().collect::<Vec<_>>(), "all data directories are empty: founding a new cluster");
             self.group
                 .raft
                 .initialize(members)
@@ -429,17 +429,18 @@ impl Raft {
         // One that lags may not know of the newest ids.
         match known.min_by_key(|(_, is_used, next)| Reverse((*is_used, *next))) {
             Some((of, true, next)) => format!(
-                "the data directory is empty, and node {of} is of a cluster in which the id {node} was used: an id is that of one \
-                 disk for ever. Mount the disk that it had; or, if that is lost, `banyan node remove {node} --force`, set id = \
-                 {next} in [node] of this file, start again, and `banyan node join {next}@ADDRESS`"
+                "the data directory is empty, but node {of} belongs to a cluster in which the id {node} \
+                 was used, and an id can't be reused with another disk. Mount the original disk; or, if \
+                 it is lost, run `banyan node remove {node} --force`, set id = {next} in [node] of this \
+                 file, start again, and run `banyan node join {next}@ADDRESS`"
             ),
             Some((of, false, _)) => format!(
-                "the data directory is empty, and node {of} is of a cluster: this node waits for `banyan node join {node}@ADDRESS`, \
-                 asked of any member"
+                "the data directory is empty, and node {of} belongs to a cluster: this node waits for \
+                 `banyan node join {node}@ADDRESS`, run at any member"
             ),
             None if joins => {
                 format!(
-                    "this node waits for `banyan node join {node}@ADDRESS`, asked of any member of a cluster"
+                    "this node waits for `banyan node join {node}@ADDRESS`, run at any member of a cluster"
                 )
             }
             None => {
@@ -450,8 +451,8 @@ impl Raft {
                     .map(|peer| format!("{}@{}", peer.node, peer.at))
                     .collect();
                 format!(
-                    "the data directory is empty: before a cluster is founded, each node of cluster.peers must say that its own is, \
-                     too. No word yet of {}",
+                    "the data directory is empty: a cluster is founded once every node in cluster.peers \
+                     reports an empty one too. No response yet from {}",
                     if silent.is_empty() {
                         "nodes that may know this one".to_owned()
                     } else {

@@ -56,7 +56,7 @@ impl PendingAnswers {
     /// Logs an undecodable frame, once per node: a node that runs another version sends nothing else.
     pub(super) fn log_undecodable(&mut self, from: u64, error: DecodeError) {
         if self.undecodable.insert(from) {
-            tracing::warn!(from, %error, "a node sends what can't be read");
+            tracing::warn!(from, %error, "can't decode a node's frames; check that its release is compatible");
         }
     }
 

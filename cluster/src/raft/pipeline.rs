@@ -236,7 +236,7 @@ where
     /// Ends the conversation.
     fn fail<T>(&mut self) -> Result<T, RPCError<TypeConfig>> {
         self.over = true;
-        Err(Unreachable::from_string(format_args!("node {} gives no answer", self.to)).into())
+        Err(Unreachable::from_string(format_args!("node {} does not respond", self.to)).into())
     }
 
     /// Whether the oldest answer has taken too long.

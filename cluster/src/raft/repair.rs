@@ -72,10 +72,10 @@ pub enum RepairError {
     #[error("the disk can't be written: {0}")]
     Disk(#[from] io::Error),
     /// It is empty.
-    #[error("there is nothing in this data_dir: this node knows of no cluster")]
+    #[error("this data_dir is empty: it holds no cluster state")]
     Empty,
     /// A majority of the voters is reachable.
-    #[error("{} of {voters} voters are there, which is a majority: nothing is lost. Start this node as usual", .there.len())]
+    #[error("{} of {voters} voters are reachable, which is a majority: nothing is lost. Start this node as usual", .there.len())]
     Majority {
         /// The reachable voters, including this node.
         there: Vec<u64>,
@@ -84,7 +84,7 @@ pub enum RepairError {
     },
     /// No other node provides its state.
     #[error(
-        "no other node gives its state: at least one that is ready must run, and count this node as a member"
+        "no other node provides its state: at least one must be running, be ready, and list this node as a member"
     )]
     Nobody,
 }
@@ -260,7 +260,8 @@ impl Repair {
             .filter(|(_, reach)| *reach > last)
             .max_by_key(|(_, reach)| *reach);
         let further = further.map_or_else(String::new, |(node, reach)| {
-            format!("\nNode {node} is there too and has more, up to entry {reach}: do this on its machine instead.")
+            format!("\nNode {node} is reachable and has a longer log, up to entry {reach}: run this command \
+             on its machine instead.")
         });
         Ok(format!(
             "Node {node} would go on as the only member of its cluster. Of the voters, {gone} give no answer.\n\

@@ -154,7 +154,7 @@ impl Inbox {
             bytes: bytes.into(),
         };
         if let Err(error) = perform(&*self.disk, Lane::Bulk, op).await {
-            tracing::warn!(%error, "a snapshot can't be taken in");
+            tracing::warn!(%error, "can't write an incoming snapshot to disk");
             return Answer::Received(at);
         }
         let mut now = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
@@ -200,7 +200,7 @@ impl Inbox {
         let install = match unpacked {
             Ok(install) => install,
             Err(error) => {
-                tracing::warn!(%from, %error, "a snapshot came damaged");
+                tracing::warn!(%from, %error, "received a damaged snapshot; requesting it again");
                 *self.incoming.lock().unwrap_or_else(PoisonError::into_inner) = None;
                 return Some(Answer::Received(0));
             }
@@ -224,7 +224,7 @@ impl Inbox {
             _ => {
                 let done = Box::new(|result: io::Result<()>, _| {
                     if let Err(error) = result {
-                        tracing::warn!(%error, "half a snapshot stays");
+                        tracing::warn!(%error, "can't remove a partly received snapshot");
                     }
                 });
                 // The writes that follow wait behind it in their lane.

@@ -28,9 +28,10 @@ use crate::log::{perform, read_file};
 /// A data directory that once held more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[error(
-    "the data directory is an older copy: it ends at entry {has}, and node {by} knows that this node had entry {had}. What it \
-     promised since is forgotten, and an id is that of one disk for ever: put the newest state of the disk back; or `banyan node \
-     remove {node} --force`, then give this machine an empty data_dir and the next free id, and `banyan node join` it"
+    "the data directory is an older copy: it ends at entry {has}, but node {by} knows that \
+     this node had entry {had}. It has lost votes and entries, so it can't rejoin under this \
+     id. Restore the newest state of the disk; or run `banyan node remove {node} --force`, \
+     give this machine an empty data_dir and the next free id, and run `banyan node join`"
 )]
 pub struct OlderCopy {
     node: NodeId,
@@ -214,7 +215,7 @@ async fn give_up(raft: &Raft, found: OlderCopy) -> Result<(), Stopped> {
         },
     );
     if let Err(error) = noted.await {
-        tracing::warn!(%error, "that this directory is an older copy can't be written into it");
+        tracing::warn!(%error, "can't mark the data directory as an older copy");
     }
     // Nothing else sets it.
     let _ = raft.witness.found.set(found);

@@ -74,7 +74,7 @@ pub(super) fn sweep(disk: &dyn Disk, is_gone: impl Fn(ShardId) -> bool) {
             };
             let done = move |result: io::Result<()>, _| {
                 if let Err(error) = result {
-                    tracing::warn!(%error, name, "a file of a shard that is gone stays");
+                    tracing::warn!(%error, name, "can't remove a file of a closed shard");
                 }
             };
             // Behind the last writes of its log, which would make it anew.

@@ -224,7 +224,7 @@ impl Shards {
             let now = main.replica.time();
             if leads && let Some(step) = main.replica.read(|state| next_step(state, now)) {
                 if !matches!(step, ShardCommand::Recall(_)) {
-                    tracing::info!(?step, "the shards change");
+                    tracing::info!(?step, "changing the shards");
                 }
                 main.proposer.ask(Command::Shard(Box::new(step))).await;
             }

@@ -70,7 +70,7 @@ impl Upkeep {
             match Member::open(self.main.clone(), self.id).await {
                 Ok(member) => return Some(member),
                 Err(error) if tries == OPEN_TRIES => {
-                    tracing::error!(shard = %self.id, %error, "this node can't keep a shard: another takes its place");
+                    tracing::error!(shard = %self.id, %error, "can't open a shard's files; closing the shard so that another replaces it");
                     self.main.submit(ShardCommand::Close(self.id));
                 }
                 Err(error) => {

@@ -40,10 +40,10 @@ pub enum SnapshotError {
     #[error("the snapshot is damaged at byte {0}")]
     Damaged(u64),
     /// It ends too early.
-    #[error("the snapshot is cut short")]
+    #[error("the snapshot is truncated")]
     Short,
     /// The digest does not match the contents.
-    #[error("the snapshot's digest does not fit its contents")]
+    #[error("the snapshot's digest does not match its contents")]
     Digest,
     /// The reader has no memory for the rest.
     #[error("there is too little memory to read it")]

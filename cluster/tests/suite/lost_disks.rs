@@ -40,7 +40,9 @@ fn two_of_three_empty_nodes_report_that_they_wait_for_the_third() {
         pause(5_000).await;
         assert!(!first.is_finished() && !second.is_finished());
         assert!(
-            waiting.words().contains("No word yet of 3@10.0.0.3:7000"),
+            waiting
+                .words()
+                .contains("No response yet from 3@10.0.0.3:7000"),
             "{}",
             waiting.words()
         );

@@ -232,7 +232,7 @@ fn t21_the_last_disk_goes_on_alone_when_it_is_told_to() {
     };
     let (code, words) = alone(&cluster, &["--yes"]);
     assert!(
-        code == 1 && words.contains("3 of 3 voters are there, which is a majority"),
+        code == 1 && words.contains("3 of 3 voters are reachable, which is a majority"),
         "{code} {words}"
     );
 

@@ -96,7 +96,7 @@ fn t60_a_tenant_calls_for_what_it_has_paid_whichever_node_dies() {
     let output = pay(trio.node(2), "2.20", "INV-1");
     let words = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(
-        !output.status.success() && words.contains("INV-1 was a payment of 1.1 EUR already"),
+        !output.status.success() && words.contains("INV-1 was already used for 1.1 EUR"),
         "{words}"
     );
     let described = trio.node(3).banyan(["describe", "tenant", "house"]);
