@@ -1,11 +1,11 @@
-//! Prometheus' own tool reads the alerts and the dashboard of `deploy/`, and tries the alerts out.
+//! Checks the alerts and the dashboard of `deploy/` with promtool, and tests the alerts.
 
 use std::fs;
 use std::path::PathBuf;
 
 use crate::shell::{self, Failure, Run};
 
-/// Syntax of rules and queries, and `tests/monitoring/alerts.yml`. That their metrics exist is a scenario's business.
+/// Syntax of rules and queries, and `tests/monitoring/alerts.yml`. A scenario checks that their metrics exist.
 pub fn check() -> Result<(), Failure> {
     let promtool = promtool()?;
     Run::new(&promtool)
@@ -14,10 +14,8 @@ pub fn check() -> Result<(), Failure> {
     Run::new(&promtool)
         .args(["test", "rules", "tests/monitoring/alerts.yml"])
         .run()?;
-    let (from, to) = (
-        shell::root().join("deploy/grafana.json"),
-        shell::target().join("tools/dashboard.yml"),
-    );
+    let from = shell::root().join("deploy/grafana.json");
+    let to = shell::target().join("tools/dashboard.yml");
     let dashboard =
         fs::read_to_string(&from).map_err(|error| Failure::File { path: from, error })?;
     fs::write(&to, as_rules(&dashboard)).map_err(|error| Failure::File {
@@ -30,7 +28,7 @@ pub fn check() -> Result<(), Failure> {
         .run()
 }
 
-/// The queries of a dashboard as rules, since the tool reads no others. A string of JSON is one of YAML, too.
+/// The queries of a dashboard as rules, since the tool reads no others. A JSON string is valid YAML.
 fn as_rules(dashboard: &str) -> String {
     let mut rules = String::from("groups:\n- name: dashboard\n  rules:\n");
     let queries = dashboard

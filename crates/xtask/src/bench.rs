@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: build what is measured and what measures, then measure.
+//! `cargo xtask bench`: builds the node and the bench, and runs the bench.
 
 use crate::packages;
 use crate::shell::{self, Failure, Run};
@@ -21,6 +21,6 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     Run::new(shell::target().join("release/bench"))
         .args(arguments)
         .env("BANYAN_BIN", program)
-        .speaks_for_itself()
+        .reports_own_errors()
         .run()
 }

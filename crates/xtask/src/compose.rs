@@ -7,10 +7,8 @@ use crate::{package, packages};
 pub fn check() -> Result<(), Failure> {
     packages::containers()?;
     package::run(&[package::Kind::Image], Some(shell::banyan()))?;
-    let (made, folder) = (
-        shell::target().join("package"),
-        shell::target().join("compose"),
-    );
+    let made = shell::target().join("package");
+    let folder = shell::target().join("compose");
     Run::new("sh")
         .args(["-c", PREPARE, "sh"])
         .args([&made, &folder])

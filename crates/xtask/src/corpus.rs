@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::shell::{self, Failure, PROFILE, Run};
 use crate::suite;
 
-/// Builds the node, then what compares.
+/// Builds the node, then runs [`check`].
 pub fn run(corpus: &Path) -> Result<(), Failure> {
     suite::product()?;
     check(corpus)
@@ -17,7 +17,7 @@ pub fn check(corpus: &Path) -> Result<(), Failure> {
     Run::cargo("build")
         .args(["--profile", PROFILE, "--workspace", "--bin", "corpus"])
         .run()?;
-    // Commands run at the root of the repository; the user may stand elsewhere.
+    // Commands run at the root of the repository; the user's working directory may differ.
     let corpus = std::path::absolute(corpus).map_err(|error| Failure::File {
         path: corpus.to_owned(),
         error,

@@ -1,4 +1,4 @@
-//! `cargo xtask demo`: build the node, then let it show itself.
+//! `cargo xtask demo`: builds the node and runs `banyan demo`.
 
 use crate::shell::{self, Failure, Run};
 use crate::suite;
@@ -9,7 +9,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     Run::new(shell::banyan())
         .args(["demo"])
         .args(arguments)
-        .speaks_for_itself()
+        .reports_own_errors()
         .run()
 }
 

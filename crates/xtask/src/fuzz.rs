@@ -93,7 +93,7 @@ impl Fuzzing {
             .stdout(output)
             .stderr(errors)
             .spawn()
-            .map_err(|error| Failure::Unstarted {
+            .map_err(|error| Failure::Spawn {
                 line: line.clone(),
                 error,
             })?;
@@ -135,7 +135,7 @@ impl Fuzzing {
     fn wait(&mut self) -> Result<ExitStatus, Failure> {
         for second in 1_u32.. {
             let ended = self.child.try_wait();
-            let ended = ended.map_err(|error| Failure::Unstarted {
+            let ended = ended.map_err(|error| Failure::Spawn {
                 line: self.line.clone(),
                 error,
             })?;
@@ -194,7 +194,8 @@ fn targets(manifest: &str) -> Vec<String> {
     for line in manifest.lines().map(str::trim) {
         if line.starts_with('[') {
             inside = line == "[[bin]]";
-        } else if let (true, Some((key, value))) = (inside, line.split_once('='))
+        } else if inside
+            && let Some((key, value)) = line.split_once('=')
             && key.trim() == "name"
         {
             names.push(value.trim().trim_matches('"').to_owned());

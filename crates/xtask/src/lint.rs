@@ -16,7 +16,7 @@ pub fn run() -> Result<(), Failure> {
         .run()
 }
 
-/// The formatter agrees with every file.
+/// Checks the formatting of every file.
 pub fn format() -> Result<(), Failure> {
     Run::cargo("fmt").args(["--all", "--check"]).run()?;
     // A workspace of its own.
@@ -25,7 +25,7 @@ pub fn format() -> Result<(), Failure> {
         .run()
 }
 
-/// Clippy finds nothing, tests included.
+/// Runs Clippy, tests included.
 pub fn clippy() -> Result<(), Failure> {
     if nextest::lints_in_build() {
         return nextest::build();
@@ -46,7 +46,7 @@ fn clippy_on(targets: &[&str]) -> Result<(), Failure> {
         .run()
 }
 
-/// Every public item is documented and every link leads somewhere.
+/// Checks that every public item is documented and every link resolves.
 pub fn docs() -> Result<(), Failure> {
     Run::cargo("doc")
         .args(["--profile", PROFILE, "--workspace", "--no-deps"])

@@ -1,4 +1,4 @@
-//! `cargo xtask`: every command that works on the project rather than on calls.
+//! `cargo xtask`: the commands that build, test and package the project.
 //!
 //! It builds in seconds (clap and the standard library) and does nothing itself: each stage is a
 //! command that a person could type, printed before it runs, with its time after it. What needs

@@ -1,4 +1,4 @@
-//! Programs of others that the suites call: Debian's packages, installed where we may.
+//! Installs the third-party programs that the suites use.
 
 use std::path::PathBuf;
 
@@ -104,7 +104,7 @@ pub fn node_modules(folder: &str, wanted: &[(&str, &str)]) -> Result<PathBuf, Fa
     let is_there = |(name, version): &(&str, &str)| {
         let manifest =
             std::fs::read_to_string(folder.join("node_modules").join(name).join("package.json"));
-        manifest.is_ok_and(|it| it.contains(&format!("\"version\": \"{version}\"")))
+        manifest.is_ok_and(|text| text.contains(&format!("\"version\": \"{version}\"")))
     };
     if !wanted.iter().all(is_there) {
         ensure(&[("npm", "npm")])?;

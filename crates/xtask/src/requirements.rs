@@ -13,7 +13,8 @@ use crate::{check, nextest, reports};
 
 /// Runs every test that is named for a requirement, and prints the table.
 pub fn run() -> Result<(), Failure> {
-    let (requirements, tests) = (requirements()?, all_tests()?);
+    let requirements = requirements()?;
+    let tests = all_tests()?;
     let wanted: Vec<&str> = tests.iter().map(|test| test.name.as_str()).collect();
     println!(
         "== {} tests are named for {} requirements",
@@ -28,7 +29,7 @@ pub fn run() -> Result<(), Failure> {
     let results = results(&outcomes);
     let rows: Vec<Row<'_>> = requirements
         .iter()
-        .map(|it| Row::of(it, &tests, &results))
+        .map(|requirement| Row::of(requirement, &tests, &results))
         .collect();
     print!("{}", report(&rows));
     print!(
@@ -72,11 +73,11 @@ impl Level {
         ];
         let found = folders
             .iter()
-            .find(|(folder, _)| file.ancestors().any(|it| it.ends_with(folder)));
+            .find(|(folder, _)| file.ancestors().any(|ancestor| ancestor.ends_with(folder)));
         found.map_or(Level::Unit, |(_, level)| *level)
     }
 
-    const fn words(self) -> &'static str {
+    const fn label(self) -> &'static str {
         match self {
             Level::Unit => "unit or component",
             Level::Processes => "real processes",
@@ -149,8 +150,10 @@ fn first_word(text: &str) -> (&str, &str) {
 fn numbers(test: &str) -> Vec<String> {
     let number = |word: &str| {
         let (document, number) = word.split_at_checked(2)?;
-        let is_one = ["fl", "fr", "ex", "kw", "ps"].contains(&document);
-        let number: u8 = number.parse().ok().filter(|_| is_one)?;
+        if !["fl", "fr", "ex", "kw", "ps"].contains(&document) {
+            return None;
+        }
+        let number: u8 = number.parse().ok()?;
         Some(format!("{}{number}", document.to_ascii_uppercase()))
     };
     test.split('_').filter_map(number).collect()
@@ -175,7 +178,7 @@ fn search(folder: &Path, tests: &mut Vec<Test>) -> Result<(), Failure> {
         let path: PathBuf = entry.map_err(failed)?.path();
         if path.is_dir() && !path.ends_with("target") {
             search(&path, tests)?;
-        } else if path.extension().is_some_and(|it| it == "rs") {
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
             let named = tests_in(&read(&path)?)
                 .into_iter()
                 .filter(|name| !numbers(name).is_empty());
@@ -190,7 +193,8 @@ fn search(folder: &Path, tests: &mut Vec<Test>) -> Result<(), Failure> {
 
 /// The functions behind `#[test]` and its like.
 fn tests_in(source: &str) -> Vec<String> {
-    let (mut names, mut is_test) = (Vec::new(), false);
+    let mut names = Vec::new();
+    let mut is_test = false;
     for line in source.lines().map(str::trim_start) {
         is_test |= line.starts_with("#[test]") || line.starts_with("#[tokio::test");
         let function = line
@@ -198,7 +202,10 @@ fn tests_in(source: &str) -> Vec<String> {
             .unwrap_or(line)
             .strip_prefix("fn ");
         if let Some((name, _)) = function.and_then(|rest| rest.split_once('(')) {
-            names.extend(std::mem::take(&mut is_test).then(|| name.to_owned()));
+            if is_test {
+                names.push(name.to_owned());
+            }
+            is_test = false;
         }
     }
     names
@@ -213,10 +220,16 @@ fn read(path: &Path) -> Result<String, Failure> {
 
 /// The result of each test, by its name without modules.
 fn results(outcomes: &[Outcome]) -> BTreeMap<&str, &str> {
-    let verdict = |it: &Outcome| if it.failure.is_none() { "ok" } else { "FAILED" };
+    let verdict = |outcome: &Outcome| {
+        if outcome.failure.is_none() {
+            "ok"
+        } else {
+            "FAILED"
+        }
+    };
     outcomes
         .iter()
-        .filter_map(|it| Some((it.name.rsplit("::").next()?, verdict(it))))
+        .filter_map(|outcome| Some((outcome.name.rsplit("::").next()?, verdict(outcome))))
         .collect()
 }
 
@@ -280,7 +293,7 @@ impl<'a> Row<'a> {
             let _ = writeln!(
                 text,
                 "      {result}, {}: {}",
-                test.level.words(),
+                test.level.label(),
                 test.name
             );
         }
@@ -290,7 +303,7 @@ impl<'a> Row<'a> {
             None => {
                 text += &format!(
                     "      MISSING: a test ({})\n",
-                    needs.map_or("any level", Level::words)
+                    needs.map_or("any level", Level::label)
                 )
             }
         }
@@ -306,7 +319,8 @@ fn report(rows: &[Row<'_>]) -> String {
         (Verdict::Untestable, "untestable"),
         (Verdict::Unmet, "not met"),
     ];
-    let (mut text, mut sizes) = (String::new(), Vec::new());
+    let mut text = String::new();
+    let mut sizes = Vec::new();
     for (verdict, name) in groups {
         let group: Vec<String> = rows
             .iter()
@@ -327,12 +341,13 @@ mod tests {
 
     /// Checks the table against the names and levels of all tests. `run` checks that they pass.
     #[test]
-    fn every_requirement_has_a_test_of_its_level_or_says_why_not() {
-        let (requirements, tests) = (
-            requirements().expect("the table"),
-            all_tests().expect("the sources"),
-        );
-        let known: Vec<String> = requirements.iter().map(|it| it.number.clone()).collect();
+    fn every_requirement_has_a_test_of_its_level_or_a_reason() {
+        let requirements = requirements().expect("the table");
+        let tests = all_tests().expect("the sources");
+        let known: Vec<String> = requirements
+            .iter()
+            .map(|requirement| requirement.number.clone())
+            .collect();
         let all = [("FL", 28), ("FR", 43), ("EX", 35), ("KW", 32), ("PS", 23)];
         let all = all
             .iter()
@@ -341,7 +356,7 @@ mod tests {
         assert!(
             requirements
                 .iter()
-                .filter(|it| it.exception.is_some())
+                .filter(|requirement| requirement.exception.is_some())
                 .count()
                 <= 6
         );
@@ -355,7 +370,10 @@ mod tests {
             .iter()
             .map(|test| (test.name.as_str(), "ok"))
             .collect();
-        for row in requirements.iter().map(|it| Row::of(it, &tests, &passed)) {
+        for row in requirements
+            .iter()
+            .map(|requirement| Row::of(requirement, &tests, &passed))
+        {
             assert_ne!(row.verdict(), Verdict::Unmet, "{}", row.text());
         }
     }
@@ -390,7 +408,7 @@ mod tests {
         .map(outcome);
         let rows: Vec<Row<'_>> = requirements
             .iter()
-            .map(|it| Row::of(it, &tests, &results(&outcomes)))
+            .map(|requirement| Row::of(requirement, &tests, &results(&outcomes)))
             .collect();
         let expected = "
 == met

@@ -57,8 +57,8 @@ pub fn check() -> Result<(), Failure> {
     for language in [Language::Shell, Language::Python, Language::JavaScript] {
         let all: Vec<&Path> = found
             .iter()
-            .filter(|it| it.1 == language)
-            .map(|it| it.0.as_path())
+            .filter(|(_, detected)| *detected == language)
+            .map(|(path, _)| path.as_path())
             .collect();
         let sources: Vec<&Path> = all.iter().copied().filter(|path| !is_test(path)).collect();
         match language {
@@ -78,10 +78,8 @@ fn search(folder: &Path, found: &mut Vec<(PathBuf, Language)>) -> Result<(), Fai
     };
     for entry in fs::read_dir(shell::root().join(folder)).map_err(failed)? {
         let entry = entry.map_err(failed)?;
-        let (path, name) = (
-            folder.join(entry.file_name()),
-            entry.file_name().to_string_lossy().into_owned(),
-        );
+        let path = folder.join(entry.file_name());
+        let name = entry.file_name().to_string_lossy().into_owned();
         let kind = entry.file_type().map_err(failed)?;
         // Cargo, Python's tools and their like mark what they generate.
         let is_generated = ["CACHEDIR.TAG", "pyvenv.cfg"]

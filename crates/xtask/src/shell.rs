@@ -1,4 +1,4 @@
-//! Running commands of others: where they run, what they print, how they fail.
+//! Runs external commands and reports their failures.
 
 use std::cell::RefCell;
 use std::ffi::{OsStr, OsString};
@@ -63,7 +63,7 @@ impl Run {
     }
 
     /// Passes on the command's exit code when it fails, without an error message of ours.
-    pub fn speaks_for_itself(mut self) -> Self {
+    pub fn reports_own_errors(mut self) -> Self {
         self.quiet_failure = true;
         self
     }
@@ -78,8 +78,10 @@ impl Run {
         if let Some((output, errors)) = Background::output().zip(Background::output()) {
             command.stdin(Stdio::null()).stdout(output).stderr(errors);
         }
-        let status = command.status().map_err(|error| self.unstarted(error))?;
-        self.judge(status)
+        let status = command
+            .status()
+            .map_err(|error| self.spawn_failure(error))?;
+        self.check_status(status)
     }
 
     /// Runs the command and returns what it wrote to standard output; its errors go to ours.
@@ -91,8 +93,8 @@ impl Run {
             .command()
             .stderr(Stdio::inherit())
             .output()
-            .map_err(|error| self.unstarted(error))?;
-        self.judge(output.status)?;
+            .map_err(|error| self.spawn_failure(error))?;
+        self.check_status(output.status)?;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
@@ -104,14 +106,15 @@ impl Run {
         Ok(self
             .command()
             .output()
-            .map_err(|error| self.unstarted(error))?
+            .map_err(|error| self.spawn_failure(error))?
             .status
             .code())
     }
 
-    /// The command as the standard library knows it.
+    /// Builds the [`Command`].
     pub fn command(&self) -> Command {
-        let is_idle = BACKGROUND.with_borrow(|it| it.as_ref().is_some_and(|it| it.is_idle));
+        let is_idle = BACKGROUND
+            .with_borrow(|background| matches!(background, Some(Background { is_idle: true, .. })));
         let mut command = Command::new(if is_idle {
             OsStr::new("chrt")
         } else {
@@ -127,11 +130,11 @@ impl Run {
             OURS.iter()
                 .any(|prefix| key.to_string_lossy().starts_with(prefix))
         };
-        std::env::vars_os()
-            .filter(|(key, _)| ours(key))
-            .for_each(|(key, _)| {
+        for (key, _) in std::env::vars_os() {
+            if ours(&key) {
                 command.env_remove(key);
-            });
+            }
+        }
         command.envs(self.environment.iter().map(|(key, value)| (key, value)));
         command
     }
@@ -162,7 +165,7 @@ impl Run {
     }
 
     /// Fails unless the command ended with 0.
-    pub fn judge(&self, status: ExitStatus) -> Result<(), Failure> {
+    pub fn check_status(&self, status: ExitStatus) -> Result<(), Failure> {
         if status.success() {
             return Ok(());
         }
@@ -175,8 +178,8 @@ impl Run {
     }
 
     /// The failure of a command that could not be started.
-    pub fn unstarted(&self, error: io::Error) -> Failure {
-        Failure::Unstarted {
+    pub fn spawn_failure(&self, error: io::Error) -> Failure {
+        Failure::Spawn {
             line: self.line(),
             error,
         }
@@ -199,7 +202,7 @@ impl Background {
     }
 
     fn output() -> Option<File> {
-        BACKGROUND.with_borrow(|it| it.as_ref()?.log.try_clone().ok())
+        BACKGROUND.with_borrow(|background| background.as_ref()?.log.try_clone().ok())
     }
 }
 
@@ -211,7 +214,9 @@ thread_local! {
 pub fn note(line: &str) {
     match Background::output() {
         // A log that can't be written shows in the next command.
-        Some(mut log) => drop(writeln!(log, "   {line}")),
+        Some(mut log) => {
+            let _ = writeln!(log, "   {line}");
+        }
         None => println!("   {line}"),
     }
 }
@@ -220,7 +225,7 @@ pub fn note(line: &str) {
 #[derive(Debug)]
 pub enum Failure {
     /// The command could not be started.
-    Unstarted { line: String, error: io::Error },
+    Spawn { line: String, error: io::Error },
     /// The command ran and failed.
     Ended {
         line: String,
@@ -277,7 +282,7 @@ impl Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unstarted { line, error } => write!(f, "`{line}` could not be started: {error}"),
+            Self::Spawn { line, error } => write!(f, "`{line}` could not be started: {error}"),
             Self::Ended { line, status, .. } => write!(f, "`{line}` ended with {status}"),
             Self::File { path, error } => write!(f, "{}: {error}", path.display()),
             Self::Missing { programs, remedy } => {
@@ -396,15 +401,15 @@ mod tests {
     }
 
     #[test]
-    fn a_command_does_not_hear_of_our_package() {
+    fn a_command_does_not_inherit_our_package_variables() {
         assert!(
             std::env::var_os("CARGO_PKG_NAME").is_some(),
             "cargo says it to its tests"
         );
-        let heard = Run::new("env").read().expect("env runs");
+        let variables = Run::new("env").read().expect("env runs");
         assert!(
-            heard.contains("PATH=") && !heard.contains("CARGO_PKG_"),
-            "{heard}"
+            variables.contains("PATH=") && !variables.contains("CARGO_PKG_"),
+            "{variables}"
         );
     }
 

@@ -126,12 +126,12 @@ impl Museum<'_> {
             .command()
             .stderr(Stdio::inherit())
             .output()
-            .map_err(|error| run.unstarted(error))?;
+            .map_err(|error| run.spawn_failure(error))?;
         let verdict = match output.status.code() {
             Some(SIMULATION_MISSED) => Verdict::Missed,
             Some(SIMULATION_OUT_OF_TIME) => Verdict::NotTried,
             _ => {
-                run.judge(output.status)?;
+                run.check_status(output.status)?;
                 Verdict::Caught
             }
         };

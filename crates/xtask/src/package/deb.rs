@@ -1,4 +1,4 @@
-//! A package for Debian and its like, and one with the symbols.
+//! A package for Debian and its derivatives, and one with the debug symbols.
 
 use std::path::Path;
 
@@ -49,17 +49,20 @@ pub fn pack(release: &Release) -> Result<(), Failure> {
 
 /// The packages of the shared libraries that the program loads, in the versions that it needs.
 fn libraries(release: &Release) -> Result<String, Failure> {
-    // It wants to stand beside a source package.
+    // dpkg-shlibdeps requires a `debian/control` file.
     create(&release.work.join("debian"))?;
     write(
         &release.work.join("debian/control"),
         "Source: banyan\n\nPackage: banyan\nArchitecture: any\n",
     )?;
-    let said = Run::new("sh")
+    let output = Run::new("sh")
         .args(["-c", "cd \"$1\" && dpkg-shlibdeps -O banyan", "sh"])
         .args([&release.work])
         .read()?;
-    Ok(said.trim().trim_start_matches("shlibs:Depends=").to_owned())
+    Ok(output
+        .trim()
+        .trim_start_matches("shlibs:Depends=")
+        .to_owned())
 }
 
 fn build(

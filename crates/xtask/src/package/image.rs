@@ -11,7 +11,8 @@ use crate::shell::{self, Failure, Run};
 const USER: &str = "10001";
 
 pub fn pack(release: &Release) -> Result<(), Failure> {
-    let (root, layout) = (release.work.join("root"), release.work.join("image"));
+    let root = release.work.join("root");
+    let layout = release.work.join("image");
     copy(&release.program, &root.join("usr/bin/banyan"))?;
     copy(
         &shell::root().join("deploy/node.toml"),
@@ -88,7 +89,7 @@ pub fn pack(release: &Release) -> Result<(), Failure> {
         .run()
 }
 
-/// The shared libraries that the program loads, with their terms.
+/// The shared libraries that the program loads, with their licences.
 fn libraries(release: &Release, root: &Path) -> Result<(), Failure> {
     let loaded = Run::new("ldd").args([&release.program]).read()?;
     for file in loaded
@@ -124,7 +125,7 @@ fn describe(release: &Release, plain: &str) -> Result<String, Failure> {
     ))
 }
 
-/// Puts a file among the blobs; what names it there.
+/// Stores a file as a blob, and returns the digest and size fields of its descriptor.
 fn blob(file: &Path, blobs: &Path) -> Result<String, Failure> {
     let digest = digest(file)?;
     let size = fs::metadata(file)
@@ -138,19 +139,19 @@ fn blob(file: &Path, blobs: &Path) -> Result<String, Failure> {
 }
 
 fn digest(file: &Path) -> Result<String, Failure> {
-    let said = Run::new("sha256sum").args([file]).read()?;
-    Ok(said
+    let output = Run::new("sha256sum").args([file]).read()?;
+    Ok(output
         .split_whitespace()
         .next()
         .unwrap_or_default()
         .to_owned())
 }
 
-/// The authorities of Mozilla's programme alone: this machine may trust others.
+/// Only the CAs of Mozilla's programme: this machine may trust others.
 const CERTIFICATES: &str = "mkdir -p \"$1/etc/ssl/certs\" && LC_ALL=C && \
                             cat /usr/share/ca-certificates/mozilla/*.crt > \"$1/etc/ssl/certs/ca-certificates.crt\"";
 
-/// All is root's but the data.
+/// Root owns everything but the data directory.
 const LAYER: &str = "cd \"$1\" && chmod -R u=rwX,go=rX . && chmod 1777 tmp && \
                      tar --format=gnu --sort=name --mtime=\"@$3\" --owner=0 --group=0 --numeric-owner --exclude=./var/lib/banyan -cf \"$2\" . && \
                      tar --format=gnu --mtime=\"@$3\" --owner=\"$4\" --group=\"$4\" --numeric-owner -rf \"$2\" ./var/lib/banyan";

@@ -1,4 +1,4 @@
-//! `cargo xtask package`: what people install. The same commit gives the same bytes.
+//! `cargo xtask package`: builds the packages, reproducibly.
 
 mod deb;
 mod image;
@@ -30,7 +30,7 @@ pub enum Kind {
 pub struct Release {
     /// Of the workspace.
     pub version: String,
-    /// The commit's time, in seconds since 1970: whatever has a time has this.
+    /// The commit's time, in seconds since 1970: every timestamp in a package is set to it.
     pub time: String,
     /// The Debian name of this machine's architecture.
     pub architecture: String,
@@ -73,8 +73,8 @@ pub fn run(kinds: &[Kind], program: Option<PathBuf>) -> Result<(), Failure> {
 
 /// When the commit was made.
 fn time() -> Result<String, Failure> {
-    let said = Run::new("git").args(["log", "-1", "--format=%ct"]).read()?;
-    Ok(said.trim().to_owned())
+    let output = Run::new("git").args(["log", "-1", "--format=%ct"]).read()?;
+    Ok(output.trim().to_owned())
 }
 
 /// Builds the program without embedded paths or build time. C compilers take the time from the variable.
@@ -87,7 +87,7 @@ fn build() -> Result<(), Failure> {
             .read()?
             .trim(),
     );
-    // Of two that fit, the compilers take the last one.
+    // If two prefixes match, the compilers use the last one.
     let places = [
         (cargo, "/cargo"),
         (Some(compiler), "/rust"),
@@ -98,10 +98,10 @@ fn build() -> Result<(), Failure> {
         .iter()
         .filter_map(|(place, name)| Some(format!("{}={name}", place.as_ref()?.display())));
     let (rust, c): (Vec<_>, Vec<_>) = places
-        .map(|it| {
+        .map(|mapping| {
             (
-                format!("--remap-path-prefix={it}"),
-                format!("-ffile-prefix-map={it}"),
+                format!("--remap-path-prefix={mapping}"),
+                format!("-ffile-prefix-map={mapping}"),
             )
         })
         .unzip();
@@ -134,7 +134,7 @@ impl Release {
             Run::new(program)
                 .args(arguments)
                 .read()
-                .map(|said| said.trim().to_owned())
+                .map(|output| output.trim().to_owned())
         };
         let release = Release {
             version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -1,4 +1,4 @@
-//! Packages are made twice of one program, as two people would: at other times, in other folders, with other habits.
+//! Checks that packages are reproducible: builds them twice, at different times and in different environments.
 //! They must have the same bytes.
 
 use std::fs;
@@ -12,8 +12,8 @@ pub fn check() -> Result<(), Failure> {
         path: "xtask".into(),
         error,
     })?;
-    let folders = HABITS.map(|(name, ..)| shell::target().join("twice").join(name));
-    for ((_, mask, zone, language), folder) in HABITS.iter().zip(&folders) {
+    let folders = ENVIRONMENTS.map(|(name, ..)| shell::target().join("twice").join(name));
+    for ((_, mask, zone, language), folder) in ENVIRONMENTS.iter().zip(&folders) {
         let made = folder.join("package");
         if made.exists() {
             fs::remove_dir_all(&made).map_err(|error| Failure::File { path: made, error })?;
@@ -38,8 +38,8 @@ pub fn check() -> Result<(), Failure> {
         .run()
 }
 
-/// The folder, what others may do with new files, where the clock stands, and how names are sorted.
-const HABITS: [(&str, &str, &str, &str); 2] = [
+/// The folder, umask, time zone and locale of each build.
+const ENVIRONMENTS: [(&str, &str, &str, &str); 2] = [
     ("one", "022", "UTC", "C"),
     ("other", "077", "Asia/Tokyo", "C.UTF-8"),
 ];

@@ -45,7 +45,9 @@ impl Stage {
             let recorded = history.record(self.name, result.is_ok(), duration);
             result = Failure::combine([result, recorded]);
         }
-        if let (Err(_), Some(path)) = (&result, &log) {
+        if result.is_err()
+            && let Some(path) = &log
+        {
             print!(
                 "\n== {}\n{}",
                 self.name,
@@ -113,7 +115,7 @@ impl Report {
     }
 }
 
-/// How a stage ended.
+/// The outcome of a stage.
 pub enum Verdict {
     Passed,
     Failed {
