@@ -8,7 +8,7 @@ use crate::process::Process;
 use crate::sipp::Transport;
 use crate::{tone, wait};
 
-/// A telephone at 127.0.0.1. Debian's baresip sends RTP from a wildcard socket, so no other address would be honest.
+/// A telephone at 127.0.0.1. Debian's baresip sends RTP from a wildcard socket, so its source address can't be any other.
 #[derive(Debug)]
 pub struct Telephone {
     user: String,
@@ -36,8 +36,8 @@ impl Telephone {
         hertz: f64,
     ) -> Self {
         let dir = dir.join(user);
-        let heard = dir.join("heard");
-        fs::create_dir_all(&heard).expect("the telephone's directory");
+        let recordings_dir = dir.join("heard");
+        fs::create_dir_all(&recordings_dir).expect("the telephone's directory");
         let played = dir.join("played.wav");
         // baresip hangs up at the end of its file.
         tone::write(&played, hertz, wait::DEADLINE.as_secs() as u32).expect("the telephone's tone");
@@ -54,7 +54,7 @@ impl Telephone {
              module_app account.so\nmodule_app menu.so\n",
             rtp + 20,
             played.display(),
-            heard.display()
+            recordings_dir.display()
         );
         for (name, text) in [
             ("config", config),
@@ -77,7 +77,7 @@ impl Telephone {
     ///
     /// # Panics
     /// When its configuration can't be written.
-    pub fn has_only(&self, module: &str) {
+    pub fn use_only_codec(&self, module: &str) {
         let change = |name: &str, old: &str, new: &str| {
             let text =
                 fs::read_to_string(self.dir.join(name)).expect("the telephone's configuration");
@@ -93,7 +93,7 @@ impl Telephone {
     }
 
     /// The file that it plays.
-    pub fn played(&self) -> PathBuf {
+    pub fn played_file(&self) -> PathBuf {
         self.dir.join("played.wav")
     }
 
@@ -101,8 +101,9 @@ impl Telephone {
     ///
     /// # Panics
     /// When its configuration can't be written.
-    pub fn registers(&self, registrar: &str, password: &str, seconds: u32) {
-        let (user, parameter) = (&self.user, transport_parameter(self.transport));
+    pub fn register_at(&self, registrar: &str, password: &str, seconds: u32) {
+        let user = &self.user;
+        let parameter = transport_parameter(self.transport);
         let account = format!(
             "<sip:{user}@{registrar}{parameter}>;auth_user={user};auth_pass={password};regint={seconds};\
              answermode=auto;audio_codecs=PCMA,PCMU\n"
@@ -114,7 +115,7 @@ impl Telephone {
     ///
     /// # Panics
     /// When its configuration can't be written.
-    pub fn secures(&mut self, how: &str) {
+    pub fn set_media_encryption(&mut self, how: &str) {
         self.configure("module srtp.so");
         let path = self.dir.join("accounts");
         let known = fs::read_to_string(&path).expect("the telephone's account");
@@ -126,7 +127,7 @@ impl Telephone {
     ///
     /// # Panics
     /// When its configuration can't be written.
-    pub fn believes(&self, authority: &Path) {
+    pub fn trust(&self, authority: &Path) {
         self.configure(&format!("sip_cafile {}", authority.display()));
     }
 
@@ -134,7 +135,7 @@ impl Telephone {
     ///
     /// # Panics
     /// When its configuration can't be written.
-    pub fn shows(&self, certificate: &Path) {
+    pub fn present_certificate(&self, certificate: &Path) {
         self.configure(&format!("sip_certificate {}", certificate.display()));
     }
 
@@ -162,7 +163,7 @@ impl Telephone {
         self.run(&[]);
         let user = self.user.clone();
         wait::until(&format!("telephone {user} is ready"), || {
-            self.output().contains("baresip is ready")
+            self.raw_output().contains("baresip is ready")
         });
     }
 
@@ -184,20 +185,20 @@ impl Telephone {
     /// With its output, at the deadline.
     #[track_caller]
     pub fn await_tone(&self, hertz: f64, tenths: usize) {
-        let received = wait::for_some(|| (self.tenths_heard(hertz) >= tenths).then_some(()));
+        let received = wait::for_some(|| (self.tenths_with_tone(hertz) >= tenths).then_some(()));
         assert!(
             received.is_some(),
             "{} has not received {tenths} tenths of {hertz} Hz:\n{}",
             self.user,
-            self.words()
+            self.output()
         );
     }
 
     /// Waits until it and `other` have each received a further three seconds of the other's tone, and hangs up.
     #[track_caller]
     pub fn talk_and_hang_up(&mut self, other: &Telephone) {
-        let own_before = self.tenths_heard(other.hertz);
-        let other_before = other.tenths_heard(self.hertz);
+        let own_before = self.tenths_with_tone(other.hertz);
+        let other_before = other.tenths_with_tone(self.hertz);
         self.await_tone(other.hertz, own_before + 30);
         other.await_tone(self.hertz, other_before + 30);
         self.stop();
@@ -207,7 +208,7 @@ impl Telephone {
     #[track_caller]
     pub fn await_hangup(&self) {
         wait::until("the call has ended", || {
-            self.output().contains("session closed")
+            self.raw_output().contains("session closed")
         });
     }
 
@@ -222,7 +223,7 @@ impl Telephone {
     }
 
     /// The longest recording of received audio.
-    pub fn heard(&self) -> Vec<i16> {
+    pub fn received_audio(&self) -> Vec<i16> {
         self.recordings().max_by_key(Vec::len).unwrap_or_default()
     }
 
@@ -239,15 +240,15 @@ impl Telephone {
 
     /// Duration of a received tone in tenths of a second, summed over all recordings: a session change may start a new
     /// recording.
-    pub fn tenths_heard(&self, hertz: f64) -> usize {
+    pub fn tenths_with_tone(&self, hertz: f64) -> usize {
         self.recordings()
-            .map(|samples| tone::tenths_heard(&samples, hertz))
+            .map(|samples| tone::tenths_with_tone(&samples, hertz))
             .sum()
     }
 
     /// The end of its output, without the bit rate updates.
-    pub fn words(&self) -> String {
-        let output = self.output();
+    pub fn output(&self) -> String {
+        let output = self.raw_output();
         let lines: Vec<_> = output
             .lines()
             .filter(|line| !line.contains("(bit/s)"))
@@ -272,7 +273,7 @@ impl Telephone {
             Some(process.expect("baresip starts; install it with `apt-get install baresip-core`"));
     }
 
-    fn output(&self) -> String {
+    fn raw_output(&self) -> String {
         self.process
             .as_ref()
             .map(Process::output)

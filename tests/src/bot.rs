@@ -10,7 +10,7 @@ use tokio_tungstenite::tungstenite::{self, Message, WebSocket};
 
 use crate::wait;
 
-/// The bot. It closes its streams once it is told to hand over.
+/// The bot. It closes its streams after [`EchoBot::hand_over`].
 #[derive(Debug, Clone, Default)]
 pub struct EchoBot {
     starts: Arc<Mutex<Vec<Value>>>,
@@ -23,10 +23,8 @@ impl EchoBot {
     /// # Panics
     /// When the address is in use.
     pub fn start(at: SocketAddr) -> EchoBot {
-        let (listener, bot) = (
-            TcpListener::bind(at).expect("the bot's address"),
-            EchoBot::default(),
-        );
+        let listener = TcpListener::bind(at).expect("the bot's address");
+        let bot = EchoBot::default();
         let accepting = bot.clone();
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
@@ -39,7 +37,10 @@ impl EchoBot {
 
     /// The content of each `start` message.
     pub fn starts(&self) -> Vec<Value> {
-        self.starts.lock().map(|it| it.clone()).unwrap_or_default()
+        self.starts
+            .lock()
+            .map(|starts| starts.clone())
+            .unwrap_or_default()
     }
 
     /// Closes its streams.
@@ -157,7 +158,7 @@ impl Stream {
     pub fn receive_event(&mut self, event: &str) -> (Value, usize) {
         let found = (0..1_000)
             .map(|before| (self.receive(), before))
-            .find(|(it, _)| it["event"] == event);
+            .find(|(message, _)| message["event"] == event);
         assert!(found.is_some(), "no {event}");
         found.unwrap_or_default()
     }

@@ -18,9 +18,9 @@ pub struct Carrier {
     process: Option<Process>,
 }
 
-/// A binding that the carrier took: for which account, from where, and how many that account has then.
+/// A binding that the carrier has accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Bound {
+pub struct Binding {
     /// The account.
     pub account: String,
     /// The address that the REGISTER came from.
@@ -80,16 +80,17 @@ impl Carrier {
     }
 
     /// Number of REGISTERs received so far, including challenged ones.
-    pub fn asked(&self) -> usize {
+    pub fn register_count(&self) -> usize {
         self.lines("ASKED ").len()
     }
 
-    /// The bindings that it took so far, in order.
-    pub fn bound(&self) -> Vec<Bound> {
+    /// The bindings that it has accepted so far, in order.
+    pub fn bindings(&self) -> Vec<Binding> {
         let read = |line: String| {
             let mut words = line.split_whitespace().map(str::to_owned);
-            let (account, from) = (words.next()?, words.next()?);
-            Some(Bound {
+            let account = words.next()?;
+            let from = words.next()?;
+            Some(Binding {
                 account,
                 from,
                 count: words.next()?.parse().ok()?,

@@ -66,7 +66,7 @@ impl Layout {
     }
 }
 
-/// What has happened so far.
+/// The call counts so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Callers that have sent their INVITE.
@@ -129,7 +129,7 @@ impl Centre {
         lock(&self.0).are_agents_held = are_held;
     }
 
-    /// What has happened so far.
+    /// The call counts so far.
     pub fn counts(&self) -> Counts {
         lock(&self.0).counts
     }
@@ -283,7 +283,10 @@ impl Parties {
         let (cseq, method) = after(response, "\nCSeq: ")
             .split_once(' ')
             .unwrap_or_default();
-        let Some(dialog) = self.dialogs.get_mut(call_id).filter(|_| status >= 200) else {
+        if status < 200 {
+            return;
+        }
+        let Some(dialog) = self.dialogs.get_mut(call_id) else {
             return;
         };
         if cseq.parse() == Ok(dialog.cseq) {

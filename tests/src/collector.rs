@@ -29,8 +29,8 @@ impl Collector {
         let mut console = Console::start(&mut command, dir.path().join("words"), "python3 starts");
         console.expect_output("ready ");
         console.expect_output("\n");
-        let words = console.words();
-        let port = words
+        let output = console.output();
+        let port = output
             .lines()
             .find_map(|line| line.strip_prefix("ready ")?.parse().ok());
         Self {
@@ -51,8 +51,8 @@ impl Collector {
     }
 
     /// Its output so far.
-    pub fn words(&self) -> String {
-        self.console.words()
+    pub fn output(&self) -> String {
+        self.console.output()
     }
 
     /// Waits for the traces of `calls` calls; returns all spans.
@@ -62,9 +62,9 @@ impl Collector {
     pub fn spans(&self, calls: usize) -> Vec<Value> {
         let mut spans: Vec<Value> = Vec::new();
         let enough = wait::for_some(|| {
-            let words = self.words();
-            assert!(!words.contains("wrong: "), "{words}");
-            spans = words
+            let output = self.output();
+            assert!(!output.contains("wrong: "), "{output}");
+            spans = output
                 .lines()
                 .filter_map(|line| serde_json::from_str(line).ok())
                 .collect();
@@ -73,7 +73,7 @@ impl Collector {
         assert!(
             enough.is_some(),
             "the collector has heard:\n{}",
-            self.words()
+            self.output()
         );
         spans
     }

@@ -48,7 +48,7 @@ impl Console {
         assert!(
             writeln!(self.orders, "{what}").is_ok(),
             "it has ended, and said:\n{}",
-            self.words()
+            self.output()
         );
     }
 
@@ -61,14 +61,14 @@ impl Console {
         assert!(
             self.has_output_within(wait::DEADLINE, what),
             "waited in vain for {what:?}:\n{}",
-            self.words()
+            self.output()
         );
     }
 
     /// The same; gives whether it came in time.
     pub fn has_output_within(&mut self, limit: Duration, what: &str) -> bool {
         let found = wait::within(limit, || {
-            let words = self.words();
+            let words = self.output();
             let at = words.get(self.consumed..)?.find(what)?;
             Some(self.consumed + at + what.len())
         });
@@ -77,7 +77,7 @@ impl Console {
     }
 
     /// Its output so far.
-    pub fn words(&self) -> String {
+    pub fn output(&self) -> String {
         let words = fs::read(&self.words).unwrap_or_default();
         String::from_utf8_lossy(&words).into_owned()
     }

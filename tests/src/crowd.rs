@@ -28,7 +28,8 @@ impl Crowd {
     pub fn resources(&self, trio: &Trio) -> String {
         let gateways = (1..=self.homes).map(|home| {
             let at = trio.peer(CALLEES + home);
-            let (ip, prefix) = (at.ip(), prefix(home));
+            let ip = at.ip();
+            let prefix = prefix(home);
             format!(
                 "[[gateway]]\nname = \"carrier-{home}\"\ntargets = [\"sip:{at}\"]\nnetworks = [\"{ip}/32\"]\n\
                  prefixes = [\"{prefix}\"]\nconcurrent = 100000\n[gateway.media]\nmode = \"direct\"\n\n"

@@ -52,7 +52,8 @@ impl Device {
         cseq: u32,
         lines: &str,
     ) {
-        let (at, caller) = (self.at, &self.username);
+        let at = self.at;
+        let caller = &self.username;
         let uri = if method == "REGISTER" {
             REALM.to_owned()
         } else {
@@ -83,8 +84,9 @@ impl Device {
     /// # Errors
     /// On timeout, the messages received instead.
     pub fn receive(&self, start: &str, within: Duration) -> Result<String, Vec<String>> {
-        let (mut others, mut buffer) = (Vec::new(), vec![0; 65_536]);
-        let heard = wait::within(within, || {
+        let mut others = Vec::new();
+        let mut buffer = vec![0; 65_536];
+        let received = wait::within(within, || {
             let (length, _) = self.socket.recv_from(&mut buffer).ok()?;
             let text =
                 String::from_utf8_lossy(buffer.get(..length).unwrap_or_default()).into_owned();
@@ -94,7 +96,7 @@ impl Device {
             others.push(text);
             None
         });
-        heard.ok_or(others)
+        received.ok_or(others)
     }
 
     /// The line that answers a challenge, as the `count`th use of its nonce.
@@ -102,17 +104,17 @@ impl Device {
     /// # Panics
     /// When the message is no challenge.
     pub fn answer(&self, challenge: &str, method: &str, count: u32) -> String {
-        let (asks, says) = match method {
+        let (challenge_field, credentials_field) = match method {
             "REGISTER" => ("WWW-Authenticate: ", "Authorization"),
             _ => ("Proxy-Authenticate: ", "Proxy-Authorization"),
         };
         let line = challenge
             .lines()
-            .find_map(|line| line.strip_prefix(asks))
+            .find_map(|line| line.strip_prefix(challenge_field))
             .expect("a challenge");
         let uri = format!("sip:{REALM}");
         format!(
-            "{says}: {}\r\n",
+            "{credentials_field}: {}\r\n",
             credentials(
                 line,
                 (&self.username, &self.password),

@@ -57,7 +57,7 @@ impl NameServer {
     ///
     /// # Panics
     /// When the server does not load them.
-    pub fn say(&mut self, records: &str) {
+    pub fn set_records(&mut self, records: &str) {
         self.serial += 1;
         write_zone(&self.dir, self.serial, records);
         self.process.signal(Signal::HUP);
@@ -70,7 +70,8 @@ impl NameServer {
     /// When the server gets no place for its journal.
     pub fn hook(&self) -> String {
         fs::create_dir_all(self.dir.path().join("db")).expect("a folder");
-        let (socket, zone) = (self.dir.path().join("knot.sock"), self.zone);
+        let socket = self.dir.path().join("knot.sock");
+        let zone = self.zone;
         let knot = format!("knotc --socket {} --blocking", socket.display());
         format!(
             "#!/bin/sh\nset -e\n[ \"$1\" = add ] && change=zone-set ttl=1 || change=zone-unset ttl=\n\
@@ -89,8 +90,9 @@ impl NameServer {
         let is_there = || {
             let log = fs::read(self.dir.path().join("log")).unwrap_or_default();
             let log = String::from_utf8_lossy(&log).into_owned();
-            log.lines()
-                .any(|line| line.contains(&word) && line.split([' ', ',']).any(|it| it == wanted))
+            log.lines().any(|line| {
+                line.contains(&word) && line.split([' ', ',']).any(|field| field == wanted)
+            })
         };
         wait::until("the name server has its zone", is_there);
     }

@@ -1,4 +1,4 @@
-//! The least HTTP client that reads a node's API: one request, one answer, one connection (RFC 9112).
+//! A minimal HTTP client for a node's API: one request per connection (RFC 9112).
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};

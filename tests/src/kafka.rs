@@ -38,11 +38,13 @@ impl Brokers {
         let process = Process::start(&mut command, &dir.path().join("log"));
         let process = process.expect("install it with `apt-get install kcat`");
         let address = wait::for_some(|| {
-            let said = process.output();
-            let (_, addresses) = said.split_once("replaced with ")?;
-            addresses
-                .contains('\n')
-                .then(|| addresses.split([',', '\n']).next().map(str::to_owned))?
+            let logged = process.output();
+            let (_, addresses) = logged.split_once("replaced with ")?;
+            // The line may still be incomplete.
+            if !addresses.contains('\n') {
+                return None;
+            }
+            addresses.split([',', '\n']).next().map(str::to_owned)
         });
         Self {
             address: address.expect("it says where they are"),

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 /// `cluster.detect`, unless failure detection is the subject of a test. A busy machine pauses no node for half of it.
 pub const DETECT: Duration = Duration::from_secs(5);
 
-/// What runs beside the current process.
+/// The kind of run that the current process belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lane {
     /// A scenario that shares the CPUs with others, and must not depend on speed.

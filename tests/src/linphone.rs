@@ -73,8 +73,8 @@ impl Linphone {
     }
 
     /// Its output so far.
-    pub fn words(&self) -> String {
-        self.console.words()
+    pub fn output(&self) -> String {
+        self.console.output()
     }
 
     /// Waits until it has received a tone for this many tenths of a second in all.
@@ -82,12 +82,12 @@ impl Linphone {
     pub fn await_tone(&self, hertz: f64, tenths: usize) {
         wait::until(
             &format!("{tenths} tenths of {hertz} Hz are received"),
-            || tone::tenths_heard(&self.heard(), hertz) >= tenths,
+            || tone::tenths_with_tone(&self.received_audio(), hertz) >= tenths,
         );
     }
 
     /// The audio that it has received.
-    pub fn heard(&self) -> Vec<i16> {
+    pub fn received_audio(&self) -> Vec<i16> {
         tone::read(&self.dir.join("heard.wav")).unwrap_or_default()
     }
 }

@@ -59,7 +59,8 @@ fn parse(folder: &str, text: &str) -> Manifest {
         let Some((key, value)) = line.split_once('=') else {
             continue;
         };
-        let (key, value) = (key.trim(), value.trim());
+        let key = key.trim();
+        let value = value.trim();
         match (table, key) {
             ("package", "name") => manifest.name = value.trim_matches('"').to_owned(),
             ("lints", "workspace") => manifest.lints = value == "true",
@@ -96,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dependencies_are_told_from_dev_dependencies() {
+    fn dependencies_are_distinguished_from_dev_dependencies() {
         let text = "[package]\nname = \"x\"\n[lints]\nworkspace = true\n[dependencies]\na.workspace = true\n\
                     b = { workspace = true, features = [] }\nc = \"1\"\n[dev-dependencies]\nd.workspace = true\n";
         let manifest = parse("crates/x", text);

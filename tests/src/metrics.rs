@@ -16,7 +16,7 @@ pub fn sum(metrics: &str, name: &str) -> Option<f64> {
     values.reduce(|sum, value| sum + value)
 }
 
-/// What a failed test prints about a node: its shed calls, elections and stalls, and the end of its log.
+/// A node's report for a failed test: its shed calls, elections and stalls, and the end of its log.
 pub fn failure_report(id: u8, metrics: io::Result<Answer>, log: &str) -> String {
     let metrics = metrics.map(|answer| answer.body).unwrap_or_default();
     let count =

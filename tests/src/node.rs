@@ -1,4 +1,4 @@
-//! One node as a process: started, asked, stopped and killed as an operator or a power cut would.
+//! One node as a process: started, queried, stopped and killed as an operator or a power cut would.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -94,15 +94,19 @@ impl Node {
 
     /// The node file that [`Node::new`] writes, to be altered by a test.
     pub fn default_node_file(&self) -> String {
-        let (sip, http) = (self.sip(), self.http());
-        let (data, ports, address) = (self.data_dir(), &self.media_ports, self.sip_address);
+        let sip = self.sip();
+        let http = self.http();
+        let data = self.data_dir();
+        let ports = &self.media_ports;
+        let address = self.sip_address;
         let kernel = if crate::place::is_kernel_forced() {
             "kernel = \"on\"\n"
         } else {
             ""
         };
         let overload = lane::overload_table();
-        let (id, name) = (self.id, char::from(b'a' + self.id.saturating_sub(1) % 26));
+        let id = self.id;
+        let name = char::from(b'a' + self.id.saturating_sub(1) % 26);
         format!(
             "[node]\nid = {id}\nname = \"{name}\"\ndata_dir = \"{}\"\n\n\
              {overload}[sip]\nlisten = [\"udp://{sip}\", \"tcp://{sip}\"]\ndomain = \"banyan.test\"\n\n\
@@ -411,7 +415,7 @@ impl Node {
         process::tail(&self.log(), 30)
     }
 
-    /// Its log, over all its lives.
+    /// Its log, across all restarts.
     pub fn log(&self) -> String {
         fs::read(self.log_file())
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())

@@ -104,21 +104,21 @@ pub fn invite(pbx: &UdpSocket, to: SocketAddr, number: &str) -> String {
 ///
 /// # Panics
 /// When its socket can't be used.
-pub fn answer_to_an_invite(pbx: &UdpSocket, to: SocketAddr) -> String {
+pub fn first_response_to_invite(pbx: &UdpSocket, to: SocketAddr) -> String {
     let invite = invite(pbx, to, NUMBER);
     pbx.set_read_timeout(Some(Duration::from_millis(500)))
         .expect("a timeout");
     let mut buffer = [0; 4096];
-    let heard = wait::for_some(|| {
-        let heard = pbx.recv_from(&mut buffer).ok();
-        if heard.is_none() {
+    let received = wait::for_some(|| {
+        let received = pbx.recv_from(&mut buffer).ok();
+        if received.is_none() {
             pbx.send_to(invite.as_bytes(), to)
                 .expect("loopback takes it");
         }
-        let (len, _) = heard?;
+        let (len, _) = received?;
         Some(String::from_utf8_lossy(&buffer[..len]).into_owned())
     });
-    heard.unwrap_or_default()
+    received.unwrap_or_default()
 }
 
 /// Calls of the PBX in [`office`] to itself, all answered. They stay up until the test hangs up.
@@ -186,7 +186,7 @@ impl Load {
     }
 
     /// Places no more calls; those that are up end as planned (SIGINT).
-    pub fn no_more(&self) {
+    pub fn stop_placing(&self) {
         let id = self
             .child
             .as_ref()

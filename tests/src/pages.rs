@@ -28,14 +28,17 @@ impl Pages {
     pub fn start(at: SocketAddr, page: impl Fn(&str) -> Page + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind(at).expect("the port is free");
         let (asked, stop): (Arc<Mutex<Vec<String>>>, Arc<AtomicBool>) = Default::default();
-        let (into, is_over, page) = (asked.clone(), stop.clone(), Arc::new(page));
+        let into = asked.clone();
+        let is_over = stop.clone();
+        let page = Arc::new(page);
         let thread = thread::spawn(move || {
             for stream in listener.incoming() {
                 if is_over.load(Ordering::Relaxed) {
                     return;
                 }
-                let (into, page) = (into.clone(), page.clone());
-                // A client that goes away has its own reasons.
+                let into = into.clone();
+                let page = page.clone();
+                // Errors from a disconnecting client do not matter.
                 thread::spawn(move || stream.and_then(|stream| serve(stream, &*page, &into)));
             }
         });
@@ -48,7 +51,7 @@ impl Pages {
     }
 
     /// The paths that were asked for so far, in their order.
-    pub fn asked(&self) -> Vec<String> {
+    pub fn requested_paths(&self) -> Vec<String> {
         self.asked
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -59,7 +62,7 @@ impl Pages {
 impl Drop for Pages {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        // The thread waits for one more, and gives the port back when it ends.
+        // The thread is blocked until the next connection, and releases the port when it ends.
         let _ = TcpStream::connect(self.at);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();

@@ -99,11 +99,11 @@ impl Pebble {
             "GET /roots/0 HTTP/1.0\r\n\r\n"
         );
         asked.expect("it reads");
-        let said = process.wait_with_output().expect("it ends").stdout;
-        let said = String::from_utf8_lossy(&said);
-        let begin = said.find("-----BEGIN").expect("a certificate");
+        let logged = process.wait_with_output().expect("it ends").stdout;
+        let logged = String::from_utf8_lossy(&logged);
+        let begin = logged.find("-----BEGIN").expect("a certificate");
         let file = dir.join("root.pem");
-        fs::write(&file, said.get(begin..).unwrap_or_default()).expect("written");
+        fs::write(&file, logged.get(begin..).unwrap_or_default()).expect("written");
         file
     }
 

@@ -71,10 +71,8 @@ mod tests {
 
     #[test]
     fn two_places_never_share_a_block() {
-        let (one, two) = (
-            Place::take().expect("a block"),
-            Place::take().expect("another block"),
-        );
+        let one = Place::take().expect("a block");
+        let two = Place::take().expect("another block");
         assert_ne!(one.network(), two.network());
     }
 }

@@ -8,7 +8,7 @@ use crate::wait;
 
 const PACKET_TIME: Duration = Duration::from_millis(20);
 
-/// What the ends of a run have seen.
+/// The results of a run.
 #[derive(Debug, Default)]
 pub struct Report {
     /// Calls that were answered and then ended by BYE.
@@ -69,7 +69,8 @@ impl PlainPeer {
 
     /// Runs until so many calls are completed, or 20 s after they should be. Callers hang up after `hold`.
     pub fn run(mut self, calls: u64, hold: Duration) -> Report {
-        let (mut due, mut buffer) = (wait::now(), [0; 4096]);
+        let mut due = wait::now();
+        let mut buffer = [0; 4096];
         let deadline = due + hold + Duration::from_secs(20);
         while self.report.completed < calls && wait::now() < deadline {
             while let Ok((length, source)) = self.sip.recv_from(&mut buffer) {
@@ -109,12 +110,10 @@ impl PlainPeer {
     }
 
     fn receive(&mut self, message: &str, source: SocketAddr, hold: Duration) {
-        let (call_id, is_ok) = (
-            after(message, "\nCall-ID: "),
-            message.starts_with("SIP/2.0 200"),
-        );
+        let call_id = after(message, "\nCall-ID: ");
+        let is_ok = message.starts_with("SIP/2.0 200");
         let is_invite = after(message, "\nCSeq: ").ends_with("INVITE");
-        let mut end = match self.ends.iter().position(|it| it.call_id == call_id) {
+        let mut end = match self.ends.iter().position(|end| end.call_id == call_id) {
             Some(at) => self.ends.swap_remove(at),
             None if message.starts_with("INVITE") => {
                 self.end(call_id.to_owned(), Default::default(), source)
@@ -123,11 +122,11 @@ impl PlainPeer {
         };
         let media = after(message, "\nc=IN IP")
             .get(2..)
-            .and_then(|it| it.parse::<std::net::IpAddr>().ok());
+            .and_then(|text| text.parse::<std::net::IpAddr>().ok());
         let port = after(message, "\nm=audio ")
             .split(' ')
             .next()
-            .and_then(|it| it.parse::<u16>().ok());
+            .and_then(|text| text.parse::<u16>().ok());
         if let Some(media) = media.zip(port) {
             let contact = after(message, "\nContact: <sip:")
                 .split(['>', ';'])
@@ -176,7 +175,8 @@ impl PlainPeer {
             target,
             ..
         } = end;
-        let (at, cseq) = (self.at, if method == "BYE" { 2 } else { 1 });
+        let at = self.at;
+        let cseq = if method == "BYE" { 2 } else { 1 };
         let head = format!(
             "{method} sip:{user}{target} SIP/2.0\r\nVia: SIP/2.0/UDP {at};branch=z9hG4bK{call_id}{method}\r\n\
              Max-Forwards: 70\r\nFrom: {from}\r\nTo: {to}\r\nCall-ID: {call_id}\r\nCSeq: {cseq} {method}\r\n"
@@ -185,7 +185,8 @@ impl PlainPeer {
     }
 
     fn send(&self, end: &End, head: &str, has_sdp: bool, to: SocketAddr) {
-        let (at, port) = (self.at, end.rtp.local_addr().expect("it is bound").port());
+        let at = self.at;
+        let port = end.rtp.local_addr().expect("it is bound").port();
         let address = format!("IN IP{} {}", if at.is_ipv4() { 4 } else { 6 }, at.ip());
         let sdp = format!(
             "v=0\r\no=- 1 1 {address}\r\ns=-\r\nc={address}\r\nt=0 0\r\nm=audio {port} RTP/AVP 8\r\n"
@@ -221,10 +222,8 @@ impl End {
             return;
         };
         self.sequence += 1;
-        let (sequence, timestamp) = (
-            self.sequence.to_be_bytes(),
-            (u32::from(self.sequence) * 160).to_be_bytes(),
-        );
+        let sequence = self.sequence.to_be_bytes();
+        let timestamp = (u32::from(self.sequence) * 160).to_be_bytes();
         let packet = [
             &[0x80, 8],
             &sequence[..],

@@ -17,7 +17,7 @@ use crate::wait;
 pub struct Database {
     dir: TempDir,
     at: SocketAddr,
-    /// Words of its command line about TLS.
+    /// Its command-line arguments for TLS.
     tls: Vec<String>,
     process: Process,
 }
@@ -52,7 +52,7 @@ impl Database {
                 .arg(dir.path())
                 .status();
             assert!(
-                owned.is_ok_and(|it| it.success()),
+                owned.is_ok_and(|status| status.success()),
                 "Debian's package makes the user postgres"
             );
         }
@@ -123,7 +123,7 @@ impl Database {
         self.tls.extend(
             parameters
                 .iter()
-                .flat_map(|it| ["-c".to_owned(), (*it).to_owned()]),
+                .flat_map(|setting| ["-c".to_owned(), (*setting).to_owned()]),
         );
         self.process.signal(Signal::INT);
         assert!(self.process.wait().is_some(), "the database ends");
@@ -156,7 +156,7 @@ impl Database {
     ///
     /// # Panics
     /// When it is refused.
-    pub fn ask(&self, sql: &str) -> Vec<String> {
+    pub fn query(&self, sql: &str) -> Vec<String> {
         let output = self.psql("postgres", sql).output().expect("psql starts");
         assert!(
             output.status.success(),
@@ -170,7 +170,7 @@ impl Database {
     ///
     /// # Panics
     /// When psql does not start.
-    pub fn ask_in(&self, database: &str, sql: &str) -> Option<Vec<String>> {
+    pub fn query_in(&self, database: &str, sql: &str) -> Option<Vec<String>> {
         let output = self.psql(database, sql).output().expect("psql starts");
         output.status.success().then(|| lines(&output.stdout))
     }
@@ -258,7 +258,7 @@ fn run(dir: &Path, at: SocketAddr, tls: &[String]) -> Process {
     Process::start(&mut command, &dir.join("log")).expect("postgres starts")
 }
 
-/// One of its programs, as the user that it wants.
+/// One of its programs, as the user that PostgreSQL requires.
 fn program(name: &str) -> Command {
     let path = directory().join(name);
     if !rustix::process::geteuid().is_root() {
@@ -279,13 +279,18 @@ fn directory() -> PathBuf {
         .flatten();
     let found = versions.map(|version| version.path().join("bin"));
     let is_there = |path: &PathBuf| {
-        fs::metadata(path.join("initdb")).is_ok_and(|it| it.permissions().mode() & 0o111 != 0)
+        fs::metadata(path.join("initdb"))
+            .is_ok_and(|metadata| metadata.permissions().mode() & 0o111 != 0)
     };
-    let told = Command::new("pg_config").arg("--bindir").output();
-    let told = told
-        .map(|it| PathBuf::from(String::from_utf8_lossy(&it.stdout).trim()))
+    let configured = Command::new("pg_config").arg("--bindir").output();
+    let configured = configured
+        .map(|output| PathBuf::from(String::from_utf8_lossy(&output.stdout).trim()))
         .ok();
-    found.chain(told).filter(is_there).max().unwrap_or_default()
+    found
+        .chain(configured)
+        .filter(is_there)
+        .max()
+        .unwrap_or_default()
 }
 
 const PASSWORD: &str = "canary-4c1e";

@@ -70,8 +70,12 @@ pub fn overlap_max<'a>(records: impl Iterator<Item = &'a Record>) -> i64 {
 /// Milliseconds since 1970 of an RFC 3339 time in UTC with milliseconds: `2026-11-21T05:30:00.123Z`.
 pub fn time_ms(text: &str) -> Option<i64> {
     let number = |from: usize, to: usize| text.get(from..to)?.parse::<i64>().ok();
-    let (year, month, day) = (number(0, 4)?, number(5, 7)?, number(8, 10)?);
-    let (hour, minute, second) = (number(11, 13)?, number(14, 16)?, number(17, 19)?);
+    let year = number(0, 4)?;
+    let month = number(5, 7)?;
+    let day = number(8, 10)?;
+    let hour = number(11, 13)?;
+    let minute = number(14, 16)?;
+    let second = number(17, 19)?;
     let milli = number(20, 23)?;
     if text.get(23..)? != "Z" {
         return None;
@@ -112,11 +116,9 @@ mod tests {
 
     #[test]
     fn overlap_counts_calls_that_are_up_together() {
-        let (t0, t1, t2) = (
-            "2026-01-01T00:00:00.000Z",
-            "2026-01-01T00:00:01.000Z",
-            "2026-01-01T00:00:02.000Z",
-        );
+        let t0 = "2026-01-01T00:00:00.000Z";
+        let t1 = "2026-01-01T00:00:01.000Z";
+        let t2 = "2026-01-01T00:00:02.000Z";
         assert_eq!(overlap_max([call(t0, t1), call(t1, t2)].iter()), 1);
         assert_eq!(overlap_max([call(t0, t2), call(t1, t2)].iter()), 2);
         assert_eq!(overlap_max([].iter()), 0);

@@ -83,13 +83,15 @@ impl Recorder {
         }
     }
 
-    /// A line for each accepted request but OPTIONS: its method and Call-ID, and for an INVITE what its metadata says.
+    /// A line for each accepted request but OPTIONS: its method and Call-ID, and for an INVITE a summary of its metadata.
     pub fn requests(&self) -> Vec<String> {
         let output = self.kamailio.output();
         let requests = output
             .lines()
             .filter_map(|line| Some(line.split_once("RECEIVED ")?.1.to_owned()));
-        requests.filter(|it| !it.starts_with("OPTIONS")).collect()
+        requests
+            .filter(|request| !request.starts_with("OPTIONS"))
+            .collect()
     }
 
     /// The PCMA that rtpengine has decrypted and written so far, for each of its ports.
@@ -109,7 +111,7 @@ impl Recorder {
                 else {
                     break;
                 };
-                if packet.get(29).is_some_and(|it| it & 0x7F == 8) {
+                if packet.get(29).is_some_and(|byte| byte & 0x7F == 8) {
                     streams
                         .entry([packet[22], packet[23]])
                         .or_default()

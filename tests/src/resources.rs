@@ -18,7 +18,8 @@ pub fn callee(node: &Node) -> SocketAddr {
 /// A trunk `office`, known by its address and limited to `concurrent` calls, and a gateway `carrier` for every number. It is
 /// not asked by OPTIONS, which a SIPp that expects an INVITE counts as a failed call.
 pub fn office_and_carrier(node: &Node, transport: Transport, concurrent: u32) -> String {
-    let (office, carrier) = (caller(node).ip(), callee(node));
+    let office = caller(node).ip();
+    let carrier = callee(node);
     let parameter = match transport {
         Transport::Udp => "",
         Transport::Tcp => ";transport=tcp",

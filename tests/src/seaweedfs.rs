@@ -11,7 +11,7 @@ use crate::place::Place;
 use crate::process::Process;
 use crate::{http, lane, source, wait};
 
-/// A server with its data. It checks the signatures of the nodes, and lets the test in without one.
+/// A server with its data. It checks the signatures of the nodes, and accepts the test's unsigned requests.
 #[derive(Debug)]
 pub struct SeaweedFs {
     process: Option<Process>,

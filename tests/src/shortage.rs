@@ -67,7 +67,7 @@ pub fn memory(node: &Node, more: u64) -> Limited {
     let kib: u64 = line
         .split_whitespace()
         .next()
-        .and_then(|it| it.parse().ok())
+        .and_then(|text| text.parse().ok())
         .unwrap_or_default();
     Limited::set(node, Resource::As, kib * 1_024 + more)
 }
@@ -87,7 +87,7 @@ impl Clock {
         let clock = Self {
             file: dir.join("clock"),
         };
-        clock.turn(0);
+        clock.set_offset(0);
         clock
     }
 
@@ -98,8 +98,8 @@ impl Clock {
     pub fn environment(&self) -> Vec<(&'static str, String)> {
         let folders = fs::read_dir("/usr/lib").into_iter().flatten().flatten();
         let library = folders
-            .map(|it| it.path().join("faketime/libfaketime.so.1"))
-            .find(|it| it.is_file());
+            .map(|entry| entry.path().join("faketime/libfaketime.so.1"))
+            .find(|path| path.is_file());
         let library = library.expect("Debian's faketime is installed");
         vec![
             ("LD_PRELOAD", library.display().to_string()),
@@ -113,7 +113,7 @@ impl Clock {
     ///
     /// # Panics
     /// As [`Clock::new`].
-    pub fn turn(&self, seconds: i64) {
+    pub fn set_offset(&self, seconds: i64) {
         self.set(&format!("{seconds:+}"));
     }
 

@@ -132,7 +132,7 @@ impl Sipp {
         self.options(&["-aa"])
     }
 
-    /// Further options, as SIPp spells them.
+    /// Further options, in SIPp's syntax.
     #[must_use]
     pub fn options(mut self, options: &[&str]) -> Self {
         self.command.args(options);
@@ -231,7 +231,7 @@ impl Running {
         self.read("log").lines().map(str::to_owned).collect()
     }
 
-    /// The first lines of what it held against us.
+    /// The first lines of its error log.
     pub fn errors(&self) -> String {
         let errors = self.read("err");
         let head: Vec<_> = errors.lines().take(60).collect();

@@ -28,7 +28,7 @@ pub fn launcher_for(folder: &str, size: &str) -> Vec<String> {
     words
 }
 
-/// The same with a disk that can fail as one of metal does: ext4 on a file, which an error makes read-only. Only for root.
+/// The same with a disk that can fail like a physical one: ext4 on a file, which an error makes read-only. Only for root.
 pub fn fragile(size: &str) -> Vec<String> {
     let mut words = launcher(size);
     let script = format!(
@@ -108,14 +108,14 @@ pub fn start_with(node: &mut Node, size: &str, environment: &[(&str, String)]) {
 /// # Panics
 /// When it can't be seen.
 pub fn fill(node: &Node) {
-    fill_but(node, 0);
+    fill_leaving(node, 0);
 }
 
 /// The same, with so many bytes left.
 ///
 /// # Panics
 /// As [`fill`].
-pub fn fill_but(node: &Node, left: u64) {
+pub fn fill_leaving(node: &Node, left: u64) {
     fill_folder(node, "data", left);
 }
 
@@ -128,8 +128,8 @@ pub fn fill_folder(node: &Node, folder: &str, left: u64) {
         File::create(filler(node, folder)).expect("the node's file system can be seen");
     let block = [1_u8; 65_536];
     let has_room = |file: &File| {
-        let it = rustix::fs::fstatvfs(file).expect("the node's file system can be seen");
-        it.f_bavail * it.f_frsize > left
+        let stats = rustix::fs::fstatvfs(file).expect("the node's file system can be seen");
+        stats.f_bavail * stats.f_frsize > left
     };
     while has_room(&filler) && filler.write_all(&block).is_ok() {}
 }

@@ -53,7 +53,7 @@ impl Source {
         let words: Vec<_> = words(&self.code).map(|(_, word)| word).collect();
         words
             .windows(2)
-            .any(|pair| matches!(pair, ["struct" | "enum" | "union", it] if *it == name))
+            .any(|pair| matches!(pair, ["struct" | "enum" | "union", word] if *word == name))
     }
 }
 

@@ -9,14 +9,17 @@ use crate::tone;
 ///
 /// # Panics
 /// When espeak-ng is not installed (`cargo xtask test` installs it).
-pub fn say(dir: &Path, sentence: &str) -> Vec<i16> {
+pub fn synthesize(dir: &Path, sentence: &str) -> Vec<i16> {
     let file = dir.join("speech.wav");
     let status = Command::new("espeak-ng")
         .arg("-w")
         .arg(&file)
         .arg(sentence)
         .status();
-    assert!(status.is_ok_and(|it| it.success()), "espeak-ng runs");
+    assert!(
+        status.is_ok_and(|status| status.success()),
+        "espeak-ng runs"
+    );
     resample(&tone::read(&file).expect("its file"), 22_050)
 }
 
@@ -24,22 +27,20 @@ pub fn say(dir: &Path, sentence: &str) -> Vec<i16> {
 pub fn resample(samples: &[i16], rate: usize) -> Vec<i16> {
     let mean = |at: usize| {
         let part = &samples[at * rate / 8_000..(at + 1) * rate / 8_000];
-        (part.iter().map(|it| i32::from(*it)).sum::<i32>() / part.len() as i32) as i16
+        (part.iter().map(|sample| i32::from(*sample)).sum::<i32>() / part.len() as i32) as i16
     };
     (0..samples.len() * 8_000 / rate).map(mean).collect()
 }
 
 /// How well the received audio contains the original, up to 1: for each quarter of a second of speech, the normalised correlation
 /// of the waveforms at the best delay, and of those the median. So a pause that a busy peer inserts does not count.
-pub fn likeness(original: &[i16], received: &[i16]) -> f64 {
-    let received: Vec<f64> = received.iter().map(|it| f64::from(*it)).collect();
-    let (original, loudness): (Vec<f64>, _) = (
-        original.iter().map(|it| f64::from(*it)).collect(),
-        envelope(&received),
-    );
+pub fn similarity(original: &[i16], received: &[i16]) -> f64 {
+    let received: Vec<f64> = received.iter().map(|sample| f64::from(*sample)).collect();
+    let original: Vec<f64> = original.iter().map(|sample| f64::from(*sample)).collect();
+    let loudness = envelope(&received);
     let pieces = original
         .chunks_exact(PIECE)
-        .filter(|it| dot(it, it) > PIECE as f64 * 1e6);
+        .filter(|piece| dot(piece, piece) > PIECE as f64 * 1e6);
     let mut best: Vec<f64> = pieces
         .map(|piece| {
             // The envelope finds the place, and the waveform is compared around it.
@@ -60,14 +61,14 @@ fn correlations<'a>(piece: &'a [f64], within: &'a [f64]) -> impl Iterator<Item =
     let energy = dot(piece, piece);
     within
         .windows(piece.len())
-        .map(move |it| dot(piece, it) / (energy * dot(it, it)).sqrt().max(1.0))
+        .map(move |window| dot(piece, window) / (energy * dot(window, window)).sqrt().max(1.0))
 }
 
 fn envelope(samples: &[f64]) -> Vec<f64> {
     samples
         .windows(4 * STEP)
         .step_by(STEP)
-        .map(|it| dot(it, it).sqrt())
+        .map(|window| dot(window, window).sqrt())
         .collect()
 }
 

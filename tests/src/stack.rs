@@ -95,7 +95,7 @@ impl Telephone {
     }
 
     /// The audio recorded so far.
-    pub fn heard(&self) -> Vec<i16> {
+    pub fn received_audio(&self) -> Vec<i16> {
         tone::read(&self.recording()).unwrap_or_default()
     }
 

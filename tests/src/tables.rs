@@ -39,7 +39,8 @@ pub fn numbers(range: std::ops::Range<usize>, trunks: usize) -> String {
 pub fn deck(name: &str, rates: usize) -> String {
     let head = format!("[[tariff]]\nname = \"{name}\"\ncurrency = \"USD\"\n");
     (0..rates).fold(head, |mut file, n| {
-        let (prefix, price) = (201_200 + n, 1_000 + n % 9_000);
+        let prefix = 201_200 + n;
+        let price = 1_000 + n % 9_000;
         let _ = write!(
             file,
             "[[tariff.rates]]\nprefix = \"+1{prefix}\"\nper_minute = \"0.00{price}\"\n"

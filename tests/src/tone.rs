@@ -59,15 +59,17 @@ pub fn write_keys(path: &Path, after: u32, keys: &str, (on, off): (u32, u32)) ->
     });
     let at = 44 + (after * RATE * 2) as usize;
     let places = wav.get_mut(at..).unwrap_or_default().chunks_exact_mut(2);
-    places
-        .zip(samples)
-        .for_each(|(place, sample)| place.copy_from_slice(&sample.to_le_bytes()));
+    for (place, sample) in places.zip(samples) {
+        place.copy_from_slice(&sample.to_le_bytes());
+    }
     fs::write(path, wav)
 }
 
 /// The keys whose tones are in a recording, in their order.
 pub fn keys(samples: &[i16]) -> String {
-    let (mut heard, mut last, mut times) = (String::new(), None, 0);
+    let mut found = String::new();
+    let mut last = None;
+    let mut times = 0;
     // 20 ms that are nothing but the two tones of a key; twice in a row, 10 ms apart.
     for place in (0..samples.len()).step_by(RATE as usize / 100) {
         let part = samples
@@ -76,9 +78,11 @@ pub fn keys(samples: &[i16]) -> String {
         let now = key(part);
         times = if now == last { times + 1 } else { 1 };
         last = now;
-        heard.extend(now.filter(|_| times == 2));
+        if times == 2 {
+            found.extend(now);
+        }
     }
-    heard
+    found
 }
 
 fn key(part: &[i16]) -> Option<char> {
@@ -153,7 +157,9 @@ pub fn read(path: &Path) -> io::Result<Vec<i16>> {
 /// The share (0 to 1) of the samples' energy that is at `hertz`.
 pub fn share(samples: &[i16], hertz: f64) -> f64 {
     let coefficient = 2.0 * (TAU * hertz / f64::from(RATE)).cos();
-    let (mut before, mut last, mut energy) = (0.0, 0.0, 0.0);
+    let mut before = 0.0;
+    let mut last = 0.0;
+    let mut energy = 0.0;
     for sample in samples.iter().map(|&sample| f64::from(sample)) {
         let next = sample + coefficient * last - before;
         before = last;
@@ -168,7 +174,7 @@ pub fn share(samples: &[i16], hertz: f64) -> f64 {
 }
 
 /// The number of 100 ms windows of the recording in which the tone dominates.
-pub fn tenths_heard(samples: &[i16], hertz: f64) -> usize {
+pub fn tenths_with_tone(samples: &[i16], hertz: f64) -> usize {
     samples
         .chunks_exact(RATE as usize / 10)
         .filter(|tenth| share(tenth, hertz) > 0.8)
@@ -179,7 +185,8 @@ pub fn tenths_heard(samples: &[i16], hertz: f64) -> usize {
 pub fn from_a_law(bytes: &[u8]) -> impl Iterator<Item = i16> + '_ {
     bytes.iter().map(|byte| {
         let code = byte ^ 0x55;
-        let (segment, step) = (code >> 4 & 7, i16::from(code & 0xF) << 4 | 8);
+        let segment = code >> 4 & 7;
+        let step = i16::from(code & 0xF) << 4 | 8;
         let size = if segment == 0 {
             step
         } else {
@@ -214,8 +221,8 @@ mod tests {
         let samples: Vec<_> = sine(440.0, RATE).collect();
         assert!(share(&samples, 440.0) > 0.99);
         assert!(share(&samples, 1_000.0) < 0.01);
-        assert_eq!(tenths_heard(&samples, 440.0), 10);
-        assert_eq!(tenths_heard(&samples, 1_000.0), 0);
+        assert_eq!(tenths_with_tone(&samples, 440.0), 10);
+        assert_eq!(tenths_with_tone(&samples, 1_000.0), 0);
         assert_eq!(share(&[0; 800], 440.0), 0.0);
     }
 

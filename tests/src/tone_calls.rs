@@ -26,7 +26,7 @@ pub struct Addresses {
     pub callee: SocketAddr,
 }
 
-/// What has become of one call.
+/// The outcome of one call.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
     /// Its position among the calls.
@@ -101,7 +101,7 @@ impl ToneCalls {
         }
     }
 
-    /// Waits until these calls have ended. Gives what has become of all calls so far.
+    /// Waits until these calls have ended. Returns the outcomes of all calls so far.
     ///
     /// # Panics
     /// When they do not end.
@@ -435,10 +435,8 @@ impl Sip {
         let at = [self.addresses.caller, self.addresses.callee][party];
         let (content_type, body) = match media {
             Some(media) => {
-                let (ip, port) = (
-                    at.ip(),
-                    media.socket.local_addr().expect("it is bound").port(),
-                );
+                let ip = at.ip();
+                let port = media.socket.local_addr().expect("it is bound").port();
                 let sdp = format!(
                     "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio {port} RTP/AVP 8\r\n"
                 );

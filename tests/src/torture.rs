@@ -148,13 +148,16 @@ mod tests {
     }
 
     #[test]
-    fn files_and_rows_without_each_other_are_told() {
+    fn unmatched_files_and_rows_are_reported() {
         let row = Row {
             name: "cut".into(),
             verdict: "reject".into(),
             clause: "§7.3".into(),
         };
-        let told = differences(&[row], &[PathBuf::from("/nowhere/other_v.dat")]);
-        assert_eq!(told, ["cut: no such file", "other: no row for this file"]);
+        let reported = differences(&[row], &[PathBuf::from("/nowhere/other_v.dat")]);
+        assert_eq!(
+            reported,
+            ["cut: no such file", "other: no row for this file"]
+        );
     }
 }

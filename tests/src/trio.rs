@@ -24,7 +24,7 @@ pub struct Setup {
     pub homes: u8,
     /// `node.threads` of each. Tests seldom load a node so much that it would take a second thread by itself.
     pub threads: u32,
-    /// The silence after which a node is held dead.
+    /// The silence after which a node is declared dead.
     pub detect: Duration,
     /// Whether calls of a node's own address go on without a majority.
     pub keeps: bool,
@@ -94,10 +94,12 @@ impl Trio {
             let node = trio.node(id);
             node.write_node_file(&alter(&trio, trio.node_file(node, true)));
         }
-        trio.nodes
-            .iter_mut()
-            .for_each(|node| node.spawn_by(&setup.launcher));
-        trio.nodes.iter_mut().for_each(Node::wait_ready);
+        for node in &mut trio.nodes {
+            node.spawn_by(&setup.launcher);
+        }
+        for node in &mut trio.nodes {
+            node.wait_ready();
+        }
         if !setup.is_release {
             trio.node(1).await_version(cluster::APPLY_VERSION);
         }
@@ -127,9 +129,9 @@ impl Trio {
                 .clone();
             let users: usize = shards
                 .iter()
-                .filter_map(|it| Some(it["users"].as_array()?.len()))
+                .filter_map(|shard| Some(shard["users"].as_array()?.len()))
                 .sum();
-            (users == self.running().count() && shards.iter().all(|it| it["state"] == "open"))
+            (users == self.running().count() && shards.iter().all(|shard| shard["state"] == "open"))
                 .then_some(shards)
         };
         wait::for_some(settled).expect("every node has a shard")
@@ -230,9 +232,10 @@ impl Trio {
             leader["id"].as_u64()
         });
         let first = leaders.next()??;
-        leaders
-            .all(|leader| leader == Some(first))
-            .then(|| u8::try_from(first).ok())?
+        if !leaders.all(|leader| leader == Some(first)) {
+            return None;
+        }
+        u8::try_from(first).ok()
     }
 
     /// The holder of a floating home according to node `asked`.
@@ -267,8 +270,8 @@ impl Trio {
                 .collect();
             let share = |id: u8| holders.iter().filter(|holder| **holder == id).count();
             let shares = self.running().map(|node| share(node.id()));
-            let (least, most) = shares.fold((usize::MAX, 0), |(least, most), it| {
-                (least.min(it), most.max(it))
+            let (least, most) = shares.fold((usize::MAX, 0), |(least, most), share| {
+                (least.min(share), most.max(share))
             });
             holders.len() == usize::from(self.setup.homes) && (count < 2 || most <= least + 1)
         });
@@ -318,7 +321,7 @@ impl Trio {
     /// Fails if any node panicked.
     ///
     /// # Panics
-    /// With its last words.
+    /// With the end of its log.
     pub fn assert_no_panic(&self) {
         for node in &self.nodes {
             assert!(

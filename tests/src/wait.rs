@@ -1,4 +1,4 @@
-//! Real time, for tests that talk to processes: waiting for a condition, never for a guess.
+//! Real time, for tests that talk to processes: waiting for a condition, never for a guessed time.
 
 use std::net::{IpAddr, SocketAddr};
 use std::thread;

@@ -1,4 +1,4 @@
-//! A web server that takes what is posted to it, and fails at times.
+//! A webhook receiver that records each POST, and can be made to fail.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -18,11 +18,11 @@ pub struct Posted {
 }
 
 /// Chooses the server's behaviour for the nth POST, counted from 0.
-pub type Manners = fn(usize) -> Manner;
+pub type Manners = fn(usize) -> Behaviour;
 
 /// The server's behaviour for one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Manner {
+pub enum Behaviour {
     /// Accept it and respond 200.
     Take,
     /// Answered 503.
@@ -31,7 +31,7 @@ pub enum Manner {
     Throttle,
     /// The connection ends in the middle of the body.
     Break,
-    /// Taken, and never answered.
+    /// Accept it and never respond.
     Swallow,
 }
 
@@ -51,15 +51,16 @@ impl Webhook {
     pub fn start(at: SocketAddr, manners: Manners) -> Self {
         let listener = TcpListener::bind(at).expect("the port is free");
         let (taken, stop): (Arc<Mutex<Vec<Posted>>>, Arc<AtomicBool>) = Default::default();
-        let (into, is_over) = (taken.clone(), stop.clone());
+        let into = taken.clone();
+        let is_over = stop.clone();
         thread::spawn(move || {
             let mut posts = 0..;
             for stream in listener.incoming() {
                 if is_over.load(Ordering::Relaxed) {
                     return;
                 }
-                let manner = || posts.next().map_or(Manner::Take, manners);
-                // A client that goes away has its own reasons.
+                let manner = || posts.next().map_or(Behaviour::Take, manners);
+                // Errors from a disconnecting client do not matter.
                 let _ = stream.and_then(|stream| serve(stream, manner, &into));
             }
         });
@@ -67,15 +68,15 @@ impl Webhook {
     }
 
     /// The requests accepted so far, in order.
-    pub fn taken(&self) -> Vec<Posted> {
+    pub fn accepted(&self) -> Vec<Posted> {
         self.taken
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
     }
 
-    /// Begins anew: what was taken is gone.
-    pub fn forget(&self) {
+    /// Discards the accepted requests.
+    pub fn clear(&self) {
         self.taken
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -86,14 +87,14 @@ impl Webhook {
 impl Drop for Webhook {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        // The thread waits for one more.
+        // The thread is blocked until the next connection.
         let _ = TcpStream::connect(self.at);
     }
 }
 
 fn serve(
     stream: TcpStream,
-    manner: impl FnOnce() -> Manner,
+    manner: impl FnOnce() -> Behaviour,
     into: &Mutex<Vec<Posted>>,
 ) -> io::Result<()> {
     stream.set_read_timeout(Some(wait::DEADLINE))?;
@@ -115,22 +116,22 @@ fn serve(
         .nth(1)
         .and_then(|rest| rest.lines().next()?.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
-    if manner == Manner::Break {
+    if manner == Behaviour::Break {
         let half = body.len() / 2;
         return reader.read_exact(body.get_mut(..half).unwrap_or_default());
     }
     reader.read_exact(&mut body)?;
-    if ![Manner::Refuse, Manner::Throttle].contains(&manner) {
+    if ![Behaviour::Refuse, Behaviour::Throttle].contains(&manner) {
         let body = String::from_utf8_lossy(&body).into_owned();
         into.lock()
             .unwrap_or_else(PoisonError::into_inner)
             .push(Posted { head, body });
     }
     let status = match manner {
-        Manner::Take => "200 OK",
-        Manner::Refuse => "503 Service Unavailable",
-        Manner::Throttle => "429 Too Many Requests\r\nRetry-After: 3",
-        Manner::Break | Manner::Swallow => return Ok(()),
+        Behaviour::Take => "200 OK",
+        Behaviour::Refuse => "503 Service Unavailable",
+        Behaviour::Throttle => "429 Too Many Requests\r\nRetry-After: 3",
+        Behaviour::Break | Behaviour::Swallow => return Ok(()),
     };
     answer(reader.get_mut(), status)
 }

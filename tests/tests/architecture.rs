@@ -1,4 +1,4 @@
-//! The house rules of ARCHITECTURE.md that a machine can hold: which crate may use which, and what
+//! The rules of ARCHITECTURE.md that a test can check: which crate may use which, and what
 //! is absent where.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -34,13 +34,13 @@ const LAYERS: &[(u8, &[&str])] = &[
 
 /// Pairs inside one layer that the rule above would forbid, each with its reason.
 const SAME_LAYER: &[(&str, &str)] = &[
-    // Seams speak of instants.
+    // The traits of `env` use the time types of `machine`.
     ("env", "machine"),
     // The stored types are a separate crate so that `cluster` does not depend on the call's logic.
     ("call", "record"),
 ];
 
-/// Crates of layers 0 to 3 that touch nothing: no sockets, files, threads, clocks, chance, locks, async.
+/// Crates of layers 0 to 3 that touch nothing: no sockets, files, threads, clocks, randomness, locks, async.
 const PURE: &[&str] = &[
     "machine",
     "env",
@@ -57,7 +57,7 @@ const PURE: &[&str] = &[
     "call",
 ];
 
-/// Words that betray a system call, a clock, chance, a lock or an order that differs from run to run.
+/// Words that indicate a system call, a clock, randomness, a lock or an order that differs from run to run.
 const IMPURE: &[&str] = &[
     "UdpSocket",
     "TcpStream",
@@ -88,12 +88,12 @@ const IMPURE: &[&str] = &[
 
 /// The few impure words that a pure crate may use, each with its reason.
 const PURE_EXCEPTIONS: &[(&str, &str)] = &[
-    // The seams are the declaration of what a shell must bring.
+    // This crate declares the traits that a shell implements.
     ("env", "async"),
     ("env", "await"),
 ];
 
-/// What each crate does not know (ARCHITECTURE.md, "Absences"): words that its product code may not contain.
+/// The absences of each crate (ARCHITECTURE.md, "Absences"): words that its product code may not contain.
 const ABSENT: &[(&str, &[&str])] = &[
     ("sip", &["Udp", "Tcp", "datagram_socket", "socket"]),
     ("dialog", &["ingress", "egress", "Leg", "leg"]),
@@ -118,7 +118,7 @@ const CONFINED: &[(&str, &[&str], usize)] = &[
     ("ractor", &["crates/node/src"], usize::MAX),
 ];
 
-/// Where `unsafe` may stand: the listed syscall crate, the simulation's interposed entropy, and tests that count
+/// The places that may use `unsafe`: the listed syscall crate, the simulation's interposed entropy, and tests that count
 /// allocations (`GlobalAlloc` is an unsafe trait).
 const UNSAFE: &[&str] = &[
     "crates/syscall/src/",
@@ -319,7 +319,7 @@ fn peers_touch_the_system_in_their_shell_alone() {
 }
 
 #[test]
-fn crates_do_not_know_what_they_must_not() {
+fn crates_do_not_contain_their_forbidden_words() {
     let mut wrong = Vec::new();
     for member in manifest::members() {
         let Some((_, absent)) = ABSENT.iter().find(|(name, _)| *name == member.name) else {
@@ -434,7 +434,7 @@ fn an_import_cycle_is_found_through_groups_re_exports_root_files_and_super() {
     assert!(cycles("use crate::lock; // crate::a\n#[cfg(test)]\nuse crate::a::one;").is_empty());
 }
 
-/// The transport between nodes is behind a seam: whoever depends on it at all is the crate that holds the link.
+/// The transport between nodes is behind a seam: only the crate that holds the link depends on it.
 #[test]
 fn only_cluster_depends_on_the_transport_between_nodes() {
     let wrong: Vec<_> = manifest::members()
@@ -473,7 +473,7 @@ fn unsafe_code_stays_in_the_listed_places() {
 }
 
 #[test]
-fn every_file_says_what_it_is() {
+fn every_file_has_a_module_comment() {
     let wrong: Vec<_> = all()
         .iter()
         .filter(|file| !file.text.starts_with("//!"))
@@ -496,7 +496,7 @@ fn no_test_is_ignored_and_no_work_is_left_in_a_macro() {
     assert_none(&wrong);
 }
 
-/// A bug that is planted nowhere proves nothing, and one that is not in the table is never hunted.
+/// A bug that is planted nowhere proves nothing, and one that is not in the table is never tested for.
 #[test]
 fn planted_bugs_are_those_of_the_museum() {
     let mut planted: Vec<String> = Vec::new();
@@ -545,7 +545,7 @@ fn no_part_of_a_call_holds_the_whole_call() {
             .map(|(_, word)| word)
             .collect::<Vec<_>>()
             .windows(2)
-            .any(|it| it == ["mut", "Call"])
+            .any(|pair| pair == ["mut", "Call"])
     };
     assert_none(
         &source::below("crates/call/src")
@@ -621,7 +621,7 @@ fn a_type_is_counted_in_each_file_that_has_an_impl_of_it() {
     );
 }
 
-/// In how many files the inherent `impl`s of each type stand. Types of one name are told apart by the file that defines them:
+/// In how many files the inherent `impl`s of each type stand. Types of one name are distinguished by the file that defines them:
 /// together they count as one.
 fn impl_files(files: &[Source]) -> BTreeMap<String, usize> {
     let mut found: BTreeMap<String, (usize, usize)> = BTreeMap::new();
@@ -671,7 +671,8 @@ fn folder_cycles(src: &str, files: &[Source]) -> Vec<String> {
         .map(|file| (module_of(&below(file)), BTreeSet::new()))
         .collect();
     for file in files {
-        let (path, code) = (below(file), file.product());
+        let path = below(file);
+        let code = file.product();
         let depth = path.trim_end_matches("/mod.rs").split('/').count();
         for name in [
             names_after(&code, "crate::"),
@@ -696,8 +697,8 @@ fn folder_cycles(src: &str, files: &[Source]) -> Vec<String> {
     let folders: BTreeSet<_> = files
         .iter()
         .map(below)
-        .filter(|it| it.contains('/'))
-        .map(|it| module_of(&it))
+        .filter(|path| path.contains('/'))
+        .map(|path| module_of(&path))
         .collect();
     folders
         .iter()
@@ -730,7 +731,8 @@ fn names_after<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
 }
 
 fn shortest_cycle(imports: &BTreeMap<String, BTreeSet<String>>, start: &str) -> Option<String> {
-    let (mut paths, mut seen) = (VecDeque::from([(start, start.to_owned())]), BTreeSet::new());
+    let mut paths = VecDeque::from([(start, start.to_owned())]);
+    let mut seen = BTreeSet::new();
     while let Some((last, path)) = paths.pop_front() {
         for next in imports
             .get(last)
@@ -764,7 +766,7 @@ fn product(member: &Manifest) -> Vec<Source> {
     source::below(&format!("{}/src", member.folder))
 }
 
-/// Every Rust file that somebody wrote.
+/// Every Rust file that is not generated.
 fn all() -> Vec<Source> {
     ["crates", "cluster", "simulation", "tests"]
         .iter()
@@ -801,7 +803,7 @@ fn lines_with<'a>(code: &'a str, pattern: &'a str) -> impl Iterator<Item = usize
         .map(|(index, _)| index + 1)
 }
 
-/// Fails with every finding, grouped by nothing: a list is what one works through.
+/// Fails with a list of all findings.
 fn assert_none(findings: &[String]) {
     let distinct: BTreeMap<_, ()> = findings.iter().map(|finding| (finding, ())).collect();
     let text: Vec<_> = distinct.keys().map(|finding| finding.as_str()).collect();

@@ -10,7 +10,7 @@ use tests::source::{self, Source};
 /// The `apply_version` of the last release.
 const RELEASED: u32 = 15;
 
-/// Where the types of log entries, snapshots, backups and Raft frames are declared.
+/// The sources that declare the types of log entries, snapshots, backups and Raft frames.
 const FOLDERS: &[&str] = &[
     "cluster/src",
     "crates/auth/src",

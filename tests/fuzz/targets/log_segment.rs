@@ -45,7 +45,8 @@ fn snapshot(bytes: &[u8]) {
 
 /// A snapshot of one chunk with a valid CRC, which random input would never produce.
 fn framed(chunk: &[u8]) -> Vec<u8> {
-    let (len, crc) = (chunk.len() as u32, crc32c::crc32c(chunk));
+    let len = chunk.len() as u32;
+    let crc = crc32c::crc32c(chunk);
     [
         b"BANYANSN\x02",
         &len.to_le_bytes()[..],

@@ -13,7 +13,8 @@ fn main() -> ExitCode {
         eprintln!("which directory? It has rfc4475/*.dat and rfc5118/*.dat");
         return ExitCode::from(2);
     };
-    let (mut met, mut all) = (0, 0);
+    let mut met = 0;
+    let mut all = 0;
     for rfc in ["rfc4475", "rfc5118"] {
         let rows = table(&format!("{rfc}.table"));
         let folder = corpus.join(rfc);
@@ -25,7 +26,9 @@ fn main() -> ExitCode {
             }
         };
         let wrong = differences(&rows, &files);
-        wrong.iter().for_each(|line| println!("{rfc}/{line}"));
+        for line in &wrong {
+            println!("{rfc}/{line}");
+        }
         all += rows.len().max(files.len());
         met += rows.len().max(files.len()).saturating_sub(wrong.len());
     }

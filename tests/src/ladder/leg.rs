@@ -258,7 +258,7 @@ impl<'a> Leg<'a> {
         let count = |to: Leg<'_>, from| {
             to.packets()
                 .iter()
-                .filter(|it| it.payload == payload(from))
+                .filter(|packet| packet.payload == payload(from))
                 .count()
         };
         let counts = [count(self, other), count(other, self)];

@@ -128,19 +128,19 @@ impl Ladder {
         self.apply();
     }
 
-    /// What `banyan check` warns of in the resources.
+    /// The warnings of `banyan check` about the resources.
     pub fn warnings(&self) -> Vec<String> {
         self.resources
             .borrow()
             .read()
             .warnings
             .into_iter()
-            .map(|it| it.message)
+            .map(|received| received.message)
             .collect()
     }
 
     fn apply(&self) {
-        let node = self.a_node();
+        let node = self.most_current_node();
         let set = node.with_passwords_kept(self.resources.borrow().read().resources);
         self.runtime
             .block_on(node.cluster().put(set))
@@ -194,7 +194,7 @@ impl Ladder {
 
     /// The node that holds the floating home.
     pub fn holder(&self) -> u64 {
-        let held = self.a_node().cluster().read(|state| {
+        let held = self.most_current_node().cluster().read(|state| {
             state
                 .homes()
                 .find_map(|(_, home)| home.floating().and(home.holder))
@@ -220,7 +220,7 @@ impl Ladder {
             .expect("the node is down");
         let handle = self.runtime.block_on(starting).expect("its disk is whole");
         self.with(|stage| {
-            let life = stage.members.life(node).map_or(0, |it| it.number());
+            let life = stage.members.life(node).map_or(0, |life| life.number());
             stage.members.started(node, life, handle);
         });
     }
@@ -263,7 +263,9 @@ impl Ladder {
     /// The cluster's `apply_version`, a second from now.
     pub fn apply_version(&self) -> u32 {
         self.wait(Duration::from_secs(1));
-        self.a_node().cluster().read(cluster::State::apply_version)
+        self.most_current_node()
+            .cluster()
+            .read(cluster::State::apply_version)
     }
 
     /// Kills the holder of the floating home, and waits until another node serves it.
@@ -277,7 +279,12 @@ impl Ladder {
 
     /// A node that neither leads nor holds the home.
     pub fn idle_node(&self) -> u64 {
-        let leader = self.a_node().cluster().status().leader.map(|node| node.0);
+        let leader = self
+            .most_current_node()
+            .cluster()
+            .status()
+            .leader
+            .map(|node| node.0);
         (1..=3)
             .find(|node| *node != self.holder() && Some(*node) != leader)
             .expect("one of three")
@@ -338,15 +345,16 @@ impl Ladder {
     pub fn resume(&self, node: u64) {
         let node = self.node(node);
         let resume = cluster::Command::Resume(node.cluster().node());
-        self.runtime
-            .spawn(async move { drop(node.cluster().proposer().ask(resume).await) });
+        self.runtime.spawn(async move {
+            let _ = node.cluster().proposer().ask(resume).await;
+        });
     }
 
     /// All call detail records, oldest first, a second from now.
     pub fn records(&self) -> Vec<Value> {
         self.wait(Duration::from_secs(1));
         let _inside = self.runtime.enter();
-        self.a_node()
+        self.most_current_node()
             .cluster()
             .cdrs(&CdrFilter::default())
             .expect("the records can be read")
@@ -379,9 +387,12 @@ impl Ladder {
     pub fn channels(&self, trunk: &str) -> usize {
         self.wait(Duration::from_secs(1));
         let scope = trunk::Scope::Trunk(trunk::Name::new(trunk).expect("a name"));
-        self.a_node()
-            .cluster()
-            .read(|state| state.slots().filter(|(it, ..)| **it == scope).count())
+        self.most_current_node().cluster().read(|state| {
+            state
+                .slots()
+                .filter(|(slot_scope, ..)| **slot_scope == scope)
+                .count()
+        })
     }
 
     /// Records a tenant's only payment, in EUR.
@@ -393,7 +404,7 @@ impl Ladder {
             amount,
             at: machine::WallTime(self.seconds() * 1_000),
         };
-        let node = self.a_node();
+        let node = self.most_current_node();
         let paid = self
             .runtime
             .block_on(node.cluster().pay(tenant, "EUR".to_owned(), payment));
@@ -404,7 +415,7 @@ impl Ladder {
     pub fn balance(&self, tenant: &str) -> (String, String) {
         let tenant = trunk::Name::new(tenant).expect("a name");
         let balance = self
-            .a_node()
+            .most_current_node()
             .cluster()
             .read(|state| state.balance(&tenant).cloned())
             .expect("it has one");
@@ -428,7 +439,7 @@ impl Ladder {
     }
 
     /// The node that has applied most.
-    fn a_node(&self) -> NodeHandle {
+    fn most_current_node(&self) -> NodeHandle {
         let alive = self.stage.borrow().members.alive();
         alive
             .into_iter()
@@ -483,6 +494,6 @@ fn address(text: &str) -> SocketAddr {
         .expect("an address")
 }
 
-/// How long a peer waits for a message, unless the ladder says otherwise.
+/// The default time for which a peer waits for a message.
 const PATIENCE: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(2);

@@ -10,7 +10,7 @@ use simulation::services::{Health, Service, Services};
 use trunk::locate::{Naptr, RecordKind, Srv};
 use trunk::{Answer, Question, Records};
 
-/// What nodes find when they resolve a name or fetch a page. Every DNS record has a TTL of 2 s.
+/// The DNS records and web pages that nodes can reach. Every DNS record has a TTL of 2 s.
 #[derive(Clone)]
 pub struct Outside {
     dns: Arc<Mutex<State>>,
@@ -21,7 +21,7 @@ pub struct Outside {
 struct State {
     names: BTreeMap<String, Records>,
     is_dns_down: bool,
-    /// How long a query takes.
+    /// The latency of a query.
     dns_delay: Duration,
 }
 
@@ -66,8 +66,9 @@ impl Outside {
         service: &str,
         replacement: &str,
     ) {
-        let (flags, service, replacement) =
-            ("s".to_owned(), service.to_owned(), replacement.to_owned());
+        let flags = "s".to_owned();
+        let service = service.to_owned();
+        let replacement = replacement.to_owned();
         let record = Naptr {
             order,
             preference,
@@ -86,8 +87,9 @@ impl Outside {
 
     /// Replaces the NAPTR records of a name with one ENUM record for `pstn:tel`.
     pub fn enum_record(&self, name: &str, regexp: &str) {
-        let (flags, service, regexp) =
-            ("u".to_owned(), "E2U+pstn:tel".to_owned(), regexp.to_owned());
+        let flags = "u".to_owned();
+        let service = "E2U+pstn:tel".to_owned();
+        let regexp = regexp.to_owned();
         let record = Naptr {
             order: 10,
             preference: 100,

@@ -11,7 +11,7 @@ use super::leg::Leg;
 use super::stage::DOMAIN;
 use super::{Ladder, PATIENCE, address};
 
-/// A user agent at one address. It sends to the floating home, as `+14155551234`, unless it is told otherwise.
+/// A user agent at one address. By default it sends to the floating home, as `+14155551234`.
 #[derive(Clone, Copy)]
 pub struct Peer<'a> {
     ladder: &'a Ladder,

@@ -12,7 +12,9 @@ impl Resources {
         for (kind, value) in parse(text) {
             match (self.0.get_mut(&kind), value) {
                 (Some(Value::Array(all)), Value::Array(more)) => all.extend(more),
-                (_, value) => drop(self.0.insert(kind, value)),
+                (_, value) => {
+                    self.0.insert(kind, value);
+                }
             }
         }
     }
@@ -26,10 +28,14 @@ impl Resources {
             .and_then(Value::as_array_mut)
             .into_iter()
             .flatten();
-        let is_it = |it: &&mut Table| {
-            it.get("name").or(it.get("e164")).and_then(Value::as_str) == Some(name)
+        let is_named = |table: &&mut Table| {
+            table
+                .get("name")
+                .or(table.get("e164"))
+                .and_then(Value::as_str)
+                == Some(name)
         };
-        let found = all.filter_map(Value::as_table_mut).find(is_it);
+        let found = all.filter_map(Value::as_table_mut).find(is_named);
         merge(found.expect("there is such a resource"), parse(keys));
     }
 
@@ -53,7 +59,9 @@ fn merge(into: &mut Table, from: Table) {
     for (key, value) in from {
         match (into.get_mut(&key), value) {
             (Some(Value::Table(inner)), Value::Table(more)) => merge(inner, more),
-            (_, value) => drop(into.insert(key, value)),
+            (_, value) => {
+                into.insert(key, value);
+            }
         }
     }
 }

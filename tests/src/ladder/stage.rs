@@ -57,7 +57,7 @@ impl Stage {
         let mut plan = Plan::steady(seed, 1, Duration::ZERO);
         plan.homes = 1;
         let probe = change(plan.config(1));
-        let has_hook = probe.home_networks.values().any(|it| it.has_hook);
+        let has_hook = probe.home_networks.values().any(|network| network.has_hook);
         let mut world = World::with((seed, 0), true, has_hook.then_some(HOME));
         world.kernel_relay = kernel_relay;
         let outside = Outside::new(world.services.clone());
@@ -122,7 +122,9 @@ impl Stage {
             .iter_mut()
             .flat_map(|agent| agent.poll(now))
             .collect();
-        lines.iter().for_each(|line| self.note(line));
+        for line in &lines {
+            self.note(line);
+        }
     }
 
     pub(super) fn note(&mut self, line: &str) {
@@ -141,7 +143,8 @@ impl Stage {
 fn config(mut config: NodeConfig, tls: &Tls) -> NodeConfig {
     let id = config.id.0;
     for home in &mut config.floating {
-        (home.address, home.sip) = (HOME, PORTS.to_vec());
+        home.address = HOME;
+        home.sip = PORTS.to_vec();
         home.media_ports = PortRange {
             first: 10_000,
             last: 40_000,

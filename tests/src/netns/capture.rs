@@ -75,7 +75,7 @@ impl Capture {
         let thread = std::thread::spawn(move || {
             let mut seen = Seen::default();
             while !stopped.load(Ordering::Relaxed) {
-                see(&sockets, &mut seen);
+                read_pending(&sockets, &mut seen);
             }
             seen
         });
@@ -100,16 +100,17 @@ impl Capture {
     }
 }
 
-/// Takes what has come, waiting for a moment.
-fn see(sockets: &[OwnedFd], (frames, announcements): &mut Seen) {
+/// Reads the pending frames, with a short timeout.
+fn read_pending(sockets: &[OwnedFd], (frames, announcements): &mut Seen) {
     let mut polled: Vec<_> = sockets
         .iter()
-        .map(|it| PollFd::new(it, PollFlags::IN))
+        .map(|socket| PollFd::new(socket, PollFlags::IN))
         .collect();
     if poll(&mut polled, Some(&MOMENT)).is_err() {
         return;
     }
-    let (now, mut bytes) = (wait::now(), [0; LOOK]);
+    let now = wait::now();
+    let mut bytes = [0; LOOK];
     for socket in sockets {
         while let Ok((length, _)) = recv(socket, &mut bytes, RecvFlags::DONTWAIT) {
             let frame = bytes.get(..length).unwrap_or_default();
@@ -122,19 +123,21 @@ fn see(sockets: &[OwnedFd], (frames, announcements): &mut Seen) {
 /// An Ethernet frame with IPv4 and UDP.
 fn read(at: Instant, frame: &[u8]) -> Option<Frame> {
     let hardware = frame.get(6..12)?.try_into().ok()?;
-    let packet = frame
-        .get(14..)
-        .filter(|_| frame.get(12..14) == Some(&[0x08, 0x00]))?;
+    let is_ipv4 = frame.get(12..14) == Some(&[0x08, 0x00]);
+    let packet = frame.get(14..)?;
+    let is_udp = packet.get(9) == Some(&17);
+    if !is_ipv4 || !is_udp {
+        return None;
+    }
     let length = usize::from(packet.first()? & 0x0f) * 4;
-    let datagram = packet
-        .get(length..)
-        .filter(|_| packet.get(9) == Some(&17))?;
+    let datagram = packet.get(length..)?;
     let address = |from: usize, port: usize| {
         let ip: [u8; 4] = packet.get(from..from + 4)?.try_into().ok()?;
         let port = u16::from_be_bytes(datagram.get(port..port + 2)?.try_into().ok()?);
         Some(SocketAddrV4::new(Ipv4Addr::from(ip), port))
     };
-    let (from, to) = (address(12, 0)?, address(16, 2)?);
+    let from = address(12, 0)?;
+    let to = address(16, 2)?;
     let payload = datagram.get(8..)?;
     let is_sip = [from.port(), to.port()].contains(&5060);
     let message = String::from_utf8_lossy(if is_sip { payload } else { &[] });

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 /// A frame's addresses.
 #[derive(Clone, Copy, Debug)]
-pub struct Way {
+pub struct Addressing {
     /// The destination's hardware address.
     pub hardware: [u8; 6],
     /// The id in a VLAN tag.
@@ -16,15 +16,13 @@ pub struct Way {
 }
 
 /// A frame with right checksums.
-pub fn build(way: Way, payload: &[u8]) -> Vec<u8> {
+pub fn build(way: Addressing, payload: &[u8]) -> Vec<u8> {
     let octets = |at: SocketAddr| match at.ip() {
         IpAddr::V4(ip) => ip.octets().to_vec(),
         IpAddr::V6(ip) => ip.octets().to_vec(),
     };
-    let (addresses, length) = (
-        [octets(way.from), octets(way.to)].concat(),
-        payload.len() as u16 + 8,
-    );
+    let addresses = [octets(way.from), octets(way.to)].concat();
+    let length = payload.len() as u16 + 8;
     let udp = [way.from.port(), way.to.port(), length]
         .map(u16::to_be_bytes)
         .concat();
@@ -83,7 +81,7 @@ pub fn build(way: Way, payload: &[u8]) -> Vec<u8> {
 fn checksum(bytes: &[u8]) -> [u8; 2] {
     let sum: u32 = bytes
         .chunks(2)
-        .map(|it| u32::from(it[0]) << 8 | u32::from(*it.get(1).unwrap_or(&0)))
+        .map(|pair| u32::from(pair[0]) << 8 | u32::from(*pair.get(1).unwrap_or(&0)))
         .sum();
     let sum = (sum & 0xFFFF) + (sum >> 16);
     (!((sum + (sum >> 16)) as u16)).to_be_bytes()

@@ -67,8 +67,12 @@ impl Hosts {
             let text = lane::overload_table().to_owned() + &file(&hosts, node);
             fs::write(hosts.file(node), text).expect("the node file is written");
         }
-        NODES.into_iter().for_each(|node| hosts.run(node));
-        NODES.into_iter().for_each(|node| hosts.wait_ready(node));
+        for node in NODES {
+            hosts.run(node);
+        }
+        for node in NODES {
+            hosts.wait_ready(node);
+        }
         replication::await_version(cluster::APPLY_VERSION, |path| hosts.try_get(1, path));
         hosts
     }
@@ -188,7 +192,7 @@ impl Hosts {
     /// On timeout.
     pub fn wait_ready(&self, node: u8) {
         wait::until(&format!("node {node} is ready"), || {
-            self.ask(node, "/readyz").is_some()
+            self.get_body(node, "/readyz").is_some()
         });
     }
 
@@ -213,7 +217,7 @@ impl Hosts {
     pub fn holder(&self, asked: u8, home: u8) -> Option<u8> {
         let homes = self.items(asked, "homes")?;
         let name = format!("home-{home}");
-        let found = homes.iter().find(|it| it["name"] == name.as_str())?;
+        let found = homes.iter().find(|entry| entry["name"] == name.as_str())?;
         u8::try_from(found["holder"].as_u64()?).ok()
     }
 
@@ -235,7 +239,7 @@ impl Hosts {
     pub fn leader(&self, asked: u8) -> u8 {
         let leader = wait::for_some(|| {
             let nodes = self.items(asked, "nodes")?;
-            nodes.iter().find(|it| it["leader"] == true)?["id"].as_u64()
+            nodes.iter().find(|member| member["leader"] == true)?["id"].as_u64()
         });
         leader
             .and_then(|leader| u8::try_from(leader).ok())
@@ -244,7 +248,8 @@ impl Hosts {
 
     /// The items of an answer of a node's API.
     pub fn items(&self, node: u8, kind: &str) -> Option<Vec<Value>> {
-        let body: Value = serde_json::from_str(&self.ask(node, &format!("/v1/{kind}"))?).ok()?;
+        let body: Value =
+            serde_json::from_str(&self.get_body(node, &format!("/v1/{kind}"))?).ok()?;
         body.get("items")?.as_array().cloned()
     }
 
@@ -256,7 +261,7 @@ impl Hosts {
 
     /// A line of a node's metrics, without the name.
     pub fn metric(&self, node: u8, name: &str) -> Option<String> {
-        let metrics = self.ask(node, "/metrics")?;
+        let metrics = self.get_body(node, "/metrics")?;
         let mut values = metrics
             .lines()
             .filter_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
@@ -264,7 +269,7 @@ impl Hosts {
     }
 
     /// The body of a node's response to a GET, if the status is 200.
-    pub fn ask(&self, node: u8, path: &str) -> Option<String> {
+    pub fn get_body(&self, node: u8, path: &str) -> Option<String> {
         let answer = self
             .net
             .on(Self::host(node), || http::get(HTTP, path))
@@ -309,8 +314,10 @@ impl Hosts {
 
     /// The usual file of a node, with three homes on `eth0`.
     pub fn node_file(&self, node: u8) -> String {
-        let (own, detect) = (self.net.address(Self::host(node)), self.detect.as_millis());
-        let peers = NODES.map(|it| format!("\"{it}@{}:7000\"", self.net.address(Self::host(it))));
+        let own = self.net.address(Self::host(node));
+        let detect = self.detect.as_millis();
+        let peers =
+            NODES.map(|peer| format!("\"{peer}@{}:7000\"", self.net.address(Self::host(peer))));
         let peers = peers.join(", ");
         let mut file = format!(
             "[node]\nid = {node}\nthreads = 2\nname = \"node-{node}\"\ndata_dir = \"data-{node}\"\n\n\

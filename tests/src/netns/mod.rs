@@ -45,7 +45,8 @@ impl Net {
         ip(&["-n", &bridge, "link", "add", "br0", "type", "bridge"]);
         ip(&["-n", &bridge, "link", "set", "br0", "up"]);
         for host in hosts {
-            let (space, port) = (net.namespace(host), port(host));
+            let space = net.namespace(host);
+            let port = port(host);
             let address = format!("{}/24", net.address(host));
             ip(&["netns", "add", &space]);
             ip(&[
@@ -135,13 +136,14 @@ impl Net {
 
     /// Joins two hosts by a cable of their own, which is `eth1` on both.
     pub fn join(&self, one: &str, other: &str) {
-        let (one, other) = (self.namespace(one), self.namespace(other));
+        let one = self.namespace(one);
+        let other = self.namespace(other);
         ip(&[
             "link", "add", "eth1", "netns", &one, "type", "veth", "peer", "eth1", "netns", &other,
         ]);
-        [one, other]
-            .iter()
-            .for_each(|space| ip(&["-n", space, "link", "set", "eth1", "up"]));
+        for space in [one, other] {
+            ip(&["-n", &space, "link", "set", "eth1", "up"]);
+        }
     }
 
     /// Runs a shell script on a host.
@@ -254,7 +256,7 @@ impl Net {
     ///
     /// # Panics
     /// When the bridge's rules can't be set.
-    pub fn part(&self, host: &str, others: &[&str]) {
+    pub fn partition(&self, host: &str, others: &[&str]) {
         let others = others
             .iter()
             .map(|other| format!("\"{}\"", port(other)))
@@ -273,7 +275,7 @@ impl Net {
         self.nft(&["delete", "table", "bridge", "part"]);
     }
 
-    /// Lets frames of one protocol, such as `arp` or `ip6`, pass where [`Net::part`] drops all.
+    /// Lets frames of one protocol, such as `arp` or `ip6`, pass where [`Net::partition`] drops all.
     pub fn pass(&self, protocol: &str) {
         self.nft(&[&format!(
             "insert rule bridge part cut ether type {protocol} accept"
@@ -300,7 +302,8 @@ impl Net {
 
     /// Makes a host send to an address through `holder`, whatever is announced.
     pub fn pin(&self, host: &str, address: Ipv4Addr, holder: &str) {
-        let (address, hardware) = (address.to_string(), text(self.hardware(holder)));
+        let address = address.to_string();
+        let hardware = text(self.hardware(holder));
         self.ip(
             host,
             &[
@@ -338,7 +341,7 @@ impl Net {
         let at = self
             .hosts
             .iter()
-            .position(|it| it == host)
+            .position(|name| name == host)
             .expect("the host was made");
         u8::try_from(at + 1).expect("a handful of hosts")
     }
@@ -346,11 +349,9 @@ impl Net {
 
 impl Drop for Net {
     fn drop(&mut self) {
-        self.hosts
-            .iter()
-            .map(String::as_str)
-            .chain([BRIDGE])
-            .for_each(|host| remove(&self.namespace(host)));
+        for host in self.hosts.iter().map(String::as_str).chain([BRIDGE]) {
+            remove(&self.namespace(host));
+        }
     }
 }
 
@@ -419,7 +420,7 @@ fn remove(space: &str) {
     let _ = Command::new("ip").args(["netns", "del", space]).output();
 }
 
-/// Removes the namespaces of tests that are no more.
+/// Removes the namespaces of tests that have ended.
 fn clear_leftovers() {
     let spaces = fs::read_dir(SPACES).into_iter().flatten().flatten();
     for space in spaces.filter_map(|entry| entry.file_name().into_string().ok()) {

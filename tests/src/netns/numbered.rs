@@ -1,4 +1,4 @@
-//! Calls from the host `pbx` to the host `carrier` whose RTP goes in numbered rounds, so that a test can tell what became of each
+//! Calls from the host `pbx` to the host `carrier` whose RTP goes in numbered rounds, so that a test can account for each
 //! packet.
 
 use std::collections::BTreeMap;
@@ -85,7 +85,7 @@ impl NumberedCalls {
             &request("INVITE", &uri, &format!("<{uri}>")),
             true,
         );
-        let invite = receive(callee, |it| it.starts_with("INVITE"));
+        let invite = receive(callee, |message| message.starts_with("INVITE"));
         let copied = ["Via", "From", "Call-ID", "CSeq"]
             .map(|name| format!("{name}: {}\r\n", field(&invite, name)))
             .concat();
@@ -98,8 +98,8 @@ impl NumberedCalls {
             ),
             true,
         );
-        let ok = receive(caller, |it| {
-            it.starts_with("SIP/2.0 200") && field(it, "Call-ID") == id
+        let ok = receive(caller, |message| {
+            message.starts_with("SIP/2.0 200") && field(message, "Call-ID") == id
         });
         send(
             caller,
@@ -111,11 +111,11 @@ impl NumberedCalls {
             ),
             false,
         );
-        receive(callee, |it| it.starts_with("ACK"));
+        receive(callee, |message| message.starts_with("ACK"));
         [ok, invite].map(|message| {
             let port = message
                 .split_once("m=audio ")
-                .and_then(|(_, it)| it.split(' ').next()?.parse().ok());
+                .and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
             SocketAddr::new(node.ip(), port.expect("an audio stream"))
         })
     }
@@ -138,10 +138,8 @@ impl NumberedCalls {
         let began = wait::now();
         while goes_on() {
             assert!(began.elapsed() < wait::DEADLINE, "it does not end");
-            let (sequence, timestamp) = (
-                self.round.to_be_bytes(),
-                (u32::from(self.round) * 160).to_be_bytes(),
-            );
+            let sequence = self.round.to_be_bytes();
+            let timestamp = (u32::from(self.round) * 160).to_be_bytes();
             let packet = [
                 &[0x80, 8],
                 &sequence[..],
@@ -150,7 +148,11 @@ impl NumberedCalls {
                 &[0xD5; 160],
             ]
             .concat();
-            for (socket, to) in self.ports.iter().flat_map(|it| self.rtp.iter().zip(it)) {
+            for (socket, to) in self
+                .ports
+                .iter()
+                .flat_map(|ports| self.rtp.iter().zip(ports))
+            {
                 socket.send_to(&packet, to).expect("there is a route");
             }
             self.round += 1;
@@ -192,11 +194,11 @@ impl NumberedCalls {
         wait::within(limit, || {
             self.count();
             (first..self.round)
-                .all(|it| self.arrived.get(&it) >= Some(&all))
+                .all(|number| self.arrived.get(&number) >= Some(&all))
                 .then_some(())
         });
         (first..self.round)
-            .map(|it| self.arrived.get(&it).copied().unwrap_or(0))
+            .map(|number| self.arrived.get(&number).copied().unwrap_or(0))
             .collect()
     }
 }
@@ -229,14 +231,14 @@ fn receive(socket: &UdpSocket, is_wanted: impl Fn(&str) -> bool) -> String {
             .map(|length| String::from_utf8_lossy(&buffer[..length]).into_owned())
     };
     std::iter::repeat_with(|| next().expect("the node sends a message"))
-        .find(|it| is_wanted(it))
+        .find(|message| is_wanted(message))
         .unwrap_or_default()
 }
 
 fn field<'a>(message: &'a str, name: &str) -> &'a str {
     message
         .lines()
-        .find_map(|it| it.strip_prefix(name)?.strip_prefix(": "))
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
         .unwrap_or_default()
 }
 

@@ -9,7 +9,7 @@ use tests::ladder::Ladder;
 fn a_panic_that_the_runtime_catches_fails_the_ladder() {
     let ladder = Ladder::new(1, "[[tenant]]\nname = 'acme'");
     ladder.at(1, |_| {
-        drop(tokio::spawn(async { unreachable!("a broken invariant") }))
+        tokio::spawn(async { unreachable!("a broken invariant") });
     });
     ladder.wait(Duration::from_millis(10));
 }

@@ -54,7 +54,7 @@ fn a_digit_reaches_a_menu_in_early_media_from_and_to_info() {
 }
 
 #[test]
-fn a_pbx_behind_nat_hears_early_media_before_it_sends() {
+fn a_pbx_behind_nat_receives_early_media_before_it_sends() {
     let ladder = cluster(1);
     let [pbx, carrier] = peers(&ladder);
     let caller = pbx

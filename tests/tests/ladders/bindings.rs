@@ -47,7 +47,7 @@ fn devices_are_called_in_turn_by_q_also_after_a_takeover() {
     let contacts: Vec<_> = listed
         .headers("Contact")
         .iter()
-        .map(|it| it.split('>').next().unwrap())
+        .map(|contact| contact.split('>').next().unwrap())
         .collect();
     assert_eq!(
         contacts,

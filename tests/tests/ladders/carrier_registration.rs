@@ -85,10 +85,8 @@ fn registrations_and_probes_come_from_the_floating_address_with_the_from_of_call
 #[test]
 fn a_carrier_that_ignores_the_floating_address_gets_the_nodes_own_until_it_admits_that() {
     let ladder = Ladder::new(1, CUSTOMER);
-    let (carrier, own) = (
-        ladder.udp("198.51.100.1"),
-        node_sip(ladder.holder()).to_string(),
-    );
+    let carrier = ladder.udp("198.51.100.1");
+    let own = node_sip(ladder.holder()).to_string();
     add_gateway(&ladder, "sip:198.51.100.1", "probe.interval = '0s'");
     let register = carrier.receives("REGISTER");
     assert_eq!(via_host(register), HOME.to_string());
@@ -116,10 +114,8 @@ fn a_carrier_that_ignores_the_floating_address_gets_the_nodes_own_until_it_admit
 #[test]
 fn a_carrier_that_refuses_credentials_from_the_floating_address_keeps_the_binding_of_the_own() {
     let ladder = Ladder::new(1, CUSTOMER);
-    let (carrier, own) = (
-        ladder.udp("198.51.100.1"),
-        node_sip(ladder.holder()).to_string(),
-    );
+    let carrier = ladder.udp("198.51.100.1");
+    let own = node_sip(ladder.holder()).to_string();
     add_gateway(&ladder, "sip:198.51.100.1", "probe.interval = '0s'");
     let register = carrier.receives("REGISTER");
     let refuse = || {
@@ -203,7 +199,8 @@ fn a_registrar_that_fails_only_its_probes_is_left_too() {
 #[test]
 fn the_server_that_has_our_binding_is_admitted_after_a_change_in_dns() {
     let ladder = Ladder::new(1, CUSTOMER);
-    let (pbx, old) = (ladder.udp("192.0.2.1"), ladder.udp("198.51.100.1"));
+    let pbx = ladder.udp("192.0.2.1");
+    let old = ladder.udp("198.51.100.1");
     ladder.outside().host("carrier.example", "198.51.100.1");
     add_gateway(&ladder, "sip:carrier.example:5060", "probe.interval = '0s'");
     old.receives("REGISTER").responds(200);
@@ -229,10 +226,10 @@ fn a_closed_connection_is_registered_again_when_a_probe_has_replaced_it() {
     );
     let registers = || {
         ladder.wait(Duration::from_secs(30));
-        let counted = |node| ladder.at(node, |it| it.metrics());
+        let counted = |node| ladder.at(node, |running| running.metrics());
         let count = |text: String| {
-            text.lines().find_map(|it| {
-                it.strip_prefix("banyan_carrier_registers_total ")?
+            text.lines().find_map(|line| {
+                line.strip_prefix("banyan_carrier_registers_total ")?
                     .parse::<u64>()
                     .ok()
             })

@@ -16,7 +16,7 @@ fn no_single_clock_decides_what_is_old() {
     let is_right = |node| {
         clocks(node)
             .reached()
-            .is_some_and(|it| (it.0 / 1_000).abs_diff(ladder.seconds()) < 5)
+            .is_some_and(|time| (time.0 / 1_000).abs_diff(ladder.seconds()) < 5)
     };
     assert_eq!(clocks(1).disagreement(), None);
     for wrong in 1..=3 {

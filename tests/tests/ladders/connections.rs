@@ -203,11 +203,9 @@ fn a_caller_that_was_gone_before_the_answer_is_not_billed() {
 fn a_drain_waits_a_bounded_time_for_a_call_that_rings_on_a_stream() {
     for is_answered in [true, false] {
         let ladder = Ladder::new(1, PARTIES);
-        let (pbx, carrier, holder) = (
-            ladder.tcp("192.0.2.1"),
-            ladder.udp("198.51.100.1"),
-            ladder.holder(),
-        );
+        let pbx = ladder.tcp("192.0.2.1");
+        let carrier = ladder.udp("198.51.100.1");
+        let holder = ladder.holder();
         let a = pbx.calls(FAR);
         let b = carrier.is_called().responds(180);
         a.receives(180);
@@ -225,10 +223,8 @@ fn a_drain_waits_a_bounded_time_for_a_call_that_rings_on_a_stream() {
 #[test]
 fn a_bye_waits_for_a_pbx_behind_nat_that_registers_again_after_a_minute() {
     let ladder = Ladder::new(1, REGISTERING);
-    let (pbx, carrier) = (
-        ladder.tcp("192.0.2.1").account("office", "a long secret"),
-        ladder.udp("198.51.100.1"),
-    );
+    let pbx = ladder.tcp("192.0.2.1").account("office", "a long secret");
+    let carrier = ladder.udp("198.51.100.1");
     let contact = "Contact: <sip:office@10.0.0.9;transport=tcp>";
     pbx.register(600).with(contact).send().receives(200);
     let a = carrier.calls(OURS);
@@ -248,10 +244,8 @@ fn a_bye_waits_for_a_pbx_behind_nat_that_registers_again_after_a_minute() {
 #[test]
 fn a_request_in_one_call_makes_a_pbx_behind_nat_reachable_for_all() {
     let ladder = Ladder::new(1, REGISTERING);
-    let (pbx, carrier) = (
-        ladder.tcp("192.0.2.1").account("office", "a long secret"),
-        ladder.udp("198.51.100.1"),
-    );
+    let pbx = ladder.tcp("192.0.2.1").account("office", "a long secret");
+    let carrier = ladder.udp("198.51.100.1");
     let contact = "Contact: <sip:office@10.0.0.9;transport=tcp>";
     pbx.register(600).with(contact).send().receives(200);
     let [first, second] = [(); 2].map(|()| {
@@ -278,10 +272,8 @@ fn a_request_in_one_call_makes_a_pbx_behind_nat_reachable_for_all() {
 fn a_successor_calls_a_ringing_pbx_at_its_contact_when_the_connection_of_its_registration_is_gone()
 {
     let ladder = Ladder::new(1, REGISTERING);
-    let (pbx, carrier) = (
-        ladder.tcp("192.0.2.1").account("office", "a long secret"),
-        ladder.udp("198.51.100.1"),
-    );
+    let pbx = ladder.tcp("192.0.2.1").account("office", "a long secret");
+    let carrier = ladder.udp("198.51.100.1");
     pbx.register(600).send().receives(200);
     let a = carrier.calls(OURS);
     let b = pbx.is_called().responds(180);
@@ -294,7 +286,8 @@ fn a_successor_calls_a_ringing_pbx_at_its_contact_when_the_connection_of_its_reg
 #[test]
 fn a_pbx_whose_contact_names_a_lost_connection_gets_its_bye_at_its_target() {
     let ladder = Ladder::new(1, PARTIES);
-    let (pbx, carrier) = (ladder.tcp("192.0.2.1"), ladder.udp("198.51.100.1"));
+    let pbx = ladder.tcp("192.0.2.1");
+    let carrier = ladder.udp("198.51.100.1");
     let a = pbx
         .invite(FAR)
         .with("Contact: <sip:192.0.2.1:50001;transport=tcp;ob>")
@@ -332,10 +325,8 @@ fn a_carrier_with_an_address_in_its_contact_is_verified_by_the_name_of_its_gatew
         "targets = ['sip:sip.carrier.example:5061;transport=tls']",
     );
     ladder.wait(Duration::from_secs(2));
-    let (pbx, carrier) = (
-        ladder.tcp("192.0.2.1"),
-        ladder.tls_as("198.51.100.1:5061", &["sip.carrier.example"], None),
-    );
+    let pbx = ladder.tcp("192.0.2.1");
+    let carrier = ladder.tls_as("198.51.100.1:5061", &["sip.carrier.example"], None);
     // It is admitted by its address, from a port of its own choice.
     let a = carrier
         .invite(OURS)

@@ -76,7 +76,7 @@ fn a_node_whose_link_is_back_takes_a_home_only_if_no_other_can() {
 }
 
 #[test]
-fn a_home_stays_when_no_node_is_better_off() {
+fn a_home_stays_when_no_node_has_a_working_link() {
     let ladder = cluster(1);
     let holder = ladder.holder();
     for node in 1..=3 {

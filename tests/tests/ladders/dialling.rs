@@ -96,7 +96,7 @@ fn an_answered_call_without_a_price_raises_one_alert_until_its_rate_is_added() {
     );
 }
 
-/// What a webhook gets, once the leader has looked.
+/// The alerts that a webhook gets after the leader's next check.
 fn alerts(ladder: &Ladder) -> Value {
     ladder.wait(Duration::from_secs(1));
     for node in 1..=3 {

@@ -43,7 +43,8 @@ fn only_the_first_call_waits_for_silent_name_servers_and_a_successor_has_the_ans
     );
     ladder.add(&format!("[[number]]\ne164 = '{NUMBER}'\ntrunk = 'pbx'"));
     let wait_ms = || {
-        let (began, caller) = (ladder.elapsed(), carrier.calls(NUMBER));
+        let began = ladder.elapsed();
+        let caller = carrier.calls(NUMBER);
         let callee = pbx.is_called();
         let waited = ladder.elapsed() - began;
         caller.hangs_up_on(callee.answers(caller));
@@ -60,7 +61,7 @@ fn only_the_first_call_waits_for_silent_name_servers_and_a_successor_has_the_ans
 }
 
 #[test]
-fn credentials_go_to_the_host_that_asked_whatever_dns_says_by_then() {
+fn credentials_go_to_the_challenging_host_even_after_a_dns_change() {
     const CHALLENGE: &str = "WWW-Authenticate: Digest realm=\"carrier\", nonce=\"at-old\"";
     let ladder = cluster(1);
     let dns = ladder.outside();

@@ -40,7 +40,9 @@ fn audio_one_way_keeps_a_call_and_none_ends_it_at_its_last_packet() {
 fn a_call_with_a_media_timeout_outlives_a_lost_majority_and_a_takeover() {
     let ladder = cluster(2);
     let (a, b) = call(&ladder, NUMBER);
-    (1..=3).for_each(|node| ladder.isolate(node));
+    for node in 1..=3 {
+        ladder.isolate(node);
+    }
     a.sends_audio(audio(6));
     ladder.heal();
     a.sends_audio(audio(4)).talks_with(b);
@@ -64,7 +66,8 @@ fn an_emergency_call_has_no_media_timeout() {
 #[test]
 fn comfort_noise_is_offered_and_relayed_where_both_parties_list_it() {
     let ladder = cluster(4);
-    let (pbx, carrier) = (ladder.udp("192.0.2.1"), ladder.udp("198.51.100.1"));
+    let pbx = ladder.udp("192.0.2.1");
+    let carrier = ladder.udp("198.51.100.1");
     ladder.set("gateway first", "media.codecs = ['CN', 'PCMA']");
     let a = pbx.invite(NUMBER).audio("8 13 101").send();
     let b = carrier.is_called().with("RTP/AVP 8 101").answers(a);
@@ -83,7 +86,7 @@ fn comfort_noise_is_offered_and_relayed_where_both_parties_list_it() {
     assert_eq!(
         a.packets()
             .iter()
-            .map(|it| (it.format, &it.payload[..]))
+            .map(|packet| (packet.format, &packet.payload[..]))
             .collect::<Vec<_>>(),
         [(13, &[64][..])]
     );

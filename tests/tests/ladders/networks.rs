@@ -39,7 +39,7 @@ fn addresses(leg: Leg<'_>) -> (String, String) {
     let host = contact
         .rsplit('@')
         .next()
-        .and_then(|it| it.split(';').next())
+        .and_then(|value| value.split(';').next())
         .unwrap_or_default();
     (
         host.trim_end_matches(":5060").to_owned(),
@@ -54,13 +54,11 @@ fn both(host: &str, media: &str) -> (String, String) {
 /// RFC 6157 §4: each side is offered and answered its own address family, also after a takeover.
 #[test]
 fn an_ipv6_pbx_talks_to_an_ipv4_carrier() {
-    let ladder = Ladder::configured(1, &resources("2001:db8:1::/64", ""), |it| {
-        add_interface(it, "six", HOME_6)
+    let ladder = Ladder::configured(1, &resources("2001:db8:1::/64", ""), |config| {
+        add_interface(config, "six", HOME_6)
     });
-    let (pbx, carrier) = (
-        ladder.udp("2001:db8:1::7").to(at(HOME_6)),
-        ladder.udp("198.51.100.1"),
-    );
+    let pbx = ladder.udp("2001:db8:1::7").to(at(HOME_6));
+    let carrier = ladder.udp("198.51.100.1");
     let a = pbx.calls(NUMBER);
     let b = carrier.is_called();
     assert_eq!(addresses(b), both("203.0.113.100", "203.0.113.100"));
@@ -79,7 +77,9 @@ fn an_ipv6_pbx_talks_to_an_ipv4_carrier() {
 fn a_gateway_is_called_from_the_interface_that_it_names() {
     for (setting, expected) in [("", HOME), ("access.interface = 'inside'", at(INSIDE).ip())] {
         let resources = resources("192.0.2.0/24", setting);
-        let ladder = Ladder::configured(1, &resources, |it| add_interface(it, "inside", INSIDE));
+        let ladder = Ladder::configured(1, &resources, |config| {
+            add_interface(config, "inside", INSIDE)
+        });
         let a = ladder.udp("192.0.2.1").calls(NUMBER);
         let b = ladder.udp("198.51.100.1").is_called();
         assert_eq!(
@@ -96,7 +96,7 @@ fn a_gateway_is_called_from_the_interface_that_it_names() {
 }
 
 #[test]
-fn only_peers_outside_the_local_networks_are_told_the_advertised_address() {
+fn only_peers_outside_the_local_networks_get_the_advertised_address() {
     let ladder = Ladder::configured(1, &resources("10.0.0.0/8", ""), |mut config| {
         let network = HomeNetwork {
             tls_name: None,
@@ -126,8 +126,8 @@ fn only_peers_outside_the_local_networks_are_told_the_advertised_address() {
 
 #[test]
 fn direct_media_is_relayed_between_address_families() {
-    let ladder = Ladder::configured(1, &resources("2001:db8:1::/64", ""), |it| {
-        add_interface(it, "six", HOME_6)
+    let ladder = Ladder::configured(1, &resources("2001:db8:1::/64", ""), |config| {
+        add_interface(config, "six", HOME_6)
     });
     ladder.set("trunk pbx", "media.mode = 'direct'");
     let a = ladder.udp("2001:db8:1::7").to(at(HOME_6)).calls(NUMBER);

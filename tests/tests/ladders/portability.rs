@@ -262,7 +262,7 @@ fn a_forwarded_leg_is_rated_by_its_routing_number_in_its_own_record() {
     let of = |direction: &str| {
         records
             .iter()
-            .find(|it| it["direction"] == direction)
+            .find(|entry| entry["direction"] == direction)
             .map(rated)
     };
     assert_eq!(

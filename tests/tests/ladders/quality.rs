@@ -53,7 +53,8 @@ fn a_carrier_that_fails_every_call_is_counted_and_found_but_not_demoted_by_defau
         let (caller, callee) = fails_over(peers);
         caller.hangs_up_on(callee);
     }
-    let (caller, callee) = (peers[0].calls(NUMBER), peers[1].is_called());
+    let caller = peers[0].calls(NUMBER);
+    let callee = peers[1].is_called();
     callee.answers(caller).hangs_up_on(caller);
     assert_eq!(ladder.records().len(), 4);
 
@@ -64,7 +65,10 @@ fn a_carrier_that_fails_every_call_is_counted_and_found_but_not_demoted_by_defau
         r#"banyan_gateway_call_duration_seconds_count{gateway="second"} 3"#,
         r#"banyan_gateway_attempt_delay_seconds_count{gateway="first"} 1"#,
     ] {
-        assert!(metrics.lines().any(|it| it == line), "{line}\n{metrics}");
+        assert!(
+            metrics.lines().any(|metric| metric == line),
+            "{line}\n{metrics}"
+        );
     }
     assert!(!metrics.contains(r#"calls_total{gateway="first",outcome="failed"#));
     let AttemptSums {
@@ -107,7 +111,7 @@ fn a_demotion_is_the_same_on_all_nodes_outlives_one_and_ends() {
         let bytes: Vec<u8> = state.clone().into_snapshot(Vec::new()).flatten().collect();
         let (_, copy) = State::from_snapshot(&bytes).unwrap();
         (
-            copy.demotion(first).map(|it| it.shortfall),
+            copy.demotion(first).map(|demotion| demotion.shortfall),
             copy.is_consistent(),
             copy.full_digest() == state.full_digest(),
         )
@@ -125,9 +129,9 @@ fn a_demotion_is_the_same_on_all_nodes_outlives_one_and_ends() {
     first.answers(caller).hangs_up_on(caller);
 
     ladder.wait(Duration::from_secs(62));
-    calls
-        .into_iter()
-        .for_each(|(caller, callee)| caller.hangs_up_on(callee));
+    for (caller, callee) in calls {
+        caller.hangs_up_on(callee);
+    }
     let caller = pbx.calls(NUMBER);
     first.answers(caller).hangs_up_on(caller);
     assert_eq!(
@@ -151,9 +155,9 @@ fn busy_callees_early_cancels_and_one_customers_wrong_numbers_demote_nothing() {
             caller.receives(status);
         }
         let caller = pbx.calls(NUMBER);
-        [first, second]
-            .into_iter()
-            .for_each(|carrier| _ = carrier.is_called().responds(503));
+        for carrier in [first, second] {
+            carrier.is_called().responds(503);
+        }
         caller.receives(500);
 
         let caller = pbx.calls(NUMBER);
@@ -204,9 +208,9 @@ fn a_slow_carrier_is_demoted_until_its_limits_change() {
 #[test]
 fn mos_is_that_of_the_negotiated_codec() {
     let ladder = cluster(5);
-    ["trunk pbx", "gateway first"]
-        .into_iter()
-        .for_each(|it| ladder.set(it, "media.codecs = ['GSM', 'PCMA']"));
+    for resource in ["trunk pbx", "gateway first"] {
+        ladder.set(resource, "media.codecs = ['GSM', 'PCMA']");
+    }
     let [pbx, first, _] = peers(&ladder);
     let caller = pbx.invite(NUMBER).audio("3").send();
     let callee = first
@@ -221,7 +225,7 @@ fn mos_is_that_of_the_negotiated_codec() {
 }
 
 /// Sends 101 packets; with `is_lossy`, 20 of them are lost.
-fn speaks(leg: Leg<'_>, is_lossy: bool) {
+fn send_packets(leg: Leg<'_>, is_lossy: bool) {
     for packet in 0..101 {
         if is_lossy && packet % 5 == 4 {
             leg.loses_packet();
@@ -238,8 +242,8 @@ fn the_side_that_loses_packets_is_named_by_its_record_the_filter_and_the_doctor(
     for [caller_loses, callee_loses] in [[false, true], [false, false], [true, false]] {
         let caller = pbx.calls(NUMBER);
         let callee = first.answers(caller);
-        speaks(caller, caller_loses);
-        speaks(callee, callee_loses);
+        send_packets(caller, caller_loses);
+        send_packets(callee, callee_loses);
         caller.hangs_up_on(callee);
     }
     ladder.all_is_over_and_recorded(3);
@@ -281,7 +285,7 @@ fn a_route_changes_when_its_schedule_closes() {
     let ladder = cluster(6);
     let minute = ladder.seconds() / 60;
     let [from, until] =
-        [minute, minute + 2].map(|it| format!("{:02}:{:02}", it / 60 % 24, it % 60));
+        [minute, minute + 2].map(|minute| format!("{:02}:{:02}", minute / 60 % 24, minute % 60));
     ladder.add(&format!(
         "[[schedule]]\nname = 'peak'\ntime_zone = 'UTC'\nhours = ['{from}-{until}']\n\
          [[route]]\nname = 'peak'\nduring = 'peak'\ngateways = ['second']"

@@ -38,7 +38,7 @@ fn assert_recording_events(ladder: &Ladder, expected: &[&str]) {
         .as_array()
         .into_iter()
         .flatten()
-        .filter_map(|it| it.as_str());
+        .filter_map(|event| event.as_str());
     let events = events.map(|event| {
         if event.starts_with("recording-gap:") {
             "recording-gap"
@@ -48,7 +48,7 @@ fn assert_recording_events(ladder: &Ladder, expected: &[&str]) {
     });
     assert_eq!(
         events
-            .filter(|it| it.starts_with("record"))
+            .filter(|event| event.starts_with("record"))
             .collect::<Vec<_>>(),
         expected
     );

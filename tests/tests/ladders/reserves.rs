@@ -1,4 +1,4 @@
-//! What is left for emergency calls and other customers when one customer uses all that it can.
+//! The reserves for emergency calls and other customers when one customer uses all that it can.
 
 use std::time::Duration;
 
@@ -116,7 +116,8 @@ fn new_connections_beyond_the_limit_spare_that_of_an_emergency_call() {
                 .receives(200);
         }
     };
-    let (pbx, carrier) = (ladder.tcp("192.0.2.1"), ladder.udp("198.51.100.1"));
+    let pbx = ladder.tcp("192.0.2.1");
+    let carrier = ladder.udp("198.51.100.1");
     let caller = pbx.calls("112");
     let callee = carrier.answers(caller);
     flood(10);

@@ -40,7 +40,8 @@ fn call(ladder: &Ladder) -> (Leg<'_>, Leg<'_>) {
 /// The leg receives a re-INVITE with the own addresses of the home's holder.
 #[track_caller]
 fn is_offered<'a>(ladder: &Ladder, leg: Leg<'a>) -> Leg<'a> {
-    let (invite, holder) = (leg.within(3).receives("INVITE").last(), ladder.holder());
+    let invite = leg.within(3).receives("INVITE").last();
+    let holder = ladder.holder();
     assert_eq!(
         (invite.source().ip(), invite.media().ip()),
         (node_sip(holder), node_media(holder))
@@ -109,7 +110,7 @@ fn a_leg_that_refuses_stays_on_the_floating_address() {
         ladder.wait(HOOK);
         b.talks_with(a).sends_audio([vec![0xd5; 160]]);
         assert_eq!(
-            a.packets().last().map(|it| it.source.ip()),
+            a.packets().last().map(|packet| packet.source.ip()),
             Some(HOME),
             "after {status}"
         );
@@ -179,11 +180,16 @@ fn a_drain_loses_no_packet() {
     let first = ladder.holder();
     ladder.terminate(first);
     let mut moved = Vec::new();
-    let (mut received, _earlier) = (0, b.packets());
+    let mut received = 0;
+    let _earlier = b.packets();
     for _ in 0..100 {
         a.sends_audio([vec![0xd5; 160]]);
         for (side, leg) in [a, b].into_iter().enumerate() {
-            if leg.within(0).next().is_some_and(|it| it.name() == "INVITE") {
+            if leg
+                .within(0)
+                .next()
+                .is_some_and(|message| message.name() == "INVITE")
+            {
                 leg.responds(200);
                 moved.push(side);
             }

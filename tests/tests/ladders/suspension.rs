@@ -70,7 +70,7 @@ fn a_call_is_ended_by_the_node_that_takes_it_over() {
 
 fn block(ladder: &Ladder, tenant: Option<&str>, kind: ListKind, entry: &str) {
     let list = ListId {
-        tenant: tenant.and_then(|it| Name::new(it).ok()),
+        tenant: tenant.and_then(|name| Name::new(name).ok()),
         kind,
     };
     let change = ListChange {
@@ -80,9 +80,7 @@ fn block(ladder: &Ladder, tenant: Option<&str>, kind: ListKind, entry: &str) {
     };
     ladder.at(ladder.holder(), |node| {
         let node = node.clone();
-        drop(tokio::spawn(async move {
-            node.cluster().change_blocklist(change).await
-        }));
+        tokio::spawn(async move { node.cluster().change_blocklist(change).await });
     });
     ladder.wait(Duration::from_millis(500));
 }

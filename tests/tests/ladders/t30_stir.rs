@@ -56,9 +56,9 @@ impl Network {
         let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key"))
             .expect("a CA");
         let authorities = Arc::new(Authorities::read(ca.pem().as_bytes()).expect("a CA"));
-        let ladder = Ladder::configured(1, RESOURCES, |it| NodeConfig {
+        let ladder = Ladder::configured(1, RESOURCES, |config| NodeConfig {
             authorities: Some(authorities.clone()),
-            ..it
+            ..config
         });
         ladder.outside().page(
             "stir.pem",
@@ -81,7 +81,8 @@ impl Network {
 
     /// Publishes the CRL.
     fn revoke(&self, serials: &[u64]) {
-        let (this_update, next_update) = (date_time_ymd(2025, 1, 1), date_time_ymd(2030, 1, 1));
+        let this_update = date_time_ymd(2025, 1, 1);
+        let next_update = date_time_ymd(2030, 1, 1);
         let entry = |serial: &u64| RevokedCertParams {
             serial_number: (*serial).into(),
             revocation_time: this_update,
@@ -100,7 +101,7 @@ impl Network {
             CRL_URL,
             &list
                 .signed_by(&self.ca)
-                .and_then(|it| it.pem())
+                .and_then(|certificate| certificate.pem())
                 .expect("a CRL"),
         );
     }
@@ -148,10 +149,8 @@ impl Network {
 
 /// Publishes the certificate of a new key for the carrier 709J.
 fn publish(ladder: &Ladder, ca: &CertifiedIssuer<'_, KeyPair>, url: &str, serial: u64) -> Signer {
-    let (key, mut params) = (
-        KeyPair::generate().expect("a key"),
-        CertificateParams::default(),
-    );
+    let key = KeyPair::generate().expect("a key");
+    let mut params = CertificateParams::default();
     let carrier = b"\x30\x08\xA0\x06\x16\x04709J".to_vec();
     params.custom_extensions = vec![CustomExtension::from_oid_content(
         &[1, 3, 6, 1, 5, 5, 7, 1, 26],
@@ -193,7 +192,8 @@ fn tokens(invite: &Message) -> Vec<String> {
                 .expect("base64");
             serde_json::from_slice::<Value>(&json).expect("JSON")
         };
-        let (header, claims) = (part(0), part(1));
+        let header = part(0);
+        let claims = part(1);
         let host = header["x5u"]
             .as_str()
             .and_then(|url| url.split(['/', '.']).nth(2));
@@ -328,7 +328,8 @@ fn a_forwarded_call_passes_by_its_chain_of_tokens() {
 #[test]
 fn certificates_and_crls_are_cached_and_renewed() {
     let net = Network::new();
-    let ([carrier, pbx], outside) = (net.peers(), net.ladder.outside());
+    let [carrier, pbx] = net.peers();
+    let outside = net.ladder.outside();
     let call = |signer: &Signer| {
         net.verified(
             carrier

@@ -30,7 +30,7 @@ fn a_node_that_stops_waits_to_cancel_a_silent_callee() {
 }
 
 #[test]
-fn it_waits_also_when_another_home_moves_meanwhile() {
+fn a_node_that_stops_waits_also_when_another_home_moves_meanwhile() {
     let ladder = cluster(2);
     let callee = cancelled_before_any_response(&ladder);
     ladder.kill(ladder.idle_node());
@@ -47,7 +47,9 @@ fn a_node_that_stops_without_a_majority_hands_over_when_there_is_one_again() {
     let first = ladder.holder();
 
     ladder.wait(Duration::from_millis(200));
-    (1..=3).for_each(|node| ladder.isolate(node));
+    for node in 1..=3 {
+        ladder.isolate(node);
+    }
     ladder.wait(Duration::from_secs(1));
     ladder.terminate(first);
     ladder.wait(Duration::from_secs(15));

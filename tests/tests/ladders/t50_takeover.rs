@@ -49,10 +49,9 @@ fn a_silent_call_stays_counted_while_its_former_holder_may_keep_the_address() {
                      [[gateway]]\nname = 'carrier'\ntargets = ['sip:198.51.100.1:5060']";
     for (returns, limit) in [(true, 3_600), (false, 55)] {
         let ladder = tests::ladder::Ladder::configured(1, resources, |mut config| {
-            config
-                .cluster
-                .iter_mut()
-                .for_each(|it| it.keeps_floating = Some(Duration::from_secs(limit)));
+            if let Some(cluster) = &mut config.cluster {
+                cluster.keeps_floating = Some(Duration::from_secs(limit));
+            }
             config
         });
         let [pbx, carrier] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));

@@ -28,9 +28,10 @@ fn usage(ladder: &Ladder, node: u64, by: Dimension) -> Vec<Figures> {
         with_cost: true,
         ..UsageQuery::default()
     };
-    let report = ladder.at(node, |it| {
-        it.cluster()
-            .usage(&query, it.cluster().read(State::cdrs_made))
+    let report = ladder.at(node, |running| {
+        running
+            .cluster()
+            .usage(&query, running.cluster().read(State::cdrs_made))
     });
     report
         .expect("the node has all records")
@@ -50,9 +51,9 @@ fn usage_equals_the_records_to_the_last_digit_whichever_node_dies() {
         "trunk pbx",
         "tenant = 'shop'\ntariff = 'price'\nlimits.per_minute = 1000\nlimits.concurrent = 20",
     );
-    ["gateway first", "gateway second"]
-        .into_iter()
-        .for_each(|it| ladder.set(it, "tariff = 'cost'"));
+    for gateway in ["gateway first", "gateway second"] {
+        ladder.set(gateway, "tariff = 'cost'");
+    }
     let peers = ["192.0.2.1", "198.51.100.1", "198.51.100.2"];
     let [pbx, first, second] = peers.map(|at| {
         ladder
@@ -70,13 +71,19 @@ fn usage_equals_the_records_to_the_last_digit_whichever_node_dies() {
             }
             (a, if n % 3 == 0 { second } else { first }.answers(a))
         });
-        (1..=3).for_each(|node| {
-            _ = ladder.at(node, |it| it.cluster().tend_cdrs(Retention::default()))
-        });
+        for node in 1..=3 {
+            let _ = ladder.at(node, |running| {
+                running.cluster().tend_cdrs(Retention::default())
+            });
+        }
         let dies = (round % tests::length(2, 10) == 1).then(|| ladder.holder());
-        dies.inspect(|_| ladder.take_over());
+        if dies.is_some() {
+            ladder.take_over();
+        }
         ladder.wait(Duration::from_millis(round * 170 % 3_000));
-        calls.into_iter().for_each(|(a, b)| a.hangs_up_on(b));
+        for (a, b) in calls {
+            a.hangs_up_on(b);
+        }
         if let Some(node) = dies {
             ladder.restart(node);
             ladder.wait(Duration::from_secs(5));
@@ -84,33 +91,37 @@ fn usage_equals_the_records_to_the_last_digit_whichever_node_dies() {
     }
     let records = ladder.records();
     let sum = |key: &str| -> u64 {
-        let one = |it: &Value| it.as_u64().or_else(|| Some(Money::parse(it.as_str()?)?.0));
+        let one = |value: &Value| {
+            value
+                .as_u64()
+                .or_else(|| Some(Money::parse(value.as_str()?)?.0))
+        };
         records.iter().filter_map(|record| one(&record[key])).sum()
     };
     let expected = ["billed_s", "amount", "cost", "cost_billed_s", "duration_ms"].map(sum);
     assert!(
-        records.len() as u64 == 10 * rounds && expected.iter().all(|it| *it > 0),
+        records.len() as u64 == 10 * rounds && expected.iter().all(|sum| *sum > 0),
         "{expected:?}"
     );
     for node in 1..=3 {
-        let [it] = usage(&ladder, node, Dimension::Tenant)[..] else {
+        let [total] = usage(&ladder, node, Dimension::Tenant)[..] else {
             panic!("one tenant, one currency")
         };
-        assert_eq!((it.calls, it.answered), (10 * rounds, 9 * rounds));
+        assert_eq!((total.calls, total.answered), (10 * rounds, 9 * rounds));
         assert_eq!(
             [
-                it.billed_s,
-                it.amount,
-                it.cost,
-                it.cost_billed_s,
-                it.duration_ms
+                total.billed_s,
+                total.amount,
+                total.cost,
+                total.cost_billed_s,
+                total.duration_ms
             ],
             expected
         );
         let gateways = usage(&ladder, node, Dimension::Gateway);
         let attempts: Vec<_> = gateways
             .iter()
-            .map(|it| (it.attempts_answered, it.attempts))
+            .map(|row| (row.attempts_answered, row.attempts))
             .collect();
         assert_eq!(
             attempts,

@@ -1,4 +1,4 @@
-//! What a tenant names reaches no other customer's PBX, and ends no recording that the provider requires.
+//! A tenant's targets reach no other customer's PBX, and end no recording that the provider requires.
 
 use std::time::Duration;
 
@@ -76,16 +76,14 @@ fn tenant_changes(ladder: &Ladder, change: impl FnOnce(&mut Trunk)) {
         let mut new = Resource::Trunk(Box::new(trunk));
         new.record_authors(all.get(Kind::Trunk, "shop").as_ref(), true);
         let node = node.clone();
-        drop(tokio::spawn(
-            async move { node.cluster().put(vec![new]).await },
-        ));
+        tokio::spawn(async move { node.cluster().put(vec![new]).await });
     });
     ladder.wait(Duration::from_millis(100));
 }
 
 fn tenant_delivers_to(ladder: &Ladder, target: &str) {
-    tenant_changes(ladder, |it| {
-        it.settings.delivery.targets = vec![spec(target)]
+    tenant_changes(ladder, |tenant| {
+        tenant.settings.delivery.targets = vec![spec(target)]
     });
 }
 
@@ -131,9 +129,9 @@ fn a_name_reaches_no_pbx_that_is_known_by_target_source_name_or_registration() {
     let events: Vec<_> = ladder
         .records()
         .iter()
-        .map(|it| it["events"].to_string())
+        .map(|record| record["events"].to_string())
         .collect();
-    let count = |event: &str| events.iter().filter(|it| it.contains(event)).count();
+    let count = |event: &str| events.iter().filter(|text| text.contains(event)).count();
     assert_eq!(
         [
             "target-refused:foreign-address",
@@ -250,20 +248,16 @@ fn placed_and_forwarded_calls_obey_the_called_customers_block_list() {
     };
     let add = [SHOP, MOBILE]
         .iter()
-        .flat_map(|it| Pattern::parse(it, None))
+        .flat_map(|pattern| Pattern::parse(pattern, None))
         .collect();
     ladder.at(ladder.holder(), |node| {
-        let (node, change) = (
-            node.clone(),
-            ListChange {
-                list,
-                add,
-                remove: Vec::new(),
-            },
-        );
-        drop(tokio::spawn(async move {
-            node.cluster().change_blocklist(change).await
-        }));
+        let node = node.clone();
+        let change = ListChange {
+            list,
+            add,
+            remove: Vec::new(),
+        };
+        tokio::spawn(async move { node.cluster().change_blocklist(change).await });
     });
     tenant_delivers_to(&ladder, &format!("number:{BANK}"));
     tenant_places(&ladder, &format!("number:{BANK}"), SHOP);
@@ -341,9 +335,7 @@ fn tenant_connects_to(ladder: &Ladder, target: &str) {
         });
         new.record_authors(all.get(Kind::Flow, "menu").as_ref(), true);
         let node = node.clone();
-        drop(tokio::spawn(
-            async move { node.cluster().put(vec![new]).await },
-        ));
+        tokio::spawn(async move { node.cluster().put(vec![new]).await });
     });
     ladder.wait(Duration::from_millis(100));
 }
@@ -382,7 +374,8 @@ fn a_tenants_flow_reaches_no_other_customer_and_takes_no_others_calls() {
 fn a_forward_comes_before_the_menu_until_it_is_switched_off() {
     let ladder = cluster();
     let [shop, _, carrier] = peers(&ladder);
-    let (number, caller) = (format!("number {SHOP}"), carrier.named("+31309990000"));
+    let number = format!("number {SHOP}");
+    let caller = carrier.named("+31309990000");
     ladder.add(MENU);
     ladder.set(
         &number,

@@ -65,7 +65,8 @@ fn t10_a_generated_client_applies_a_trunk_reads_calls_and_pages_through_records(
 
 /// Generates a Python client from the node's OpenAPI document.
 fn generate(node: &Node) -> std::path::PathBuf {
-    let (document, folder) = (node.dir().join("openapi.json"), node.dir().join("client"));
+    let document = node.dir().join("openapi.json");
+    let folder = node.dir().join("client");
     let said = http::get(node.http(), "/openapi.json")
         .expect("the node answers")
         .body;
@@ -94,17 +95,15 @@ fn generate(node: &Node) -> std::path::PathBuf {
 
 fn run(command: &mut Command) -> String {
     let output = command.output().expect("there is Python");
-    let (said, why) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
+    let said = String::from_utf8_lossy(&output.stdout);
+    let why = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{said}\n{why}");
     said.into_owned()
 }
 
 /// The first address refuses connections, and the second accepts them and stays silent, as a stopped process does.
 #[test]
-fn t10_a_command_passes_over_endpoints_that_do_not_answer() {
+fn t10_a_command_skips_endpoints_that_do_not_answer() {
     let mut node = tests::node::Node::new();
     node.start();
     let at = node.place().address(4);

@@ -7,7 +7,8 @@ use tests::node::Node;
 
 /// Two customers. The bakery pays 0.6 a minute, and the barn has a password.
 fn customers(node: &Node) -> String {
-    let (shop, yard) = (node.place().address(2), node.place().address(3));
+    let shop = node.place().address(2);
+    let yard = node.place().address(3);
     format!(
         r#"emergency = {{ numbers = ["112"] }}
 [[tariff]]
@@ -52,7 +53,9 @@ fn json(node: &Node, line: &str) -> Value {
 
 /// The shop calls the yard.
 fn call(node: &Node) {
-    let (sip, shop, yard) = (node.sip(), node.place().address(2), node.place().address(3));
+    let sip = node.sip();
+    let shop = node.place().address(2);
+    let yard = node.place().address(3);
     let peers = format!("--target {sip} --listen {shop}:5080 --callee {yard}:5080");
     text(
         node,
@@ -77,7 +80,7 @@ fn t10_a_call_between_two_customers_has_one_record_that_both_see() {
             .map(|record| {
                 fields
                     .iter()
-                    .map(|it| record[it].clone())
+                    .map(|field| record[field].clone())
                     .collect::<Value>()
             })
             .collect()
@@ -129,7 +132,7 @@ fn t10_all_resources_are_printed_and_the_audit_log_names_what_changed() {
         .as_array()
         .expect("a list")
         .iter()
-        .map(|it| &it["change"])
+        .map(|entry| &entry["change"])
         .collect();
     assert_eq!(changes, [&json!("unchanged"); 8], "{all}");
     let all = json(&node, "get all");
@@ -165,7 +168,7 @@ fn t10_all_resources_are_printed_and_the_audit_log_names_what_changed() {
             .as_array()
             .expect("a list")
             .iter()
-            .find(|it| it["name"] == name)
+            .find(|item| item["name"] == name)
             .expect("listed")
     };
     assert_eq!(

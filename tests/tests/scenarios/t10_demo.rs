@@ -9,7 +9,7 @@ use tests::{node, wait};
 
 /// Ending the demo, by SIGTERM or by SIGKILL, also ends its nodes.
 #[test]
-fn t10_the_demo_takes_its_nodes_with_it() {
+fn t10_ending_the_demo_ends_its_nodes() {
     for signal in [Signal::TERM, Signal::KILL] {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut demo = Command::new(node::binary());
@@ -31,7 +31,7 @@ fn t10_the_demo_takes_its_nodes_with_it() {
         demo.signal(signal);
         assert!(demo.wait().is_some(), "{}", demo.tail(20));
         wait::until("its node is gone", || {
-            // Its new parent may not have buried it yet.
+            // Its new parent may not have reaped it yet.
             let state = std::fs::read_to_string(format!("/proc/{server}/stat")).unwrap_or_default();
             state.is_empty() || state.contains(") Z ")
         });
@@ -134,8 +134,8 @@ mod timed {
             demo.output().contains("sign in there as bakery")
         });
         let output = demo.output();
-        let console = output.lines().find_map(|it| {
-            it.strip_prefix("The console: http://")?
+        let console = output.lines().find_map(|line| {
+            line.strip_prefix("The console: http://")?
                 .trim_end_matches('/')
                 .parse()
                 .ok()
@@ -150,7 +150,7 @@ mod timed {
             let calls = get("/v1/calls");
             ["bakery", "clinic", "helpdesk"]
                 .iter()
-                .all(|it| calls.contains(it))
+                .all(|text| calls.contains(text))
         });
         wait::until("all nodes are reported ready", || {
             get("/v1/nodes").matches(r#""state":"ready""#).count() == 3

@@ -47,7 +47,8 @@ fn t10_an_account_registers_calls_and_is_called() {
                    [trunk.access]\nauth = [\"digest\"]\n\n\
                    [[number]]\ne164 = \"+31201110001\"\ntrunk = \"office\"\ndelivery = [\"account:1\"]\n";
     let node = Node::with_resources(|_| account.to_owned());
-    let (target, listen) = (node.sip().to_string(), caller(&node).to_string());
+    let target = node.sip().to_string();
+    let listen = caller(&node).to_string();
     let load = |password: &str, more: &[&str]| {
         let own = [
             "load", "--target", &target, "--listen", &listen, "--calls", "5", "--hold", "0.1",

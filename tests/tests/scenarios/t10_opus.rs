@@ -150,10 +150,8 @@ fn t10_each_mode_of_opus_is_decoded_as_libopus_decodes_it() {
     }
     // One stream that goes through all modes.
     let all = streams.concat();
-    let (ours, theirs) = (
-        decoded(&all, Rate::Narrow),
-        decoded_by_libopus(&[all], Rate::Narrow).remove(0),
-    );
+    let ours = decoded(&all, Rate::Narrow);
+    let theirs = decoded_by_libopus(&[all], Rate::Narrow).remove(0);
     assert_eq!(ours.len(), theirs.len());
     for (ours, theirs) in ours.chunks(1_600).zip(theirs.chunks(1_600)) {
         let score = correlation(theirs, ours, Rate::Narrow);
@@ -181,7 +179,8 @@ fn t10_sound_above_four_kilohertz_is_filtered_out_as_libopus_does_it() {
             .zip(decoded_by_libopus(&streams, Rate::Narrow))
             .zip(frequencies)
         {
-            let (ours, theirs) = (level_db(&decoded(packets, Rate::Narrow)), level_db(&theirs));
+            let ours = level_db(&decoded(packets, Rate::Narrow));
+            let theirs = level_db(&theirs);
             let is_right = if hertz < 4_000.0 {
                 (ours - theirs).abs() < 1.5
             } else {
@@ -267,20 +266,16 @@ fn t10_libopus_recovers_lost_packets_if_the_peer_has_asked_for_fec() {
             let frame = 20 * rate.per_ms();
             let mut sum = 0.0;
             for (lost, output) in losses.zip(&outputs[1..]) {
-                let (sent, filled) = (
-                    &outputs[0][lost * frame..][..frame],
-                    &output[lost * frame..][..frame],
-                );
+                let sent = &outputs[0][lost * frame..][..frame];
+                let filled = &output[lost * frame..][..frame];
                 let noise =
                     product(sent, sent) - 2.0 * product(sent, filled) + product(filled, filled);
                 sum += 10.0 * (product(sent, sent) / (1.0 + noise)).log10();
             }
             sum / 10.0
         };
-        let (with, without) = (
-            recovered_db("useinbandfec=1"),
-            recovered_db("useinbandfec=0"),
-        );
+        let with = recovered_db("useinbandfec=1");
+        let without = recovered_db("useinbandfec=0");
         assert!(
             with > without + 5.0,
             "{rate:?}: {with:.1} dB with FEC, {without:.1} dB without"

@@ -53,8 +53,8 @@ fn t10_the_manual_lists_the_routes_and_metrics_of_a_node() {
         for (method, operation) in methods.as_object().expect("methods") {
             let parameters = operation["parameters"].as_array().into_iter().flatten();
             let names: Vec<String> = parameters
-                .filter(|it| it["in"] == "query")
-                .filter_map(|it| Some(format!("`{}`", it["name"].as_str()?)))
+                .filter(|parameter| parameter["in"] == "query")
+                .filter_map(|parameter| Some(format!("`{}`", parameter["name"].as_str()?)))
                 .collect();
             let summary = operation["summary"]
                 .as_str()
@@ -65,7 +65,8 @@ fn t10_the_manual_lists_the_routes_and_metrics_of_a_node() {
             } else {
                 ""
             };
-            let (method, names) = (method.to_uppercase(), names.join(", "));
+            let method = method.to_uppercase();
+            let names = names.join(", ");
             let _ = writeln!(
                 page,
                 "| `{method} {path}` | {names} | {role} | {tenants} | {summary} |"
@@ -194,7 +195,7 @@ fn t10_alerts_and_dashboard_name_metrics_that_exist() {
                 .unwrap_or(name);
             let is_listed = [name, whole]
                 .iter()
-                .any(|it| page.contains(&format!("| `{it}` |")));
+                .any(|name| page.contains(&format!("| `{name}` |")));
             assert!(
                 is_listed,
                 "deploy/{file}: {name} is no metric of docs/reference/http.md"

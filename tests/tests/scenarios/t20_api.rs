@@ -53,7 +53,7 @@ fn t20_a_token_counts_on_all_nodes_until_it_is_revoked_on_one() {
 }
 
 #[test]
-fn t20_an_editor_overwrites_nobody() {
+fn t20_an_editor_overwrites_no_concurrent_change() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 10));
     let editor = node.dir().join("editor");
     let edit = |script: &str| {
@@ -84,7 +84,8 @@ fn t20_an_editor_overwrites_nobody() {
     // Another file is applied while the editor is open.
     let others = office_and_carrier(&node, Transport::Udp, 30);
     fs::write(node.dir().join("others.toml"), others).expect("written");
-    let (program, file) = (tests::node::binary(), node.dir().join("others.toml"));
+    let program = tests::node::binary();
+    let file = node.dir().join("others.toml");
     let late = edit(&format!(
         "{} apply -f {} && sed -i 's/concurrent = 20$/concurrent = 40/' \"$1\"",
         program.display(),
@@ -130,9 +131,10 @@ impl Stream {
         Stream(reader, status)
     }
 
-    /// Reads until an event of `kind` contains `says`; returns its id.
-    fn read_until(&mut self, kind: &str, says: &str) -> String {
-        let (mut id, mut event) = (String::new(), String::new());
+    /// Reads until an event of `kind` contains `expected`; returns its id.
+    fn read_until(&mut self, kind: &str, expected: &str) -> String {
+        let mut id = String::new();
+        let mut event = String::new();
         loop {
             let mut line = String::new();
             assert!(
@@ -142,7 +144,7 @@ impl Stream {
             match line.trim_end().split_once(": ") {
                 Some(("id", text)) => text.clone_into(&mut id),
                 Some(("event", text)) => text.clone_into(&mut event),
-                Some(("data", text)) if event == kind && text.contains(says) => return id,
+                Some(("data", text)) if event == kind && text.contains(expected) => return id,
                 _ => {}
             }
         }
@@ -150,7 +152,7 @@ impl Stream {
 }
 
 #[test]
-fn t20_events_tell_of_calls_and_go_on_after_a_lost_connection() {
+fn t20_events_report_calls_and_resume_after_a_lost_connection() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 10));
     let mut callees = Sipp::callee(node.dir(), "uas", callee(&node), Transport::Udp).start();
     let mut stream = Stream::open(&node, "");

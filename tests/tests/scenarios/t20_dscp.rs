@@ -55,7 +55,8 @@ fn t20_sip_has_its_dscp_over_udp_tcp_and_tls() {
             );
         }
         let pem = Authority::new(node.dir.path()).issue("tls.pem", &["sip.example.net"]);
-        let (ip, carrier) = (node.sip().ip(), node.net.address("carrier"));
+        let ip = node.sip().ip();
+        let carrier = node.net.address("carrier");
         let listen = [ip.to_string(), "[fd00::1]".to_owned()]
             .map(|host| format!("'udp://{host}:5060', 'tcp://{host}:5060', 'tls://{host}:5061'"));
         let file = format!(

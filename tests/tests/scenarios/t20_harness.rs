@@ -1,4 +1,4 @@
-//! What the harness promises to every scenario.
+//! The guarantees that the harness gives every scenario.
 
 use std::thread;
 use std::time::Duration;

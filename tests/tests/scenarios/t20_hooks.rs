@@ -11,7 +11,8 @@ use tests::{http, wait};
 
 /// Writes a hook beside a node's file, and returns the table of a home that it moves.
 fn home(node: &Node, name: &str, last: u8, timeout: &str, script: &str) -> String {
-    let (path, address) = (node.dir().join(name), node.place().address(last));
+    let path = node.dir().join(name);
+    let address = node.place().address(last);
     fs::write(
         &path,
         format!("#!/bin/sh\n[ $1 = del ] && exit\n{script}\n"),
@@ -86,7 +87,8 @@ fn t20_a_hook_inherits_the_capability_for_addresses_but_not_that_for_ebpf() {
 #[test]
 fn t20_every_node_shows_the_hook_of_every_home() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (hook, at) = (dir.path().join("hook"), dir.path().display());
+    let hook = dir.path().join("hook");
+    let at = dir.path().display();
     let script = format!(
         "#!/bin/sh\ncd {at}\n[ $1 = del ] && exit\n\
          while [ -e slow ]; do sleep 0.05; done\n[ ! -e denied ] || {{ sleep 0.5; echo no permission >&2; exit 3; }}\n"
@@ -109,14 +111,14 @@ fn t20_every_node_shows_the_hook_of_every_home() {
                 .find(|home| home["name"] == "h1")
                 .map(|home| &home["hook"]);
             hook.and_then(|hook| hook["summary"].as_str())
-                .is_some_and(|it| it.contains(state))
+                .is_some_and(|text| text.contains(state))
         };
         wait::until(state, || trio.running().all(is_shown));
         trio.node(trio.holder(trio.node(1), 1).expect("it has a holder"))
     };
     let readiness = |node: &Node| {
         http::get(node.http(), "/readyz")
-            .map(|it| (it.status, it.body))
+            .map(|response| (response.status, response.body))
             .ok()
     };
     let labels = format!("home=\"h1\",address=\"{}\"", trio.home(1).ip());
@@ -125,11 +127,13 @@ fn t20_every_node_shows_the_hook_of_every_home() {
     };
     let first = shows("add done after ");
 
-    ["slow", "denied"]
-        .iter()
-        .for_each(|name| fs::write(dir.path().join(name), "").expect("written"));
+    for name in ["slow", "denied"] {
+        fs::write(dir.path().join(name), "").expect("written");
+    }
     let drain = format!("/v1/nodes/{}/drain", first.id());
-    assert!(http::request(first.http(), "POST", &drain, "").is_ok_and(|it| it.status < 300));
+    assert!(
+        http::request(first.http(), "POST", &drain, "").is_ok_and(|response| response.status < 300)
+    );
     let next = shows("add running for ");
     assert_eq!(
         readiness(next),
@@ -162,10 +166,8 @@ fn t20_every_node_shows_the_hook_of_every_home() {
 /// By RFC 6724 §5 the home would win: it shares the longest prefix with the destination (rule 8), and is the newest.
 #[test]
 fn t20_an_ipv6_home_is_not_the_source_of_other_connections() {
-    let (net, dir) = (
-        Net::build(&["a"]),
-        tempfile::tempdir().expect("a directory"),
-    );
+    let net = Net::build(&["a"]);
+    let dir = tempfile::tempdir().expect("a directory");
     let ip = |words: &str| {
         let output = net
             .command("a", "ip")

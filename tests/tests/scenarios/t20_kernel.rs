@@ -11,7 +11,7 @@ use tests::netns::{Hosts, Net, NumberedCalls};
 use tests::process::Process;
 use tests::{http, lane, length, metrics, node, wait};
 
-/// What the docs name.
+/// As listed in the manual.
 pub const CAPABILITIES: &str = "-all,+bpf,+net_admin";
 
 /// One node on a host of its own.
@@ -38,7 +38,8 @@ impl Lone {
     }
 
     fn spawn(&mut self, capabilities: &str, kernel: &str) {
-        let (sip, ip) = (self.sip(), self.sip().ip());
+        let sip = self.sip();
+        let ip = self.sip().ip();
         let file = format!(
             "[node]\nid = 1\ndata_dir = 'data'\n[sip]\nlisten = ['udp://{sip}']\n[media]\naddress = '{ip}'\nkernel = '{kernel}'\n"
         );
@@ -138,7 +139,8 @@ impl Drop for Lone {
 
 #[test]
 fn t20_no_packet_is_lost_while_a_lone_node_is_killed_or_stopped_and_started_again() {
-    let (mut node, count) = (Lone::new(), length(20, 200));
+    let mut node = Lone::new();
+    let count = length(20, 200);
     node.start(CAPABILITIES, "auto");
     node.apply(&NumberedCalls::resources(&node.net, ""));
     let mut calls = node.offloaded(count);
@@ -163,7 +165,10 @@ fn t20_no_packet_is_lost_while_a_lone_node_is_killed_or_stopped_and_started_agai
     }
     calls.talk(25);
     let arrived = calls.await_all_since(0);
-    assert!(arrived.iter().all(|it| *it == count * 2), "{arrived:?}");
+    assert!(
+        arrived.iter().all(|packets| *packets == count * 2),
+        "{arrived:?}"
+    );
     println!(
         "{} packets of {count} calls, each once",
         arrived.iter().sum::<usize>()
@@ -182,7 +187,7 @@ fn t20_no_packet_is_lost_while_a_lone_node_is_killed_or_stopped_and_started_agai
 }
 
 #[test]
-fn t20_without_the_kernel_path_the_process_relays_and_says_why() {
+fn t20_without_the_kernel_path_the_process_relays_and_reports_the_reason() {
     let mut node = Lone::new();
     node.start(CAPABILITIES, "auto");
     node.apply(&NumberedCalls::resources(&node.net, ""));
@@ -198,7 +203,7 @@ fn t20_without_the_kernel_path_the_process_relays_and_says_why() {
         .command("node", "ip")
         .args(policy)
         .output()
-        .is_ok_and(|it| it.status.success())
+        .is_ok_and(|output| output.status.success())
     {
         reasons.push((CAPABILITIES, "auto", "this host has IPsec policies"));
     }
@@ -210,7 +215,7 @@ fn t20_without_the_kernel_path_the_process_relays_and_says_why() {
                 && node
                     .process
                     .as_ref()
-                    .is_some_and(|it| it.output().contains(why))
+                    .is_some_and(|process| process.output().contains(why))
         );
         calls.talk(10);
         let first = calls.round();
@@ -269,10 +274,11 @@ mod timed {
             calls.talk_while(|| {
                 hosts
                     .metric(node, "banyan_media_kernel_rules")
-                    .and_then(|it| it.parse().ok())
+                    .and_then(|text| text.parse().ok())
                     < Some(10)
             });
-            let (first, began) = (calls.round(), wait::now());
+            let first = calls.round();
+            let began = wait::now();
             if signal == Signal::KILL {
                 hosts.kill(node);
             } else {

@@ -1,4 +1,4 @@
-//! The kernel path stands back where NAT or another filter on its host would make it wrong, and gives the reason.
+//! The kernel path is disabled where NAT or another filter on its host would make it wrong, and gives the reason.
 
 use serde_json::Value;
 use tests::netns::{Counter, NumberedCalls};

@@ -16,7 +16,7 @@ use env::{
 use machine::{Instant, Rng, WallTime};
 use node::SystemClock;
 use node::relay::SocketRelay;
-use tests::netns::frame::{self, Way};
+use tests::netns::frame::{self, Addressing};
 use tests::netns::{Counter, Net};
 use tests::wait;
 
@@ -40,7 +40,7 @@ impl Clock for Frozen {
 struct Bench {
     relay: SocketRelay,
     /// From the caller to the node.
-    way: Way,
+    way: Addressing,
     wire: OwnedFd,
     callee: UdpSocket,
     net: Net,
@@ -104,7 +104,7 @@ impl Bench {
             digits: None,
             audio: None,
         };
-        let way = Way {
+        let way = Addressing {
             hardware: net.hardware("node"),
             vlan: None,
             from: at(caller, 6_000),
@@ -179,7 +179,7 @@ fn rtp(kind: u8, sequence: u16, ssrc: u32, length: usize) -> Vec<u8> {
 }
 
 /// The next frame of a stream, half of them unusual, and whether it gets as far as the relay.
-fn draw(rng: &mut Rng, mut way: Way, (sequence, ssrc): &mut (u16, u32)) -> (Vec<u8>, bool) {
+fn draw(rng: &mut Rng, mut way: Addressing, (sequence, ssrc): &mut (u16, u32)) -> (Vec<u8>, bool) {
     let odd = rng.below(32);
     *sequence = sequence.wrapping_add(
         [5, 0, u16::MAX - 2, 9_000]
@@ -227,23 +227,21 @@ fn draw(rng: &mut Rng, mut way: Way, (sequence, ssrc): &mut (u16, u32)) -> (Vec<
 
 /// Gives what the callee receives, the figures, and the number of packets that a rule has forwarded.
 fn play(is_ipv6: bool, has_kernel: bool) -> (Vec<(SocketAddr, Vec<u8>)>, SideFigures, usize) {
-    let (bench, mut rng, mut stream) = (
-        Bench::new(is_ipv6, has_kernel, Arc::new(Frozen)),
-        Rng::from_u64(45),
-        (65_500, 1),
-    );
-    let (mut received, mut handled, mut by_rule) = (Vec::new(), 0, 0);
+    let bench = Bench::new(is_ipv6, has_kernel, Arc::new(Frozen));
+    let mut rng = Rng::from_u64(45);
+    let mut stream = (65_500, 1);
+    let mut received = Vec::new();
+    let mut handled = 0;
+    let mut by_rule = 0;
     bench.send(&frame::build(bench.way, &rtp(8, stream.0, 1, 160)));
     received.push(bench.receive());
     for _ in 0..400 {
         bench.adopt();
-        let (had_rule, (frame, is_handled)) = (
-            bench.relay.kernel_rules() == Ok(2),
-            draw(&mut rng, bench.way, &mut stream),
-        );
+        let had_rule = bench.relay.kernel_rules() == Ok(2);
+        let (frame, is_handled) = draw(&mut rng, bench.way, &mut stream);
         bench.send(&frame);
         handled += u64::from(is_handled);
-        let is_done = |it: &SideFigures| it.packets + it.invalid + it.strange > handled;
+        let is_done = |side: &SideFigures| side.packets + side.invalid + side.strange > handled;
         let figures = wait::for_some(|| (0..200).map(|_| bench.figures()).find(is_done))
             .expect("it is counted");
         if figures.relayed > received.len() as u64 {
@@ -257,8 +255,8 @@ fn play(is_ipv6: bool, has_kernel: bool) -> (Vec<(SocketAddr, Vec<u8>)>, SideFig
 #[test]
 fn t20_both_paths_send_and_count_the_same_packets() {
     for is_ipv6 in [false, true] {
-        let ((expected, theirs, _), (received, ours, by_rule)) =
-            (play(is_ipv6, false), play(is_ipv6, true));
+        let (expected, theirs, _) = play(is_ipv6, false);
+        let (received, ours, by_rule) = play(is_ipv6, true);
         assert!(
             received == expected,
             "IPv6: {is_ipv6}; {:?}",
@@ -448,16 +446,17 @@ mod timed {
     fn t20_silence_and_a_moved_peer_are_noticed_behind_a_rule() {
         let mut bench = Bench::new(false, true, Arc::new(SystemClock::start()));
         bench.adopt();
-        let (mut sequence, mut events) = (0, Vec::new());
-        let mut talk = |bench: &Bench, is_heard: bool| {
+        let mut sequence = 0;
+        let mut events = Vec::new();
+        let mut talk = |bench: &Bench, is_sending: bool| {
             sequence += 1;
-            if is_heard {
+            if is_sending {
                 bench.send(&frame::build(bench.way, &rtp(8, sequence, 1, 160)));
             }
             wait::pass(Duration::from_millis(20));
             let mut new = Vec::new();
             bench.relay.poll_events(&mut new);
-            events.extend(new.into_iter().filter_map(|it| match it {
+            events.extend(new.into_iter().filter_map(|event| match event {
                 RelayEvent::Silent {
                     side: env::RelaySide::Ingress,
                     ..

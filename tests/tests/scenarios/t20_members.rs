@@ -74,7 +74,10 @@ fn t20_a_rolling_restart_under_load_loses_nothing() {
         let id = left.remove(at);
         let other = id % 3 + 1;
         wait::until("calls are up", || {
-            cluster.node(other).calls().is_some_and(|it| it.len() > 20)
+            cluster
+                .node(other)
+                .calls()
+                .is_some_and(|calls| calls.len() > 20)
         });
         cluster.ordered(other, &["drain", &id.to_string()]);
         assert_eq!(cluster.row(other, id)["calls"], 0);
@@ -98,7 +101,7 @@ fn t20_a_rolling_restart_under_load_loses_nothing() {
         cluster.ordered(other, &["resume", &id.to_string()]);
         cluster.node_mut(id).wait_ready();
     }
-    load.no_more();
+    load.stop_placing();
     let figures = load.figures();
     let placed = figures["placed"].as_u64().unwrap_or(0);
     assert!(placed > 60, "calls were up before each drain: {figures}");

@@ -14,7 +14,7 @@ use tests::netns::{Capture, Frame, Hosts, Net};
 use tests::{lane, proving, wait};
 
 #[test]
-fn t20_a_killed_holders_calls_go_on_and_nobody_hears_of_it() {
+fn t20_a_killed_holders_calls_continue_without_signalling() {
     let mut hosts = stage(lane::DETECT);
     let leader = hosts.leader(1);
     one_kill(
@@ -68,7 +68,7 @@ fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
     let is_recorded = || {
         hosts
             .metric(victim, "banyan_proposals_waiting")
-            .is_some_and(|it| it == "0")
+            .is_some_and(|value| value == "0")
     };
     wait::until("all that was said is on record", is_recorded);
     if guard_too {
@@ -99,14 +99,14 @@ fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
     });
     let dialogs: BTreeSet<_> = invites.map(|frame| &frame.call_id).collect();
     assert_eq!(dialogs.len(), 2 * placed, "each call has two dialogs");
-    let spoken: Vec<_> = frames
+    let sip_messages: Vec<_> = frames
         .iter()
         .filter(of_home)
         .filter(|frame| dialogs.contains(&frame.call_id))
         .collect();
-    let because: Vec<_> = spoken
+    let because: Vec<_> = sip_messages
         .iter()
-        .filter(|it| it.at >= killed && it.at < quiet_until)
+        .filter(|frame| frame.at >= killed && frame.at < quiet_until)
         .collect();
     assert!(
         because.is_empty(),
@@ -115,15 +115,15 @@ fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
         because.first()
     );
     assert!(
-        spoken.len() > placed,
+        sip_messages.len() > placed,
         "the capture hears SIP at all: {} messages",
-        spoken.len()
+        sip_messages.len()
     );
     let dead = hosts.net.hardware(Hosts::host(victim));
     let first = frames
         .iter()
         .filter(of_home)
-        .find(|it| it.at >= killed && it.hardware != dead);
+        .find(|announcement| announcement.at >= killed && announcement.hardware != dead);
     let first = first.expect("the survivor relays media").at - killed;
     let gap = assert_ended(&reports);
 
@@ -137,11 +137,12 @@ fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
 }
 
 #[test]
-fn t20_a_stopped_or_unplugged_holder_is_silent_before_another_speaks() {
+fn t20_a_stopped_or_unplugged_holder_is_silent_before_another_sends() {
     let hosts = stage(lane::DETECT);
     let capture = Capture::start(&hosts.net, &["carrier", "pbx"]);
     let stopped = hosts.leader(1);
-    let (survivor, home) = (stopped % 3 + 1, hosts.home_of(stopped));
+    let survivor = stopped % 3 + 1;
+    let home = hosts.home_of(stopped);
     let calls = Calls::place(&hosts, home, Kind::Talk, 20);
     wait::until("all calls talk", || {
         calls_in_state(&hosts, survivor) == (20, 0)
@@ -163,7 +164,8 @@ fn t20_a_stopped_or_unplugged_holder_is_silent_before_another_speaks() {
     let moved_back = hosts.holder(survivor, home);
 
     let unplugged = moved_back.expect("somebody holds it");
-    let (host, witness) = (Hosts::host(unplugged), unplugged % 3 + 1);
+    let host = Hosts::host(unplugged);
+    let witness = unplugged % 3 + 1;
     hosts.net.plug(host, false);
     let pulled = wait::now();
     wait::until("another holds the home", || {
@@ -230,7 +232,7 @@ fn t20_a_home_leaves_an_interface_without_a_link() {
     wait::until("another node holds the home", || {
         hosts.holder(1, home).is_some_and(|holder| holder != 3)
     });
-    assert_eq!(hosts.ask(3, "/readyz"), None);
+    assert_eq!(hosts.get_body(3, "/readyz"), None);
     assert_eq!(
         hosts
             .metric(3, "banyan_health{of=\"interface\"}")
@@ -269,7 +271,7 @@ impl Kind {
     fn number(self) -> u8 {
         Kind::ALL
             .iter()
-            .position(|it| *it == self)
+            .position(|variant| *variant == self)
             .map_or(0, |at| at as u8 + 1)
     }
 
@@ -339,7 +341,7 @@ impl Calls {
         self.callees.await_audio(self.count, packets);
     }
 
-    /// Ends the calls as their kind says. An answered call must still have audio both ways.
+    /// Ends the calls according to their kind. An answered call must still have audio both ways.
     fn finish(self) -> (Kind, Report, Report) {
         let callers = match self.kind {
             Kind::Cancel => self.callers.hang_up(),
@@ -366,7 +368,8 @@ fn stage(detect: Duration) -> Hosts {
          concurrent = 100000\n"
     );
     for kind in Kind::ALL {
-        let (number, callee) = (kind.number(), kind.callee());
+        let number = kind.number();
+        let callee = kind.callee();
         let ip = match callee.ip() {
             std::net::IpAddr::V4(ip) => ip,
             std::net::IpAddr::V6(_) => unreachable!("the network is IPv4"),
@@ -402,9 +405,10 @@ fn assert_ended(reports: &[(Kind, Report, Report)]) -> f64 {
             Kind::Refuse => callers.failed.get("486").copied().unwrap_or(0),
         };
         let failed = if *kind == Kind::Refuse { 1 } else { 0 };
-        let is_well = ended == count && callers.failed.len() == failed && callees.failed.is_empty();
+        let is_as_planned =
+            ended == count && callers.failed.len() == failed && callees.failed.is_empty();
         assert!(
-            is_well,
+            is_as_planned,
             "{kind:?}: {ended} of {count}\ncallers {callers:?}\ncallees {callees:?}"
         );
         if *kind == Kind::Talk {
@@ -437,8 +441,9 @@ fn assert_one_sender_at_a_time(hosts: &Hosts, frames: &[Frame]) {
                 turns.push((frame.hardware, frame.at));
             }
         }
-        let name =
-            |hardware: [u8; 6]| (1..=3).find(|it| hosts.net.hardware(Hosts::host(*it)) == hardware);
+        let name = |hardware: [u8; 6]| {
+            (1..=3).find(|node| hosts.net.hardware(Hosts::host(*node)) == hardware)
+        };
         let turns: Vec<_> = turns
             .into_iter()
             .map(|(hardware, at)| (name(hardware), at))
@@ -496,7 +501,8 @@ mod timed {
     #[test]
     fn t20_thirty_kills_lose_none_of_four_hundred_calls() {
         let mut hosts = stage(Duration::from_millis(500));
-        let (mut first_ms, mut gaps_ms) = (Vec::new(), Vec::new());
+        let mut first_ms = Vec::new();
+        let mut gaps_ms = Vec::new();
         for round in 0..30 {
             // In every fourth round the guard dies with its server, so only a timeout can detect the failure.
             let kill = Kill {
@@ -518,12 +524,14 @@ mod timed {
     }
 
     #[test]
-    fn t20_a_minority_is_mute_and_after_healing_there_is_one_state() {
+    fn t20_a_minority_sends_nothing_and_the_state_converges_after_the_partition() {
         let hosts = stage(Duration::from_secs(1));
         let capture = Capture::start(&hosts.net, &["carrier", "pbx"]);
         let lone = hosts.leader(1);
-        let (other, third) = (lone % 3 + 1, (lone + 1) % 3 + 1);
-        let (home, others_home) = (hosts.home_of(lone), hosts.home_of(other));
+        let other = lone % 3 + 1;
+        let third = (lone + 1) % 3 + 1;
+        let home = hosts.home_of(lone);
+        let others_home = hosts.home_of(other);
         let calls = Calls::place(&hosts, home, Kind::Talk, 20);
         wait::until("all calls talk", || {
             calls_in_state(&hosts, other) == (20, 0)
@@ -533,7 +541,7 @@ mod timed {
         // The lone node still reaches the carrier and the PBX.
         hosts
             .net
-            .part(Hosts::host(lone), &[Hosts::host(other), Hosts::host(third)]);
+            .partition(Hosts::host(lone), &[Hosts::host(other), Hosts::host(third)]);
         let parted = wait::now();
         wait::until("the majority holds the home", || {
             hosts
@@ -567,9 +575,9 @@ mod timed {
         assert_one_sender_at_a_time(&hosts, &frames);
         let hardware = hosts.net.hardware(Hosts::host(lone));
         let floating: BTreeSet<Ipv4Addr> = (1..=3).map(home_address).collect();
-        let last = frames.iter().rfind(|it| {
-            let of_lone = it.hardware == hardware && floating.contains(it.from.ip());
-            of_lone && it.at >= parted && it.at < healed
+        let last = frames.iter().rfind(|frame| {
+            let of_lone = frame.hardware == hardware && floating.contains(frame.from.ip());
+            of_lone && frame.at >= parted && frame.at < healed
         });
         let last_ms = last.map_or(0, |frame| (frame.at - parted).as_millis());
         println!("the minority's last packet came {last_ms} ms after the cut; its lease is 500 ms");

@@ -59,7 +59,7 @@ fn network() -> Net {
     net
 }
 
-/// A hook that moves an address after as many seconds as the file `delay` says.
+/// A hook that moves an address after the number of seconds in the file `delay`.
 fn write_hook(net: &Net, dir: &Path) {
     let script = format!(
         "#!/bin/sh\nif [ $1 = del ]; then ip address flush dev eth0 to $2; exit; fi\nsleep $(cat {}/delay)\n\
@@ -138,13 +138,13 @@ fn outgoing(net: &Net, hold: Duration) -> [JoinHandle<plain_peer::Report>; 2] {
     let carrier = net.on("carrier", || PlainPeer::bind(at("198.51.100.20:5080")));
     let pbx = move || {
         let mut pbx = PlainPeer::bind(at("[2001:db8:99::6]:5080"));
-        (0..calls()).for_each(|_| {
+        for _ in 0..calls() {
             pbx.call(
                 at("[2001:db8:77::100]:5060"),
                 "+31209876543",
                 "+31612345678",
-            )
-        });
+            );
+        }
         pbx.run(calls(), hold)
     };
     [
@@ -161,10 +161,10 @@ fn holder_with(hosts: &Hosts, device: &str, addresses: &[&str]) -> u8 {
             .command(Hosts::host(*node), "ip")
             .args(["address", "show", device])
             .output();
-        shown.is_ok_and(|it| {
+        shown.is_ok_and(|output| {
             addresses
                 .iter()
-                .all(|at| String::from_utf8_lossy(&it.stdout).contains(at))
+                .all(|at| String::from_utf8_lossy(&output.stdout).contains(at))
         })
     };
     wait::for_some(|| hosts.holder(1, 1).filter(has_all)).expect("a node has the home's addresses")
@@ -173,7 +173,8 @@ fn holder_with(hosts: &Hosts, device: &str, addresses: &[&str]) -> u8 {
 /// The carrier reaches only the public addresses, and the PBX only the private ones.
 #[test]
 fn t20_an_interface_of_a_home_has_its_own_device_and_addresses() {
-    let (net, detect) = (network(), lane::DETECT);
+    let net = network();
+    let detect = lane::DETECT;
     net.sh(
         "router",
         "nft add rule ip nat inbound ip daddr 203.0.113.101 dnat to 10.77.0.101",
@@ -182,12 +183,12 @@ fn t20_an_interface_of_a_home_has_its_own_device_and_addresses() {
         "router",
         "nft add rule ip nat outbound ip saddr 10.77.0.101 snat to 203.0.113.101",
     );
-    (1..=3).for_each(|node| {
+    for node in 1..=3 {
         net.sh(
             Hosts::host(node),
             "ip link add other type veth peer idle; ip link set other up; ip link set idle up",
-        )
-    });
+        );
+    }
     let home = "address = '172.16.0.100/32'
         interface = 'other'
         [[interface]]
@@ -211,7 +212,7 @@ fn t20_an_interface_of_a_home_has_its_own_device_and_addresses() {
             "{report:?}"
         );
     }
-    let doctor = hosts.ask(1, "/v1/doctor/inside").unwrap();
+    let doctor = hosts.get_body(1, "/v1/doctor/inside").unwrap();
     for address in [
         "203.0.113.1:5060",
         "203.0.113.2:5060",
@@ -229,7 +230,8 @@ mod timed {
 
     #[test]
     fn t20_behind_nat_audio_is_back_long_before_a_slow_hook_ends() {
-        let (net, dir) = (network(), tempfile::tempdir().unwrap());
+        let net = network();
+        let dir = tempfile::tempdir().unwrap();
         write_hook(&net, dir.path());
         let detect = Duration::from_millis(500);
         let home = format!(
@@ -249,13 +251,14 @@ mod timed {
         let survivor = victim % 3 + 1;
 
         let hold = Duration::from_secs(22);
-        let (incoming, outgoing) = (incoming(&hosts.net), outgoing(&hosts.net, hold));
+        let incoming = incoming(&hosts.net);
+        let outgoing = outgoing(&hosts.net, hold);
         let answered = || {
             hosts
                 .items(survivor, "calls")
                 .unwrap_or_default()
                 .iter()
-                .filter(|it| it["state"] == "answered")
+                .filter(|call| call["state"] == "answered")
                 .count()
         };
         wait::until("all calls are answered", || {
@@ -265,9 +268,9 @@ mod timed {
         fs::write(dir.path().join("delay"), "15").unwrap();
         hosts.kill(victim);
 
-        let outgoing = outgoing.map(|end| end.join().unwrap()).map(|it| {
-            assert_eq!(it.completed, calls(), "{it:?}");
-            (it.received, it.longest_gap.as_secs_f64() * 1_000.0)
+        let outgoing = outgoing.map(|end| end.join().unwrap()).map(|report| {
+            assert_eq!(report.completed, calls(), "{report:?}");
+            (report.received, report.longest_gap.as_secs_f64() * 1_000.0)
         });
         let incoming = hang_up(incoming).map(|report| {
             assert!(report.is_good() && report.rtp.foreign == 0, "{report:?}");

@@ -83,12 +83,12 @@ impl Site {
         for title in sections {
             let section = page
                 .split("\n## ")
-                .find(|it| it.starts_with(title))
+                .find(|section| section.starts_with(title))
                 .expect("the page has that section");
             for block in section
                 .split("```sh\n")
                 .skip(1)
-                .filter_map(|it| it.split("```").next())
+                .filter_map(|block| block.split("```").next())
             {
                 let machines: &[usize] = match block.lines().next().unwrap_or_default() {
                     "# on each machine" | "# on each machine, with its number" => &[0, 1, 2],

@@ -185,7 +185,7 @@ fn t20_answered_calls_of_a_dead_nodes_own_address_go_on_at_the_others() {
 /// Control: the parties forbid re-INVITEs. Their requests to the dead address are received once its node is back, which
 /// forwards them to the calls' new owners.
 #[test]
-fn t20_parties_that_forbid_re_invites_are_not_asked_and_are_heard_by_the_returned_node() {
+fn t20_parties_that_forbid_re_invites_get_none_and_reach_the_returned_node() {
     let mut trio = three("never");
     let mut callees = callee_sipp(&trio, "callee", CARRIER_A)
         .answer_options()
@@ -194,8 +194,8 @@ fn t20_parties_that_forbid_re_invites_are_not_asked_and_are_heard_by_the_returne
         .answer_options()
         .start();
     kill_amid(&mut trio, calls());
-    let told = || sum(&trio, "banyan_rehome_failures_total") >= f64::from(2 * calls());
-    wait::until("the calls are adopted", told);
+    let are_adopted = || sum(&trio, "banyan_rehome_failures_total") >= f64::from(2 * calls());
+    wait::until("the calls are adopted", are_adopted);
     assert_eq!(sum(&trio, "banyan_calls"), f64::from(calls()));
     trio.node_mut(1).start();
     let is_probed = |peer: &Running| peer.errors().contains("Automatic response mode");
@@ -295,7 +295,7 @@ fn t20_a_drained_node_hands_its_calls_over_and_takes_new_ones_when_resumed() {
 }
 
 #[test]
-fn t20_a_node_whose_time_to_stop_is_up_ends_what_rings_and_hands_over_what_talks() {
+fn t20_at_its_stop_deadline_a_node_ends_ringing_calls_and_hands_over_answered_ones() {
     let mut trio = three("yes");
     let node = trio.node_mut(1);
     node.stop();

@@ -11,7 +11,7 @@ const CALLER_HERTZ: f64 = 440.0;
 const CALLEE_HERTZ: f64 = 1_100.0;
 
 #[test]
-fn t20_telephones_hear_each_other_again_when_their_node_is_dead() {
+fn t20_telephones_have_two_way_audio_again_when_their_node_is_dead() {
     let calls = length(2_u16, 10);
     let setup = Setup {
         homes: 0,
@@ -75,7 +75,7 @@ fn await_audio(pairs: &[(Telephone, Telephone)]) {
         .flat_map(|(caller, callee)| [(caller, CALLEE_HERTZ), (callee, CALLER_HERTZ)]);
     let before: Vec<usize> = ends
         .clone()
-        .map(|(telephone, hertz)| telephone.tenths_heard(hertz))
+        .map(|(telephone, hertz)| telephone.tenths_with_tone(hertz))
         .collect();
     for ((telephone, hertz), before) in ends.zip(before) {
         telephone.await_tone(hertz, before + 20);
@@ -84,7 +84,8 @@ fn await_audio(pairs: &[(Telephone, Telephone)]) {
 
 fn telephones(dir: &std::path::Path, pair: u16) -> (Telephone, Telephone) {
     let of = |user: &str, at: u16, hertz| {
-        let (port, rtp) = (5_100 + 4 * at, 31_000 + 40 * at);
+        let port = 5_100 + 4 * at;
+        let rtp = 31_000 + 40 * at;
         Telephone::new(
             dir,
             &format!("{user}{pair}"),

@@ -237,10 +237,10 @@ fn t20_the_manual_has_the_time_limit_that_each_hook_names() {
         fs::read_to_string(source::root().join("docs/operate/clouds.md")).expect("the manual");
     let files = fs::read_dir(shipped(""))
         .expect("the hooks")
-        .map(|it| it.expect("a file").file_name());
+        .map(|entry| entry.expect("a file").file_name());
     let names: Vec<String> = files
-        .filter_map(|it| it.into_string().ok())
-        .filter(|it| it != "common.sh")
+        .filter_map(|name| name.into_string().ok())
+        .filter(|name| name != "common.sh")
         .collect();
     assert_eq!(names.len(), 7);
     for name in names {

@@ -54,7 +54,7 @@ enum Transport {
     Tls,
 }
 
-/// How the cluster knows a PBX.
+/// The way in which the cluster identifies a PBX.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Access {
     Address,
@@ -89,7 +89,8 @@ struct Site {
 
 impl Site {
     fn start() -> Site {
-        let (net, dir) = (network(), lane::node_dir());
+        let net = network();
+        let dir = lane::node_dir();
         let authority = Authority::new(dir.path());
         let tls = t30_tls::section(&authority.issue("node", &[NAME]), &authority.file());
         let hosts = Hosts::start_on(net, lane::DETECT, |_, node| node_file(node) + &tls);
@@ -124,7 +125,7 @@ impl Site {
             .filter(|pair| (pair.transport, pair.access) == (Transport::Tls, Access::Registered))
         {
             wait::until("the PBX has registered again", || {
-                let output = pair.pbx.words();
+                let output = pair.pbx.output();
                 output.rfind("registered 200") > output.rfind("connection closed")
             });
         }
@@ -181,7 +182,8 @@ impl Site {
     fn rolling_restart(&mut self) -> Durations {
         let holder = self.place_calls(&CALLS, 1);
         for node in [holder, next(holder), next(next(holder))] {
-            let (other, id) = (next(node), node.to_string());
+            let other = next(node);
+            let id = node.to_string();
             let has_state = |hosts: &Hosts, state: &str| {
                 let nodes = hosts.items(other, "nodes").unwrap_or_default();
                 nodes
@@ -315,7 +317,8 @@ enum State {
 impl Pair {
     fn start(net: &Net, dir: &Path, authority: &Authority, index: usize) -> Pair {
         let (transport, access) = PBXS[index];
-        let (host, far_host) = (format!("pbx-{index}"), format!("far-{index}"));
+        let host = format!("pbx-{index}");
+        let far_host = format!("far-{index}");
         let address = match access {
             Access::BehindNat => net.masquerade(&format!("nat-{index}"), &host),
             Access::Address | Access::Registered => net.address(&host),
@@ -371,7 +374,8 @@ impl Pair {
     fn dial(&mut self, caller: Side) {
         match caller {
             Side::Pbx => {
-                let (number, home) = (number(self.index, Side::Far), self.transport.uri_host(NAME));
+                let number = number(self.index, Side::Far);
+                let home = self.transport.uri_host(NAME);
                 self.pbx.order(&format!("call <sip:{number}@{home}>"));
             }
             Side::Far => {
@@ -406,7 +410,7 @@ impl Pair {
             state: State::Up,
             may_lose_bye: false,
         });
-        self.connections = self.pbx.words().matches(OPENED).count();
+        self.connections = self.pbx.output().matches(OPENED).count();
         self.reconnected = None;
     }
 
@@ -456,7 +460,7 @@ impl Pair {
     }
 
     fn has_new_connection(&self) -> bool {
-        let output = self.pbx.words();
+        let output = self.pbx.output();
         output.matches(OPENED).count() > self.connections
             && output.rfind(OPENED) > output.rfind(CLOSED)
     }
@@ -474,8 +478,12 @@ impl Drop for Pair {
                 .any(|part| line.contains(part))
         };
         let messages: Vec<&str> = log.lines().filter(is_of_transport).collect();
-        println!("{}:\n{}", self.name(), process::tail(&self.pbx.words(), 30));
-        println!("its far end:\n{}", process::tail(&self.far.words(), 20));
+        println!(
+            "{}:\n{}",
+            self.name(),
+            process::tail(&self.pbx.output(), 30)
+        );
+        println!("its far end:\n{}", process::tail(&self.far.output(), 20));
         println!("its messages:\n{}", process::tail(&messages.join("\n"), 60));
     }
 }
@@ -502,7 +510,7 @@ impl Transport {
 
 /// The rest of the line in which PJSIP has reported that a call is `up` or `over`.
 fn event(end: &Console, serial: usize, what: &str) -> Option<String> {
-    let output = end.words();
+    let output = end.output();
     let (_, rest) = output.split_once(&format!("call {serial} {what} "))?;
     rest.split_once('\n').map(|(line, _)| line.to_owned())
 }
@@ -590,7 +598,9 @@ fn network() -> Net {
 
 /// Overload is not the subject, so no delay makes a node reject calls.
 fn node_file(node: u8) -> String {
-    let (own, home, detect_ms) = (Net::at(node), Hosts::home(1).ip(), lane::DETECT.as_millis());
+    let own = Net::at(node);
+    let home = Hosts::home(1).ip();
+    let detect_ms = lane::DETECT.as_millis();
     format!(
         "[node]\nid = {node}\nthreads = 2\nname = 'node-{node}'\ndata_dir = 'data-{node}'
         [overload]
@@ -642,8 +652,10 @@ fn resources(net: &Net) -> String {
         net.address("nat-idle")
     );
     for (index, (transport, access)) in PBXS.into_iter().enumerate() {
-        let (pbx, far) = (format!("pbx-{index}"), format!("far-{index}"));
-        let (address, far_address) = (net.address(&pbx), net.address(&far));
+        let pbx = format!("pbx-{index}");
+        let far = format!("far-{index}");
+        let address = net.address(&pbx);
+        let far_address = net.address(&far);
         let access = match access {
             Access::Address => by_address(address, &transport.uri_host(&address.to_string())),
             Access::Registered | Access::BehindNat => {

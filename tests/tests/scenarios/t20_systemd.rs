@@ -11,14 +11,14 @@ use tests::wait;
 const INTERVAL_US: &str = "400000";
 
 #[test]
-fn t20_a_service_manager_hears_that_a_node_is_ready_lives_and_stops() {
+fn t20_a_service_manager_gets_ready_watchdog_and_stopping_notifications() {
     let mut node = Node::new();
     let path = node.dir().join("notify");
     let manager = UnixDatagram::bind(&path).expect("a socket");
     manager
         .set_read_timeout(Some(wait::DEADLINE))
         .expect("a socket can wait");
-    let hear = || {
+    let receive = || {
         let mut buffer = [0; 256];
         let length = manager.recv(&mut buffer).ok()?;
         Some(String::from_utf8_lossy(&buffer[..length]).trim().to_owned())
@@ -29,29 +29,29 @@ fn t20_a_service_manager_hears_that_a_node_is_ready_lives_and_stops() {
         format!("WATCHDOG_USEC={INTERVAL_US}"),
     ];
     node.spawn_by(&launcher);
-    assert_eq!(hear().as_deref(), Some("READY=1"));
+    assert_eq!(receive().as_deref(), Some("READY=1"));
     assert!(node.ready(), "it is, when it says so");
     for _ in 0..4 {
-        assert_eq!(hear().as_deref(), Some("WATCHDOG=1"));
+        assert_eq!(receive().as_deref(), Some("WATCHDOG=1"));
     }
 
-    // A process that stands still is silent.
+    // A stopped process sends no notification.
     let process = node.process().expect("it runs");
     process.pause();
     manager
         .set_nonblocking(true)
         .expect("a socket need not wait");
-    while hear().is_some() {}
+    while receive().is_some() {}
     wait::pass(Duration::from_millis(1_000));
-    assert_eq!(hear(), None);
+    assert_eq!(receive(), None);
     process.signal(Signal::CONT);
     manager.set_nonblocking(false).expect("a socket can wait");
-    assert_eq!(hear().as_deref(), Some("WATCHDOG=1"));
+    assert_eq!(receive().as_deref(), Some("WATCHDOG=1"));
 
     assert!(node.stop().success());
     manager
         .set_nonblocking(true)
         .expect("a socket need not wait");
-    let last: Vec<String> = std::iter::from_fn(hear).collect();
+    let last: Vec<String> = std::iter::from_fn(receive).collect();
     assert!(last.iter().any(|said| said == "STOPPING=1"), "{last:?}");
 }

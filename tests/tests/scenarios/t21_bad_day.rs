@@ -16,11 +16,11 @@ fn trio() -> Trio {
 /// The body of `/readyz` while a node is not ready.
 fn waits_for(node: &Node) -> String {
     http::get(node.http(), "/readyz")
-        .map(|it| it.body)
+        .map(|response| response.body)
         .unwrap_or_default()
 }
 
-/// Calls through a node come about, as many as are placed.
+/// Asserts that all calls placed through a node complete.
 #[track_caller]
 fn assert_calls(cluster: &Trio, through: u8) {
     let figures = Load::start(cluster.node(through).sip(), cluster.pbx(), (5, 10), 0.2).figures();
@@ -111,10 +111,8 @@ fn t21_an_empty_disk_makes_no_majority_that_forgets_a_change() {
 #[test]
 fn t21_an_older_copy_of_a_disk_is_refused_and_stays_refused() {
     let mut cluster = trio();
-    let (disk, copy) = (
-        cluster.node(3).data_dir(),
-        cluster.node(3).dir().join("copy"),
-    );
+    let disk = cluster.node(3).data_dir();
+    let copy = cluster.node(3).dir().join("copy");
     cluster.node_mut(3).kill();
     copy_of(&disk, &copy);
     cluster.node_mut(3).start();
@@ -213,7 +211,7 @@ fn t21_the_first_node_of_a_grown_cluster_comes_back_without_its_disk() {
 }
 
 /// Alters bytes in a node's log and fixes the checksum, like memory corruption before a write.
-fn falsify(log: &Path, from: &[u8], to: &[u8]) {
+fn corrupt(log: &Path, from: &[u8], to: &[u8]) {
     const BLOCK: usize = 4_096;
     let mut bytes = fs::read(log).expect("the log is there");
     let number = |bytes: &[u8], at: usize| {
@@ -223,10 +221,11 @@ fn falsify(log: &Path, from: &[u8], to: &[u8]) {
     let place = bytes[12..28].to_vec();
     let mut at = BLOCK;
     while bytes.get(at..at + 4) == Some(b"BGRP") {
-        let (len, body) = (number(&bytes, at + 4) as usize, at + 20);
+        let len = number(&bytes, at + 4) as usize;
+        let body = at + 20;
         while let Some(found) = bytes[body..body + len]
             .windows(from.len())
-            .position(|it| it == from)
+            .position(|address| address == from)
         {
             bytes[body + found..body + found + to.len()].copy_from_slice(to);
         }
@@ -242,7 +241,7 @@ fn falsify(log: &Path, from: &[u8], to: &[u8]) {
 fn t21_a_state_that_differs_is_fetched_anew_and_a_damaged_snapshot_is_a_lost_disk() {
     let mut cluster = trio();
     cluster.node_mut(3).kill();
-    falsify(
+    corrupt(
         &cluster.node(3).data_dir().join("log-0000000001.seg"),
         b"house",
         b"mouse",
@@ -337,7 +336,7 @@ fn t21_a_lone_node_with_a_damaged_log_goes_on_from_its_backup() {
 }
 
 #[test]
-fn t21_damaged_call_records_are_put_aside_and_asked_of_the_others() {
+fn t21_damaged_call_records_are_set_aside_and_fetched_from_the_others() {
     let mut cluster = trio();
     let figures = Load::start(cluster.node(1).sip(), cluster.pbx(), (20, 20), 0.1).figures();
     assert_eq!(figures["completed"], 20, "{figures}");
@@ -387,12 +386,16 @@ fn t21_with_all_disks_lost_a_new_cluster_has_what_the_backup_has() {
         String::from_utf8_lossy(&saved.stderr)
     );
     let before = cluster.node(1).get("trunks", &[]);
-    cluster.nodes.iter_mut().for_each(Node::kill);
+    for node in &mut cluster.nodes {
+        node.kill();
+    }
     for node in &mut cluster.nodes {
         fs::remove_dir_all(node.data_dir()).expect("its disk is lost");
         node.spawn();
     }
-    cluster.nodes.iter_mut().for_each(Node::wait_ready);
+    for node in &mut cluster.nodes {
+        node.wait_ready();
+    }
     let restored = cluster.node(1).banyan(["restore", &backup]);
     assert!(
         restored.status.success(),

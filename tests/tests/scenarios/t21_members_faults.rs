@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
-use tests::orders::{Load, answer_to_an_invite, held_office_calls, office};
+use tests::orders::{Load, first_response_to_invite, held_office_calls, office};
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
@@ -15,7 +15,7 @@ fn trio() -> Trio {
 }
 
 #[test]
-fn t21_without_a_majority_status_says_so_and_new_calls_hear_503() {
+fn t21_status_reports_a_lost_majority_and_new_calls_get_503() {
     let mut cluster = trio();
     wait::until("all are well", || {
         let (code, words) = cluster.order(1, &["status"]);
@@ -29,7 +29,7 @@ fn t21_without_a_majority_status_says_so_and_new_calls_hear_503() {
     });
     // No other node can serve its own address, so new calls there get 503 with Retry-After.
     let pbx = UdpSocket::bind((cluster.pbx().ip(), 5090)).expect("the PBX has more than one port");
-    let answer = answer_to_an_invite(&pbx, cluster.node(1).sip());
+    let answer = first_response_to_invite(&pbx, cluster.node(1).sip());
     assert!(answer.starts_with("SIP/2.0 503 "), "{answer}");
     assert!(answer.contains("\r\nRetry-After: "), "{answer}");
     drop(pbx);
@@ -60,7 +60,7 @@ fn t21_without_a_majority_status_says_so_and_new_calls_hear_503() {
     cluster.assert_no_panic();
 }
 
-/// Its machine is gone with its disk. The new one has an empty directory and the next id: the old one is spent.
+/// Its machine is gone with its disk. The new one has an empty directory and the next id: the old one can't be reused.
 #[test]
 fn t21_a_voter_that_is_lost_for_good_is_replaced() {
     let mut cluster = trio();
@@ -108,7 +108,7 @@ fn t21_a_voter_that_is_lost_for_good_is_replaced() {
 }
 
 #[test]
-fn t21_a_stranger_and_an_id_that_is_taken_are_told_apart() {
+fn t21_a_foreign_node_and_an_id_in_use_get_different_errors() {
     let mut cluster = trio();
     // Files that others can read are warned of.
     assert!(
@@ -159,7 +159,7 @@ fn t21_a_stranger_and_an_id_that_is_taken_are_told_apart() {
 
 /// The operator means the dead node and names the other.
 #[test]
-fn t21_a_living_node_that_is_needed_is_not_removed() {
+fn t21_a_running_node_that_is_needed_is_not_removed() {
     let mut cluster = trio();
     cluster.node_mut(2).kill();
     for of in [1, 3] {
@@ -195,7 +195,7 @@ fn t21_a_living_node_that_is_needed_is_not_removed() {
 
 /// A virtual machine is paused for half a minute. Its calls go on at the others, and it comes back by itself.
 #[test]
-fn t21_a_node_that_stands_still_for_half_a_minute_loses_no_call() {
+fn t21_a_node_that_is_paused_for_half_a_minute_loses_no_call() {
     let cluster = trio();
     let calls = held_office_calls(cluster.home(1), cluster.pbx(), 20);
     let holder = cluster
@@ -209,7 +209,7 @@ fn t21_a_node_that_stands_still_for_half_a_minute_loses_no_call() {
     wait::until("another has them", || {
         cluster
             .holder(cluster.node(other), 1)
-            .is_some_and(|it| it != holder)
+            .is_some_and(|node| node != holder)
     });
     wait::pass(Duration::from_secs(30));
     process.signal(Signal::CONT);
@@ -224,7 +224,7 @@ fn t21_a_node_that_stands_still_for_half_a_minute_loses_no_call() {
 
 /// Two of three disks are lost. The third node continues alone only after confirmation, and only if no majority responds.
 #[test]
-fn t21_the_last_disk_goes_on_alone_when_it_is_told_to() {
+fn t21_the_last_node_continues_alone_after_confirmation() {
     let mut cluster = trio();
     cluster.node_mut(1).kill();
     let alone = |cluster: &Trio, more: &[&str]| {
@@ -280,7 +280,7 @@ fn t21_a_stopped_node_fetches_its_state_anew() {
 /// An operator removes a node that was only paused. It resumes, learns of its removal and exits; when restarted, it
 /// reports the removal and the remedy within seconds.
 #[test]
-fn t21_a_node_that_was_removed_says_so_and_ends() {
+fn t21_a_removed_node_reports_its_removal_and_exits() {
     let mut cluster = trio();
     let paused = cluster.node(3).process().expect("it runs");
     paused.signal(Signal::STOP);

@@ -83,7 +83,7 @@ fn t30_one_node_orders_a_certificate_and_all_use_it_and_its_successor() {
         let secret = |text: &[u8]| {
             ["PRIVATE KEY", "\"key_pkcs8\""]
                 .iter()
-                .any(|it| memmem::find(text, it.as_bytes()).is_some())
+                .any(|needle| memmem::find(text, needle.as_bytes()).is_some())
         };
         assert!(!secret(trio.node(id).log().as_bytes()));
         assert!(
@@ -97,14 +97,14 @@ fn t30_one_node_orders_a_certificate_and_all_use_it_and_its_successor() {
     let leader = trio.await_leader();
     trio.node_mut(leader).kill();
     wait::until("another leads", || {
-        trio.leader().is_some_and(|it| it != leader)
+        trio.leader().is_some_and(|node| node != leader)
     });
     let left: Vec<u8> = (1..=3).filter(|id| *id != leader).collect();
     // As an operator would, or floating addresses do by themselves.
     names
         .get_mut()
         .expect("it runs")
-        .say(&records(&trio, left[0], left[1]));
+        .set_records(&records(&trio, left[0], left[1]));
     trio.spread();
     let load = Load::start(trio.home(1), trio.pbx(), (1_000_000, 5), 3.0);
     let next = wait::for_some(|| shown_by(&left).filter(|serial| *serial != first));
@@ -115,7 +115,7 @@ fn t30_one_node_orders_a_certificate_and_all_use_it_and_its_successor() {
             .join("\n")
     };
     assert!(next.is_some(), "{}", words());
-    load.no_more();
+    load.stop_placing();
     let figures = load.figures();
     assert_eq!(figures["failed"], serde_json::json!({}), "{figures}");
     trio.assert_no_panic();
@@ -203,7 +203,7 @@ fn t30_the_certificates_key_survives_a_replacement_of_the_secret() {
 /// A name that does not resolve: the reason is reported, calls are still accepted, and once DNS is fixed, SIGHUP
 /// retries without the back-off.
 #[test]
-fn t30_why_there_is_no_certificate_can_be_read_and_mended() {
+fn t30_a_failed_order_reports_its_cause_and_succeeds_once_that_is_fixed() {
     let stage = Stage::new(Duration::from_secs(3_600));
     let mut names = NameServer::start(stage.names, ZONE, "other A 127.0.0.1\n");
     let mut node = Node::new();
@@ -240,7 +240,7 @@ fn t30_why_there_is_no_certificate_can_be_read_and_mended() {
         node.log_tail()
     );
 
-    names.say(&format!("sip A {own}\n"));
+    names.set_records(&format!("sip A {own}\n"));
     // Orders are at least ten seconds apart, even on SIGHUP.
     wait::until("the certificate is there", || {
         node.process().expect("the node runs").signal(Signal::HUP);
@@ -271,7 +271,8 @@ fn t30_a_program_proves_names_in_dns_and_the_api_shows_the_certificate() {
         &["*.banyan.test", "banyan.test"],
     );
     let section = format!("{section}hook = \"{}\"\n", hook.display());
-    let (key_file, (id, key)) = (stage.dir.path().join("eab"), EXTERNAL_ACCOUNT);
+    let key_file = stage.dir.path().join("eab");
+    let (id, key) = EXTERNAL_ACCOUNT;
     fs::write(&key_file, key).expect("written");
     let section = format!(
         "{section}eab_id = \"{id}\"\neab_key_file = \"{}\"\n",
@@ -331,10 +332,8 @@ impl Stage {
     }
 
     fn section(&self, own: &str, names: &[&str]) -> String {
-        let (directory, ca) = (
-            self.pebble.directory(),
-            self.pebble.ca.display().to_string(),
-        );
+        let directory = self.pebble.directory();
+        let ca = self.pebble.ca.display().to_string();
         format!(
             "\n[sip.tls.acme]\ndirectory = \"{directory}\"\nnames = {names:?}\ncontact = \"ops@banyan.test\"\n\
              listen = \"{own}:{HTTP_PORT}\"\nca = \"{ca}\"\n"
@@ -351,9 +350,10 @@ fn shown(root: &Path, at: SocketAddr) -> Option<String> {
         .stdin(Stdio::null());
     let said = command.output().expect("openssl runs").stdout;
     let said = String::from_utf8_lossy(&said).into_owned();
-    let begin = said
-        .find("-----BEGIN")
-        .filter(|_| said.contains("Verify return code: 0"))?;
+    if !said.contains("Verify return code: 0") {
+        return None;
+    }
+    let begin = said.find("-----BEGIN")?;
     let file = root.with_extension(at.to_string());
     fs::write(&file, said.get(begin..)?).expect("written");
     let serial = Command::new("openssl")

@@ -10,13 +10,13 @@ const ALICE_HERTZ: f64 = 440.0;
 const BOB_HERTZ: f64 = 1_100.0;
 
 #[test]
-fn t30_two_telephones_hear_each_other_over_udp() {
+fn t30_two_telephones_have_two_way_audio_over_udp() {
     netns::isolate();
     assert_audio_in_both_calls(Transport::Udp);
 }
 
 #[test]
-fn t30_two_telephones_hear_each_other_over_tcp() {
+fn t30_two_telephones_have_two_way_audio_over_tcp() {
     netns::isolate();
     assert_audio_in_both_calls(Transport::Tcp);
 }
@@ -47,28 +47,38 @@ fn assert_audio_in_both_calls(transport: Transport) {
         let records = node.settle(1);
         takes.stop();
 
-        let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
+        let ladder = format!("alice:\n{}\nbob:\n{}", alice.output(), bob.output());
         assert_eq!(records.len(), 1, "{ladder}");
         assert!(records[0].answered(), "{}\n{ladder}", records[0].0);
-        assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
-        assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
+        assert_only_far_tone(
+            "alice",
+            &alice.received_audio(),
+            BOB_HERTZ,
+            ALICE_HERTZ,
+            &ladder,
+        );
+        assert_only_far_tone(
+            "bob",
+            &bob.received_audio(),
+            ALICE_HERTZ,
+            BOB_HERTZ,
+            &ladder,
+        );
     }
 }
 
 /// Most of a call of at least three seconds is the other's tone, and nothing of it is one's own.
-pub fn assert_heard(who: &str, samples: &[i16], other: f64, own: f64, ladder: &str) {
-    let (heard, echoed) = (
-        tests::tone::tenths_heard(samples, other),
-        tests::tone::tenths_heard(samples, own),
-    );
+pub fn assert_only_far_tone(who: &str, samples: &[i16], other: f64, own: f64, ladder: &str) {
+    let with_tone = tests::tone::tenths_with_tone(samples, other);
+    let echoed = tests::tone::tenths_with_tone(samples, own);
     let tenths = samples.len() / 800;
     assert!(
         tenths >= 30,
         "{who} recorded {tenths} tenths of a second\n{ladder}"
     );
     assert!(
-        heard * 10 >= tenths * 9,
-        "{who} heard the tone in {heard} of {tenths} tenths\n{ladder}"
+        with_tone * 10 >= tenths * 9,
+        "{who} heard the tone in {with_tone} of {tenths} tenths\n{ladder}"
     );
     assert_eq!(echoed, 0, "{who} heard itself\n{ladder}");
 }

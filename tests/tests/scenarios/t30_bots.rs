@@ -1,4 +1,4 @@
-//! What bots that were written for Twilio rely on: the signature of the upgrade request, and the route that ends a call.
+//! Compatibility with bots written for Twilio: the signature of the upgrade request, and the route that ends a call.
 
 use std::fs;
 use std::process::Command;
@@ -119,10 +119,8 @@ fn t30_a_slow_bot_gets_a_signed_request_for_a_url_without_a_path() {
 #[test]
 fn t30_a_listener_is_signed_with_the_key_of_the_calls_trunk() {
     let node = started();
-    let (server, url) = (
-        StreamServer::bind(at(&node, 4)),
-        format!("ws://{}/listen", at(&node, 4)),
-    );
+    let server = StreamServer::bind(at(&node, 4));
+    let url = format!("ws://{}/listen", at(&node, 4));
     let mut desk = Desk::new(node, "", &[]);
     desk.call();
     desk.assert_connected();
@@ -135,24 +133,18 @@ fn t30_a_listener_is_signed_with_the_key_of_the_calls_trunk() {
 #[test]
 fn t30_a_stream_key_ends_the_calls_of_its_trunk_and_does_nothing_else() {
     let node = started();
-    let (server, target) = (
-        StreamServer::bind(at(&node, 4)),
-        format!("stream:ws://{}/", at(&node, 4)),
-    );
+    let server = StreamServer::bind(at(&node, 4));
+    let target = format!("stream:ws://{}/", at(&node, 4));
     let mut desk = Desk::new(node, "", &[target]);
     desk.node
         .apply("[[tenant]]\nname = 'other'\n[[trunk]]\nname = 'other'\ntenant = 'other'\n");
     let replaced = stream_key(&desk.node, "other");
     desk.node
         .apply("[[trunk]]\nname = 'other'\ntenant = 'other'\ndelivery.stream_key = 2\n");
-    let (own, foreign) = (
-        stream_key(&desk.node, "desk"),
-        stream_key(&desk.node, "other"),
-    );
-    let (reader, tenant) = (
-        bearer(&desk.node, "reader", "read", None),
-        bearer(&desk.node, "tenant", "admin", Some("other")),
-    );
+    let own = stream_key(&desk.node, "desk");
+    let foreign = stream_key(&desk.node, "other");
+    let reader = bearer(&desk.node, "reader", "read", None);
+    let tenant = bearer(&desk.node, "tenant", "admin", Some("other"));
 
     desk.node.stop();
     fs::write(desk.node.dir().join("token"), "canary\n").expect("a token");
@@ -162,7 +154,8 @@ fn t30_a_stream_key_ends_the_calls_of_its_trunk_and_does_nothing_else() {
     wait::until("the node is ready", || desk.node.ready());
     desk.call();
     let mut bot = server.accept();
-    let (path, node) = (call_path(&mut bot), &desk.node);
+    let path = call_path(&mut bot);
+    let node = &desk.node;
 
     for (authorization, status) in [
         (String::new(), 401),

@@ -20,7 +20,7 @@ use crate::scenarios::t30_identity::{bind, receive};
 fn json(node: &Node, path: &str) -> Value {
     serde_json::from_str(
         &http::get(node.http(), path)
-            .map(|it| it.body)
+            .map(|response| response.body)
             .unwrap_or_default(),
     )
     .unwrap_or_default()
@@ -32,7 +32,7 @@ fn kill_holder(trio: &mut Trio) {
     trio.node_mut(holder).kill();
     let other = trio.node(holder % 3 + 1);
     wait::until("another node holds the home", || {
-        trio.holder(other, 1).is_some_and(|it| it != holder)
+        trio.holder(other, 1).is_some_and(|node| node != holder)
     });
     trio.node_mut(holder).start();
 }
@@ -48,13 +48,12 @@ pub(crate) fn recording(directory: &std::path::Path, id: &str) -> [Vec<i16>; 2] 
     [0, 2].map(|at| {
         file[44..]
             .chunks_exact(4)
-            .map(|it| i16::from_le_bytes([it[at], it[at + 1]]))
+            .map(|frame| i16::from_le_bytes([frame[at], frame[at + 1]]))
             .collect()
     })
 }
 
 #[test]
-#[expect(clippy::too_many_lines)]
 fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
     let storage = tempfile::tempdir().expect("a directory");
     let more = format!(
@@ -67,15 +66,11 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
         ..Setup::default()
     };
     let mut trio = Trio::start(&setup, |_| "[[tenant]]\nname = 'other'\n".to_owned());
-    trio.running()
-        .for_each(|node| put_prompt_as(node, "hold.wav", 120));
-    let example = fs::read_to_string(source::root().join("deploy/examples/contact-centre.toml"))
-        .expect("the example");
-    let ip = |last| trio.peer(last).ip().to_string();
-    let (dir, bot) = (
-        trio.node(1).dir().to_owned(),
-        EchoBot::start((trio.peer(22).ip(), 8765).into()),
-    );
+    for node in trio.running() {
+        put_prompt_as(node, "hold.wav", 120);
+    }
+    let dir = trio.node(1).dir().to_owned();
+    let bot = EchoBot::start((trio.peer(22).ip(), 8765).into());
     let mut caller = Telephone::start(
         Stack::Sofia,
         &dir,
@@ -92,15 +87,7 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
         "+12025550100",
         None,
     );
-    let busy = "[[trunk]]\nname = 'colleague'\ndelivery.targets = ['flow:hold']\n[[number]]\ne164 = '+12025550199'\n\
-        trunk = 'colleague'\n[[flow]]\nname = 'hold'\nsteps = [{ play = 'hold.wav' }]\n";
-    let moved = example
-        .replace("198.51.100.10:5060", &trio.peer(20).to_string())
-        .replace("198.51.100.10", &ip(20))
-        .replace("192.0.2.20:5060", &trio.peer(21).to_string())
-        .replace("192.0.2.20", &ip(21))
-        .replace("192.0.2.30", &ip(22));
-    trio.node(1).apply(&format!("{moved}{busy}"));
+    apply_example(&trio);
     let queued = |trio: &Trio| {
         json(trio.node(1), "/v1/queues")[0]["calls"][0]
             .as_str()
@@ -125,7 +112,7 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
     let sid = starts[0]["callSid"].as_str().expect("an id");
     let id = sid[sid.len() - 16..].to_owned();
     assert!(
-        starts.len() >= 2 && starts.iter().all(|it| it["callSid"] == sid),
+        starts.len() >= 2 && starts.iter().all(|start| start["callSid"] == sid),
         "{starts:?}"
     );
     assert_eq!(starts[0]["customParameters"]["language"], "en");
@@ -147,7 +134,7 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
     let records = trio.settle(2);
     let record = records
         .iter()
-        .find(|it| it.text("id") == id)
+        .find(|record| record.text("id") == id)
         .expect("the call's record");
     assert_eq!(
         (records.len(), record.text("hangup_by")),
@@ -162,6 +149,22 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
         200
     );
     trio.assert_no_panic();
+}
+
+/// Applies the example with this test's addresses, and a number that keeps the agent busy.
+fn apply_example(trio: &Trio) {
+    let example = fs::read_to_string(source::root().join("deploy/examples/contact-centre.toml"))
+        .expect("the example");
+    let ip = |last| trio.peer(last).ip().to_string();
+    let busy = "[[trunk]]\nname = 'colleague'\ndelivery.targets = ['flow:hold']\n[[number]]\ne164 = '+12025550199'\n\
+        trunk = 'colleague'\n[[flow]]\nname = 'hold'\nsteps = [{ play = 'hold.wav' }]\n";
+    let moved = example
+        .replace("198.51.100.10:5060", &trio.peer(20).to_string())
+        .replace("198.51.100.10", &ip(20))
+        .replace("192.0.2.20:5060", &trio.peer(21).to_string())
+        .replace("192.0.2.20", &ip(21))
+        .replace("192.0.2.30", &ip(22));
+    trio.node(1).apply(&format!("{moved}{busy}"));
 }
 
 /// Each takeover is a named gap, and the one file has the bot, the music and the agent.
@@ -181,12 +184,12 @@ fn assert_recorded(record: &Record, storage: &std::path::Path) {
         (&to_caller, AGENT_HERTZ),
     ] {
         assert!(
-            tone::tenths_heard(channel, hertz) >= 5,
+            tone::tenths_with_tone(channel, hertz) >= 5,
             "{hertz} Hz are not recorded: {}",
             record.0
         );
     }
-    assert_eq!(tone::tenths_heard(&from_caller, AGENT_HERTZ), 0);
+    assert_eq!(tone::tenths_with_tone(&from_caller, AGENT_HERTZ), 0);
 }
 
 /// The carrier must receive the caller's speech, and the caller the carrier's tone. baresip records at its codec's rate, so that a tone of its file seems `rate / 8` times lower.
@@ -196,12 +199,12 @@ fn transcodes(module: &str, rate_khz: f64) {
     let dir = node.dir().to_owned();
     let mut caller =
         baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, CALLER_HERTZ);
-    caller.has_only(module);
-    let said = speech::say(
+    caller.use_only_codec(module);
+    let sentence = speech::synthesize(
         &dir,
         "Your order has left our warehouse, and will arrive on Monday morning.",
     );
-    tone::write_samples(&caller.played(), &said.repeat(5)).expect("the caller's speech");
+    tone::write_samples(&caller.played_file(), &sentence.repeat(5)).expect("the caller's speech");
     node.start();
     let at = SocketAddr::from((node.place().address(3), 5060));
     node.apply(&format!(
@@ -214,15 +217,16 @@ fn transcodes(module: &str, rate_khz: f64) {
     carrier.console.expect_output("confirmed");
     carrier.record();
     wait::until("the carrier has 4.5 s of audio", || {
-        carrier.heard().len() >= 36_000
+        carrier.received_audio().len() >= 36_000
     });
     caller.await_tone(hertz * 8.0 / rate_khz, 20);
     caller.stop();
-    let other = speech::say(
+    let other = speech::synthesize(
         &dir,
         "Please hold the line while we transfer you to the next free agent.",
     );
-    let [same, other] = [said, other].map(|it| speech::likeness(&it, &carrier.heard()));
+    let [same, other] =
+        [sentence, other].map(|original| speech::similarity(&original, &carrier.received_audio()));
     eprintln!(
         "{module}: the likeness to the original is {same:.2}, to another sentence {other:.2}"
     );
@@ -242,7 +246,8 @@ fn t30_baresip_with_g722_reaches_a_carrier_with_pcma() {
 
 #[test]
 fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention() {
-    let (mut node, storage) = (Node::new(), tempfile::tempdir().expect("a directory"));
+    let mut node = Node::new();
+    let storage = tempfile::tempdir().expect("a directory");
     let [old, kept] = ["2020-01-01", "2099-01-01"].map(|day| {
         storage
             .path()
@@ -277,7 +282,8 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
     wait::until("the old recording is deleted", || !old.exists());
     assert!(kept.exists());
 
-    let (from, to) = (bind(pbx), bind(carrier));
+    let from = bind(pbx);
+    let to = bind(carrier);
     let call = |id: &str, number: &str| {
         let sdp = format!(
             "v=0\r\no=- 1 1 IN IP4 {0}\r\ns=-\r\nc=IN IP4 {0}\r\nt=0 0\r\nm=audio 4000 RTP/AVP 9\r\n",

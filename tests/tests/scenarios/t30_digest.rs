@@ -1,4 +1,4 @@
-//! Digest and REGISTER with devices that others wrote: SIPp proves itself call by call, two telephones register and
+//! Digest and REGISTER with devices that others wrote: SIPp authenticates each call, two telephones register and
 //! call each other.
 
 use std::time::Duration;
@@ -10,13 +10,13 @@ use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::{Sipp, Transport};
 use tests::{netns, wait};
 
-use crate::scenarios::t30_audio::assert_heard;
+use crate::scenarios::t30_audio::assert_only_far_tone;
 
 const ALICE_HERTZ: f64 = 440.0;
 const BOB_HERTZ: f64 = 1_100.0;
 const CALLS: u32 = 20;
 
-/// The office proves itself by digest, and by nothing else.
+/// The office authenticates by digest only.
 fn office_by_digest(node: &Node) -> String {
     office_and_carrier(node, Transport::Udp, 100)
         .replace("auth = [\"address\"]", "auth = [\"digest\"]")
@@ -108,7 +108,7 @@ fn t30_fr43_two_telephones_register_and_call_each_other() {
         let registrar = node.sip().to_string();
         let telephone = |name: &str, port, rtp, hertz| {
             let telephone = Telephone::new(&dir, name, port, rtp, Transport::Udp, hertz);
-            telephone.registers(&registrar, &format!("canary-{name}"), 60);
+            telephone.register_at(&registrar, &format!("canary-{name}"), 60);
             telephone
         };
         let mut alice = telephone("alice", 5072, 30_200, ALICE_HERTZ);
@@ -127,7 +127,7 @@ fn t30_fr43_two_telephones_register_and_call_each_other() {
         wait::until("the callee is registered", || {
             node.get("registrations", &[])
                 .iter()
-                .any(|it| it["name"] == callee)
+                .any(|registration| registration["name"] == callee)
         });
         let registered = node.get("registrations", &[]);
         assert_eq!(registered[0]["trunk"], "office");
@@ -149,13 +149,25 @@ fn t30_fr43_two_telephones_register_and_call_each_other() {
         calls.talk_and_hang_up(takes);
         let records = node.settle(1);
         takes.stop();
-        let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
+        let ladder = format!("alice:\n{}\nbob:\n{}", alice.output(), bob.output());
         assert_eq!(records.len(), 1, "{ladder}");
         assert!(records[0].answered(), "{}\n{ladder}", records[0].0);
         let account = if caller == "alice" { 1 } else { 2 };
         assert_eq!(records[0].0["account"], account, "{}", records[0].0);
-        assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
-        assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
+        assert_only_far_tone(
+            "alice",
+            &alice.received_audio(),
+            BOB_HERTZ,
+            ALICE_HERTZ,
+            &ladder,
+        );
+        assert_only_far_tone(
+            "bob",
+            &bob.received_audio(),
+            ALICE_HERTZ,
+            BOB_HERTZ,
+            &ladder,
+        );
         // The caller has registered too, and both have unregistered (Expires 0).
         wait::until("both have taken leave", || {
             node.get("registrations", &[]).is_empty()
@@ -189,7 +201,7 @@ fn t30_fr43_two_linphones_register_and_call_each_other() {
     bob.await_tone(ALICE_HERTZ, 40);
     alice.order("terminate");
     let records = node.settle(1);
-    let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
+    let ladder = format!("alice:\n{}\nbob:\n{}", alice.output(), bob.output());
     assert!(records.len() == 1 && records[0].answered(), "{ladder}");
     assert_eq!(
         (&records[0].0["account"], records[0].text("hangup_by")),
@@ -197,8 +209,20 @@ fn t30_fr43_two_linphones_register_and_call_each_other() {
         "{}",
         records[0].0
     );
-    assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
-    assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
+    assert_only_far_tone(
+        "alice",
+        &alice.received_audio(),
+        BOB_HERTZ,
+        ALICE_HERTZ,
+        &ladder,
+    );
+    assert_only_far_tone(
+        "bob",
+        &bob.received_audio(),
+        ALICE_HERTZ,
+        BOB_HERTZ,
+        &ladder,
+    );
     // Four seconds of 50 packets a second, both ways.
     let packets = node.metric("banyan_rtp_packets_total").unwrap_or_default();
     assert!(packets > 300.0, "{packets}");

@@ -26,7 +26,7 @@ fn t30_digits_are_tones_here_and_events_there() {
     let mut node = Node::at_localhost();
     let dir = node.dir().to_owned();
     let mut caller = baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, 440.0);
-    tone::write_keys(&caller.played(), 4, KEYS, (50, 50)).expect("the tones of all keys");
+    tone::write_keys(&caller.played_file(), 4, KEYS, (50, 50)).expect("the tones of all keys");
     node.start();
     let desk = (node.place().address(3), 5060).into();
     node.apply(&resources(
@@ -42,16 +42,16 @@ fn t30_digits_are_tones_here_and_events_there() {
     }
     desk.console.order(&format!("digits {KEYS}"));
     wait::until("the last tone has arrived", || {
-        tone::keys(&caller.heard()).ends_with('D')
+        tone::keys(&caller.received_audio()).ends_with('D')
     });
     caller.stop();
     desk.console.expect_output("disconnected");
-    let digits = desk.console.words().matches("digit ").count();
+    let digits = desk.console.output().matches("digit ").count();
     assert_eq!(
-        (tone::keys(&caller.heard()).as_str(), digits),
+        (tone::keys(&caller.received_audio()).as_str(), digits),
         (KEYS, 16),
         "{}",
-        caller.words()
+        caller.output()
     );
 }
 
@@ -82,7 +82,7 @@ fn t30_digits_are_info_here_and_events_there_also_when_their_node_dies() {
             // The caller receives the desk's audio again.
             caller.record();
             wait::until("the call goes on", || {
-                tone::tenths_heard(&caller.heard(), 1_100.0) >= 5
+                tone::tenths_with_tone(&caller.received_audio(), 1_100.0) >= 5
             });
         }
         caller.console.order("digits 47");
@@ -100,24 +100,26 @@ fn t30_digits_are_info_here_and_events_there_also_when_their_node_dies() {
 
 /// Ten minutes of speech in four voices, relayed to a leg that wants DTMF as events: all audio arrives, and no digit.
 #[test]
-fn t30_digits_are_not_heard_in_ten_minutes_of_speech() {
+fn t30_digits_are_not_detected_in_ten_minutes_of_speech() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     // A text that never changes.
     let text = fs::read_to_string(source::root().join("LICENSE-APACHE")).expect("the licence");
     let words: Vec<&str> = text.split_whitespace().collect();
-    let (mut relay, mut packets, mut muted) = (Relay::new(), 0, 0);
+    let mut relay = Relay::new();
+    let mut packets = 0;
+    let mut muted = 0;
     for (passage, voice) in words
         .chunks(400)
         .cycle()
         .zip(["en+m3", "en+f2", "en-us+m7", "en+f5"].iter().cycle())
     {
         let file = dir.path().join("speech.wav");
-        let mut speaks = Command::new("espeak-ng");
-        speaks
+        let mut espeak = Command::new("espeak-ng");
+        espeak
             .args(["-v", voice, "-w"])
             .arg(&file)
             .arg(passage.join(" "));
-        let status = speaks
+        let status = espeak
             .status()
             .expect("espeak-ng starts; install it with `apt-get install espeak-ng`");
         assert!(status.success());
@@ -201,8 +203,9 @@ impl Relay {
         let [t0, t1, t2, t3] = (u32::from(self.sequence) * 160).to_be_bytes();
         let header = [0x80, 8, s0, s1, t0, t1, t2, t3, 0, 0, 0, 7];
         let mut buffer = [&header[..], octets, &[0; REPLACED_MAX + GROWTH_MAX]].concat();
-        let (side, length) = (RelaySide::Ingress, header.len() + octets.len());
-        let told = self.session.received(
+        let side = RelaySide::Ingress;
+        let length = header.len() + octets.len();
+        let verdict = self.session.received(
             Instant::ZERO,
             side,
             Component::Rtp,
@@ -210,12 +213,12 @@ impl Relay {
             &mut buffer,
             length,
         );
-        let length = if let Verdict::Forward { length, .. } = told {
+        let length = if let Verdict::Forward { length, .. } = verdict {
             length
         } else {
             0
         };
-        assert_eq!(length, header.len() + octets.len(), "{told:?}");
+        assert_eq!(length, header.len() + octets.len(), "{verdict:?}");
         assert_eq!(
             buffer[..header.len()],
             header,

@@ -20,18 +20,19 @@ fn peer(node: &Node, number: u8) -> SocketAddr {
 const DNS: u8 = 53;
 const CALLER: u8 = 21;
 const HOSTS: [u8; 3] = [31, 32, 33];
-const NOBODY: u8 = 39;
+const DEAD_HOST: u8 = 39;
 
 fn zone(node: &Node, moving: u8) -> String {
     let [a, b, c] = HOSTS.map(|host| peer(node, host).ip());
-    let (nobody, moving) = (peer(node, NOBODY).ip(), peer(node, moving).ip());
+    let dead_host = peer(node, DEAD_HOST).ip();
+    let moving = peer(node, moving).ip();
     let ttl = TTL.as_secs();
     format!(
         "@ 60 NAPTR 20 10 \"s\" \"SIP+D2T\" \"\" _sip._tcp\n@ 60 NAPTR 10 10 \"s\" \"SIP+D2U\" \"\" _sip._udp\n\
          _sip._tcp 60 SRV 1 0 5080 nobody\n\
          _sip._udp 60 SRV 10 75 5080 a\n_sip._udp 60 SRV 10 25 5080 b\n_sip._udp 60 SRV 20 0 5080 c\n\
          _sip._udp.dead 60 SRV 1 0 5080 nobody\n_sip._udp.dead 60 SRV 2 0 5080 c\n\
-         a 60 A {a}\nb 60 A {b}\nc 60 A {c}\nnobody 60 A {nobody}\nmove {ttl} A {moving}\nstay 3600 A {moving}\n"
+         a 60 A {a}\nb 60 A {b}\nc 60 A {c}\nnobody 60 A {dead_host}\nmove {ttl} A {moving}\nstay 3600 A {moving}\n"
     )
 }
 
@@ -91,7 +92,7 @@ fn call(node: &Node, calls: u32, number: &str) {
 
 /// FR30: order, priority, weight, a dead host, a host that moves, a name server that dies.
 #[test]
-fn fr30_a_call_goes_where_dns_says_and_past_hosts_that_are_dead() {
+fn fr30_a_call_follows_dns_and_skips_dead_hosts() {
     let (node, mut server) = asking(|node| zone(node, HOSTS[0]));
     node.apply(&resources(&node));
     let mut hosts: Vec<Running> = HOSTS
@@ -101,14 +102,14 @@ fn fr30_a_call_goes_where_dns_says_and_past_hosts_that_are_dead() {
     call(&node, 200, "+4910001");
     call(&node, 3, "+4920001");
     let tried = |number: &str| -> Vec<Vec<u64>> {
-        let status = |it: &serde_json::Value| it["status"].as_u64().unwrap_or_default();
+        let status = |attempt: &serde_json::Value| attempt["status"].as_u64().unwrap_or_default();
         let records = node
             .settle(0)
             .into_iter()
-            .filter(|it| it.text("to").contains(number));
+            .filter(|record| record.text("to").contains(number));
         records
-            .map(|it| {
-                it.0["attempts"]
+            .map(|record| {
+                record.0["attempts"]
                     .as_array()
                     .expect("attempts")
                     .iter()
@@ -139,7 +140,7 @@ fn fr30_a_call_goes_where_dns_says_and_past_hosts_that_are_dead() {
     let first = only_host(0);
     call(&node, 1, "+4930001");
     call(&node, 1, "+4940001");
-    server.say(&zone(&node, HOSTS[2]));
+    server.set_records(&zone(&node, HOSTS[2]));
     wait::pass(TTL * 2);
     call(&node, 1, "+4940001");
     drop(first);
@@ -173,7 +174,8 @@ fn ex15_a_trunk_that_is_known_by_name_moves_with_it() {
     let mut carrier =
         Sipp::callee(node.dir(), "uas", peer(&node, HOSTS[0]), Transport::Udp).start();
     let answers = |number: u8| {
-        let (from, at) = (peer(&node, number), node.sip());
+        let from = peer(&node, number);
+        let at = node.sip();
         let socket = UdpSocket::bind(from).expect("the peer's port is free");
         socket
             .set_read_timeout(Some(Duration::from_millis(300)))
@@ -195,7 +197,7 @@ fn ex15_a_trunk_that_is_known_by_name_moves_with_it() {
     call(&node, 1, "+4930001");
     assert!(!answers(NEXT), "nobody knows this one yet");
 
-    server.say(&leads_to(peer(&node, NEXT)));
+    server.set_records(&leads_to(peer(&node, NEXT)));
     wait::until("the name leads to another", || answers(NEXT));
     assert!(!answers(CALLER), "the name leads there no more");
     server.stop();

@@ -7,25 +7,23 @@ use tests::wait;
 
 /// FL26: the answer is the configured one, its record has the reason, and the log the number.
 #[test]
-fn t30_fl26_a_number_that_nobody_has_gets_its_answer_and_a_line_in_the_log() {
+fn t30_fl26_an_unknown_number_gets_the_configured_response_and_is_logged() {
     let node = Node::with_resources(|node| {
         let carrier = "name = \"carrier\"\n";
         let some = format!("{carrier}prefixes = [\"+1\"]\n");
         office_and_carrier(node, Transport::Udp, 10).replace(carrier, &some)
             + "\n[trunk.delivery]\ntargets = []\nunmatched = 480\n"
     });
-    let (target, office, carrier) = (
-        node.sip().to_string(),
-        caller(&node).to_string(),
-        callee(&node).to_string(),
-    );
+    let target = node.sip().to_string();
+    let office = caller(&node).to_string();
+    let carrier = callee(&node).to_string();
     let mut words = vec![
         "load", "--target", &target, "--listen", &office, "--callee", &carrier,
     ];
     words.extend([
         "--calls", "1", "--rate", "1", "--hold", "0.2", "--to", FAR_NUMBER, "-o", "json",
     ]);
-    drop(node.banyan(words));
+    node.banyan(words);
     let record = node.settle(1).remove(0);
     assert_eq!(record.0["sip_status"], 480);
     assert!(
@@ -36,7 +34,7 @@ fn t30_fl26_a_number_that_nobody_has_gets_its_answer_and_a_line_in_the_log() {
     let line = || {
         node.log()
             .lines()
-            .any(|it| it.contains("unassigned number") && it.contains(FAR_NUMBER))
+            .any(|line| line.contains("unassigned number") && line.contains(FAR_NUMBER))
     };
     wait::until("the log names the number", line);
 

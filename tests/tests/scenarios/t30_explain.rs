@@ -24,7 +24,7 @@ fn t30_explain_prints_the_verdict_of_every_message_of_our_own_set() {
 }
 
 #[test]
-fn t30_explain_ends_with_0_1_or_2_as_the_verdict_says() {
+fn t30_explain_exits_with_0_1_or_2_according_to_the_verdict() {
     for row in table("own.table") {
         let file = folder().join(format!("{}.sip", row.name));
         let expected = if row.verdict.starts_with("accept") {

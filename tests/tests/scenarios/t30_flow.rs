@@ -43,10 +43,10 @@ fn t30_flow_ex29_a_caller_presses_a_key_and_is_connected() {
     assert_tone(&caller, FIRST_HERTZ, 10);
     // The agent is not connected yet: the caller receives only the prompt.
     assert_eq!(
-        tone::tenths_heard(&caller.heard(), AGENT_HERTZ),
+        tone::tenths_with_tone(&caller.received_audio(), AGENT_HERTZ),
         0,
         "{}",
-        caller.console.words()
+        caller.console.output()
     );
 
     caller.console.order("digits 1");
@@ -66,7 +66,7 @@ fn t30_flow_ex29_a_caller_presses_a_key_and_is_connected() {
     );
     let attempts = record.0["attempts"].as_array().expect("a list").iter();
     let targets: Vec<_> = attempts
-        .map(|it| it["target"].as_str().unwrap_or_default().to_owned())
+        .map(|attempt| attempt["target"].as_str().unwrap_or_default().to_owned())
         .collect();
     assert_eq!(
         targets,
@@ -79,13 +79,13 @@ fn t30_flow_ex29_a_caller_presses_a_key_and_is_connected() {
 
 /// In-band DTMF only: baresip plays a file with the tones of the digit 1.
 #[test]
-fn t30_flow_hears_a_key_as_tones() {
+fn t30_flow_detects_an_inband_digit() {
     netns::isolate();
     let mut node = Node::at_localhost();
     let dir = node.dir().to_owned();
     let mut caller =
         baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, CALLER_HERTZ);
-    tone::write_keys(&caller.played(), 4, "1", (200, 0)).expect("the tones of 1");
+    tone::write_keys(&caller.played_file(), 4, "1", (200, 0)).expect("the tones of 1");
     node.start();
     put_prompt(&node, 60);
     let localhost = (std::net::Ipv4Addr::LOCALHOST, 5080).into();
@@ -97,12 +97,15 @@ fn t30_flow_hears_a_key_as_tones() {
     caller.await_tone(AGENT_HERTZ, 10);
     caller.stop();
     agent.console.expect_output("disconnected");
-    let words = caller.words();
+    let words = caller.output();
     assert!(
-        caller.tenths_heard(FIRST_HERTZ) >= 10,
+        caller.tenths_with_tone(FIRST_HERTZ) >= 10,
         "the prompt: {words}"
     );
-    assert!(caller.tenths_heard(AGENT_HERTZ) >= 10, "the agent: {words}");
+    assert!(
+        caller.tenths_with_tone(AGENT_HERTZ) >= 10,
+        "the agent: {words}"
+    );
     assert_eq!(node.settle(1).len(), 1);
 }
 
@@ -117,7 +120,8 @@ fn put_prompt(node: &Node, seconds: u32) {
 pub(crate) fn put_prompt_as(node: &Node, name: &str, seconds: u32) {
     let folder = node.data_dir().join("prompts");
     fs::create_dir_all(&folder).expect("the folder of prompts");
-    let (first, second) = (folder.join("first.wav"), folder.join(name));
+    let first = folder.join("first.wav");
+    let second = folder.join(name);
     let length = u32::try_from(FIRST_TENTHS / 10).unwrap_or(1).min(seconds);
     tone::write(&first, FIRST_HERTZ, length).expect("a tone");
     tone::write(&second, SECOND_HERTZ, seconds).expect("a tone");
@@ -130,8 +134,8 @@ pub(crate) fn put_prompt_as(node: &Node, name: &str, seconds: u32) {
 
 pub(crate) fn assert_tone(telephone: &Telephone, hertz: f64, tenths: usize) {
     wait::until(
-        &format!("{hertz} Hz are heard\n{}", telephone.console.words()),
-        || tone::tenths_heard(&telephone.heard(), hertz) >= tenths,
+        &format!("{hertz} Hz are heard\n{}", telephone.console.output()),
+        || tone::tenths_with_tone(&telephone.received_audio(), hertz) >= tenths,
     );
 }
 
@@ -143,9 +147,9 @@ pub(crate) fn assert_two_way_audio(caller: &mut Telephone, callee: &mut Telephon
     // The prompt is over.
     caller.record();
     assert_tone(caller, AGENT_HERTZ, 5);
-    let others =
-        [FIRST_HERTZ, SECOND_HERTZ, CALLER_HERTZ].map(|it| tone::tenths_heard(&caller.heard(), it));
-    assert_eq!(others, [0; 3], "{}", caller.console.words());
+    let others = [FIRST_HERTZ, SECOND_HERTZ, CALLER_HERTZ]
+        .map(|hertz| tone::tenths_with_tone(&caller.received_audio(), hertz));
+    assert_eq!(others, [0; 3], "{}", caller.console.output());
 }
 
 fn peer(node: &Node, last: u8) -> SocketAddr {

@@ -16,7 +16,7 @@ const OWN: &str = "+12065550100";
 const FOREIGN: &str = "+12065550199";
 /// Its calls show a name that is looked up.
 const NAMED: &str = "+12065550201";
-/// The twin: its calls show none.
+/// Control: its calls show none.
 const UNNAMED: &str = "+12065550202";
 
 /// A signing carrier, the node in front of a PBX, and the web server for certificates and names.
@@ -38,7 +38,8 @@ impl Chain {
     }
 
     fn with_scheme(scheme: &str, certificate: &str, hosts: impl Fn(SocketAddr) -> String) -> Chain {
-        let (mut carrier, mut node) = (Node::new(), Node::new());
+        let mut carrier = Node::new();
+        let mut node = Node::new();
         let at: SocketAddr = (node.place().address(9), 8443).into();
         let authority = Authority::new(node.dir());
         let signer = fs::read_to_string(authority.issue("signer.pem", &[]))
@@ -65,12 +66,13 @@ impl Chain {
         node.write_node_file(&(node.default_node_file() + &stir));
         node.start();
         node.apply(&of_node(&node, &carrier, at));
-        let (office, pbx) = (bind(caller(&carrier)), bind(callee(&node)));
+        let office = bind(caller(&carrier));
+        let pbx = bind(callee(&node));
         wait::until("the key is there", || {
             carrier.log().contains("calls to carriers are signed")
         });
         wait::until("the carrier has asked for its certificate", || {
-            !pages.asked().is_empty()
+            !pages.requested_paths().is_empty()
                 || carrier
                     .log()
                     .contains("can't be fetched to check its expiry")
@@ -78,7 +80,7 @@ impl Chain {
         Chain {
             carrier,
             node,
-            own_requests: pages.asked().len(),
+            own_requests: pages.requested_paths().len(),
             pages,
             office,
             pbx,
@@ -86,8 +88,8 @@ impl Chain {
     }
 
     /// The paths that the node has requested.
-    fn asked(&self) -> Vec<String> {
-        self.pages.asked().split_off(self.own_requests)
+    fn requested_paths(&self) -> Vec<String> {
+        self.pages.requested_paths().split_off(self.own_requests)
     }
 
     /// A call through both nodes, which the PBX refuses: the INVITE that it got.
@@ -127,7 +129,8 @@ fn page(path: &str, certificate: &str) -> Page {
 }
 
 fn of_carrier(carrier: &Node, node: &Node, certificate: &str) -> String {
-    let (office, next) = (caller(carrier).ip(), node.sip());
+    let office = caller(carrier).ip();
+    let next = node.sip();
     format!(
         "[[gateway]]\nname = \"next\"\ntargets = [\"sip:{next}\"]\n[gateway.probe]\ninterval = \"0s\"\n\n\
          [[trunk]]\nname = \"office\"\nprofile = \"flowroute\"\n[trunk.access]\nnetworks = [\"{office}/32\"]\n\
@@ -138,7 +141,8 @@ fn of_carrier(carrier: &Node, node: &Node, certificate: &str) -> String {
 }
 
 fn of_node(node: &Node, carrier: &Node, pages: SocketAddr) -> String {
-    let (pbx, from) = (callee(node), carrier.sip());
+    let pbx = callee(node);
+    let from = carrier.sip();
     let other = node.place().address(4);
     format!(
         "[[gateway]]\nname = \"carrier\"\ntargets = [\"sip:{from}\"]\nnetworks = [\"{}/32\", \"{other}/32\"]\n\
@@ -203,7 +207,7 @@ impl Call<'_> {
         let is_copied = |line: &&str| {
             ["Via:", "From:", "To:", "Call-ID:", "CSeq:"]
                 .iter()
-                .any(|it| line.starts_with(it))
+                .any(|prefix| line.starts_with(prefix))
         };
         let tagged = |line: &str| {
             if line.starts_with("To:") {
@@ -251,7 +255,8 @@ pub(crate) fn bind(at: SocketAddr) -> UdpSocket {
 
 /// The next message that starts with `begins`, and its source. `again` is called while none arrives.
 pub(crate) fn receive(socket: &UdpSocket, begins: &str, again: impl Fn()) -> (String, SocketAddr) {
-    let (mut buffer, begun) = ([0; 8_192], wait::now());
+    let mut buffer = [0; 8_192];
+    let begun = wait::now();
     loop {
         assert!(begun.elapsed() < wait::DEADLINE, "no {begins}");
         let Ok((length, from)) = socket.recv_from(&mut buffer) else {
@@ -289,12 +294,12 @@ fn t30_a_caller_can_not_send_the_node_to_a_private_address() {
         line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"),
         "{invite}"
     );
-    assert!(chain.asked().is_empty());
+    assert!(chain.requested_paths().is_empty());
     let record = record(&chain.node, 0);
     assert!(
         record.0["warnings"][0]
             .as_str()
-            .is_some_and(|it| it.contains("private address")),
+            .is_some_and(|reason| reason.contains("private address")),
         "{record:?}"
     );
 }
@@ -320,7 +325,8 @@ mod timed {
             !invite.contains("Somebody") && !invite.contains("\nX-Evil"),
             "{invite}"
         );
-        let (signed, checked) = (record(&chain.carrier, 0), record(&chain.node, 0));
+        let signed = record(&chain.carrier, 0);
+        let checked = record(&chain.node, 0);
         assert_eq!(
             (signed.text("attestation"), signed.text("cnam")),
             ("A", "ACME")
@@ -338,7 +344,7 @@ mod timed {
             "{invite}"
         );
         assert_eq!(record(&chain.node, 1).text("attestation"), "B");
-        let mut asked = chain.asked();
+        let mut asked = chain.requested_paths();
         asked.sort_unstable();
         assert_eq!(asked, ["/names/%2B12065550100", "/signer.pem"], "each once");
 
@@ -376,7 +382,7 @@ mod timed {
         });
         assert_eq!(
             said,
-            [["62", "206641"], ["", ""]].map(|it| it.map(str::to_owned))
+            [["62", "206641"], ["", ""]].map(|row| row.map(str::to_owned))
         );
         let record = record(&chain.node, 2);
         assert_eq!(
@@ -411,7 +417,7 @@ mod timed {
                 line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"),
                 "{invite}"
             );
-            assert_eq!(chain.asked(), [page]);
+            assert_eq!(chain.requested_paths(), [page]);
             let record = record(&chain.node, 0);
             let warning = record.0["warnings"][0]
                 .as_str()

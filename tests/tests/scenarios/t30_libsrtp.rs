@@ -72,7 +72,8 @@ fn libsrtp_accepts_our_packets_after_a_rollover_and_a_sequence_restart() {
         .chain(5_000..5_040)
     {
         let mut buffer = rtp(sequence);
-        let (length, header) = (buffer.len(), read_rtp(&buffer).expect("RTP"));
+        let length = buffer.len();
+        let header = read_rtp(&buffer).expect("RTP");
         buffer.resize(length + GROWTH_MAX, 0);
         sent.extend(
             sender
@@ -83,13 +84,13 @@ fn libsrtp_accepts_our_packets_after_a_rollover_and_a_sequence_restart() {
             sender.recorded(mark);
         }
     }
-    // A restart is believed after a few packets (RFC 3550 A.1), and recorded before it is used.
+    // A restart is accepted after a few packets (RFC 3550 A.1), and recorded before it is used.
     assert!(sent.len() >= 156 - 4, "{} of 156 were sent", sent.len());
     let opened = libsrtp("unprotect", sent);
     assert!(
-        opened
-            .iter()
-            .all(|it| it.as_ref().is_some_and(|it| it.ends_with(b"speech"))),
+        opened.iter().all(|packet| packet
+            .as_ref()
+            .is_some_and(|bytes| bytes.ends_with(b"speech"))),
         "{opened:?}"
     );
 }
@@ -107,7 +108,7 @@ fn a_new_key_of_libsrtp_after_a_rollover_counts_from_zero() {
     assert_eq!(packets.len(), 116);
     for (number, mut packet) in packets
         .into_iter()
-        .map(|it| it.expect("protected"))
+        .map(|packet| packet.expect("protected"))
         .enumerate()
     {
         if number == 76 {

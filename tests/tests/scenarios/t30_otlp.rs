@@ -13,11 +13,10 @@ use tests::node::{Node, binary};
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
 use tests::wait;
-use tests::webhook::{Manner, Webhook};
+use tests::webhook::{Behaviour, Webhook};
 
 /// The first carrier can't be reached: the call goes to the second.
 #[test]
-#[expect(clippy::too_many_lines)]
 fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
     let collector = Collector::start();
     let mut node = Node::new();
@@ -28,9 +27,9 @@ fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
         .arg(node.dir().join("node.toml"));
     node.spawn_command(command.env("OTEL_EXPORTER_OTLP_HEADERS", "x-key=canary%20key"));
     node.wait_ready();
-    let nobody = format!("{}:5099", node.place().address(4));
+    let unreachable = format!("{}:5099", node.place().address(4));
     node.apply(&format!(
-        "[[gateway]]\nname = \"gone\"\npriority = 1\ntargets = [\"sip:{nobody};transport=tcp\"]\n\
+        "[[gateway]]\nname = \"gone\"\npriority = 1\ntargets = [\"sip:{unreachable};transport=tcp\"]\n\
          [gateway.probe]\ninterval = \"0s\"\n\n{}",
         office_and_carrier(&node, Transport::Udp, 10)
     ));
@@ -52,13 +51,15 @@ fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
         1,
         "{spans:#?}"
     );
-    let (whole, attempts, talk) = (named("call")[0], named("attempt"), named("conversation")[0]);
+    let whole = named("call")[0];
+    let attempts = named("attempt");
+    let talk = named("conversation")[0];
     assert_eq!((spans.len(), attempts.len()), (4, 2), "{spans:#?}");
     assert!(
         whole["parent"] == ""
             && spans
                 .iter()
-                .all(|it| it == whole || it["parent"] == whole["id"])
+                .all(|span| span == whole || span["parent"] == whole["id"])
     );
     assert_eq!(whole["service"]["service.name"], "banyan");
     assert_eq!(whole["service"]["service.instance.id"], "a");
@@ -73,34 +74,9 @@ fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
         (&Value::Null, &json!(["ringing", "answered"]))
     );
     assert_eq!(talk["ms"], record.0["duration_ms"]);
-    let of = |span: &Value, key: &str| span["attributes"][key].clone();
-    assert_eq!(
-        (
-            of(attempts[0], "banyan.gateway"),
-            of(attempts[0], "sip.code")
-        ),
-        (json!("gone"), json!(503))
-    );
-    assert_eq!(attempts[0]["error"], "Service Unavailable");
-    assert_eq!(
-        (
-            of(attempts[1], "banyan.gateway"),
-            of(attempts[1], "sip.code")
-        ),
-        (json!("carrier"), json!(200))
-    );
-    assert_eq!(
-        of(attempts[1], "server.address"),
-        callee(&node).ip().to_string()
-    );
-    assert_eq!(of(attempts[1], "network.peer.port"), callee(&node).port());
-    let delay = of(attempts[1], "banyan.post_dial_delay_ms").as_u64();
+    assert_attempts(&node, &attempts);
     assert!(
-        delay.is_some_and(|ms| ms <= attempts[1]["ms"].as_u64().unwrap_or_default()),
-        "{spans:#?}"
-    );
-    assert!(
-        collector.words().contains("\"x-key\": \"canary key\"") && !node.log().contains("canary")
+        collector.output().contains("\"x-key\": \"canary key\"") && !node.log().contains("canary")
     );
     // A call that a rule refuses has no attempt.
     node.apply(
@@ -130,6 +106,36 @@ fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
     collector.spans(3);
 }
 
+/// Checks the spans of the failed attempt and of the answered one.
+fn assert_attempts(node: &Node, attempts: &[&Value]) {
+    let of = |span: &Value, key: &str| span["attributes"][key].clone();
+    assert_eq!(
+        (
+            of(attempts[0], "banyan.gateway"),
+            of(attempts[0], "sip.code")
+        ),
+        (json!("gone"), json!(503))
+    );
+    assert_eq!(attempts[0]["error"], "Service Unavailable");
+    assert_eq!(
+        (
+            of(attempts[1], "banyan.gateway"),
+            of(attempts[1], "sip.code")
+        ),
+        (json!("carrier"), json!(200))
+    );
+    assert_eq!(
+        of(attempts[1], "server.address"),
+        callee(node).ip().to_string()
+    );
+    assert_eq!(of(attempts[1], "network.peer.port"), callee(node).port());
+    let delay = of(attempts[1], "banyan.post_dial_delay_ms").as_u64();
+    assert!(
+        delay.is_some_and(|ms| ms <= attempts[1]["ms"].as_u64().unwrap_or_default()),
+        "{attempts:#?}"
+    );
+}
+
 /// Without the field the second try comes after a second.
 #[test]
 fn t30_a_collector_and_a_webhook_get_the_pause_of_their_retry_after() {
@@ -138,9 +144,9 @@ fn t30_a_collector_and_a_webhook_get_the_pause_of_their_retry_after() {
     let servers = places.map(|at| {
         Webhook::start(at, |nth| {
             if nth == 0 {
-                Manner::Throttle
+                Behaviour::Throttle
             } else {
-                Manner::Take
+                Behaviour::Take
             }
         })
     });
@@ -158,7 +164,10 @@ fn t30_a_collector_and_a_webhook_get_the_pause_of_their_retry_after() {
     let began = wait::now();
     assert_eq!(calls(&node, 1, FAR_NUMBER), 1);
     wait::until("both have it", || {
-        let taken = servers.iter().filter(|it| !it.taken().is_empty()).count();
+        let taken = servers
+            .iter()
+            .filter(|server| !server.accepted().is_empty())
+            .count();
         assert!(
             taken == 0 || began.elapsed() >= Duration::from_secs(3),
             "after {:?}",

@@ -25,10 +25,8 @@ fn t30_a_flow_plays_the_uploaded_prompt_of_its_tenant_before_the_shared_one() {
                 "name = \"desk\"\ntenant = \"bakery\"\n",
             )
     });
-    let (shared, own) = (
-        wave(node.dir(), "menu.wav", FIRST_HERTZ, 20),
-        wave(node.dir(), "own.wav", SECOND_HERTZ, 20),
-    );
+    let shared = wave(node.dir(), "menu.wav", FIRST_HERTZ, 20);
+    let own = wave(node.dir(), "own.wav", SECOND_HERTZ, 20);
     done(&node, &["prompt", "put", &shared]);
     done(
         &node,
@@ -50,7 +48,10 @@ fn t30_a_flow_plays_the_uploaded_prompt_of_its_tenant_before_the_shared_one() {
     caller.console.expect_output("media active");
     caller.record();
     assert_tone(&caller, SECOND_HERTZ, 3);
-    assert_eq!(tone::tenths_heard(&caller.heard(), FIRST_HERTZ), 0);
+    assert_eq!(
+        tone::tenths_with_tone(&caller.received_audio(), FIRST_HERTZ),
+        0
+    );
 
     // The call itself refuses the orders whose prompt exists, since its flow is playing.
     super::t30_flow::put_prompt_as(&node, "file.wav", 1);
@@ -147,7 +148,8 @@ fn t30_a_tenant_reaches_only_its_own_prompts_and_a_backup_has_all() {
         );
         made["secret"].as_str().unwrap().to_owned()
     };
-    let (admin, reader) = (token("a", "admin"), token("r", "read"));
+    let admin = token("a", "admin");
+    let reader = token("r", "read");
     let stored = done(
         &node,
         &[
@@ -189,10 +191,8 @@ fn t30_a_tenant_reaches_only_its_own_prompts_and_a_backup_has_all() {
     );
     refused(&["put", &mp3], "this is MP3");
 
-    let (backup, copy) = (
-        node.dir().join("backup").display().to_string(),
-        node.dir().join("copy.wav"),
-    );
+    let backup = node.dir().join("backup").display().to_string();
+    let copy = node.dir().join("copy.wav");
     done(&node, &["backup", &backup]);
     done(&node, &["prompt", "delete", "b.wav", "--token", &admin]);
     done(&node, &["delete", "tenant", "garage"]);
@@ -214,7 +214,7 @@ fn t30_a_tenant_reaches_only_its_own_prompts_and_a_backup_has_all() {
         ],
     );
     assert_eq!(
-        tone::tenths_heard(&tone::read(&copy).unwrap(), FIRST_HERTZ),
+        tone::tenths_with_tone(&tone::read(&copy).unwrap(), FIRST_HERTZ),
         50
     );
 }
@@ -241,7 +241,7 @@ fn t30_a_prompt_reaches_a_node_that_joins_later() {
             &["prompt", "get", "a.wav", &copy.display().to_string()],
         );
         assert_eq!(
-            tone::tenths_heard(&tone::read(&copy).unwrap(), FIRST_HERTZ),
+            tone::tenths_with_tone(&tone::read(&copy).unwrap(), FIRST_HERTZ),
             100
         );
     }
@@ -268,6 +268,6 @@ fn names(node: &Node, more: &[&str]) -> Vec<String> {
     list.as_array()
         .into_iter()
         .flatten()
-        .filter_map(|it| Some(it["name"].as_str()?.to_owned()))
+        .filter_map(|prompt| Some(prompt["name"].as_str()?.to_owned()))
         .collect()
 }

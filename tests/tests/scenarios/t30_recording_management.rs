@@ -249,7 +249,6 @@ fn t30_a_player_that_seeks_is_audited_once() {
 }
 
 #[test]
-#[expect(clippy::too_many_lines)]
 fn t30_rights_are_granted_by_those_who_have_them_and_survive_a_restore() {
     let storage = TempDir::new().expect("a directory");
     let node = start_with_files(&storage);
@@ -257,65 +256,7 @@ fn t30_rights_are_granted_by_those_who_have_them_and_survive_a_restore() {
     let by_file = create_token(&node, "listed --role admin");
     let tenant = create_token(&node, "tenant --role admin --tenant shop --play-recordings");
     assert_eq!(run(&node, "user create anna --play-recordings").0, 0);
-    let play = json!({"play_recordings": true});
-    for (token, request, body, status) in [
-        (&admin, "GET /v1/recordings", Value::Null, 403),
-        (
-            &admin,
-            "GET /v1/recordings/00000000000000a2/checksum",
-            Value::Null,
-            403,
-        ),
-        (&admin, "PATCH /v1/tokens/admin", play.clone(), 403),
-        (
-            &admin,
-            "POST /v1/tokens",
-            json!({"name": "new", "role": "read", "play_recordings": true}),
-            403,
-        ),
-        (
-            &admin,
-            "POST /v1/users",
-            json!({"name": "new", "role": "read", "delete_recordings": true}),
-            403,
-        ),
-        (
-            &admin,
-            "PATCH /v1/users/anna",
-            json!({"reset_password": true}),
-            403,
-        ),
-        (&tenant, "PATCH /v1/tokens/admin", play.clone(), 403),
-        (
-            &by_file,
-            "DELETE /v1/recordings/00000000000000a2",
-            Value::Null,
-            403,
-        ),
-        (
-            &by_file,
-            "PATCH /v1/tokens/admin",
-            json!({"delete_recordings": true}),
-            403,
-        ),
-        (
-            &admin,
-            "PATCH /v1/tokens/tenant",
-            json!({"play_recordings": false}),
-            200,
-        ),
-        (&tenant, "GET /v1/recordings", Value::Null, 403),
-        (&by_file, "PATCH /v1/tokens/admin", play, 200),
-        (
-            &admin,
-            "GET /v1/recordings/00000000000000a2",
-            Value::Null,
-            200,
-        ),
-    ] {
-        let answer = send(&node, token, request, &body);
-        assert_eq!(answer.status, status, "{request} {body}: {}", answer.body);
-    }
+    assert_rights_are_granted_only_by_holders(&node, [&admin, &by_file, &tenant]);
     assert_eq!(run(&node, "token set tenant").0, 2);
     assert_eq!(run(&node, "token set tenant --delete-recordings").0, 0);
     assert_eq!(
@@ -354,6 +295,70 @@ fn t30_rights_are_granted_by_those_who_have_them_and_survive_a_restore() {
         send(&restored, &successor, "GET /v1/recordings", &Value::Null).status,
         403
     );
+}
+
+/// Tries to grant and use the recording rights with each token. Leaves `admin` with the right to
+/// play, and `tenant` without it.
+fn assert_rights_are_granted_only_by_holders(node: &Node, [admin, by_file, tenant]: [&str; 3]) {
+    let play = json!({"play_recordings": true});
+    for (token, request, body, status) in [
+        (admin, "GET /v1/recordings", Value::Null, 403),
+        (
+            admin,
+            "GET /v1/recordings/00000000000000a2/checksum",
+            Value::Null,
+            403,
+        ),
+        (admin, "PATCH /v1/tokens/admin", play.clone(), 403),
+        (
+            admin,
+            "POST /v1/tokens",
+            json!({"name": "new", "role": "read", "play_recordings": true}),
+            403,
+        ),
+        (
+            admin,
+            "POST /v1/users",
+            json!({"name": "new", "role": "read", "delete_recordings": true}),
+            403,
+        ),
+        (
+            admin,
+            "PATCH /v1/users/anna",
+            json!({"reset_password": true}),
+            403,
+        ),
+        (tenant, "PATCH /v1/tokens/admin", play.clone(), 403),
+        (
+            by_file,
+            "DELETE /v1/recordings/00000000000000a2",
+            Value::Null,
+            403,
+        ),
+        (
+            by_file,
+            "PATCH /v1/tokens/admin",
+            json!({"delete_recordings": true}),
+            403,
+        ),
+        (
+            admin,
+            "PATCH /v1/tokens/tenant",
+            json!({"play_recordings": false}),
+            200,
+        ),
+        (tenant, "GET /v1/recordings", Value::Null, 403),
+        (by_file, "PATCH /v1/tokens/admin", play, 200),
+        (
+            admin,
+            "GET /v1/recordings/00000000000000a2",
+            Value::Null,
+            200,
+        ),
+    ] {
+        let answer = send(node, token, request, &body);
+        assert_eq!(answer.status, status, "{request} {body}: {}", answer.body);
+    }
 }
 
 #[test]

@@ -270,7 +270,7 @@ fn files_below(folder: &Path) -> Vec<String> {
     names
 }
 
-/// In this lane a takeover may take seconds, in which the parties hear nothing either. Those do not count.
+/// In this lane a takeover may take seconds, in which the parties receive no audio either. Those do not count.
 fn assert_recordings_survive(format: &'static str) {
     let outage = Outage {
         calls: 3,

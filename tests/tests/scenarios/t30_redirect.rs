@@ -24,7 +24,8 @@ fn pbx(node: &Node, which: u8) -> SocketAddr {
 
 /// The call centre: its number leads to its redirect server; two PBXs are trusted, the second by its network.
 fn call_centre(node: &Node, follow: bool, failover: &str) -> String {
-    let (first, second) = (pbx(node, 1).ip(), pbx(node, 2).ip());
+    let first = pbx(node, 1).ip();
+    let second = pbx(node, 2).ip();
     format!(
         "[[gateway]]\nname = \"pstn\"\ntargets = [\"sip:{pstn}\"]\nnetworks = [\"{pstn_ip}/32\"]\nconcurrent = 100\n\
          [gateway.probe]\ninterval = \"0s\"\n\n\
@@ -82,7 +83,8 @@ impl Stage {
     /// Places `calls` calls from the PSTN. Returns the number answered, the records, and each PBX's count.
     fn call(mut self, calls: u32) -> (u64, Vec<Record>, Vec<u64>) {
         let dir = self.node.dir().to_owned();
-        let (from, to) = (caller(&self.node), self.node.sip());
+        let from = caller(&self.node);
+        let to = self.node.sip();
         let mut pstn = Sipp::caller(&dir, "uac", from, to, Transport::Udp)
             .load(10, calls, Duration::from_millis(300), NUMBER)
             .start();
@@ -108,11 +110,9 @@ fn contact(at: SocketAddr) -> String {
 fn ps1_ps9_ps21_each_call_goes_where_the_redirect_server_sends_it() {
     let contacts = |node: &Node| vec![contact(pbx(node, 1)), contact(pbx(node, 2))];
     let stage = stage(contacts, true, false);
-    let (first, second, server) = (
-        pbx(&stage.node, 1),
-        pbx(&stage.node, 2),
-        server(&stage.node),
-    );
+    let first = pbx(&stage.node, 1);
+    let second = pbx(&stage.node, 2);
+    let server = server(&stage.node);
     let (answered, records, at_pbxs) = stage.call(10);
     assert_eq!((answered, at_pbxs), (10, vec![5, 5, 0]));
     for record in &records {
@@ -153,7 +153,7 @@ fn ps1_ps9_ps21_each_call_goes_where_the_redirect_server_sends_it() {
 
 /// PS6, PS12, PS14, PS16: untrusted Contacts get no call, even beside a trusted one; with none followed, the failover does.
 #[test]
-fn ps12_strangers_get_no_call() {
+fn ps12_untrusted_contacts_get_no_call() {
     let beside = |node: &Node| {
         vec![format!(
             "{}, {}",
@@ -204,7 +204,7 @@ fn mobile(node: &Node, untrusted: &str) -> String {
 /// PS5, PS20: an untrusted Contact is not called, but its number is, as a call forwarded by another trunk: with that
 /// trunk's rules, limits and carriers, and its own CDR. Destinations barred for that trunk are not called.
 #[test]
-fn ps5_a_call_to_a_stranger_is_authorised_again_as_a_forwarded_one() {
+fn ps5_a_call_to_an_untrusted_contact_is_authorised_again_as_a_forwarded_one() {
     let to =
         |number: &'static str| move |node: &Node| vec![format!("<sip:{number}@{}>", pbx(node, 3))];
     let run = |number, untrusted: &'static str| {
@@ -235,7 +235,7 @@ fn ps5_a_call_to_a_stranger_is_authorised_again_as_a_forwarded_one() {
         );
         let own = forwarded
             .iter()
-            .find(|it| it.text("linked_id") == record.text("id"));
+            .find(|linked| linked.text("linked_id") == record.text("id"));
         let own = own.expect("each has its forwarded call");
         assert_eq!(
             (own.text("trunk"), own.text("gateway")),

@@ -31,8 +31,12 @@ pub(crate) struct Desk {
 impl Desk {
     /// `node` is running. The trunk gets these settings, and its number these targets before the agent.
     pub fn new(node: Node, settings: &str, targets: &[String]) -> Desk {
-        let (carrier, agent) = (at(&node, 2), at(&node, 3));
-        let targets: String = targets.iter().map(|it| format!("'{it}', ")).collect();
+        let carrier = at(&node, 2);
+        let agent = at(&node, 3);
+        let targets: String = targets
+            .iter()
+            .map(|target| format!("'{target}', "))
+            .collect();
         node.apply(&format!(
             "[[gateway]]\nname = 'carrier'\ntargets = ['sip:{carrier}']\nnetworks = ['{}/32']\n\
              [[trunk]]\nname = 'desk'\naccess.networks = ['{}/32']\n{settings}\n\
@@ -98,7 +102,7 @@ fn started() -> Node {
 
 fn media(hertz: f64, seconds: u32) -> Value {
     let audio: Vec<u8> = tone::sine(hertz, seconds * 8_000)
-        .map(|it| codec::encode(Law::Mu, it))
+        .map(|sample| codec::encode(Law::Mu, sample))
         .collect();
     json!({ "event": "media", "media": { "payload": BASE64.encode(audio) } })
 }
@@ -115,7 +119,7 @@ fn tracks(stream: &mut Stream, messages: usize) -> [Vec<i16>; 2] {
             .decode(message["media"]["payload"].as_str().expect("a text"))
             .expect("base64");
         let track = &mut tracks[usize::from(message["media"]["track"] == "outbound")];
-        track.extend(audio.into_iter().map(|it| codec::decode(Law::Mu, it)));
+        track.extend(audio.into_iter().map(|byte| codec::decode(Law::Mu, byte)));
     }
     tracks
 }
@@ -124,10 +128,8 @@ fn tracks(stream: &mut Stream, messages: usize) -> [Vec<i16>; 2] {
 #[test]
 fn t30_a_bot_gets_its_marks_after_its_audio_or_a_clear_and_the_callers_digits() {
     let node = started();
-    let (server, target) = (
-        StreamServer::bind(at(&node, 4)),
-        format!("stream:ws://{}/#tier=2", at(&node, 4)),
-    );
+    let server = StreamServer::bind(at(&node, 4));
+    let target = format!("stream:ws://{}/#tier=2", at(&node, 4));
     let mut desk = Desk::new(node, "", &[target]);
     desk.call();
     let mut bot = server.accept();
@@ -175,9 +177,9 @@ fn t30_a_bot_gets_its_marks_after_its_audio_or_a_clear_and_the_callers_digits() 
     let digits = [(); 2].map(|()| bot.receive_event("dtmf").0["dtmf"].clone());
     assert_eq!(
         digits,
-        ["5", "9"].map(|it| json!({ "track": "inbound_track", "digit": it }))
+        ["5", "9"].map(|digit| json!({ "track": "inbound_track", "digit": digit }))
     );
-    assert!(tone::tenths_heard(&tracks(&mut bot, 75)[0], CALLER_HERTZ) >= 5);
+    assert!(tone::tenths_with_tone(&tracks(&mut bot, 75)[0], CALLER_HERTZ) >= 5);
     desk.caller.console.order("hangup");
     assert_eq!(
         bot.receive_event("stop").0["stop"]["callSid"],
@@ -208,7 +210,8 @@ fn t30_bots_that_are_absent_silent_foreign_flooding_or_gone_leave_the_call_to_th
         .connection()
         .write_all(b"HTTP/1.1 404 Not Found\r\n\r\n")
         .expect("it is sent");
-    let (mut flooding, minute) = (server.accept(), media(FIRST_HERTZ, 60).to_string());
+    let mut flooding = server.accept();
+    let minute = media(FIRST_HERTZ, 60).to_string();
     assert!(
         (0..1_000).any(|_| !flooding.send(&minute)),
         "the node has queued 1,000 minutes"
@@ -239,10 +242,8 @@ fn t30_bots_that_are_absent_silent_foreign_flooding_or_gone_leave_the_call_to_th
 #[test]
 fn t30_a_listener_gets_both_tracks_and_a_telephone_decodes_ordered_digits() {
     let node = started();
-    let (server, url) = (
-        StreamServer::bind(at(&node, 4)),
-        format!("ws://{}/", at(&node, 4)),
-    );
+    let server = StreamServer::bind(at(&node, 4));
+    let url = format!("ws://{}/", at(&node, 4));
     let mut desk = Desk::new(node, "", &[]);
     desk.call();
     desk.assert_connected();
@@ -255,11 +256,11 @@ fn t30_a_listener_gets_both_tracks_and_a_telephone_decodes_ordered_digits() {
     listener.send(&media(SECOND_HERTZ, 10));
     let [inbound, outbound] = tracks(&mut listener, 150);
     assert!(
-        tone::tenths_heard(&inbound, CALLER_HERTZ) >= 5
-            && tone::tenths_heard(&outbound, AGENT_HERTZ) >= 5
+        tone::tenths_with_tone(&inbound, CALLER_HERTZ) >= 5
+            && tone::tenths_with_tone(&outbound, AGENT_HERTZ) >= 5
     );
     assert_eq!(
-        tone::tenths_heard(&desk.caller.heard(), SECOND_HERTZ),
+        tone::tenths_with_tone(&desk.caller.received_audio(), SECOND_HERTZ),
         0,
         "a listener can't send audio"
     );
@@ -276,10 +277,8 @@ fn t30_a_listener_gets_both_tracks_and_a_telephone_decodes_ordered_digits() {
 #[test]
 fn t30_listeners_that_stop_reading_or_are_gone_are_in_the_metrics_and_the_record() {
     let node = started();
-    let (server, url) = (
-        StreamServer::bind(at(&node, 4)),
-        format!("ws://{}/", at(&node, 4)),
-    );
+    let server = StreamServer::bind(at(&node, 4));
+    let url = format!("ws://{}/", at(&node, 4));
     let mut desk = Desk::new(node, "", &[]);
     desk.call();
     desk.assert_connected();
@@ -314,14 +313,15 @@ fn t30_listeners_that_stop_reading_or_are_gone_are_in_the_metrics_and_the_record
 
 /// Reads a POST, and gives its signature and its body.
 fn posted(stream: &TcpStream) -> (String, String) {
-    let (mut reader, mut head) = (BufReader::new(stream), String::new());
+    let mut reader = BufReader::new(stream);
+    let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
         assert!(reader.read_line(&mut head).expect("a request") > 0);
     }
     let head = head.to_ascii_lowercase();
     let field = |name: &str| {
         head.lines()
-            .find_map(|it| it.strip_prefix(name))
+            .find_map(|line| line.strip_prefix(name))
             .expect("a field")
             .to_owned()
     };
@@ -348,9 +348,10 @@ fn answer_lookup(server: &StreamServer, body: &str) -> (String, String) {
 #[test]
 fn t30_a_lookup_is_signed_and_gives_targets_headers_or_a_refusal() {
     let node = started();
-    let (server, routed) = (StreamServer::bind(at(&node, 4)), bind(at(&node, 5)));
+    let server = StreamServer::bind(at(&node, 4));
+    let routed = bind(at(&node, 5));
     let targets = ["silent", "nonsense", "flood", "good"]
-        .map(|it| format!("lookup:http://{}/{it}", at(&node, 4)));
+        .map(|path| format!("lookup:http://{}/{path}", at(&node, 4)));
     let mut desk = Desk::new(node, "delivery.lookup_timeout = '5s'", &targets);
     desk.call();
     let _silent = server.connection();
@@ -403,7 +404,7 @@ fn t30_a_lookup_is_signed_and_gives_targets_headers_or_a_refusal() {
     assert!(
         ["lookup-failed", "lookup-target-refused"]
             .iter()
-            .all(|it| record.events().contains(it)),
+            .all(|event| record.events().contains(event)),
         "{}",
         record.0
     );
@@ -414,11 +415,11 @@ fn t30_a_lookup_is_signed_and_gives_targets_headers_or_a_refusal() {
         desk.node
             .settle(2)
             .iter()
-            .any(|it| it.status() == 603 && it.0.to_string().contains("blocked"))
+            .any(|record| record.status() == 603 && record.0.to_string().contains("blocked"))
     );
 }
 
-/// The call has audio while its storage fails, and its record says so.
+/// The call has audio while its storage fails, and its record reports the failure.
 fn assert_survives_its_storage(node: Node) {
     let mut desk = Desk::new(node, "recording.file = 'wav'", &[]);
     desk.call();
@@ -452,7 +453,8 @@ fn t30_a_call_continues_when_the_disk_of_its_recording_is_full() {
 #[test]
 fn t30_a_call_continues_when_the_s3_server_of_its_recording_is_silent() {
     let mut node = Node::new();
-    let (_silent, keys) = (StreamServer::bind(at(&node, 4)), node.dir().join("s3.key"));
+    let _silent = StreamServer::bind(at(&node, 4));
+    let keys = node.dir().join("s3.key");
     std::fs::write(&keys, "mock\nmock\n").expect("a file");
     let section = format!(
         "[recording]\ns3 = 'http://{}/calls'\ns3_key_file = '{}'\n",
@@ -470,10 +472,8 @@ mod timed {
     #[test]
     fn t30_a_listener_that_reads_its_audio_does_not_count_as_stalled() {
         let node = started();
-        let (server, url) = (
-            StreamServer::bind(at(&node, 4)),
-            format!("ws://{}/", at(&node, 4)),
-        );
+        let server = StreamServer::bind(at(&node, 4));
+        let url = format!("ws://{}/", at(&node, 4));
         let mut desk = Desk::new(node, "", &[]);
         desk.call();
         desk.agent.console.expect_output("confirmed");

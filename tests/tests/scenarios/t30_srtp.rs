@@ -12,7 +12,7 @@ use tests::record::Record;
 use tests::sipp::Transport;
 use tests::{netns, tone, wait};
 
-use crate::scenarios::t30_audio::assert_heard;
+use crate::scenarios::t30_audio::assert_only_far_tone;
 use crate::scenarios::t30_tls::section;
 
 const ALICE_HERTZ: f64 = 440.0;
@@ -90,8 +90,8 @@ impl Stage {
         bob.stop();
         let ladder = format!(
             "alice:\n{}\nbob:\n{}\n{}",
-            alice.words(),
-            bob.words(),
+            alice.output(),
+            bob.output(),
             self.node.log_tail()
         );
         (records.last().expect("a record").clone(), ladder)
@@ -99,15 +99,27 @@ impl Stage {
 }
 
 #[test]
-fn ex11_two_telephones_speak_srtp_over_tls_each_with_keys_of_its_own() {
+fn ex11_two_telephones_use_srtp_over_tls_each_with_keys_of_its_own() {
     netns::isolate();
     let mut stage = Stage::new();
     let mut alice = stage.telephone("alice", Transport::Tls, Some("srtp-mand"));
     let mut bob = stage.telephone("bob", Transport::Tls, Some("srtp-mand"));
     let (record, ladder) = stage.call(&mut alice, &mut bob, "required");
     assert!(record.answered(), "{}\n{ladder}", record.0);
-    assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
-    assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
+    assert_only_far_tone(
+        "alice",
+        &alice.received_audio(),
+        BOB_HERTZ,
+        ALICE_HERTZ,
+        &ladder,
+    );
+    assert_only_far_tone(
+        "bob",
+        &bob.received_audio(),
+        ALICE_HERTZ,
+        BOB_HERTZ,
+        &ladder,
+    );
     // This telephone's first RTCP goes out before its keys are in place.
     assert!(
         stage
@@ -130,7 +142,13 @@ fn ex11_two_telephones_speak_srtp_over_tls_each_with_keys_of_its_own() {
     let mut clear = stage.telephone("bob", Transport::Tls, None);
     let (record, ladder) = stage.call(&mut plain, &mut clear, "off");
     assert!(record.answered(), "{}\n{ladder}", record.0);
-    assert_heard("bob", &clear.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
+    assert_only_far_tone(
+        "bob",
+        &clear.received_audio(),
+        ALICE_HERTZ,
+        BOB_HERTZ,
+        &ladder,
+    );
 }
 
 #[test]
@@ -141,8 +159,20 @@ fn ex11_srtp_on_one_leg_and_rtp_on_the_other() {
     let mut bob = stage.telephone("bob", Transport::Udp, None);
     let (record, ladder) = stage.call(&mut alice, &mut bob, "optional");
     assert!(record.answered(), "{}\n{ladder}", record.0);
-    assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
-    assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
+    assert_only_far_tone(
+        "alice",
+        &alice.received_audio(),
+        BOB_HERTZ,
+        ALICE_HERTZ,
+        &ladder,
+    );
+    assert_only_far_tone(
+        "bob",
+        &bob.received_audio(),
+        ALICE_HERTZ,
+        BOB_HERTZ,
+        &ladder,
+    );
 }
 
 /// With `mediaenc=srtp`, baresip offers and answers RTP/AVP with `a=crypto`.
@@ -157,12 +187,24 @@ fn two_telephones_use_srtp_with_rtp_avp_where_it_is_required() {
     let mut bob = stage.telephone("bob", Transport::Tls, Some("srtp"));
     let (record, ladder) = stage.call(&mut alice, &mut bob, "required");
     assert!(record.answered(), "{}\n{ladder}", record.0);
-    assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
-    assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
+    assert_only_far_tone(
+        "alice",
+        &alice.received_audio(),
+        BOB_HERTZ,
+        ALICE_HERTZ,
+        &ladder,
+    );
+    assert_only_far_tone(
+        "bob",
+        &bob.received_audio(),
+        ALICE_HERTZ,
+        BOB_HERTZ,
+        &ladder,
+    );
     assert!(
         [&alice, &bob]
             .iter()
-            .all(|it| it.words().contains("SRTP is Enabled")),
+            .all(|phone| phone.output().contains("SRTP is Enabled")),
         "{ladder}"
     );
 }
@@ -195,7 +237,7 @@ fn assert_in_clear(node: &Node, call: &str) {
         .map(|field| ["-e", field])
         .concat();
     let packets = tshark(&[&["-Y", "rtp", "-T", "fields"], &fields[..]].concat());
-    let mut heard: BTreeMap<&str, Vec<i16>> = BTreeMap::new();
+    let mut audio_by_port: BTreeMap<&str, Vec<i16>> = BTreeMap::new();
     for packet in packets.lines() {
         let fields: Vec<&str> = packet.split('\t').collect();
         let [port, "8", payload] = fields[..] else {
@@ -203,15 +245,15 @@ fn assert_in_clear(node: &Node, call: &str) {
         };
         let byte = |at: usize| u8::from_str_radix(&payload[at..at + 2], 16).expect("hexadecimal");
         let bytes: Vec<u8> = (0..payload.len()).step_by(2).map(byte).collect();
-        heard
+        audio_by_port
             .entry(port)
             .or_default()
             .extend(tone::from_a_law(&bytes));
     }
-    let tones: Vec<_> = heard
+    let tones: Vec<_> = audio_by_port
         .values()
         .map(|samples| {
-            [ALICE_HERTZ, BOB_HERTZ].map(|hertz| tone::tenths_heard(samples, hertz) >= 20)
+            [ALICE_HERTZ, BOB_HERTZ].map(|hertz| tone::tenths_with_tone(samples, hertz) >= 20)
         })
         .collect();
     // Alice's port is the lower one.
@@ -228,11 +270,11 @@ fn telephone(
 ) -> Telephone {
     let mut telephone = Telephone::new(dir, name, port, rtp, transport, hertz);
     if transport == Transport::Tls {
-        telephone.believes(&authority.file());
-        telephone.shows(&authority.issue("phone", &["127.0.0.1"]));
+        telephone.trust(&authority.file());
+        telephone.present_certificate(&authority.issue("phone", &["127.0.0.1"]));
     }
     if let Some(media) = media {
-        telephone.secures(media);
+        telephone.set_media_encryption(media);
     }
     telephone
 }

@@ -153,13 +153,13 @@ pub fn assert_two_way_audio(one: &mut Telephone, other: &mut Telephone) {
         (&*other, other.hertz, one.hertz),
     ] {
         wait::until("the other's tone is heard", || {
-            tone::tenths_heard(&telephone.heard(), hertz) >= 5
+            tone::tenths_with_tone(&telephone.received_audio(), hertz) >= 5
         });
         assert_eq!(
-            tone::tenths_heard(&telephone.heard(), own),
+            tone::tenths_with_tone(&telephone.received_audio(), own),
             0,
             "{}",
-            telephone.console.words()
+            telephone.console.output()
         );
     }
 }

@@ -68,11 +68,11 @@ fn outlives(transport: Transport) {
     let dir = trio.node(1).dir().to_owned();
     let telephone = |name: &str, port, rtp, hertz| {
         let mut telephone = Telephone::new(&dir, name, port, rtp, transport, hertz);
-        telephone.registers(&home, &format!("canary-{name}"), 60);
+        telephone.register_at(&home, &format!("canary-{name}"), 60);
         if transport == Transport::Tls {
-            telephone.believes(&authority.file());
-            telephone.shows(&authority.issue("phone", &["127.0.0.1"]));
-            telephone.secures("srtp-mand");
+            telephone.trust(&authority.file());
+            telephone.present_certificate(&authority.issue("phone", &["127.0.0.1"]));
+            telephone.set_media_encryption("srtp-mand");
         }
         telephone
     };
@@ -92,7 +92,7 @@ fn outlives(transport: Transport) {
     alice.talk_and_hang_up(&bob);
     let records = trio.settle(1);
     bob.stop();
-    let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
+    let ladder = format!("alice:\n{}\nbob:\n{}", alice.output(), bob.output());
     assert_eq!(records.len(), 1, "{ladder}");
     assert!(
         records[0].answered() && records[0].text("reason") == "BYE",
@@ -113,9 +113,9 @@ fn outlives(transport: Transport) {
     if transport == Transport::Tls {
         assert_whole(&mut trio, holder, &records[0]);
     }
-    collector
-        .into_iter()
-        .for_each(|collector| assert_one_trace(&collector, holder));
+    if let Some(collector) = collector {
+        assert_one_trace(&collector, holder);
+    }
 }
 
 /// The node that ended the call exported one trace for the whole call.
@@ -146,7 +146,7 @@ fn registered(trio: &Trio, name: &str) -> bool {
     trio.running().all(|node| {
         node.get("registrations", &[])
             .iter()
-            .any(|it| it["name"] == name)
+            .any(|registration| registration["name"] == name)
     })
 }
 
@@ -179,11 +179,14 @@ fn t30_a_call_between_two_linphones_outlives_its_node() {
         .expect("somebody holds the home");
     trio.node_mut(holder).kill();
     for (telephone, hertz) in [(&alice, BOB_HERTZ), (&bob, ALICE_HERTZ)] {
-        telephone.await_tone(hertz, tone::tenths_heard(&telephone.heard(), hertz) + 20);
+        telephone.await_tone(
+            hertz,
+            tone::tenths_with_tone(&telephone.received_audio(), hertz) + 20,
+        );
     }
     alice.order("terminate");
     let records = trio.settle(1);
-    let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
+    let ladder = format!("alice:\n{}\nbob:\n{}", alice.output(), bob.output());
     assert_eq!(records.len(), 1, "{ladder}");
     assert!(
         records[0].answered() && records[0].text("hangup_by") == "caller",

@@ -14,7 +14,7 @@ use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
 use tests::{netns, wait};
 
-use crate::scenarios::t30_audio::assert_heard;
+use crate::scenarios::t30_audio::assert_only_far_tone;
 
 const ALICE_HERTZ: f64 = 440.0;
 const BOB_HERTZ: f64 = 1_100.0;
@@ -35,8 +35,8 @@ fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replac
     node.apply(&house());
     let telephone = |name: &str, port, rtp, hertz| {
         let telephone = Telephone::new(&dir, name, port, rtp, Transport::Tls, hertz);
-        telephone.believes(&authority.file());
-        telephone.registers("127.0.0.1:5061", &format!("canary-{name}"), 60);
+        telephone.trust(&authority.file());
+        telephone.register_at("127.0.0.1:5061", &format!("canary-{name}"), 60);
         telephone
     };
     let mut alice = telephone("alice", 5072, 30_200, ALICE_HERTZ);
@@ -45,7 +45,7 @@ fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replac
     wait::until("bob is registered", || {
         node.get("registrations", &[])
             .iter()
-            .any(|it| it["name"] == "bob" && it["transport"] == "tls")
+            .any(|registration| registration["name"] == "bob" && registration["transport"] == "tls")
     });
     let registered = node.get("registrations", &[]);
     // At most 60 s over TLS.
@@ -81,13 +81,25 @@ fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replac
     alice.talk_and_hang_up(&bob);
     let records = node.settle(1);
     bob.stop();
-    let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
+    let ladder = format!("alice:\n{}\nbob:\n{}", alice.output(), bob.output());
     assert!(
         records.len() == 1 && records[0].answered(),
         "{records:?}\n{ladder}"
     );
-    assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
-    assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
+    assert_only_far_tone(
+        "alice",
+        &alice.received_audio(),
+        BOB_HERTZ,
+        ALICE_HERTZ,
+        &ladder,
+    );
+    assert_only_far_tone(
+        "bob",
+        &bob.received_audio(),
+        ALICE_HERTZ,
+        BOB_HERTZ,
+        &ladder,
+    );
     // I-39: the log contains no key.
     assert!(
         !node.log().contains("PRIVATE") && !node.log().contains("canary"),
@@ -98,22 +110,22 @@ fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replac
 
 /// A carrier with a valid certificate for its name is called; one without is not, and the log suggests a fix.
 #[test]
-fn t30_a_carrier_is_called_over_tls_if_it_proves_who_it_is() {
+fn t30_a_carrier_is_called_over_tls_if_its_certificate_is_valid() {
     netns::isolate();
     let mut node = Node::new();
     let dir = node.dir().to_owned();
-    let (authority, other) = (
-        Authority::new(&dir),
-        Authority::new(&TempDir::new().expect("a directory").keep()),
-    );
+    let authority = Authority::new(&dir);
+    let other = Authority::new(&TempDir::new().expect("a directory").keep());
     let sip = format!("{}:5061", node.sip().ip());
     let own = authority.issue("node", &[&node.sip().ip().to_string()]);
     listen_under_tls(&node, &sip, &section(&own, &authority.file()));
     node.start();
     node.apply(&office_and_carrier(&node, Transport::Tls, 100));
-    let (office, carrier) = (caller(&node).to_string(), callee(&node).to_string());
+    let office = caller(&node).to_string();
+    let carrier = callee(&node).to_string();
     let load = |node: &Node, certificate: &Path| {
-        let (certificate, ca) = (certificate.to_string_lossy(), authority.file());
+        let certificate = certificate.to_string_lossy();
+        let ca = authority.file();
         let mut words = vec![
             "load", "--target", &sip, "--listen", &office, "--callee", &carrier, "--media",
         ];
@@ -152,9 +164,9 @@ fn t30_a_carrier_is_called_over_tls_if_it_proves_who_it_is() {
         "{report}\n{}",
         node.log_tail()
     );
-    let says = format!("no TLS with {carrier}");
+    let expected = format!("no TLS with {carrier}");
     assert!(
-        node.log().contains(&says) && node.log().contains("sip.tls.ca"),
+        node.log().contains(&expected) && node.log().contains("sip.tls.ca"),
         "{}",
         node.log_tail()
     );
@@ -190,10 +202,8 @@ fn t30_the_api_is_served_over_https_with_the_nodes_certificate() {
         node.log()
             .contains(&format!("HTTP on {endpoint}; node 1 is ready"))
     });
-    let (ca, ask) = (
-        authority.file(),
-        ["node", "status", "--endpoint", &endpoint],
-    );
+    let ca = authority.file();
+    let ask = ["node", "status", "--endpoint", &endpoint];
     let ca = ca.to_string_lossy();
     let answer = node.banyan([&ask[..], &["--endpoint-ca", &ca]].concat());
     assert!(
@@ -316,12 +326,12 @@ fn listen_under_tls(node: &Node, at: &str, section: &str) {
 }
 
 /// Replaces the node's certificate file and sends SIGHUP.
-fn reload(node: &Node, file: &Path, own: &Path, says: &str) {
+fn reload(node: &Node, file: &Path, own: &Path, expected: &str) {
     let next = own.with_extension("next");
     fs::copy(file, &next).expect("a copy");
     fs::rename(&next, own).expect("the other file");
     node.process().expect("the node runs").signal(Signal::HUP);
-    wait::until(says, || node.log().contains(says));
+    wait::until(expected, || node.log().contains(expected));
 }
 
 /// The output of `openssl s_client` for a server.
@@ -339,7 +349,8 @@ fn shown(authority: &Authority, at: &str) -> String {
 
 /// The TLS section of a node file.
 pub fn section(own: &Path, ca: &Path) -> String {
-    let (own, ca) = (own.display(), ca.display());
+    let own = own.display();
+    let ca = ca.display();
     format!("\n[sip.tls]\ncertificate = \"{own}\"\nkey = \"{own}\"\nca = \"{ca}\"\n")
 }
 

@@ -51,7 +51,8 @@ pub fn assert_whole(trio: &mut Trio, killed: u8, record: &Record) {
         .running()
         .find(|node| node.id() != killed)
         .expect("two others run");
-    let (id, file) = (record.text("id").to_owned(), node.dir().join("call.pcapng"));
+    let id = record.text("id").to_owned();
+    let file = node.dir().join("call.pcapng");
     let output = node.banyan([
         "trace",
         &id,
@@ -87,22 +88,27 @@ pub fn assert_whole(trio: &mut Trio, killed: u8, record: &Record) {
     );
     let legs = [record.text("call_id_a"), record.text("call_id_b")];
     assert_eq!(
-        packets.iter().map(|it| &it[0][..]).collect::<BTreeSet<_>>(),
+        packets
+            .iter()
+            .map(|packet| &packet[0][..])
+            .collect::<BTreeSet<_>>(),
         BTreeSet::from(legs),
         "{ladder}"
     );
     for leg in legs {
-        let its: Vec<_> = packets.iter().filter(|it| it[0] == leg).collect();
-        let answers = its.iter().filter(|it| it[2] == "200" && it[4] == "INVITE");
-        let dialogs: BTreeSet<_> = answers.map(|it| (&it[5], &it[6])).collect();
+        let of_leg: Vec<_> = packets.iter().filter(|packet| packet[0] == leg).collect();
+        let answers = of_leg
+            .iter()
+            .filter(|packet| packet[2] == "200" && packet[4] == "INVITE");
+        let dialogs: BTreeSet<_> = answers.map(|packet| (&packet[5], &packet[6])).collect();
         assert_eq!(dialogs.len(), 1, "{ladder}");
         // RFC 3261 §12.2.1.1: each side numbers its requests one by one; ACK and CANCEL have the number of their INVITE.
         let mut numbers: BTreeMap<&str, BTreeSet<u32>> = BTreeMap::new();
-        for it in its.iter().filter(|it| !it[1].is_empty()) {
+        for packet in of_leg.iter().filter(|packet| !packet[1].is_empty()) {
             numbers
-                .entry(&it[5])
+                .entry(&packet[5])
                 .or_default()
-                .insert(it[3].parse().expect("a number"));
+                .insert(packet[3].parse().expect("a number"));
         }
         // A successor begins a block of numbers of its own; our tags have 33 characters.
         for numbers in numbers
@@ -110,7 +116,8 @@ pub fn assert_whole(trio: &mut Trio, killed: u8, record: &Record) {
             .filter(|(tag, _)| tag.len() != 33)
             .map(|(_, numbers)| numbers)
         {
-            let (first, last) = (numbers.first().expect("one"), numbers.last().expect("one"));
+            let first = numbers.first().expect("one");
+            let last = numbers.last().expect("one");
             assert_eq!(
                 numbers.len(),
                 (last - first + 1) as usize,
@@ -118,7 +125,8 @@ pub fn assert_whole(trio: &mut Trio, killed: u8, record: &Record) {
             );
         }
         assert!(
-            its.iter().any(|it| it[1] == "BYE") && its.iter().any(|it| it[1] == "INVITE"),
+            of_leg.iter().any(|packet| packet[1] == "BYE")
+                && of_leg.iter().any(|packet| packet[1] == "INVITE"),
             "{ladder}"
         );
     }
@@ -156,7 +164,7 @@ fn read(file: &Path, fields: &[&str]) -> Vec<Vec<String>> {
 
 /// A HEP collector receives both legs of a call under the caller's Call-ID.
 #[test]
-fn t30_a_collector_hears_of_both_legs_under_one_name() {
+fn t30_a_hep_collector_receives_both_legs_under_one_call_id() {
     let mut node = Node::new();
     let collector = UdpSocket::bind((node.place().address(4), 0)).expect("a port is free");
     collector
@@ -172,7 +180,8 @@ fn t30_a_collector_hears_of_both_legs_under_one_name() {
     call(&node);
     let record = node.settle(1).remove(0);
     assert!(record.answered(), "{}", record.0);
-    let (mut names, mut said) = (BTreeSet::new(), String::new());
+    let mut names = BTreeSet::new();
+    let mut said = String::new();
     // INVITE and 200, ACK, BYE and 200, on each side: what is sent at most once more is not counted.
     while said.matches("BYE sip:").count() < 2 {
         let mut datagram = vec![0; 65_536];
@@ -208,11 +217,9 @@ fn t30_a_collector_hears_of_both_legs_under_one_name() {
 }
 
 fn call(node: &Node) {
-    let (target, office, carrier) = (
-        node.sip().to_string(),
-        caller(node).to_string(),
-        callee(node).to_string(),
-    );
+    let target = node.sip().to_string();
+    let office = caller(node).to_string();
+    let carrier = callee(node).to_string();
     let mut words = vec![
         "load", "--target", &target, "--listen", &office, "--callee", &carrier,
     ];
@@ -220,12 +227,12 @@ fn call(node: &Node) {
         "--calls", "1", "--rate", "1", "--hold", "0.2", "--to", FAR_NUMBER, "-o", "json",
     ]);
     // The exit code only shows whether the call was answered; the CDR has the details.
-    drop(node.banyan(words));
+    node.banyan(words);
 }
 
 /// From the CDR of a refused call to its ladder; and the control, with tracing off.
 #[test]
-fn t30_ex31_a_refused_call_shows_what_was_said_and_why() {
+fn t30_ex31_a_refused_call_shows_its_messages_and_reason() {
     let mut node = Node::with_resources(|node| {
         office_and_carrier(node, Transport::Udp, 10)
             + "\n[trunk.destinations]\ndeny_prefixes = [\"+49\"]\n"
@@ -241,10 +248,8 @@ fn t30_ex31_a_refused_call_shows_what_was_said_and_why() {
             text(&output.stderr),
         )
     };
-    let (id, call_id) = (
-        record.text("id").to_owned(),
-        record.text("call_id_a").to_owned(),
-    );
+    let id = record.text("id").to_owned();
+    let call_id = record.text("call_id_a").to_owned();
     let status = record.0["sip_status"].to_string();
     let (code, ladder, words) = trace(&node, &[&id]);
     assert!(
@@ -307,7 +312,7 @@ fn t30_a_trace_on_disk_outlives_memory_and_process() {
     let record = node
         .settle(2)
         .into_iter()
-        .find(|it| it.text("id") != forgotten.text("id"));
+        .find(|record| record.text("id") != forgotten.text("id"));
     let record = record.expect("the second call has a record");
     assert!(record.answered(), "{}", record.0);
     let trace = |node: &Node, name: &str| {
@@ -368,7 +373,7 @@ fn t30_a_disk_that_fills_up_loses_traces_and_no_call() {
         "name = \"office\"\ntrace = \"disk\"\n",
     ));
     // Between a tenth and a 32nd of it.
-    small_disk::fill_but(&node, 27 << 20);
+    small_disk::fill_leaving(&node, 27 << 20);
     let level = |level: f64| {
         wait::until("the node knows how full its disk is", || {
             node.metric("banyan_supply_level{of=\"disk\"}") == Some(level)

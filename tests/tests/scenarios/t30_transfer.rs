@@ -83,7 +83,7 @@ fn t30_the_command_transfers_a_call_and_trace_shows_all_legs() {
 }
 
 #[test]
-fn t30_the_transferee_hears_the_ringing_tone() {
+fn t30_the_transferee_receives_the_ringing_tone() {
     let node = Node::with_resources(resources);
     let [mut agent, mut customer] = [0, 1].map(|place| {
         Telephone::start(
@@ -106,7 +106,7 @@ fn t30_the_transferee_hears_the_ringing_tone() {
         .order(&format!("transfer <sip:{}@{}>", NUMBERS[2], node.sip()));
     // ETSI TR 101 041-2: 425 Hz.
     wait::until("the ringing tone", || {
-        tone::tenths_heard(&customer.heard(), 425.0) >= 5
+        tone::tenths_with_tone(&customer.received_audio(), 425.0) >= 5
     });
 }
 
@@ -140,7 +140,7 @@ fn assert_linked(node: &Node, count: usize) {
     let [first, second] = [0, 2].map(|place| {
         records
             .iter()
-            .rfind(|it| it.text("to") == NUMBERS[place])
+            .rfind(|record| record.text("to") == NUMBERS[place])
             .expect("a record")
     });
     assert_eq!(second.text("linked_id"), first.text("id"));
@@ -152,7 +152,8 @@ fn address(node: &Node, place: usize) -> SocketAddr {
 
 fn resources(node: &Node) -> String {
     let trunk = |place: usize| {
-        let (number, at) = (NUMBERS[place], address(node, place));
+        let number = NUMBERS[place];
+        let at = address(node, place);
         let refer = if place == 0 {
             "access.methods = ['INVITE', 'BYE', 'OPTIONS', 'UPDATE', 'REFER']"
         } else {

@@ -31,7 +31,8 @@ struct Scene {
 
 fn scene() -> Scene {
     let mut node = Node::new();
-    let (office, stranger) = (node.place().address(2), node.place().address(9));
+    let office = node.place().address(2);
+    let stranger = node.place().address(9);
     node.start();
     node.apply(&house(office));
     Scene {
@@ -44,7 +45,8 @@ fn scene() -> Scene {
 impl Scene {
     /// The output of a tool, run from `source` for at most half a minute.
     fn run(&self, tool: &str, source: Ipv4Addr, arguments: &[&str]) -> String {
-        let (sip, source) = (self.node.sip(), source.to_string());
+        let sip = self.node.sip();
+        let source = source.to_string();
         let port = sip.port().to_string();
         let mut command = Command::new("timeout");
         command.args([
@@ -94,7 +96,7 @@ fn t40_svmap_finds_nothing() {
 
 /// Threat 2: a name that exists is answered as one that does not.
 #[test]
-fn t40_svwar_tells_nobody_from_somebody() {
+fn t40_svwar_cannot_enumerate_users() {
     let scene = scene();
     let names = scene.list(
         "names",
@@ -157,7 +159,7 @@ fn t40_svcrack_guesses_no_further_than_the_ban() {
             .node
             .get("registrations", &[])
             .iter()
-            .any(|it| it["name"] == "alice")
+            .any(|registration| registration["name"] == "alice")
     );
     assert!(
         !scene.node.log().contains(PASSWORD),

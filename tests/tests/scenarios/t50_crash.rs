@@ -11,7 +11,7 @@ use tests::sipp::{Running, Sipp, Transport};
 use tests::{length, wait};
 
 #[test]
-fn t50_a_node_killed_under_load_keeps_every_promise() {
+fn t50_a_node_killed_under_load_loses_nothing_that_it_acknowledged() {
     let kills = length(10, 200);
     let seed = seed();
     println!("BANYAN_SEED={seed} replays these moments");
@@ -77,7 +77,7 @@ fn t50_a_node_killed_under_load_keeps_every_promise() {
     );
 }
 
-/// A 200 that a caller saw, and a BYE that was answered, were committed before they were spoken.
+/// A 200 that a caller saw, and a BYE that was answered, were committed before they were sent.
 fn assert_kept(callers: &Running, records: &[Record]) {
     let mut by_call: BTreeMap<&str, Vec<&Record>> = BTreeMap::new();
     for record in records {

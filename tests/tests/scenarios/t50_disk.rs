@@ -12,7 +12,7 @@ use tests::sipp::{Sipp, Transport};
 use tests::{small_disk, wait};
 
 #[test]
-fn t50_a_disk_that_is_full_at_the_start_is_one_sentence_and_exit_1() {
+fn t50_a_disk_that_is_full_at_the_start_gives_one_error_line_and_exit_1() {
     let mut node = Node::new();
     small_disk::start(&mut node, "64k");
     let status = node.wait_end();
@@ -26,14 +26,14 @@ fn t50_a_disk_that_is_full_at_the_start_is_one_sentence_and_exit_1() {
 }
 
 #[test]
-fn t50_a_disk_that_fills_up_ends_readiness_or_the_process_but_no_promise() {
+fn t50_a_disk_that_fills_up_ends_readiness_or_the_process_without_a_panic() {
     let mut node = Node::new();
     small_disk::start(&mut node, "400m");
     node.wait_ready();
     node.apply(&office_and_carrier(&node, Transport::Udp, 1_000));
     load(&node, "before", 50, 100);
     small_disk::fill(&node);
-    // Segments are allocated ahead, so it takes some load until the disk is missed.
+    // Segments are allocated ahead, so it takes some load until the full disk has an effect.
     let mut noticed = false;
     for round in 0..40 {
         load(&node, &format!("full-{round}"), 200, 1_000);

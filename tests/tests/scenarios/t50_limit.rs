@@ -63,7 +63,7 @@ fn t50_a_limit_of_thirty_is_never_thirty_one_and_leaks_nothing() {
     assert_records(&records, calls);
     let refused = records
         .iter()
-        .filter(|it| it.text("reason").starts_with("limits.concurrent:"))
+        .filter(|record| record.text("reason").starts_with("limits.concurrent:"))
         .count();
     assert_eq!(
         node.metric("banyan_refused_calls_total"),
@@ -88,7 +88,8 @@ fn drifting() -> Mix {
 }
 
 fn to_carrier(node: &Node) -> LoadArgs {
-    let (caller, callee) = (caller(node), callee(node));
+    let caller = caller(node);
+    let callee = callee(node);
     LoadArgs {
         callee_listen: Some(callee),
         to: FAR_NUMBER.to_owned(),

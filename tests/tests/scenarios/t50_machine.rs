@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::net::{self, AddressFamily, SocketType};
 use rustix::process::Signal;
 use tests::node::Node;
-use tests::orders::{Load, answer_to_an_invite, held_office_calls, invite, office_at};
+use tests::orders::{Load, first_response_to_invite, held_office_calls, invite, office_at};
 use tests::shortage::{self, Clock};
 use tests::{http, small_disk, wait};
 
@@ -15,13 +15,13 @@ use tests::{http, small_disk, wait};
 const DISK: u64 = 96 << 20;
 
 /// An unroutable number; its refusal is written to disk too.
-const NOBODY: &str = "+31209999999";
+const UNROUTABLE: &str = "+31209999999";
 const TAKES_NO_MORE: &str = "the disk takes no more";
 
 /// The status and body of `/readyz`.
 fn readiness(node: &Node) -> (u16, String) {
     http::get(node.http(), "/readyz")
-        .map(|it| (it.status, it.body))
+        .map(|response| (response.status, response.body))
         .unwrap_or_default()
 }
 
@@ -30,7 +30,7 @@ fn assert_refuses(node: &Node, pbx: &UdpSocket, ready: &str, reason: &str) {
     wait::until(ready, || {
         readiness(node) == (503, format!("not ready: {ready}\n"))
     });
-    let answer = answer_to_an_invite(pbx, node.sip());
+    let answer = first_response_to_invite(pbx, node.sip());
     assert!(answer.starts_with("SIP/2.0 503 "), "{answer}");
     assert!(
         answer.contains(reason) && answer.contains("\r\nRetry-After: "),
@@ -58,7 +58,7 @@ fn t50_a_machine_that_lacks_something_refuses_new_calls_and_keeps_those_that_are
     let answered = wait::now();
 
     // A warning comes first, while calls are still taken.
-    small_disk::fill_but(&node, DISK / 16);
+    small_disk::fill_leaving(&node, DISK / 16);
     wait::until("the disk is low", || level(&node, "disk") == 1.0);
     assert!(
         node.ready() && node.log().contains("resource is low"),
@@ -92,7 +92,7 @@ fn t50_a_machine_that_lacks_something_refuses_new_calls_and_keeps_those_that_are
 
     // An hour forth, and two back.
     for (count, seconds) in [(1.0, 3_600), (2.0, -3_600)] {
-        clock.turn(seconds);
+        clock.set_offset(seconds);
         wait::until("the jump is seen", || {
             node.metric("banyan_clock_jumps_total") >= Some(count)
         });
@@ -134,7 +134,7 @@ fn t50_a_disk_that_hangs_or_becomes_read_only_ends_no_call() {
     let calls = held_office_calls(node.sip(), pbx, 5);
     small_disk::freeze(&node, true);
     // The stall is detected only once a write is attempted.
-    invite(&other, node.sip(), NOBODY);
+    invite(&other, node.sip(), UNROUTABLE);
     assert_refuses(&node, &caller, "the disk does not answer", TAKES_NO_MORE);
     small_disk::freeze(&node, false);
     node.wait_ready();
@@ -143,7 +143,7 @@ fn t50_a_disk_that_hangs_or_becomes_read_only_ends_no_call() {
 
     let _calls = held_office_calls(node.sip(), pbx, 5);
     small_disk::damage(&node);
-    invite(&other, node.sip(), NOBODY);
+    invite(&other, node.sip(), UNROUTABLE);
     assert_refuses(&node, &caller, "the disk is read-only", TAKES_NO_MORE);
     assert!(
         node.calls().is_some_and(|calls| calls.len() >= 5),
@@ -173,7 +173,8 @@ fn t50_a_client_of_the_api_that_does_not_read_loses_its_connection() {
 
 /// Sends requests without reading. The node first stops reading them, then closes the connection.
 fn ask_until_it_ends(client: &mut TcpStream, question: &str) {
-    let (mut sent, mut is_full) = (0, false);
+    let mut sent = 0;
+    let mut is_full = false;
     wait::until("its connection ends", || {
         loop {
             match client.write(&question.as_bytes()[sent..]) {
@@ -206,7 +207,8 @@ mod timed {
         client
             .set_nonblocking(true)
             .expect("the kernel can do that");
-        let (from, to) = (client.local_addr().expect("it is bound"), node.sip());
+        let from = client.local_addr().expect("it is bound");
+        let to = node.sip();
         let question = format!(
             "OPTIONS sip:{to} SIP/2.0\r\nVia: SIP/2.0/TCP {from};branch=z9hG4bKhangs\r\nMax-Forwards: 70\r\n\
              From: <sip:pbx@{from}>;tag=1\r\nTo: <sip:{to}>\r\nCall-ID: hangs@{from}\r\nCSeq: 1 OPTIONS\r\n\

@@ -9,7 +9,7 @@ use tests::resources::office_and_carrier;
 use tests::sipp::Transport;
 
 #[test]
-fn t50_a_taken_port_is_one_sentence_and_exit_1() {
+fn t50_a_port_in_use_gives_one_error_line_and_exit_1() {
     let mut node = Node::new();
     let taken = UdpSocket::bind(node.sip()).expect("the address is free");
     node.spawn();

@@ -33,7 +33,8 @@ const QUEUED: [(&str, &str); 2] = [
 #[test]
 fn t50_a_half_transferred_call_of_the_fourth_release_is_completed() {
     netns::isolate();
-    let (carrier, transferor) = (Peer::bind(CARRIER), Peer::bind(CLINIC));
+    let carrier = Peer::bind(CARRIER);
+    let transferor = Peer::bind(CLINIC);
     let sample = open(&[TRANSFERRED, TRANSFER_TARGET]);
     let node = &sample.nodes[0];
 
@@ -68,7 +69,8 @@ fn t50_a_half_transferred_call_of_the_fourth_release_is_completed() {
 #[test]
 fn t50_a_placed_call_of_the_fourth_release_keeps_its_key_and_both_parties() {
     netns::isolate();
-    let (carrier, agent) = (Peer::bind(CARRIER), Peer::bind(CLINIC));
+    let carrier = Peer::bind(CARRIER);
+    let agent = Peer::bind(CLINIC);
     let sample = open(&[PLACED, PLACED_TARGET]);
     let node = &sample.nodes[0];
 
@@ -103,7 +105,8 @@ fn t50_a_placed_call_of_the_fourth_release_keeps_its_key_and_both_parties() {
 #[test]
 fn t50_queued_callers_of_the_fourth_release_are_served_in_their_order() {
     netns::isolate();
-    let (_carrier, desks) = (Peer::bind(CARRIER), Peer::bind(DESKS));
+    let _carrier = Peer::bind(CARRIER);
+    let desks = Peer::bind(DESKS);
     let sample = open(&[SERVED, QUEUED[0].0, QUEUED[1].0]);
     let node = &sample.nodes[0];
 

@@ -80,7 +80,9 @@ impl Sample {
                 .collect();
             node.spawn_by(&launcher);
         }
-        nodes.iter_mut().for_each(Node::wait_ready);
+        for node in &mut nodes {
+            node.wait_ready();
+        }
         Sample {
             name,
             expected,
@@ -324,15 +326,14 @@ fn find<'a>(items: &'a [Value], like: &Value) -> Option<&'a Value> {
 pub(super) fn compare(path: &str, then: &Value, now: Option<&Value>, lost: &mut Vec<String>) {
     match (then, now) {
         (Value::Object(then), Some(Value::Object(now))) => {
-            then.iter().for_each(|(key, value)| {
-                compare(&format!("{path}.{key}"), value, now.get(key), lost)
-            });
+            for (key, value) in then {
+                compare(&format!("{path}.{key}"), value, now.get(key), lost);
+            }
         }
         (Value::Array(then), Some(Value::Array(now))) if then.len() == now.len() => {
-            let pairs = then.iter().zip(now).enumerate();
-            pairs.for_each(|(at, (then, now))| {
-                compare(&format!("{path}[{at}]"), then, Some(now), lost)
-            });
+            for (at, (then, now)) in then.iter().zip(now).enumerate() {
+                compare(&format!("{path}[{at}]"), then, Some(now), lost);
+            }
         }
         (then, now) if Some(then) == now => {}
         (then, now) => lost.push(format!("{path}: was {then}, is {now:?}")),

@@ -19,28 +19,27 @@ const FAILS: Option<bool> = None;
 fn t50_each_sslmode_connects_as_libpq_does() {
     let mut node = Node::new();
     node.start();
-    let (at, dir) = (
-        node.place().address(4),
-        tempfile::tempdir().expect("a directory"),
-    );
+    let at = node.place().address(4);
+    let dir = tempfile::tempdir().expect("a directory");
     // The server's user reads its CA here.
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).expect("a mode");
-    let (own, other) = (Authority::new(dir.path()), Authority::new(node.dir()));
+    let own = Authority::new(dir.path());
+    let other = Authority::new(node.dir());
     let mut database = Database::start_secured(
         (at, 5432).into(),
         &own.issue("server.pem", &[&at.to_string()]),
     );
     let client = own.issue("client", &["client"]);
     fs::set_permissions(&client, fs::Permissions::from_mode(0o600)).expect("a mode");
-    database.ask("CREATE ROLE client LOGIN");
+    database.query("CREATE ROLE client LOGIN");
     for user in ["tls", "plain"] {
-        database.ask(&format!("CREATE ROLE {user} LOGIN"));
+        database.query(&format!("CREATE ROLE {user} LOGIN"));
     }
     let hba = "host all banyan all scram-sha-256\nhostssl all tls all trust\nhostnossl all plain all trust\n\
                hostssl all client all cert\n";
     database.reconfigure(&[&format!("ssl_ca_file={}", own.file().display())], hba);
     let [own, other, client] =
-        [own.file(), other.file(), client].map(|it| it.display().to_string());
+        [own.file(), other.file(), client].map(|path| path.display().to_string());
     let misnamed = format!("host=db.invalid hostaddr={at} sslrootcert={own}");
     let cases: [(&str, _); 18] = [
         ("", TLS),
@@ -94,10 +93,8 @@ fn t50_certificates_made_as_the_manual_shows_are_accepted() {
         "hostaddr={at} sslmode=verify-full sslrootcert={}/root.crt",
         node.dir().display()
     );
-    let (right, wrong) = (
-        format!("{verified} host=db.invalid channel_binding=require"),
-        format!("{verified} host=x.invalid"),
-    );
+    let right = format!("{verified} host=db.invalid channel_binding=require");
+    let wrong = format!("{verified} host=x.invalid");
     compare(&node, &start("own.pem"), &[(&right, TLS), (&wrong, FAILS)]);
     let mut database = start("old.pem");
     compare(
@@ -134,7 +131,7 @@ fn compare(node: &Node, database: &Database, cases: &[(&str, Option<bool>)]) {
         );
         let mut shown = Value::Null;
         let found = wait::for_some(|| {
-            if let Some(ssl) = database.ask(&query).first() {
+            if let Some(ssl) = database.query(&query).first() {
                 return Some(Some(ssl == "t"));
             }
             let answer = http::get(node.http(), &format!("/v1/sinks/s{at}?describe=true")).ok()?;

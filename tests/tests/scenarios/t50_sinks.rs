@@ -17,7 +17,7 @@ use tests::sipp::Transport;
 use tests::{small_disk, wait};
 
 #[test]
-fn t50_a_table_of_something_else_is_left_alone_until_it_is_out_of_the_way() {
+fn t50_a_foreign_table_is_left_alone_and_blocks_the_sink_until_it_is_gone() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
     let database = Database::start((node.place().address(4), 5432).into());
     let sink = |connection: &str| {
@@ -28,19 +28,19 @@ fn t50_a_table_of_something_else_is_left_alone_until_it_is_out_of_the_way() {
     // A failed login is reported before the first call.
     sink(&database.connection().replace("canary", "wrong"));
     await_error(&node, "password authentication failed");
-    database.ask("CREATE TABLE calls (seq bigint PRIMARY KEY, what text NOT NULL)");
+    database.query("CREATE TABLE calls (seq bigint PRIMARY KEY, what text NOT NULL)");
     sink(&database.connection());
     calls(&node, 5);
     await_error(&node, "is no table of call detail records");
-    assert_eq!(database.ask("SELECT count(*) FROM calls"), ["0"]);
-    database.ask("ALTER TABLE calls RENAME TO mine");
+    assert_eq!(database.query("SELECT count(*) FROM calls"), ["0"]);
+    database.query("ALTER TABLE calls RENAME TO mine");
     await_delivered(&node, 5);
     assert_eq!(
-        database.ask("SELECT count(*), min(seq), max(seq) FROM calls"),
+        database.query("SELECT count(*), min(seq), max(seq) FROM calls"),
         ["5|1|5"]
     );
     // Numbers of another cluster's records would hide this one's.
-    database.ask("UPDATE calls SET id = 'x', started_at = started_at - interval '1 day'");
+    database.query("UPDATE calls SET id = 'x', started_at = started_at - interval '1 day'");
     let deleted = node.banyan(["delete", "sink", "billing"]);
     assert!(deleted.status.success());
     sink(&database.connection());
@@ -50,15 +50,15 @@ fn t50_a_table_of_something_else_is_left_alone_until_it_is_out_of_the_way() {
         database.connection()
     ));
     await_delivered(&node, 5);
-    assert_eq!(database.ask("SELECT count(*) FROM \"Billing 2\""), ["5"]);
+    assert_eq!(database.query("SELECT count(*) FROM \"Billing 2\""), ["5"]);
 }
 
 #[test]
 fn t50_a_partitioned_table_in_a_latin1_database_gets_each_record_once() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 10));
     let database = Database::start((node.place().address(4), 5432).into());
-    database.ask("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0");
-    let ask = |sql: &str| database.ask_in("latin", sql).expect(sql);
+    database.query("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0");
+    let ask = |sql: &str| database.query_in("latin", sql).expect(sql);
     let connection = database
         .connection()
         .replace("dbname=postgres", "dbname=latin");
@@ -70,10 +70,8 @@ fn t50_a_partitioned_table_in_a_latin1_database_gets_each_record_once() {
         assert!(node.banyan(["delete", "sink", "billing"]).status.success());
     };
     // ISO 8859-1 has é and lacks ę.
-    let (socket, to) = (
-        UdpSocket::bind(caller(&node)).expect("the port is free"),
-        node.sip(),
-    );
+    let socket = UdpSocket::bind(caller(&node)).expect("the port is free");
+    let to = node.sip();
     let from = caller(&node);
     let invite = format!(
         "INVITE sip:{FAR_NUMBER}@{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK1\r\nMax-Forwards: 70\r\n\
@@ -167,7 +165,7 @@ fn t50_files_on_a_full_disk_go_on_when_there_is_room_and_have_each_record_once()
 }
 
 #[test]
-fn t50_not_every_secured_database_is_believed() {
+fn t50_a_database_with_an_untrusted_certificate_is_refused() {
     let mut node = Node::new();
     let authority = Authority::new(node.dir());
     let at = node.place().address(4);
@@ -179,21 +177,21 @@ fn t50_not_every_secured_database_is_believed() {
         "[[sink]]\nname = \"billing\"\npostgres = \"{} sslmode=verify-full\"\n",
         database.connection()
     );
-    start_believing(&mut node, authority.file());
+    start_trusting(&mut node, authority.file());
     node.apply(&sink);
     await_delivered(&node, 0);
     let secured = "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = 'banyan'";
     wait::until("the connection is secured", || {
-        database.ask(secured) == ["t"]
+        database.query(secured) == ["t"]
     });
     node.kill();
     let other = tempfile::tempdir().expect("a directory");
-    start_believing(&mut node, Authority::new(other.path()).file());
+    start_trusting(&mut node, Authority::new(other.path()).file());
     await_error(&node, "UnknownIssuer");
 }
 
 /// Starts a node on a system that trusts these CAs.
-fn start_believing(node: &mut Node, authorities: PathBuf) {
+fn start_trusting(node: &mut Node, authorities: PathBuf) {
     let mut command = Command::new(binary());
     command
         .args(["server", "--config"])
@@ -230,7 +228,7 @@ fn await_error(node: &Node, words: &str) {
         shown["state"] == "failing"
             && shown["last_error"]["message"]
                 .as_str()
-                .is_some_and(|it| it.contains(words))
+                .is_some_and(|error| error.contains(words))
     });
 }
 

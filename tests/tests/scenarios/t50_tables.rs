@@ -29,7 +29,8 @@ fn count(node: &Node, kind: &str) -> u64 {
 fn t50_a_large_change_outlives_the_leader_and_is_never_seen_in_part() {
     let mut trio = Trio::start(&Setup::default(), |_| tables::trunks(10));
     let leader = trio.await_leader();
-    let (asked, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let asked = leader % 3 + 1;
+    let other = (leader + 1) % 3 + 1;
     let written = |trio: &Trio| {
         trio.node(other)
             .metric("banyan_log_bytes_total")

@@ -20,7 +20,7 @@ const PASSWORD: &str = "canary-1";
 
 /// The state of an account's device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum How {
+enum Condition {
     Alive,
     /// Receives requests and never responds.
     Silent,
@@ -35,7 +35,7 @@ enum How {
 enum Callee {
     Sipp(Box<Running>),
     Mute { _socket: UdpSocket },
-    Nobody,
+    Absent,
 }
 
 struct House {
@@ -90,7 +90,7 @@ impl House {
             let bound = |id: u8| {
                 let all = items(self.trio.node(id), "registrations");
                 all.iter()
-                    .any(|it| it["name"] == format!("line-{number}").as_str())
+                    .any(|registration| registration["name"] == format!("line-{number}").as_str())
             };
             (1..=3).all(|id| bound(id) == (expires > 0))
         });
@@ -102,18 +102,18 @@ impl House {
     }
 
     /// An account becomes so.
-    fn becomes(&self, number: u8, how: How) -> Callee {
+    fn becomes(&self, number: u8, how: Condition) -> Callee {
         let at = self.account(number);
         match how {
-            How::Alive => self.callee(at, "callee"),
-            How::Failing => self.callee(at, "unavailable_callee"),
-            How::Silent => Callee::Mute {
+            Condition::Alive => self.callee(at, "callee"),
+            Condition::Failing => self.callee(at, "unavailable_callee"),
+            Condition::Silent => Callee::Mute {
                 _socket: UdpSocket::bind(at).expect("its address is free"),
             },
-            How::Gone => Callee::Nobody,
-            How::Unregistered => {
+            Condition::Gone => Callee::Absent,
+            Condition::Unregistered => {
                 self.register(number, 0);
-                Callee::Nobody
+                Callee::Absent
             }
         }
     }
@@ -160,13 +160,14 @@ impl Callee {
     fn had(self) -> u64 {
         match self {
             Callee::Sipp(mut running) => running.stop().successful,
-            Callee::Mute { .. } | Callee::Nobody => 0,
+            Callee::Mute { .. } | Callee::Absent => 0,
         }
     }
 }
 
 fn resources(trio: &Trio, concurrent: u32, fails_over: bool) -> String {
-    let (pbx, reception) = (trio.pbx().ip(), trio.peer(30));
+    let pbx = trio.pbx().ip();
+    let reception = trio.peer(30);
     let networks: Vec<String> = (21..=22)
         .map(|number| format!("\"{}/32\"", trio.peer(number).ip()))
         .collect();
@@ -202,13 +203,18 @@ fn resources(trio: &Trio, concurrent: u32, fails_over: bool) -> String {
 fn t60_kw1_kw3_accounts_die_in_turn_and_every_call_reaches_the_other() {
     let house = House::start();
     let (count, rate) = length((20, 20), (1_250, 125));
-    (1..=2).for_each(|number| house.register(number, 3_600));
-    for how in [How::Silent, How::Gone, How::Failing, How::Unregistered] {
+    for number in 1..=2 {
+        house.register(number, 3_600);
+    }
+    for how in [
+        Condition::Silent,
+        Condition::Gone,
+        Condition::Failing,
+        Condition::Unregistered,
+    ] {
         for dead in [1, 2] {
-            let (ill, well) = (
-                house.becomes(dead, how),
-                house.becomes(3 - dead, How::Alive),
-            );
+            let failed = house.becomes(dead, how);
+            let healthy = house.becomes(3 - dead, Condition::Alive);
             let figures = house.calls(count, rate, 0.2);
             // Only the other account could have answered them.
             assert_eq!(
@@ -218,7 +224,7 @@ fn t60_kw1_kw3_accounts_die_in_turn_and_every_call_reaches_the_other() {
             );
             // A silent account is given `no_response` before the other is tried.
             let waited = house.have_waited(count as usize);
-            let silent = matches!(how, How::Silent | How::Gone) && dead == 1;
+            let silent = matches!(how, Condition::Silent | Condition::Gone) && dead == 1;
             assert_eq!(waited, silent, "account {dead} is {how:?}: {figures}");
             if silent {
                 assert!(
@@ -226,8 +232,8 @@ fn t60_kw1_kw3_accounts_die_in_turn_and_every_call_reaches_the_other() {
                     "{figures}"
                 );
             }
-            drop((ill, well));
-            if how == How::Unregistered {
+            drop((failed, healthy));
+            if how == Condition::Unregistered {
                 house.register(dead, 3_600);
             }
         }
@@ -243,7 +249,9 @@ fn t60_kw1_kw3_accounts_die_in_turn_and_every_call_reaches_the_other() {
 #[test]
 fn t60_kw4_kw6_with_both_accounts_dead_or_the_trunk_full_the_failover_target_is_reached() {
     let house = House::start();
-    (1..=2).for_each(|number| house.register(number, 3_600));
+    for number in 1..=2 {
+        house.register(number, 3_600);
+    }
     let reception = house.callee(house.reception(), "callee");
     // Nothing listens at either address.
     let figures = house.calls(5, 20, 0.2);
@@ -255,19 +263,15 @@ fn t60_kw4_kw6_with_both_accounts_dead_or_the_trunk_full_the_failover_target_is_
     assert_eq!(reception.had(), 5);
     // One slot: of two calls the first holds it.
     house.trio.node(1).apply(&resources(&house.trio, 1, true));
-    let (reception, line) = (
-        house.callee(house.reception(), "callee"),
-        house.becomes(1, How::Alive),
-    );
+    let reception = house.callee(house.reception(), "callee");
+    let line = house.becomes(1, Condition::Alive);
     let report = house.two_calls_at_once();
     assert_eq!((report.completed, report.failures()), (2, 0), "{report:?}");
     assert_eq!((line.had(), reception.had()), (1, 1));
 
     house.trio.node(1).apply(&resources(&house.trio, 1, false));
-    let (reception, line) = (
-        house.callee(house.reception(), "callee"),
-        house.becomes(1, How::Alive),
-    );
+    let reception = house.callee(house.reception(), "callee");
+    let line = house.becomes(1, Condition::Alive);
     let report = house.two_calls_at_once();
     assert_eq!(
         (report.completed, json!(report.failed)),
@@ -285,7 +289,9 @@ fn t60_kw4_kw6_with_both_accounts_dead_or_the_trunk_full_the_failover_target_is_
         (Some(0), &json!({"408": 2})),
         "{figures}"
     );
-    (1..=2).for_each(|number| house.register(number, 0));
+    for number in 1..=2 {
+        house.register(number, 0);
+    }
     let figures = house.calls(2, 4, 0.2);
     assert_eq!(
         (figures["completed"].as_u64(), &figures["failed"]),
@@ -299,7 +305,9 @@ fn t60_kw4_kw6_with_both_accounts_dead_or_the_trunk_full_the_failover_target_is_
 #[test]
 fn kw27_an_account_that_does_not_answer_options_is_tried_last_until_it_does() {
     let house = House::start();
-    (1..=2).for_each(|number| house.register(number, 3_600));
+    for number in 1..=2 {
+        house.register(number, 3_600);
+    }
     let answering = |number: u8| {
         let callee = Sipp::callee(
             house.trio.node(1).dir(),
@@ -326,7 +334,8 @@ fn kw27_an_account_that_does_not_answer_options_is_tried_last_until_it_does() {
                 .all(|node| node.metric("banyan_targets_down") == Some(count))
         });
     };
-    let (mute, second) = (house.becomes(1, How::Silent), answering(2));
+    let mute = house.becomes(1, Condition::Silent);
+    let second = answering(2);
     assert!(waits(), "the twin: nobody has asked the first");
     let asked =
         resources(&house.trio, 10_000, true).replace("interval = \"0s\"", "interval = \"2s\"");

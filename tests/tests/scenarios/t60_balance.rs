@@ -110,7 +110,8 @@ fn t60_a_tenant_calls_for_what_it_has_paid_whichever_node_dies() {
 
 #[test]
 fn t60_what_was_paid_is_in_a_backup() {
-    let (mut node, mut other) = (Node::new(), Node::new());
+    let mut node = Node::new();
+    let mut other = Node::new();
     node.start();
     node.apply("[[tenant]]\nname = \"house\"\ncredit = \"0\"\n");
     for (amount, id) in [("5", "INV-1"), ("-1.50", "refund-1")] {
@@ -181,9 +182,9 @@ fn t60_a_daily_cap_is_never_exceeded_while_a_node_dies() {
         .sum();
     trio.node_mut(leader).start();
     let records = trio.settle(2 * paid as usize);
-    let capped = records
-        .iter()
-        .filter(|it| it.status() == 402 && it.text("reason").starts_with("tenant.cap_per_day"));
+    let capped = records.iter().filter(|record| {
+        record.status() == 402 && record.text("reason").starts_with("tenant.cap_per_day")
+    });
     assert_eq!(
         (answered, billed(&records), capped.count()),
         (u64::from(paid), i64::from(paid) * 110_000, paid as usize)

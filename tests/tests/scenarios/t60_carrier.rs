@@ -18,7 +18,8 @@ const PSTN: u8 = 32;
 const DESK: u8 = 21;
 
 fn resources(trio: &Trio, register: bool) -> String {
-    let (carrier, desk) = (trio.peer(CARRIER), trio.peer(DESK));
+    let carrier = trio.peer(CARRIER);
+    let desk = trio.peer(DESK);
     let numbers =
         NUMBERS.map(|number| format!("[[number]]\ne164 = \"{number}\"\ntrunk = \"desk\"\n"));
     format!(
@@ -43,28 +44,28 @@ fn ours(trio: &Trio) -> Vec<Value> {
     let node = trio.running().next().expect("a node runs");
     items(node, "registrations")
         .into_iter()
-        .filter(|it| it["direction"] == "out")
+        .filter(|registration| registration["direction"] == "out")
         .collect()
 }
 
 /// Whether both accounts are registered, from two nodes that run.
 fn are_both_there(trio: &Trio) -> bool {
     let ours = ours(trio);
-    let runs = |it: &Value| {
+    let runs = |registration: &Value| {
         trio.running()
-            .any(|node| Some(u64::from(node.id())) == it["node"].as_u64())
+            .any(|node| Some(u64::from(node.id())) == registration["node"].as_u64())
     };
     ours.len() == 2
         && ours
             .iter()
-            .all(|it| it["state"] == "registered" && runs(it))
+            .all(|registration| registration["state"] == "registered" && runs(registration))
         && ours[0]["node"] != ours[1]["node"]
 }
 
 fn node_of(trio: &Trio, account: &str) -> u8 {
     let row = ours(trio)
         .into_iter()
-        .find(|it| it["name"] == account)
+        .find(|registration| registration["name"] == account)
         .expect("the account is known");
     u8::try_from(row["node"].as_u64().expect("a node makes it")).expect("a small number")
 }
@@ -92,9 +93,10 @@ fn assert_calls_both_ways(trio: &Trio, carrier: &Carrier) {
     ];
     for args in all {
         // A process that another test is just starting has the sockets of the last calls until its `exec`.
-        let is_taken = |error: &peer::load::LoadError| matches!(error, peer::load::LoadError::Socket(it) if it.kind() == std::io::ErrorKind::AddrInUse);
-        let ran =
-            wait::for_some(|| Some(run(&args)).filter(|it| !it.as_ref().is_err_and(is_taken)));
+        let is_taken = |error: &peer::load::LoadError| matches!(error, peer::load::LoadError::Socket(cause) if cause.kind() == std::io::ErrorKind::AddrInUse);
+        let ran = wait::for_some(|| {
+            Some(run(&args)).filter(|result| !result.as_ref().is_err_and(is_taken))
+        });
         let report = ran
             .expect("the addresses are free")
             .expect("the calls can be made");
@@ -113,19 +115,19 @@ fn assert_calls_both_ways(trio: &Trio, carrier: &Carrier) {
 fn until_bound(carrier: &Carrier, since: usize, accounts: &[&str]) -> Duration {
     let begun = wait::now();
     wait::until("the carrier has them again", || {
-        let bound = carrier.bound();
+        let bound = carrier.bindings();
         let fresh = bound.get(since..).unwrap_or_default();
         accounts
             .iter()
-            .all(|account| fresh.iter().any(|it| it.account == *account))
+            .all(|account| fresh.iter().any(|binding| binding.account == *account))
     });
     begun.elapsed()
 }
 
 fn assert_one_binding_each(carrier: &Carrier) {
-    let bound = carrier.bound();
+    let bound = carrier.bindings();
     assert!(
-        bound.iter().all(|it| it.count == 1),
+        bound.iter().all(|binding| binding.count == 1),
         "{bound:?}\n{}",
         carrier.tail()
     );
@@ -143,8 +145,9 @@ fn a_registration_from_a_dead_nodes_own_address_is_replaced_and_not_joined() {
     );
     let carrier = Carrier::start(trio.peer(CARRIER), trio.peer(PSTN), trio.peer(FAR));
     wait::until("both are there", || are_both_there(&trio));
-    let (dies, stays) = (node_of(&trio, "acct-2"), node_of(&trio, "acct-1"));
-    let since = carrier.bound().len();
+    let dies = node_of(&trio, "acct-2");
+    let stays = node_of(&trio, "acct-1");
+    let since = carrier.bindings().len();
     trio.node_mut(dies).kill();
     until_bound(&carrier, since, &["acct-2"]);
     wait::until("both are there, from two nodes", || are_both_there(&trio));
@@ -161,7 +164,7 @@ mod timed {
 
     /// Two registrations from two nodes; one of the two dies; the carrier restarts.
     #[test]
-    fn fr43_two_registrations_from_two_nodes_outlive_a_node_and_the_carriers_memory() {
+    fn fr43_two_registrations_from_two_nodes_outlive_a_node_and_a_restart_of_the_carrier() {
         let mut trio = Trio::start(
             &Setup {
                 detect: Duration::from_millis(500),
@@ -172,35 +175,41 @@ mod timed {
         let mut carrier = Carrier::start(trio.peer(CARRIER), trio.peer(PSTN), trio.peer(FAR));
         // Control: without `register` no REGISTER is sent.
         wait::pass(Duration::from_millis(600));
-        assert_eq!((carrier.asked(), ours(&trio).len()), (0, 0));
+        assert_eq!((carrier.register_count(), ours(&trio).len()), (0, 0));
         trio.node(1).apply(&resources(&trio, true));
         wait::until("both are there", || are_both_there(&trio));
-        let from: Vec<String> = carrier.bound().into_iter().map(|it| it.from).collect();
+        let from: Vec<String> = carrier
+            .bindings()
+            .into_iter()
+            .map(|binding| binding.from)
+            .collect();
         assert!(from.len() == 2 && from[0] != from[1], "{from:?}");
         assert_calls_both_ways(&trio, &carrier);
 
         let dies = node_of(&trio, "acct-1");
-        let (asked, since) = (carrier.asked(), carrier.bound().len());
+        let asked = carrier.register_count();
+        let since = carrier.bindings().len();
         trio.node_mut(dies).kill();
         let took = until_bound(&carrier, since, &["acct-1"]);
         println!("node {dies} killed: its registration is there again after {took:?}");
         assert!(took < Duration::from_secs(2), "{took:?}");
         wait::until("both are there, from two nodes", || are_both_there(&trio));
-        let storm = carrier.asked() - asked;
+        let storm = carrier.register_count() - asked;
         // Each account needs two REGISTERs, for its digest; a refresh of the other may coincide.
         assert!(storm <= 8, "{storm} REGISTERs");
         assert_one_binding_each(&carrier);
         assert_calls_both_ways(&trio, &carrier);
 
         carrier.down();
-        let (asked, since) = (carrier.asked(), carrier.bound().len());
+        let asked = carrier.register_count();
+        let since = carrier.bindings().len();
         carrier.up();
         let took = until_bound(&carrier, since, &["acct-1", "acct-2"]);
         println!("the carrier restarted: both are there again after {took:?}");
         assert!(
-            carrier.asked() - asked <= 8,
+            carrier.register_count() - asked <= 8,
             "{} REGISTERs",
-            carrier.asked() - asked
+            carrier.register_count() - asked
         );
         assert_calls_both_ways(&trio, &carrier);
 

@@ -13,11 +13,11 @@ use tests::source;
 
 /// Three machines, two floating addresses.
 #[test]
-fn t60_each_manifest_of_the_chart_is_one_that_kubernetes_takes() {
+fn t60_each_manifest_of_the_chart_matches_the_kubernetes_schemas() {
     let manifests = rendered(&["--values", "deploy/chart/example.yaml"]);
     let kinds: Vec<_> = manifests
         .iter()
-        .map(|it| (text(it, "/kind"), text(it, "/metadata/name")))
+        .map(|manifest| (text(manifest, "/kind"), text(manifest, "/metadata/name")))
         .collect();
     let expected = [
         ("PodDisruptionBudget", "try"),
@@ -94,13 +94,13 @@ fn t60_the_chart_has_tls_nat_ipv6_mounts_and_metrics() {
     let manifests = rendered(&["--values", "tests/install/chart.yaml"]);
     let files = ["/data/node-1.toml", "/data/node-2.toml"].map(|path| text(&manifests[1], path));
     let has = |at: usize, lines: &[&str]| {
-        lines.iter().for_each(|line| {
+        for line in lines {
             assert!(
-                files[at].lines().any(|it| it == *line),
+                files[at].lines().any(|rendered| rendered == *line),
                 "{line}\n{}",
                 files[at]
-            )
-        });
+            );
+        }
     };
     // A node's own `settings` replace the common ones, which replace the chart's.
     has(
@@ -134,7 +134,7 @@ fn t60_the_chart_has_tls_nat_ipv6_mounts_and_metrics() {
         let find = |list: &Value, key: &str, value: &Value| {
             list.as_array()?
                 .iter()
-                .find(|it| it[key] == *value)
+                .find(|item| item[key] == *value)
                 .cloned()
         };
         let mount = find(
@@ -178,8 +178,8 @@ fn t60_the_chart_has_tls_nat_ipv6_mounts_and_metrics() {
         .issue("tls.pem", &["sip-1.example.net"])
         .display()
         .to_string();
-    accepted(&files.map(|it| {
-        it.replace("/etc/banyan/tls/tls.crt", &pem)
+    accepted(&files.map(|file| {
+        file.replace("/etc/banyan/tls/tls.crt", &pem)
             .replace("/etc/banyan/tls/tls.key", &pem)
     }));
 }
@@ -233,7 +233,7 @@ fn t60_a_pod_with_a_hook_has_its_settings_a_writable_home_and_an_image_with_a_sh
 }
 
 #[test]
-fn t60_a_chart_without_machines_says_what_is_missing() {
+fn t60_a_chart_without_machines_reports_what_is_missing() {
     let output = helm(&["template", "try", "deploy/chart"]);
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(
@@ -243,14 +243,14 @@ fn t60_a_chart_without_machines_says_what_is_missing() {
 }
 
 #[test]
-fn t60_the_node_files_of_the_compose_file_belong_together() {
+fn t60_the_node_files_of_the_compose_file_are_consistent() {
     let file =
         |id| fs::read_to_string(source::root().join(format!("deploy/compose/node-{id}.toml")));
     accepted(&[1, 2, 3].map(|id| file(id).expect("a node file")));
 }
 
 #[test]
-fn t60_nine_nodes_of_a_contact_centre_belong_together() {
+fn t60_nine_nodes_of_a_contact_centre_have_consistent_files() {
     let first =
         fs::read_to_string(source::root().join("deploy/contact-centre.toml")).expect("a node file");
     let of = |id: u8| {
@@ -271,10 +271,9 @@ fn accepted(files: &[String]) {
     let names: Vec<String> = (1..=files.len())
         .map(|at| format!("node-{at}.toml"))
         .collect();
-    names
-        .iter()
-        .zip(files)
-        .for_each(|(name, file)| fs::write(dir.path().join(name), file).expect("written"));
+    for (name, file) in names.iter().zip(files) {
+        fs::write(dir.path().join(name), file).expect("written");
+    }
     let output = Command::new(binary())
         .arg("check")
         .args(&names)

@@ -224,13 +224,13 @@ fn t60_example_exotel_delivers_over_tcp() {
     caller.console.expect_output("media active");
     caller.record();
     wait::until("the PBX is heard", || {
-        tone::tenths_heard(&caller.heard(), FAR_HERTZ) >= 10
+        tone::tenths_with_tone(&caller.received_audio(), FAR_HERTZ) >= 10
     });
     caller.console.order("hangup");
     caller.console.expect_output("disconnected");
     let record = stage.record();
     pbx.stop();
-    assert!(pbx.tenths_heard(NEAR_HERTZ) >= 5, "{}", pbx.words());
+    assert!(pbx.tenths_with_tone(NEAR_HERTZ) >= 5, "{}", pbx.output());
     assert_eq!(record.text("trunk"), "bots");
 }
 
@@ -269,8 +269,9 @@ fn t60_example_kwebbl_goes_on_in_its_menu_when_the_node_dies() {
             .copied();
         moved
     });
-    trio.running()
-        .for_each(|node| put_prompt_as(node, "welcome.wav", 60));
+    for node in trio.running() {
+        put_prompt_as(node, "welcome.wav", 60);
+    }
     let dir = trio.node(1).dir().to_owned();
     let account = Account {
         user: "bakery-1",
@@ -320,7 +321,7 @@ fn t60_example_kwebbl_goes_on_in_its_menu_when_the_node_dies() {
 }
 
 #[test]
-fn t60_example_portasip_goes_where_the_redirect_server_says() {
+fn t60_example_portasip_follows_the_redirect() {
     let stage = Stage::new("portasip", Node::new(), &[]);
     let dir = stage.node.dir();
     let second = stage.at("192.0.2.62", 5060);

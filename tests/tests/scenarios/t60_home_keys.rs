@@ -19,7 +19,7 @@ use crate::scenarios::t30_identity::{Call, bind, line, receive};
 
 /// Two lone nodes, whose files differ in each key of their homes.
 #[test]
-fn t60_what_keys_of_homes_change() {
+fn t60_each_key_of_a_home_has_an_effect() {
     let mut nodes = [
         Node::new(),
         Node::member(Arc::new(Place::take().expect("a block")), 1),
@@ -85,7 +85,8 @@ fn t60_what_keys_of_homes_change() {
 
     // Each responds only at its own address and port, and uses its own media ports.
     for (node, second, ports) in [(one, false, "21"), (two, true, "22")] {
-        let (own, other) = (home(node, second), home(node, !second));
+        let own = home(node, second);
+        let other = home(node, !second);
         for silent in [
             other,
             SocketAddr::new(own.ip(), other.port()),
@@ -93,7 +94,8 @@ fn t60_what_keys_of_homes_change() {
         ] {
             assert!(UdpSocket::bind(silent).is_ok(), "{silent} is nobody's");
         }
-        let (office, carrier) = (bind(caller(node)), bind(callee(node)));
+        let office = bind(caller(node));
+        let carrier = bind(callee(node));
         let call = Call {
             office: &office,
             node: own,
@@ -128,12 +130,10 @@ fn home(node: &Node, second: bool) -> SocketAddr {
 
 /// Nodes authenticate each other by certificates from one CA. A certificate from another CA is rejected.
 #[test]
-fn t60_nodes_know_each_other_by_certificates() {
+fn t60_nodes_authenticate_each_other_by_certificates() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (ours, theirs) = (
-        Authority::new(dir.path()),
-        tempfile::tempdir().expect("a directory"),
-    );
+    let ours = Authority::new(dir.path());
+    let theirs = tempfile::tempdir().expect("a directory");
     let theirs = Authority::new(theirs.path());
     let by = |authority: &Authority, believed: &Authority, id: u8, file: String| {
         let own = authority

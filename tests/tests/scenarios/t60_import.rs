@@ -50,7 +50,7 @@ fn t60_decks_and_numbers_are_imported_whole_or_not_at_all_and_exported_again() {
         let applied = piped(&node, &["apply", "-f", "-"], &printed);
         let said = text(&applied.stdout);
         assert!(
-            applied.status.success() && said.lines().all(|it| it.ends_with(" unchanged")),
+            applied.status.success() && said.lines().all(|line| line.ends_with(" unchanged")),
             "{applied:?}"
         );
     }
@@ -137,10 +137,8 @@ fn numbers(node: &Node) {
         "{done:?}"
     );
 
-    let (before, exported) = (
-        node.get("numbers", &[]),
-        node.banyan(["get", "numbers", "-o", "csv"]).stdout,
-    );
+    let before = node.get("numbers", &[]);
+    let exported = node.banyan(["get", "numbers", "-o", "csv"]).stdout;
     assert_eq!(
         before[0]["cnam"], "=Bakery",
         "a setting without a column stays"

@@ -13,7 +13,7 @@ use tests::node::Node;
 use tests::orders::{NUMBER, office};
 use tests::resources::FAR_NUMBER;
 use tests::trio::{Setup, Trio};
-use tests::webhook::{Manner, Webhook};
+use tests::webhook::{Behaviour, Webhook};
 use tests::{http, wait};
 
 use super::t30_identity::{Call, bind, line, receive};
@@ -61,7 +61,7 @@ fn replace_under_load(certificates: impl Fn(usize, u8) -> String) {
         )
     };
     let mut trio = Trio::start_with(&Setup::default(), |_, file| edit(0, file), resources);
-    let sink = Webhook::start(trio.peer(30), |_| Manner::Take);
+    let sink = Webhook::start(trio.peer(30), |_| Behaviour::Take);
     let mut carrier = Carrier::new(&trio);
     let to_home = LoadArgs::new(trio.home(1), trio.pbx());
     let calls = HeldCalls::answered(LoadArgs {
@@ -124,7 +124,11 @@ fn replace_under_load(certificates: impl Fn(usize, u8) -> String) {
     println!("{} challenges, {:?}", carrier.challenges, report.rtp);
     let records = trio.settle(CALLS as usize + carrier.challenges);
     wait::until("the sink has every record", || {
-        let bodies: String = sink.taken().into_iter().map(|posted| posted.body).collect();
+        let bodies: String = sink
+            .accepted()
+            .into_iter()
+            .map(|posted| posted.body)
+            .collect();
         records
             .iter()
             .all(|record| bodies.contains(record.text("id")))
@@ -217,10 +221,8 @@ fn t60_an_expiring_certificate_is_reported_by_every_node_and_fails_no_readiness(
         file + &format!("\n[sip.tls]\ncertificate = {expired:?}\nkey = {expired:?}\n")
     };
     let trio = Trio::start_with(&Setup::default(), alter, |_| String::new());
-    let (cluster, sip) = (
-        "cluster.certificate expires on",
-        "sip.tls.certificate expired on",
-    );
+    let cluster = "cluster.certificate expires on";
+    let sip = "sip.tls.certificate expired on";
     for node in trio.running() {
         wait::until("both alerts are raised", || {
             alerts(node, "certificate").len() == 2
@@ -263,7 +265,8 @@ fn t60_an_expiring_certificate_is_reported_by_every_node_and_fails_no_readiness(
 
 /// The office, a carrier that has given us a password, and a sink with a secret.
 fn resources(trio: &Trio) -> String {
-    let (carrier, sink) = (trio.peer(21), trio.peer(30));
+    let carrier = trio.peer(21);
+    let sink = trio.peer(30);
     office(trio)
         + &format!(
             "\n[[gateway]]\nname = \"carrier\"\ntargets = [\"sip:{carrier}\"]\n\
@@ -297,10 +300,8 @@ impl Carrier {
     /// Places a call, verifies the response to its challenge, and rejects the call.
     fn challenge(&mut self, node: std::net::SocketAddr) {
         self.challenges += 1;
-        let (id, number) = (
-            format!("call{}", self.challenges),
-            format!("{FAR_NUMBER}{:02}", self.challenges),
-        );
+        let id = format!("call{}", self.challenges);
+        let number = format!("{FAR_NUMBER}{:02}", self.challenges);
         let call = Call {
             office: &self.office,
             node,

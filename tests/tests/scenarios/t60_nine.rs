@@ -1,5 +1,5 @@
 //! Nine nodes. Two of different shards die at once, the one that leads among them, then a third: no call is lost, and a tenth takes its share. Nor is one
-//! when a zone of three goes dark.
+//! when a zone of three fails.
 
 use serde_json::Value;
 use tests::crowd::Crowd;
@@ -89,9 +89,9 @@ fn t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices() {
     });
     let calls = crowd.call(&cluster);
     let dark = zone(cluster.await_leader());
-    (1..=NODES)
-        .filter(|id| zone(*id) == dark)
-        .for_each(|id| cluster.node_mut(id).kill());
+    for id in (1..=NODES).filter(|id| zone(*id) == dark) {
+        cluster.node_mut(id).kill();
+    }
     await_homes(&cluster);
     calls.all_complete(&cluster);
     cluster.assert_no_panic();
@@ -115,11 +115,11 @@ fn await_five_votes(cluster: &Trio) {
 /// A running node that votes and is not of the shard that this one uses, once all shards have their nodes.
 fn voter_besides(cluster: &Trio, leader: u8) -> u8 {
     let rows = items(cluster.node(leader), "nodes");
-    let has = |list: &Value, id: u64| list.as_array().is_some_and(|it| it.contains(&id.into()));
+    let has = |list: &Value, id: u64| list.as_array().is_some_and(|ids| ids.contains(&id.into()));
     let own = cluster
         .await_shards()
         .into_iter()
-        .find(|it| has(&it["users"], leader.into()))
+        .find(|shard| has(&shard["users"], leader.into()))
         .expect("it has one");
     let is_other = |id: u64| {
         cluster.running().any(|node| u64::from(node.id()) == id) && !has(&own["nodes"], id)

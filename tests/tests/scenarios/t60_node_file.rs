@@ -34,7 +34,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[node]",
         &["threads"],
-        "t60_calls_are_shared_among_as_many_threads_as_the_node_file_says",
+        "t60_calls_are_shared_among_the_configured_number_of_threads",
     ),
     (
         "[node]",
@@ -49,7 +49,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[sip.tls]",
         &["ca"],
-        "t30_a_carrier_is_called_over_tls_if_it_proves_who_it_is",
+        "t30_a_carrier_is_called_over_tls_if_its_certificate_is_valid",
     ),
     (
         "[sip.tls]",
@@ -59,7 +59,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[sip.tls.acme]",
         &["directory", "names", "contact", "listen", "ca"],
-        "t30_why_there_is_no_certificate_can_be_read_and_mended",
+        "t30_a_failed_order_reports_its_cause_and_succeeds_once_that_is_fixed",
     ),
     (
         "[sip.tls.acme]",
@@ -104,7 +104,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[cluster]",
         &["secret_file"],
-        "t21_a_stranger_and_an_id_that_is_taken_are_told_apart",
+        "t21_a_foreign_node_and_an_id_in_use_get_different_errors",
     ),
     (
         "[cluster]",
@@ -114,7 +114,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[cluster]",
         &["certificate", "key", "ca", "detect"],
-        "t60_nodes_know_each_other_by_certificates",
+        "t60_nodes_authenticate_each_other_by_certificates",
     ),
     (
         "[cluster]",
@@ -134,7 +134,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[[home]]",
         &["name", "address", "hook", "sip", "media_ports", "nodes"],
-        "t60_what_keys_of_homes_change",
+        "t60_each_key_of_a_home_has_an_effect",
     ),
     (
         "[[home]]",
@@ -144,7 +144,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[[home]]",
         &["interface"],
-        "t20_a_killed_holders_calls_go_on_and_nobody_hears_of_it",
+        "t20_a_killed_holders_calls_continue_without_signalling",
     ),
     (
         "[sip]",
@@ -159,7 +159,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[[home]]",
         &["media_advertise"],
-        "only_peers_outside_the_local_networks_are_told_the_advertised_address",
+        "only_peers_outside_the_local_networks_get_the_advertised_address",
     ),
     (
         "[[interface]]",
@@ -195,7 +195,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[media]",
         &["kernel"],
-        "t20_without_the_kernel_path_the_process_relays_and_says_why",
+        "t20_without_the_kernel_path_the_process_relays_and_reports_the_reason",
     ),
     ("[media]", &["dscp"], "t20_media_has_its_dscp_on_both_paths"),
     (
@@ -260,7 +260,11 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         &["tls"],
         "t30_the_api_is_served_over_https_with_the_nodes_certificate",
     ),
-    ("[trace]", &["bytes"], "t60_what_keys_of_homes_change"),
+    (
+        "[trace]",
+        &["bytes"],
+        "t60_each_key_of_a_home_has_an_effect",
+    ),
     (
         "[trace]",
         &["disk_days"],
@@ -294,14 +298,14 @@ impl Seen {
 }
 
 /// Servers that a node may contact: two of each kind, of which its file names one.
-struct Ears {
+struct Listeners {
     names: [UdpSocket; 2],
     messages: [UdpSocket; 2],
     traces: [TcpListener; 2],
 }
 
-impl Ears {
-    fn of(node: &Node) -> Ears {
+impl Listeners {
+    fn of(node: &Node) -> Listeners {
         let silent = |last: u8| {
             let socket =
                 UdpSocket::bind((node.place().address(last), PORT)).expect("the port is free");
@@ -314,7 +318,7 @@ impl Ears {
             listener.set_nonblocking(true).expect("a socket can do so");
             listener
         };
-        Ears {
+        Listeners {
             names: [silent(51), silent(52)],
             messages: [silent(53), silent(54)],
             traces: [listener(55), listener(56)],
@@ -342,7 +346,8 @@ fn file(node: &Node, second: bool) -> String {
         }
     };
     let at = |one: u8, other: u8| node.place().address(if second { other } else { one });
-    let (sip, ip) = (node.sip(), node.sip().ip());
+    let sip = node.sip();
+    let ip = node.sip().ip();
     let changes = [
         ("/data\"\n".to_owned(), pick("/data\"\n", "/elsewhere\"\n")),
         (
@@ -396,7 +401,8 @@ fn memory() -> String {
 
 /// A call of the office's, refused by its carrier: the INVITE that the carrier got, and at which address its audio was awaited.
 fn refused(node: &Node) -> (String, String) {
-    let (office, carrier) = (bind(caller(node)), bind(callee(node)));
+    let office = bind(caller(node));
+    let carrier = bind(callee(node));
     let call = Call {
         office: &office,
         node: node.sip(),
@@ -438,10 +444,8 @@ fn second_port(node: &Node) -> String {
     socket
         .set_read_timeout(Some(wait::DEADLINE))
         .expect("a socket has a timeout");
-    let (from, to) = (
-        socket.local_addr().expect("it is bound"),
-        SocketAddr::new(node.sip().ip(), 5062),
-    );
+    let from = socket.local_addr().expect("it is bound");
+    let to = SocketAddr::new(node.sip().ip(), 5062);
     socket.connect(to).expect("loopback leads there");
     let request = format!(
         "OPTIONS sip:{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK-port\r\nMax-Forwards: 70\r\n\
@@ -471,20 +475,20 @@ fn stranger(node: &Node) -> String {
     }
     .invite("");
     let mut buffer = [0; 2_048];
-    let heard = wait::for_some(|| match socket.recv(&mut buffer) {
+    let outcome = wait::for_some(|| match socket.recv(&mut buffer) {
         Ok(length) => Some(String::from_utf8_lossy(&buffer[8..length.min(11)]).into_owned()),
         Err(_) => (node.metric("banyan_drops_total") > Some(0.0)).then(|| "nothing".to_owned()),
     });
-    heard.expect("it is answered or counted")
+    outcome.expect("it is answered or counted")
 }
 
 #[test]
-fn t60_what_keys_of_the_node_file_change() {
+fn t60_each_key_of_the_node_file_has_an_effect() {
     let mut nodes = [
         Node::new(),
         Node::member(Arc::new(Place::take().expect("a block")), 2),
     ];
-    let ears = [Ears::of(&nodes[0]), Ears::of(&nodes[1])];
+    let ears = [Listeners::of(&nodes[0]), Listeners::of(&nodes[1])];
     for (node, second) in nodes.iter_mut().zip([false, true]) {
         node.write_node_file(&file(node, second));
         node.start();
@@ -546,7 +550,7 @@ fn tests() -> String {
             let path = entry.path();
             if path.is_dir() {
                 read(&path, into);
-            } else if path.extension().is_some_and(|it| it == "rs") {
+            } else if path.extension().is_some_and(|extension| extension == "rs") {
                 *into += &fs::read_to_string(path).expect("it is text");
             }
         }
@@ -596,7 +600,7 @@ fn of_node(seen: &mut Seen, both: [&Node; 2]) {
     });
 }
 
-fn of_sip(seen: &mut Seen, both: [&Node; 2], ears: &[Ears; 2]) {
+fn of_sip(seen: &mut Seen, both: [&Node; 2], ears: &[Listeners; 2]) {
     seen.differs(
         ("[sip]", "listen"),
         both,
@@ -653,11 +657,11 @@ fn of_calls(seen: &mut Seen, both: [&Node; 2]) {
     seen.differs(("[media]", "prompts"), both, ["found", "missing"], prompt);
 }
 
-fn of_traces(seen: &mut Seen, both: [&Node; 2], ears: &[Ears; 2]) {
+fn of_traces(seen: &mut Seen, both: [&Node; 2], ears: &[Listeners; 2]) {
     let _memory = Gone(memory());
     seen.differs(("[trace]", "file"), both, ["there", "none"], |node| {
-        let is_named =
-            fs::read_to_string(node.dir().join("node.toml")).is_ok_and(|it| it.contains(&memory()));
+        let is_named = fs::read_to_string(node.dir().join("node.toml"))
+            .is_ok_and(|text| text.contains(&memory()));
         if is_named && fs::metadata(memory()).is_ok() {
             "there"
         } else {
@@ -768,7 +772,7 @@ fn of_http(seen: &mut Seen, usual: &Node) {
         other.write_node_file(&(file + "\n[log]\nfilter = \"warn\"\n"));
         other.spawn();
         wait::until("it serves", || {
-            http::get(at, "/readyz").is_ok_and(|it| it.status == 200)
+            http::get(at, "/readyz").is_ok_and(|response| response.status == 200)
         });
         allowed(at)
     };

@@ -56,12 +56,12 @@ fn call(trio: &Trio, by: u8) -> Vec<String> {
     let records = trio.node(by).settle(made + 1);
     let newest = records
         .iter()
-        .max_by_key(|it| it.time_ms("started_at"))
+        .max_by_key(|record| record.time_ms("started_at"))
         .expect("there is one");
     let attempts = newest.0["attempts"].as_array().expect("it tried something");
     let mut tried: Vec<String> = attempts
         .iter()
-        .map(|it| it["target"].as_str().unwrap_or_default().to_owned())
+        .map(|attempt| attempt["target"].as_str().unwrap_or_default().to_owned())
         .collect();
     tried.dedup();
     tried
@@ -94,10 +94,8 @@ fn kw27_a_carrier_that_does_not_answer_options_gets_calls_when_it_answers_again(
     let mut trio = Trio::start(&Setup::default(), |trio| resources(trio, "0s"));
     let mut first = Carrier::start(trio.peer(FIRST), trio.peer(PSTN), trio.peer(FAR));
     let _second = Carrier::start(trio.peer(SECOND), trio.peer(PSTN), trio.peer(FAR));
-    let (a, b) = (
-        format!("sip:{}", trio.peer(FIRST)),
-        format!("sip:{}", trio.peer(SECOND)),
-    );
+    let a = format!("sip:{}", trio.peer(FIRST));
+    let b = format!("sip:{}", trio.peer(SECOND));
     let leads = |tried: Vec<String>, to: &[&String]| {
         let is = |(tried, to): (&String, &&String)| tried.contains(to.trim_start_matches("sip:"));
         assert!(

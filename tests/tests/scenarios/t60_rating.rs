@@ -22,7 +22,7 @@ fn rated(trio: &Trio, arguments: &[&str]) -> (Vec<Value>, String) {
 }
 
 #[test]
-fn t60_a_record_says_what_the_call_cost_whichever_node_dies() {
+fn t60_a_record_has_the_price_of_its_call_whichever_node_dies() {
     let mut trio = Trio::start(&Setup::default(), |trio| {
         tariff("0.06")
             + &office(trio).replace(

@@ -14,8 +14,10 @@ const FAR: &str = "+12065550100";
 
 /// `office` is served from the floating home, `far` from nowhere. A carrier calls both.
 fn resources(trio: &Trio) -> String {
-    let (home, carrier, pbx) = (trio.home(1).ip(), trio.peer(CARRIER), trio.peer(PBX));
-    let nowhere = trio.peer(NOBODY).ip();
+    let home = trio.home(1).ip();
+    let carrier = trio.peer(CARRIER);
+    let pbx = trio.peer(PBX);
+    let nowhere = trio.peer(UNHELD).ip();
     let place = |name: &str, region: &str, address, number: &str| {
         format!(
             "[[region]]\nname = \"{region}\"\nsignalling = [\"{address}\"]\nmedia = [\"{address}\"]\n\n\
@@ -32,10 +34,10 @@ fn resources(trio: &Trio) -> String {
 
 const CARRIER: u8 = 21;
 const PBX: u8 = 22;
-const NOBODY: u8 = 23;
+const UNHELD: u8 = 23;
 
 /// The source and text of the next datagram on a socket.
-fn heard(socket: &UdpSocket) -> (String, String) {
+fn receive(socket: &UdpSocket) -> (String, String) {
     socket
         .set_read_timeout(Some(wait::DEADLINE))
         .expect("a timeout");
@@ -81,12 +83,13 @@ fn t60_fl17_fl18_calls_of_a_region_come_from_its_addresses_or_not_at_all() {
     let holder = trio
         .holder(trio.node(1), 1)
         .expect("somebody holds the home");
-    let (own, home) = (trio.node(holder).sip(), trio.home(1));
+    let own = trio.node(holder).sip();
+    let home = trio.home(1);
     {
         let [carrier, pbx] =
             [CARRIER, PBX].map(|peer| UdpSocket::bind(trio.peer(peer)).expect("it is free"));
         invite(&carrier, own, NUMBER);
-        let (from, text) = heard(&pbx);
+        let (from, text) = receive(&pbx);
         assert_eq!(from, home.to_string(), "{text}");
         let ours = [
             format!("Contact: <sip:{home}>"),
@@ -97,13 +100,15 @@ fn t60_fl17_fl18_calls_of_a_region_come_from_its_addresses_or_not_at_all() {
         pbx.send_to(busy(&text).as_bytes(), home)
             .expect("loopback takes it");
         wait::until("the refusal is acknowledged", || {
-            heard(&pbx).1.starts_with("ACK ")
+            receive(&pbx).1.starts_with("ACK ")
         });
         // The carrier is answered from where it called.
-        assert_eq!(heard(&carrier).0, own.to_string());
+        assert_eq!(receive(&carrier).0, own.to_string());
 
         invite(&carrier, own, FAR);
-        let refusal = wait::for_some(|| Some(heard(&carrier).1).filter(|it| it.contains(" 503 ")));
+        let refusal = wait::for_some(|| {
+            Some(receive(&carrier).1).filter(|response| response.contains(" 503 "))
+        });
         let refusal = refusal.expect("a call that no address can serve is refused");
         assert!(
             refusal.contains("trunk.region: no signalling address of region us is held here"),

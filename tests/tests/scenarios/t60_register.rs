@@ -11,7 +11,8 @@ use tests::wait;
 const NUMBER: &str = "+31201110001";
 
 fn resources(trio: &Trio) -> String {
-    let (desk, office) = (trio.peer(20).ip(), trio.peer(21).ip());
+    let desk = trio.peer(20).ip();
+    let office = trio.peer(21).ip();
     format!(
         "[[tenant]]\nname = \"house\"\n\n\
          [[trunk]]\nname = \"desk\"\ntenant = \"house\"\n\
@@ -32,7 +33,7 @@ fn kw29_a_registration_and_the_uses_of_nonces_outlive_a_node() {
     let desk = Device::new(trio.peer(20), "desk-1", "canary-1");
     let office = Device::new(trio.peer(21), "office", "");
     let homes = [trio.home(1), trio.home(2), trio.home(3)];
-    let heard_by = trio.holder(trio.node(1), 1).expect("home 1 has a holder");
+    let registrar = trio.holder(trio.node(1), 1).expect("home 1 has a holder");
 
     // Challenged by one node, taken by another.
     desk.send(homes[1], "REGISTER", "desk-1", "reg", 1, "");
@@ -62,15 +63,15 @@ fn kw29_a_registration_and_the_uses_of_nonces_outlive_a_node() {
         wait::until("each node knows of it", || {
             items(trio.node(id), "registrations")
                 .iter()
-                .any(|it| it["name"] == "desk-1")
+                .any(|registration| registration["name"] == "desk-1")
         });
     }
 
-    trio.node_mut(heard_by).kill();
-    let other = (1..=3).find(|id| *id != heard_by).expect("two are left");
+    trio.node_mut(registrar).kill();
+    let other = (1..=3).find(|id| *id != registrar).expect("two are left");
     wait::until("another holds its home", || {
         trio.holder(trio.node(other), 1)
-            .is_some_and(|holder| holder != heard_by)
+            .is_some_and(|holder| holder != registrar)
     });
     // A call, and no REGISTER since.
     wait::until("the desk rings", || {

@@ -157,17 +157,18 @@ fn t60_calls_leave_through_the_cheapest_carrier_and_the_next_where_it_fails() {
 
 /// Two nodes route the number to each other; each decrements Max-Forwards when it forwards the call (RFC 3261 §8.1.1.6).
 #[test]
-fn t60_a_call_that_leads_in_a_circle_through_two_nodes_ends() {
-    let (mut one, mut other) = (Node::new(), Node::new());
+fn t60_a_routing_loop_through_two_nodes_ends() {
+    let mut one = Node::new();
+    let mut other = Node::new();
     one.start();
     other.start();
     let office = caller(&one);
     // Calls from the other node are a trunk's, so that they may leave again.
-    let nobody = one.place().address(9);
+    let unreachable = one.place().address(9);
     let to = |next: &Node, more: &str| {
         let next = next.sip();
         format!(
-            "[[gateway]]\nname = \"next\"\ntargets = [\"sip:{next}\"]\nnetworks = [\"{nobody}/32\"]\n\
+            "[[gateway]]\nname = \"next\"\ntargets = [\"sip:{next}\"]\nnetworks = [\"{unreachable}/32\"]\n\
              [gateway.probe]\ninterval = \"0s\"\n\n[[trunk]]\nname = \"from\"\ndefault_caller_id = \"{NUMBER}\"\n\
              [trunk.access]\nnetworks = [\"{}/32\"{more}]\nauth = [\"address\"]\n",
             next.ip()

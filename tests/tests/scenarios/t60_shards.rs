@@ -55,7 +55,7 @@ fn t60_calls_of_a_shard_are_counted_and_listed_everywhere_and_outlive_their_node
     let answered = || {
         items(asked, "calls")
             .iter()
-            .filter(|it| it["state"] == "answered" && it["node"] == holder)
+            .filter(|call| call["state"] == "answered" && call["node"] == holder)
             .count()
     };
     wait::until("the limit is reached", || {

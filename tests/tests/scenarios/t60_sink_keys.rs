@@ -21,7 +21,7 @@ use tests::node::Node;
 use tests::postgres::Database;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
-use tests::webhook::{Manner, Posted, Webhook};
+use tests::webhook::{Behaviour, Posted, Webhook};
 use tests::{http, wait};
 
 /// A node with three records, to which one sink after the other is added.
@@ -105,13 +105,13 @@ fn of_files(stage: &mut Stage) {
             let filled = || {
                 [&one, &two]
                     .into_iter()
-                    .find(|it| records(Path::new(it)) == 3)
+                    .find(|dir| records(Path::new(dir)) == 3)
                     .cloned()
             };
             has_all(node, "sink")
                 .then(filled)
                 .flatten()
-                .inspect(|it| fs::remove_dir_all(it).expect("it is there"))
+                .inspect(|dir| fs::remove_dir_all(dir).expect("it is there"))
         },
     );
     let kept = format!("files = \"{}\"\nstart = \"$\"", files("started"));
@@ -125,7 +125,7 @@ fn of_files(stage: &mut Stage) {
     });
 }
 
-/// Whether a sink has nothing before it any more.
+/// Whether a sink has no backlog.
 fn has_all(node: &Node, sink: &str) -> bool {
     let answer =
         http::get(node.http(), &format!("/v1/sinks/{sink}?describe=true")).expect("it answers");
@@ -145,7 +145,7 @@ fn records(directory: &Path) -> usize {
 fn of_webhooks(stage: &mut Stage) {
     let at = |last: u8| SocketAddr::new(stage.node.place().address(last).into(), 8_000);
     let places = [at(41), at(42)];
-    let hooks = places.map(|at| Webhook::start(at, |_| Manner::Take));
+    let hooks = places.map(|at| Webhook::start(at, |_| Behaviour::Take));
     let [one, two] = places.map(|at| at.to_string());
     stage.differs(
         "http",
@@ -153,15 +153,15 @@ fn of_webhooks(stage: &mut Stage) {
         "http = \"http://$/\"",
         ["the first", "the second"],
         |_| {
-            let posted = hooks.iter().position(|hook| !hook.taken().is_empty())?;
-            hooks[posted].forget();
+            let posted = hooks.iter().position(|hook| !hook.accepted().is_empty())?;
+            hooks[posted].clear();
             Some(["the first", "the second"][posted])
         },
     );
     let [hook, _] = hooks;
     let posted = || {
-        let posted = hook.taken().pop()?;
-        hook.forget();
+        let posted = hook.accepted().pop()?;
+        hook.clear();
         Some(posted)
     };
     let kept = format!("http = \"http://{one}/\"\nformat = \"$\"");
@@ -181,7 +181,7 @@ fn of_webhooks(stage: &mut Stage) {
             let body = posted()?.body;
             ["call_id_a", "low-balance"]
                 .into_iter()
-                .find(|it| body.contains(it))
+                .find(|text| body.contains(text))
         },
     );
     let kept = format!("http = \"http://{one}/\"\nsecret = \"$\"");
@@ -225,9 +225,9 @@ fn is_signed(posted: &Posted, secret: &str) -> bool {
 
 fn of_databases(stage: &mut Stage) {
     let database = Database::start((stage.node.place().address(43), 5432).into());
-    database.ask("CREATE DATABASE other");
+    database.query("CREATE DATABASE other");
     let count = |name: &str, table: &str| {
-        let asked = database.ask_in(name, &format!("SELECT count(*) FROM {table}"));
+        let asked = database.query_in(name, &format!("SELECT count(*) FROM {table}"));
         asked.is_some_and(|rows| rows == ["3"])
     };
     let connection = database.connection().replace("dbname=postgres", "dbname=$");
@@ -235,21 +235,21 @@ fn of_databases(stage: &mut Stage) {
     let names = ["postgres", "other"];
     stage.differs("postgres", names, &kept, names, |_| {
         let found = names.into_iter().find(|name| count(name, "calls"))?;
-        database.ask_in(found, "DROP TABLE calls");
+        database.query_in(found, "DROP TABLE calls");
         Some(found)
     });
     let kept = format!("postgres = \"{}\"\ntable = \"$\"", database.connection());
     let names = ["calls", "billing"];
     stage.differs("table", names, &kept, names, |_| {
         let found = names.into_iter().find(|table| count("postgres", table))?;
-        database.ask(&format!("DROP TABLE {found}"));
+        database.query(&format!("DROP TABLE {found}"));
         Some(found)
     });
 }
 
 fn of_brokers(stage: &mut Stage) {
     let brokers = [Brokers::start(), Brokers::start()];
-    let [one, two] = brokers.each_ref().map(|it| it.address().to_owned());
+    let [one, two] = brokers.each_ref().map(|broker| broker.address().to_owned());
     let places = [&*one, &*two];
     stage.differs(
         "kafka",
@@ -262,11 +262,11 @@ fn of_brokers(stage: &mut Stage) {
                 brokers
                     .iter()
                     .rev()
-                    .find(|it| it.messages("calls").len() == 3)
+                    .find(|broker| broker.messages("calls").len() == 3)
             };
             has_all(node, "sink")
                 .then(filled)?
-                .map(|it| it.address().to_owned())
+                .map(|broker| broker.address().to_owned())
         },
     );
     let topics = ["mine", "yours"];
@@ -302,7 +302,7 @@ fn of_logins(stage: &mut Stage) {
             let _ = listen(stream, &into);
         }
     });
-    let says = |words: [&'static str; 2]| {
+    let sends = |words: [&'static str; 2]| {
         let mut said = said.lock().unwrap_or_else(PoisonError::into_inner);
         let text = String::from_utf8_lossy(&said).into_owned();
         let found = words.into_iter().find(|word| text.contains(word))?;
@@ -317,16 +317,16 @@ fn of_logins(stage: &mut Stage) {
         ["true", "false"],
         &kept,
         ["\u{16}\u{3}", "\0\0\0"],
-        |_| says(["\u{16}\u{3}", "\0\0\0"]),
+        |_| sends(["\u{16}\u{3}", "\0\0\0"]),
     );
     // RFC 4616 §2: the user stands between two zeros, the password behind them.
     let users = ["\0one\0", "\0two\0"];
     let kept = format!("{base}user = \"$\"\npassword = \"canary\"");
-    stage.differs("user", ["one", "two"], &kept, users, |_| says(users));
+    stage.differs("user", ["one", "two"], &kept, users, |_| sends(users));
     let words = ["\0canary-1", "\0canary-2"];
     let kept = format!("{base}user = \"banyan\"\npassword = \"$\"");
     stage.differs("password", ["canary-1", "canary-2"], &kept, words, |_| {
-        says(words)
+        sends(words)
     });
     let ways = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
     let kept = format!("{base}user = \"banyan\"\npassword = \"canary\"\nsasl = \"$\"");
@@ -335,17 +335,16 @@ fn of_logins(stage: &mut Stage) {
         ["scram-sha-256", "scram-sha-512"],
         &kept,
         ways,
-        |_| says(ways),
+        |_| sends(ways),
     );
 }
 
 /// A webhook on OpenSSL that demands a client certificate of its own CA.
 fn of_certificates(stage: &mut Stage) {
-    let (at, dir) = (
-        stage.node.place().address(45),
-        tempfile::tempdir().expect("a directory"),
-    );
-    let (own, other) = (Authority::new(dir.path()), Authority::new(stage.node.dir()));
+    let at = stage.node.place().address(45);
+    let dir = tempfile::tempdir().expect("a directory");
+    let own = Authority::new(dir.path());
+    let other = Authority::new(stage.node.dir());
     let mut python = Command::new("python3");
     python
         .args(["-c", HTTPS, &at.to_string()])
@@ -358,17 +357,15 @@ fn of_certificates(stage: &mut Stage) {
         own.issue("known", &["a"]),
         other.issue("unknown", &["a"]),
     ];
-    let [own, other, known, unknown] = files.map(|it| it.display().to_string());
+    let [own, other, known, unknown] = files.map(|path| path.display().to_string());
     let state = |node: &Node| {
         let answer = http::get(node.http(), "/v1/sinks/sink?describe=true").ok()?;
         let sink: Value = serde_json::from_str(&answer.body).ok()?;
         (sink["state"] == "failing" || sink["behind"] == 0)
             .then_some(sink["state"].as_str()?.to_owned())
     };
-    let (base, states) = (
-        format!("http = \"https://{at}:8443/\""),
-        ["delivering", "failing"],
-    );
+    let base = format!("http = \"https://{at}:8443/\"");
+    let states = ["delivering", "failing"];
     let kept = format!("{base}\ncertificate = \"{known}\"\nca = \"$\"");
     stage.differs("ca", [&own, &other], &kept, states, state);
     let kept = format!("{base}\nca = \"{own}\"\ncertificate = \"$\"");

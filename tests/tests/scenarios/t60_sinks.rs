@@ -16,7 +16,7 @@ use tests::kafka::Brokers;
 use tests::node::Node;
 use tests::postgres::Database;
 use tests::trio::{Setup, Trio};
-use tests::webhook::{Manner, Webhook};
+use tests::webhook::{Behaviour, Webhook};
 use tests::{length, wait};
 
 /// Every record of 10,000 calls under `cargo xtask prove`, with a kill a minute and two stops of the
@@ -27,10 +27,10 @@ fn t60_each_record_reaches_each_sink_while_nodes_die_and_the_database_stops() {
     let mut database = Database::start((trio.peer(40).ip(), 5432).into());
     let hook = Webhook::start((trio.peer(41).ip(), 8000).into(), |number| {
         match number % 7 {
-            2 => Manner::Refuse,
-            4 => Manner::Break,
-            6 => Manner::Swallow,
-            _ => Manner::Take,
+            2 => Behaviour::Refuse,
+            4 => Behaviour::Break,
+            6 => Behaviour::Swallow,
+            _ => Behaviour::Take,
         }
     });
     let brokers = Brokers::start();
@@ -73,7 +73,7 @@ fn t60_each_record_reaches_each_sink_while_nodes_die_and_the_database_stops() {
     for sink in ["billing", "hook", "archive", "stream"] {
         wait::until(sink, || described(trio.node(2), sink)["behind"] == 0);
     }
-    let rows = database.ask("SELECT seq FROM calls ORDER BY seq");
+    let rows = database.query("SELECT seq FROM calls ORDER BY seq");
     let rows: Vec<u64> = rows
         .iter()
         .map(|row| row.parse().expect("a number"))
@@ -85,15 +85,16 @@ fn t60_each_record_reaches_each_sink_while_nodes_die_and_the_database_stops() {
     );
     let alike = "SELECT count(*) FROM calls WHERE record->>'id' = id AND ended_at >= started_at \
                  AND duration_ms = (record->>'duration_ms')::int AND to_number LIKE '+4930%'";
-    assert_eq!(database.ask(alike), [made.len().to_string()]);
+    assert_eq!(database.query(alike), [made.len().to_string()]);
 
-    let posted = hook.taken();
+    let posted = hook.accepted();
     assert!(
         posted
             .iter()
-            .all(|it| it.head.contains("banyan-signature: t=") && !it.head.contains("canary"))
+            .all(|request| request.head.contains("banyan-signature: t=")
+                && !request.head.contains("canary"))
     );
-    let bodies = posted.iter().map(|it| it.body.as_str());
+    let bodies = posted.iter().map(|request| request.body.as_str());
     assert_in_order(&bodies.flat_map(numbers).collect::<Vec<_>>(), &expected);
     assert_eq!(in_files(&records), expected);
     assert_in_topic(&brokers, &expected);

@@ -25,7 +25,8 @@ fn t60_a_database_that_has_lost_its_last_records_gets_them_again() {
             hold: Duration::from_millis(20),
             ..Mix::default()
         };
-        let (callee_listen, to) = (Some(callee(&node)), FAR_NUMBER.to_owned());
+        let callee_listen = Some(callee(&node));
+        let to = FAR_NUMBER.to_owned();
         run(&LoadArgs {
             callee_listen,
             to,
@@ -39,7 +40,7 @@ fn t60_a_database_that_has_lost_its_last_records_gets_them_again() {
     wait::until("the sink has six", || {
         described(&node)["delivered_seq"] == 6
     });
-    database.ask("DELETE FROM calls WHERE seq > 3");
+    database.query("DELETE FROM calls WHERE seq > 3");
     database.stop();
     place(3);
     database.start_again();
@@ -47,7 +48,7 @@ fn t60_a_database_that_has_lost_its_last_records_gets_them_again() {
         described(&node)["delivered_seq"] == 9
     });
     assert_eq!(
-        database.ask("SELECT count(*), min(seq), max(seq) FROM calls"),
+        database.query("SELECT count(*), min(seq), max(seq) FROM calls"),
         ["9|1|9"]
     );
 }
@@ -133,7 +134,7 @@ mod timed {
         );
         let all = format!("{made}|1|{made}");
         assert_eq!(
-            database.ask("SELECT count(*), min(seq), max(seq) FROM calls"),
+            database.query("SELECT count(*), min(seq), max(seq) FROM calls"),
             [all]
         );
     }

@@ -40,7 +40,7 @@ fn t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up() {
     );
     cluster.node_mut(2).kill();
     calls.all_complete(&cluster);
-    // Weights of 1, 1 and 3: a fourth home weighs on the large one less than a second on a small one.
+    // Weights of 1, 1 and 3: a fourth home on the large node is less load per weight than a second on a small one.
     wait::until("homes are shared by weight", || {
         [1, 3, 4].map(|id| cluster.floating(1, id)) == [1, 1, 4]
     });
@@ -49,7 +49,7 @@ fn t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up() {
 }
 
 #[test]
-fn t60_calls_are_shared_among_as_many_threads_as_the_node_file_says() {
+fn t60_calls_are_shared_among_the_configured_number_of_threads() {
     for (threads, expected) in [(1, [Some(12.0), None, None]), (3, [Some(4.0); 3])] {
         let crowd = Crowd {
             homes: 1,

@@ -75,7 +75,6 @@ fn lose_disk(node: &mut Node) {
 }
 
 #[test]
-#[expect(clippy::too_many_lines)]
 fn t60_a_closed_statement_is_the_same_after_new_terms_retention_and_a_restore() {
     let month = last_month();
     let mut node = node_with_records(&month);
@@ -176,16 +175,20 @@ fn t60_a_closed_statement_is_the_same_after_new_terms_retention_and_a_restore() 
     assert!(run(&node, "month close 2020-01 --incomplete").contains("can't be closed again"));
     assert!(run(&node, "month close 2021-01 --incomplete").contains("numbers 8 to 9"));
 
+    assert_tenant_token_is_confined(&node);
+}
+
+/// A tenant's token lists only its own statements and cannot close a month.
+fn assert_tenant_token_is_confined(node: &Node) {
     let token = parse(&run(
-        &node,
+        node,
         "token create own --role admin --tenant cafe -o json",
     ));
-    let token = format!("--token {}", token["secret"].as_str().unwrap());
-    let own = run(&node, &format!("month list -o csv {token}"));
+    let token = format!("--token {}", token["secret"].as_str().expect("a secret"));
+    let own = run(node, &format!("month list -o csv {token}"));
     assert!(own.contains("cafe") && !own.contains("shop"), "{own}");
     assert!(
-        run(&node, &format!("month close 2021-02 --incomplete {token}"))
-            .contains("the tenant cafe")
+        run(node, &format!("month close 2021-02 --incomplete {token}")).contains("the tenant cafe")
     );
 }
 
@@ -307,7 +310,7 @@ fn t60_ten_thousand_tenants_are_closed_without_an_election_and_through_the_leade
         );
     }
     trio.node_mut(leader).kill();
-    drop(order.join());
+    let _ = order.join();
     let mut said = String::new();
     wait::until("a repeated order closes the rest", || {
         said = run(trio.node(other), "month close 2020-02");

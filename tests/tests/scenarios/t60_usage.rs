@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 
 use serde_json::{Value, json};
 use tests::node::Node;
-use tests::webhook::{Manner, Webhook};
+use tests::webhook::{Behaviour, Webhook};
 use tests::{http, wait};
 
 const SHOP: &str = "[[tenant]]\nname = 'shop'\ncredit = '0'\nbalance_alert = '5'\n[[tenant]]\nname = 'cafe'\n\
@@ -71,7 +71,6 @@ fn fields(text: &str, key: &str, names: &[&str]) -> Vec<String> {
 
 /// December begins at 18:15 UTC in Kathmandu.
 #[test]
-#[expect(clippy::too_many_lines)]
 fn t60_usage_and_statements_are_sums_of_the_records_in_a_time_zone() {
     let node = node(&[
         record(1, "shop", "18:14", "=<b>NL & co", "1"),
@@ -165,14 +164,24 @@ fn t60_usage_and_statements_are_sums_of_the_records_in_a_time_zone() {
             .any(|line| line.starts_with("shop") && line.contains("8.8"))
     );
 
+    assert_tenant_token_is_confined(&node);
+}
+
+/// A tenant's token sees only its own usage, statements and balance, and no costs.
+fn assert_tenant_token_is_confined(node: &Node) {
     let made: Value = serde_json::from_str(&run(
-        &node,
+        node,
         "token create own --role read --tenant shop -o json",
     ))
-    .unwrap();
-    let token = format!("--token {}", made["secret"].as_str().unwrap());
+    .expect("JSON");
+    let token = format!("--token {}", made["secret"].as_str().expect("a secret"));
+    let usage = run(node, &format!("usage -o json {token}"));
     assert_eq!(
-        usage(&token, &["tenant", "amount", "cost", "margin", "attempts"]),
+        fields(
+            &usage,
+            "",
+            &["tenant", "amount", "cost", "margin", "attempts"]
+        ),
         ["shop 1.2 null null null"]
     );
     for command in [
@@ -181,14 +190,14 @@ fn t60_usage_and_statements_are_sums_of_the_records_in_a_time_zone() {
         "usage --tenant cafe",
     ] {
         assert!(
-            run(&node, &format!("{command} {token}")).contains("for the tenant shop alone"),
+            run(node, &format!("{command} {token}")).contains("for the tenant shop alone"),
             "{command}"
         );
     }
-    assert!(run(&node, &format!("statement cafe {token}")).contains("no tenant is called cafe"));
+    assert!(run(node, &format!("statement cafe {token}")).contains("no tenant is called cafe"));
     assert_eq!(
         fields(
-            &run(&node, &format!("get balances -o json {token}")),
+            &run(node, &format!("get balances -o json {token}")),
             "",
             &["tenant"]
         ),
@@ -200,15 +209,15 @@ fn t60_usage_and_statements_are_sums_of_the_records_in_a_time_zone() {
 fn t60_a_low_balance_reaches_the_webhook_the_events_and_the_metrics() {
     let node = node(&[]);
     let at = SocketAddr::new(node.place().address(41).into(), 8_000);
-    let hook = Webhook::start(at, |_| Manner::Take);
+    let hook = Webhook::start(at, |_| Behaviour::Take);
     node.apply(&format!(
         "[[sink]]\nname = 'alerts'\nhttp = 'http://{at}/'\nalerts = true\n"
     ));
     let posted = |count: usize| {
         let lines = || {
-            hook.taken()
+            hook.accepted()
                 .iter()
-                .map(|it| it.body.as_str())
+                .map(|request| request.body.as_str())
                 .collect::<String>()
         };
         wait::until("the webhook has the alert", || {

@@ -51,16 +51,22 @@ fn t60_kw13_an_hour_and_a_day_are_exact_over_a_dead_leader_a_power_cut_and_a_res
             "{window}, without its leader"
         );
         trio.node_mut(leader).start();
-        (1..=3).for_each(|id| trio.node_mut(id).kill());
-        (1..=3).for_each(|id| trio.node_mut(id).spawn());
-        (1..=3).for_each(|id| trio.node_mut(id).wait_ready());
+        for id in 1..=3 {
+            trio.node_mut(id).kill();
+        }
+        for id in 1..=3 {
+            trio.node_mut(id).spawn();
+        }
+        for id in 1..=3 {
+            trio.node_mut(id).wait_ready();
+        }
         assert_eq!(
             calls(&trio, other, 10),
             (6, json!({"403": 4})),
             "{window}, after a power cut"
         );
         assert_eq!(in_use(trio.node(other), key), Some(30), "{window}");
-        // The twin: a wider window lets them in.
+        // Control: a wider window admits them.
         trio.node(other).apply(&resources(&trio, window, 33));
         assert_eq!(
             calls(&trio, other, 4),
@@ -121,6 +127,6 @@ fn restored(trio: &Trio, of: u8, key: &str) {
     assert!(
         listed(&fresh)
             .windows(NUMBER.len())
-            .any(|it| it == NUMBER.as_bytes())
+            .any(|window| window == NUMBER.as_bytes())
     );
 }

@@ -136,8 +136,8 @@ fn t70_a_router_follows_the_bgp_hook_also_after_a_reload_and_a_killed_server() {
         .find_map(|block| block.strip_prefix("bird\n"))
         .expect("a configuration");
     let config = config.replace("10.0.0.1", "10.77.0.3");
-    let peers = [1, 2].map(|it| {
-        format!("protocol bgp {{ local as 65000; neighbor 10.77.0.{it} as 65001; ipv4 {{ import all; export none; }}; }}\n")
+    let peers = [1, 2].map(|host| {
+        format!("protocol bgp {{ local as 65000; neighbor 10.77.0.{host} as 65001; ipv4 {{ import all; export none; }}; }}\n")
     });
     let routing = "protocol device {}\nprotocol kernel { ipv4 { export all; }; }\n".to_owned()
         + &peers.concat();

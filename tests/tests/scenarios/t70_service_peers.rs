@@ -25,7 +25,8 @@ fn start_trusting(node: &mut Node, authority: &Authority) {
 /// A pipecat bot over TLS, and a desk whose number goes to it first.
 fn desk_with_pipecat() -> (Desk, Console, Authority) {
     let mut node = Node::new();
-    let (authority, ip) = (Authority::new(node.dir()), at(&node, 4).ip().to_string());
+    let authority = Authority::new(node.dir());
+    let ip = at(&node, 4).ip().to_string();
     start_trusting(&mut node, &authority);
     let desk = Desk::new(node, "", &[format!("stream:wss://{ip}:8765/bot")]);
     let mut command = python_with("pipecat");
@@ -63,9 +64,9 @@ fn t70_a_pipecat_bot_over_tls_gets_audio_and_digits_before_and_after_a_restart()
         }
     }
     assert!(
-        !bot.words().contains("Twilio call"),
+        !bot.output().contains("Twilio call"),
         "pipecat has tried to hang up:\n{}",
-        bot.words()
+        bot.output()
     );
     let record = desk.hang_up();
     assert!(
@@ -83,7 +84,7 @@ fn assert_bot_hangs_up(desk: &mut Desk) {
     let record = desk.node.settle(1).remove(0);
     assert_eq!(record.text("hangup_by"), "system", "{}", record.0);
     assert!(
-        !desk.agent.console.words().contains("confirmed"),
+        !desk.agent.console.output().contains("confirmed"),
         "the agent was called"
     );
 }
@@ -145,10 +146,10 @@ fn assert_recorded(recorder: &Recorder, tones: [f64; 2]) {
         recorder
             .streams()
             .iter()
-            .map(|it| tones.map(|hertz| tone::tenths_heard(it, hertz)))
+            .map(|audio| tones.map(|hertz| tone::tenths_with_tone(audio, hertz)))
             .collect()
     };
-    let sums = || [0, 1].map(|tone| tenths().iter().map(|it| it[tone]).sum::<usize>());
+    let sums = || [0, 1].map(|tone| tenths().iter().map(|counts| counts[tone]).sum::<usize>());
     let before = sums();
     let has_gained = wait::for_some(|| {
         sums()
@@ -158,7 +159,7 @@ fn assert_recorded(recorder: &Recorder, tones: [f64; 2]) {
             .then_some(())
     });
     assert!(
-        has_gained.is_some() && tenths().iter().all(|it| it.contains(&0)),
+        has_gained.is_some() && tenths().iter().all(|counts| counts.contains(&0)),
         "{:?}\n{}",
         tenths(),
         recorder.tail()
@@ -173,8 +174,8 @@ fn await_request(recorder: &Recorder, text: &str) {
         let id = requests.first()?.split(' ').nth(1)?.to_owned();
         requests
             .into_iter()
-            .rfind(|it| it.contains(&id))
-            .filter(|it| it.contains(text))
+            .rfind(|line| line.contains(&id))
+            .filter(|line| line.contains(text))
     };
     assert!(
         wait::for_some(last).is_some(),
@@ -185,7 +186,8 @@ fn await_request(recorder: &Recorder, text: &str) {
 
 fn records(is_secure: bool) {
     let mut node = Node::new();
-    let (authority, ip) = (Authority::new(node.dir()), at(&node, 4).ip());
+    let authority = Authority::new(node.dir());
+    let ip = at(&node, 4).ip();
     let recorder = Recorder::start(
         node.dir(),
         ip,

@@ -13,7 +13,6 @@ use crate::scenarios::t30_flow::{AGENT_HERTZ, CALLER_HERTZ, assert_two_way_audio
 use crate::scenarios::t70_hook_peers::python;
 
 #[test]
-#[expect(clippy::too_many_lines)]
 fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     let mut node = Node::new();
     let [pbx, carrier, s3] =
@@ -25,7 +24,7 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     )
     .expect("it starts");
     wait::until("the bucket exists", || {
-        http::request(s3, "PUT", "/calls", "").is_ok_and(|it| it.status == 200)
+        http::request(s3, "PUT", "/calls", "").is_ok_and(|response| response.status == 200)
     });
     let keys = node.dir().join("s3.key");
     fs::write(&keys, "mock\nmock\n").expect("a file");
@@ -74,7 +73,7 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     );
     let objects = || {
         http::get(s3, "/calls")
-            .map(|it| it.body)
+            .map(|response| response.body)
             .unwrap_or_default()
     };
     wait::until("the spool has become a file", || {
@@ -92,11 +91,25 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
         "a single node stores no parts"
     );
 
+    assert_download_has_listed_checksum(&node, record.text("id"));
+    assert!(
+        node.banyan(["recording", "delete", record.text("id")])
+            .status
+            .success()
+    );
+    assert!(
+        !objects().contains(".opus<") && !objects().contains(".sha256<"),
+        "{}",
+        objects()
+    );
+}
+
+fn assert_download_has_listed_checksum(node: &Node, id: &str) {
     wait::until("its checksum is listed", || {
         node.get("recordings", &[])[0]["sha256"].is_string()
     });
     assert!(
-        node.banyan(["recording", "download", record.text("id"), "call.opus"])
+        node.banyan(["recording", "download", id, "call.opus"])
             .status
             .success()
     );
@@ -108,16 +121,6 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     assert_eq!(
         node.get("recordings", &[])[0]["sha256"],
         *String::from_utf8_lossy(&sum[..64])
-    );
-    assert!(
-        node.banyan(["recording", "delete", record.text("id")])
-            .status
-            .success()
-    );
-    assert!(
-        !objects().contains(".opus<") && !objects().contains(".sha256<"),
-        "{}",
-        objects()
     );
 }
 
@@ -152,7 +155,8 @@ mod timed {
 
     /// The nodes have the default `cluster.detect`, and the time of the takeover counts as missing.
     fn assert_recordings_survive(loses_node: bool) {
-        let (length, detect) = (Duration::from_secs(120), Duration::from_millis(500));
+        let length = Duration::from_secs(120);
+        let detect = Duration::from_millis(500);
         let outage = Outage {
             calls: 50,
             format: "wav",

@@ -57,9 +57,9 @@ fn t70_callers_in_a_menu_stay_in_it_through_the_upgrade() {
     let mut cluster = Trio::start(&released(), |trio| {
         t30_flow::resources(trio.peer(20), trio.peer(21))
     });
-    cluster
-        .running()
-        .for_each(|node| t30_flow::put_prompt_as(node, "menu.wav", 300));
+    for node in cluster.running() {
+        t30_flow::put_prompt_as(node, "menu.wav", 300);
+    }
     // Flows need version 5.
     cluster.node(1).await_version(5);
     let dir = cluster.node(1).dir().to_owned();
@@ -84,11 +84,15 @@ fn t70_callers_in_a_menu_stay_in_it_through_the_upgrade() {
     upgrade(&mut cluster, 1);
     let mut callers = [first, call(&cluster, 5062)];
     drain(&cluster, 1);
-    callers.iter_mut().for_each(holds_and_hears_the_prompt);
+    for caller in &mut callers {
+        assert_prompt_after_hold(caller);
+    }
     cluster.ordered(1, &["resume", "1"]);
     for id in [2, 3] {
         upgrade(&mut cluster, id);
-        callers.iter_mut().for_each(holds_and_hears_the_prompt);
+        for caller in &mut callers {
+            assert_prompt_after_hold(caller);
+        }
         assert_agree(&cluster);
     }
     for caller in &mut callers {
@@ -102,7 +106,7 @@ fn t70_callers_in_a_menu_stay_in_it_through_the_upgrade() {
     cluster.assert_no_panic();
 }
 
-fn holds_and_hears_the_prompt(caller: &mut Telephone) {
+fn assert_prompt_after_hold(caller: &mut Telephone) {
     caller.console.order("hold");
     caller.console.expect_output("media held here");
     caller.console.order("resume");

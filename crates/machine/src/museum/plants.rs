@@ -424,7 +424,7 @@ pub static PLANTS: &[Plant] = &[
         "a home that waits to cancel a callee is left when another home moves",
         "I-8",
     )
-    .by_test("it_waits_also_when_another_home_moves_meanwhile"),
+    .by_test("a_node_that_stops_waits_also_when_another_home_moves_meanwhile"),
     plant(
         "dialled-before-the-address",
         "a successor opens connections before the address of its home is up",
@@ -516,7 +516,7 @@ pub static PLANTS: &[Plant] = &[
         .by_test("a_node_with_a_wrong_clock_dates_calls_by_the_majority"),
     plant("outage-not-counted", "the windows of limits stand still while all nodes are off", "I-78"),
     plant("link-blamed-without-witness", "all nodes become unready when probes between them fail", "I-79")
-        .by_test("a_home_stays_when_no_node_is_better_off"),
+        .by_test("a_home_stays_when_no_node_has_a_working_link"),
     plant("dead-link-tolerated", "a home stays at a link that passes nothing", "I-79"),
     plant("disputed-outage-billed", "an outage is billed by clocks that disagree", "I-77")
         .by_test("an_outage_is_not_billed_by_clocks_that_disagree"),
@@ -527,7 +527,7 @@ pub static PLANTS: &[Plant] = &[
     )
     .by_test("a_flow_whose_target_is_full_does_not_begin_again_after_a_takeover"),
     plant("call-leaks-memory", "each call leaks 2 KiB", "memory is bounded")
-        .by_test("t60_after_a_long_load_everything_is_where_it_was"),
+        .by_test("t60_a_long_load_leaks_no_resources"),
     // Mistakes of the simulation itself, which would show as false alarms.
     plant("abandoned-callee-unexcused", "the ACK to an abandoned callee counts as an early promise", "I-9")
         .by_test("i9_only_a_callee_that_is_given_up_is_acknowledged_before_an_answer_is_committed"),

@@ -100,7 +100,8 @@ impl Syncs {
     pub fn quantile_ms(&self, share: f64) -> f64 {
         let total = self.buckets.last().map_or(0.0, |(_, n)| *n);
         let wanted = share * total;
-        let (mut below, mut bound_below) = (0.0, 0.0);
+        let mut below = 0.0;
+        let mut bound_below = 0.0;
         for (bound, n) in &self.buckets {
             if *n >= wanted && *n > below {
                 let within = (wanted - below) / (n - below);
@@ -111,7 +112,8 @@ impl Syncs {
                 };
                 return 1_000.0 * (bound_below + within * (upper - bound_below));
             }
-            (below, bound_below) = (*n, *bound);
+            below = *n;
+            bound_below = *bound;
         }
         0.0
     }
@@ -122,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn medians_are_of_the_middle() {
+    fn the_median_is_the_middle_value() {
         assert_eq!(median(vec![3.0, 1.0, 2.0]), 2.0);
         assert_eq!(median(vec![4.0, 1.0, 2.0, 3.0]), 2.5);
         assert_eq!(median(Vec::new()), 0.0);

@@ -18,7 +18,8 @@ pub fn main(words: &[&str]) -> Result<(), BenchError> {
     };
     let address = |word: &str| word.parse::<SocketAddr>().map_err(|_| usage());
     let number = |word: &str| word.parse::<f64>().map_err(|_| usage());
-    let (rate, calls) = (number(rate)?, number(calls)?);
+    let rate = number(rate)?;
+    let calls = number(calls)?;
     let arguments = StrictArgs {
         to: (*to).to_owned(),
         phases: vec![Phase {

@@ -95,7 +95,8 @@ pub fn start_by(subject: &Subject, load: Load, launcher: &[String]) -> Result<Ru
     })?;
     let lanes = subject.lanes();
     let count = lanes.len().max(1);
-    let (rate, calls) = (load.rate / count as f64, load.calls / count as u64);
+    let rate = load.rate / count as f64;
+    let calls = load.calls / count as u64;
     let mut running = Running {
         children: Vec::new(),
     };
@@ -191,7 +192,8 @@ pub fn measure_by(
     launcher: &[String],
 ) -> Result<Outcome, BenchError> {
     let processes = subject.processes();
-    let (cpu_before, syncs_before) = (system::cpu_s(&processes), subject.syncs());
+    let cpu_before = system::cpu_s(&processes);
+    let syncs_before = subject.syncs();
     let outcome = start_by(subject, load, launcher)?.finish()?;
     // The last lazy ends are committed a little later, and belong to these calls.
     tests::wait::pass(Duration::from_millis(300));

@@ -80,13 +80,14 @@ pub fn main(words: &[&str]) -> Result<(), BenchError> {
     let udp = UdpSocket::bind(from).map_err(socket)?;
     udp.set_nonblocking(true).map_err(socket)?;
     let begun = wait::now();
-    let (mut sent, mut answered) = (0_u64, 0_u64);
+    let mut sent = 0_u64;
+    let mut answered = 0_u64;
     let mut buffer = [0_u8; 4_096];
     while begun.elapsed().as_secs_f64() < seconds {
         let due = (begun.elapsed().as_secs_f64() * rate) as u64;
         while sent < due {
             sent += 1;
-            // A full send buffer is an INVITE less; the next is due at once.
+            // A full send buffer drops this INVITE; the next is due at once.
             let _ = udp.send_to(invite(sent, target, from).as_bytes(), target);
         }
         while udp.recv_from(&mut buffer).is_ok() {

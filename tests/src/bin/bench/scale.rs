@@ -66,7 +66,7 @@ impl Options {
             ["--rates", rates] => {
                 self.rates = rates
                     .split(',')
-                    .map(|it| it.parse().ok())
+                    .map(|text| text.parse().ok())
                     .collect::<Option<_>>()?
             }
             ["--seconds", seconds] => self.seconds = seconds.parse().ok()?,
@@ -113,16 +113,16 @@ fn nodes(options: &Options) -> Result<String, BenchError> {
         shard_size,
         launcher: Vec::new(),
     });
-    let other = options.beside.iter().map(|it| Cluster {
+    let other = options.beside.iter().map(|binary| Cluster {
         name: "beside",
         nodes: 3,
         shard_size: 0,
-        launcher: instead(it),
+        launcher: instead(binary),
     });
     let mut clusters: Vec<_> = own
         .into_iter()
         .chain(other)
-        .map(|it| (it, Vec::new()))
+        .map(|cluster| (cluster, Vec::new()))
         .collect();
     for _ in 0..options.rounds {
         for (cluster, rounds) in &mut clusters {
@@ -142,7 +142,7 @@ fn nodes(options: &Options) -> Result<String, BenchError> {
     table.extend(
         clusters
             .iter()
-            .map(|(it, _)| format!(" {:>8} {:>6}", it.name, "ratio")),
+            .map(|(cluster, _)| format!(" {:>8} {:>6}", cluster.name, "ratio")),
     );
     for (row, name) in std::iter::once("CPU s a second, idle".to_owned())
         .chain(rates)
@@ -152,7 +152,7 @@ fn nodes(options: &Options) -> Result<String, BenchError> {
             median(
                 rounds
                     .iter()
-                    .filter_map(|it| it.get(row).copied())
+                    .filter_map(|column| column.get(row).copied())
                     .collect(),
             )
         };
@@ -224,7 +224,8 @@ fn cores(options: &Options) -> Result<String, BenchError> {
 fn most_calls(name: &str, cores: u32, threads: u32, seconds: f64) -> Result<f64, BenchError> {
     const DELAY_MS_MAX: f64 = 100.0;
     let launcher = system::on_cores(cores);
-    let (mut good, mut bad) = (1_000.0_f64, 32_000.0);
+    let mut good = 1_000.0_f64;
+    let mut bad = 32_000.0;
     while bad > good * 1.03 {
         let rate = (good * bad).sqrt().round();
         let subject = start_banyan(threads, &launcher)?;
@@ -244,7 +245,8 @@ fn most_calls(name: &str, cores: u32, threads: u32, seconds: f64) -> Result<f64,
 fn held(options: &Options) -> Result<String, BenchError> {
     const RATE: f64 = 720.0;
     let mut subject = start_cluster(9, options.shard_size, Vec::new())?;
-    let (processes, calls) = (subject.processes(), options.held.next_multiple_of(9));
+    let processes = subject.processes();
+    let calls = options.held.next_multiple_of(9);
     let idle = system::memory_kib(&processes);
     let placing = Duration::from_secs_f64(calls as f64 / RATE);
     let running = load::start_by(
@@ -259,7 +261,8 @@ fn held(options: &Options) -> Result<String, BenchError> {
     let Subject::Cluster(cluster) = &mut subject else {
         return Ok(String::new());
     };
-    let (began, mut slowest) = (wait::now(), Duration::ZERO);
+    let began = wait::now();
+    let mut slowest = Duration::ZERO;
     while began.elapsed() < placing + Duration::from_secs(2) {
         wait::pass(Duration::from_secs(1));
         let asked = wait::now();
@@ -270,12 +273,14 @@ fn held(options: &Options) -> Result<String, BenchError> {
         slowest = slowest.max(asked.elapsed());
         eprint!("\r{} calls are up", sum(cluster, "banyan_calls"));
     }
-    let (up, memory) = (sum(cluster, "banyan_calls"), system::memory_kib(&processes));
+    let up = sum(cluster, "banyan_calls");
+    let memory = system::memory_kib(&processes);
     let evicted = cluster
         .node(1)
         .metric("banyan_evictions_total")
         .unwrap_or(f64::NAN);
-    let (leader, killed) = (cluster.await_leader(), wait::now());
+    let leader = cluster.await_leader();
+    let killed = wait::now();
     cluster.node_mut(leader).kill();
     let back = wait::within(Duration::from_secs(15), || {
         (sum(cluster, "banyan_calls") >= up).then(|| killed.elapsed())

@@ -1,4 +1,4 @@
-//! Signalling: what a call costs, how fast it is, how many fit, what one held takes, what is left after a flood.
+//! The signalling bench: CPU per call, delay, maximum rate, memory per held call, and goodput after a flood.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -161,13 +161,14 @@ fn cost(
 /// The highest rate without a single lost call, found by halving; confirmed three times.
 fn maximum(kind: Kind, real_time: bool) -> Result<f64, BenchError> {
     let loss_free = |rate: f64| -> Result<bool, BenchError> {
-        // A subject that was overloaded once is not asked again: it gets a fresh start.
+        // An overloaded subject is restarted before the next run.
         let subject = Subject::start(kind, real_time)?;
         let outcome = load::measure(&subject, Load::of(rate, 4.0), real_time)?;
         println!("{:>8} {rate}/s: {}", kind.name(), report::line(&outcome));
         Ok(outcome.is_loss_free())
     };
-    let (mut good, mut bad) = (500.0, 9_000.0);
+    let mut good = 500.0;
+    let mut bad = 9_000.0;
     while bad - good > 250.0 {
         let middle = ((good + bad) / 2.0_f64).round();
         if loss_free(middle)? {

@@ -161,7 +161,11 @@ impl Drop for Subject {
         match self {
             // The measurement is over; draining would wait for calls that the generator abandoned.
             Self::Banyan(node) => node.kill(),
-            Self::Cluster(trio) => trio.nodes.iter_mut().for_each(Node::kill),
+            Self::Cluster(trio) => {
+                for node in &mut trio.nodes {
+                    node.kill();
+                }
+            }
             Self::Kamailio { process, .. } => {
                 // The parent ends its children on SIGTERM, if it still can; killed, it would leave them.
                 let all = system::tree(process.id());
@@ -199,7 +203,7 @@ fn start_node(threads: u32, launcher: &[String], media: &str) -> Result<Subject,
     // Ports rest after their call, so a high rate needs many.
     let ports = quiet
         .lines()
-        .find(|it| it.starts_with("ports = "))
+        .find(|line| line.starts_with("ports = "))
         .unwrap_or("ports = ");
     node.write_node_file(&with_threads(
         &quiet.replace(ports, "ports = \"10000-59999\""),
@@ -273,10 +277,8 @@ fn cluster_resources(trio: &Trio) -> String {
 
 fn start_rtpengine(real_time: bool, place: &Place, dir: &TempDir) -> std::io::Result<Process> {
     syscall::raise_open_files(20_000)?;
-    let (mut command, ip) = (
-        system::pinned(SUBJECT_CORE, real_time, "rtpengine"),
-        place.address(1),
-    );
+    let mut command = system::pinned(SUBJECT_CORE, real_time, "rtpengine");
+    let ip = place.address(1);
     command.args([
         "--foreground",
         "--config-file=none",

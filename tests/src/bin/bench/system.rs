@@ -66,7 +66,8 @@ pub fn tree(root: u32) -> Vec<u32> {
             children.entry(parent).or_default().push(id);
         }
     }
-    let (mut found, mut left) = (Vec::new(), vec![root]);
+    let mut found = Vec::new();
+    let mut left = vec![root];
     while let Some(id) = left.pop() {
         found.push(id);
         left.extend(children.remove(&id).unwrap_or_default());

@@ -23,7 +23,11 @@ pub fn run(words: &[&str]) -> Result<(), BenchError> {
         [] => Some(vec![10, 1]),
         ["--divisors", all] => all
             .split(',')
-            .map(|it| it.parse().ok().filter(|it| (1..=1_000).contains(it)))
+            .map(|text| {
+                text.parse()
+                    .ok()
+                    .filter(|count| (1..=1_000).contains(count))
+            })
             .collect(),
         _ => None,
     };
@@ -33,7 +37,9 @@ pub fn run(words: &[&str]) -> Result<(), BenchError> {
 }
 
 fn measure(divisor: usize) -> Result<(), BenchError> {
-    let (trunks, numbers, rates) = (50_000 / divisor, 1_000_000 / divisor, 300_000 / divisor);
+    let trunks = 50_000 / divisor;
+    let numbers = 1_000_000 / divisor;
+    let rates = 300_000 / divisor;
     println!("\n{trunks} trunks, {numbers} numbers, five decks of {rates} rates");
     let mut trio = Trio::start(&setup(), office);
     trio.nodes
@@ -43,10 +49,8 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
         highest(&trio, "banyan_raft_term"),
         highest(&trio, "banyan_evictions_total"),
     );
-    let (is_loaded, calls) = (
-        AtomicBool::new(false),
-        [1, 2, 3].map(|home| call_args(&trio, home)),
-    );
+    let is_loaded = AtomicBool::new(false);
+    let calls = [1, 2, 3].map(|home| call_args(&trio, home));
     let audio = thread::scope(|scope| {
         let callers = calls
             .each_ref()
@@ -55,7 +59,8 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
         timed("load", || {
             trio.node(1).apply(&tables::trunks(trunks));
             for deck in 0..5 {
-                let (fifth, node) = (numbers / 5, trio.node(deck % 3 + 1));
+                let fifth = numbers / 5;
+                let node = trio.node(deck % 3 + 1);
                 node.apply(&tables::deck(&format!("deck-{deck}"), rates));
                 node.apply(&tables::numbers(
                     usize::from(deck) * fifth..usize::from(deck + 1) * fifth,
@@ -66,13 +71,13 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
         is_loaded.store(true, Ordering::Relaxed);
         callers.map(|caller| caller.join().unwrap_or((0, u64::MAX, f64::INFINITY)))
     });
-    let (placed, lost) = audio
-        .iter()
-        .fold((0, 0), |sum, it| (sum.0 + it.0, it.1.saturating_add(sum.1)));
+    let (placed, lost) = audio.iter().fold((0, 0), |sum, sample| {
+        (sum.0 + sample.0, sample.1.saturating_add(sum.1))
+    });
     println!("  calls beside it     {placed}, {lost} failed");
     println!(
         "  longest audio gap   {:.0} ms",
-        audio.iter().map(|it| it.2).fold(0.0, f64::max)
+        audio.iter().map(|sample| sample.2).fold(0.0, f64::max)
     );
     println!(
         "  elections           {}",
@@ -91,7 +96,10 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
         tables::number(numbers / 5 * 5 - 1).trim_start_matches('+')
     );
     let has_all = |node: &Node| {
-        let has = || node.ready() && http::get(node.http(), &last).is_ok_and(|it| it.status == 200);
+        let has = || {
+            node.ready()
+                && http::get(node.http(), &last).is_ok_and(|response| response.status == 200)
+        };
         wait::until("the node has the last number", has);
     };
     timed("restart", || {
@@ -110,17 +118,23 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
     })?;
     let backup = kept.path().join("backup").to_string_lossy().into_owned();
     timed("backup", || succeeds(trio.node(1), &["backup", &backup]));
-    trio.nodes.iter_mut().for_each(Node::kill);
+    for node in &mut trio.nodes {
+        node.kill();
+    }
     let mut trio = Trio::start(&setup(), |_| String::new());
     timed("restore", || {
         succeeds(trio.node(1), &["restore", &backup]);
-        trio.running().for_each(has_all);
+        for node in trio.running() {
+            has_all(node);
+        }
     });
     println!(
         "  peak memory, MiB    {:?}",
         trio.running().map(peak_mib).collect::<Vec<_>>()
     );
-    trio.nodes.iter_mut().for_each(Node::kill);
+    for node in &mut trio.nodes {
+        node.kill();
+    }
     Ok(())
 }
 
@@ -146,7 +160,8 @@ fn setup() -> Setup {
 
 fn office(trio: &Trio) -> String {
     let one = |home: u8| {
-        let (caller, callee) = (trio.peer(20 + home).ip(), trio.peer(30 + home));
+        let caller = trio.peer(20 + home).ip();
+        let callee = trio.peer(30 + home);
         format!(
             "[[trunk]]\nname = \"office-{home}\"\ncaller_ids = [\"+31201234567\"]\n\
              access = {{ networks = [\"{caller}/32\"], auth = [\"address\"] }}\n\
@@ -175,7 +190,9 @@ fn call_args(trio: &Trio, home: u8) -> LoadArgs {
 
 /// Places round after round of calls. Gives how many there were, how many failed, and the longest gap of audio in milliseconds.
 fn call_until(args: &LoadArgs, is_loaded: &AtomicBool) -> (u64, u64, f64) {
-    let (mut placed, mut failed, mut gap) = (0, 0, 0.0_f64);
+    let mut placed = 0;
+    let mut failed = 0;
+    let mut gap = 0.0_f64;
     while !is_loaded.load(Ordering::Relaxed) {
         let Ok(report) = load::run(&LoadArgs {
             seed: placed + 1,
@@ -183,7 +200,8 @@ fn call_until(args: &LoadArgs, is_loaded: &AtomicBool) -> (u64, u64, f64) {
         }) else {
             return (placed + args.calls, failed + args.calls, gap);
         };
-        (placed, failed) = (placed + args.calls, failed + args.calls - report.completed);
+        placed += args.calls;
+        failed = failed + args.calls - report.completed;
         gap = gap.max(report.rtp.longest_gap_ms);
     }
     (placed, failed, gap)
@@ -213,7 +231,7 @@ fn highest(trio: &Trio, metric: &str) -> f64 {
 fn peak_mib(node: &Node) -> u64 {
     let status = node
         .process()
-        .and_then(|it| fs::read_to_string(format!("/proc/{}/status", it.id())).ok());
+        .and_then(|process| fs::read_to_string(format!("/proc/{}/status", process.id())).ok());
     let status = status.unwrap_or_default();
     let kib = status.lines().find_map(|line| {
         line.strip_prefix("VmHWM:")?

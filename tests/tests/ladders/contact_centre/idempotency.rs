@@ -133,7 +133,7 @@ fn a_request_from_before_an_upgrade_is_known_after_it() {
 }
 
 #[test]
-fn a_placed_call_that_is_refused_at_once_says_why_and_one_that_has_rung_was_placed() {
+fn a_placed_call_that_is_refused_at_once_has_a_reason_and_one_that_has_rung_was_placed() {
     let ladder = cluster(
         "limits.concurrent = 1\naccount = [{ username = 'anna', password = 'a-long-secret-4711' }]",
     );

@@ -26,7 +26,7 @@ pub(super) const CALLER_HERTZ: f64 = 440.0;
 const AGENT_HERTZ: f64 = 1_100.0;
 const FIRST_HERTZ: f64 = 700.0;
 const SECOND_HERTZ: f64 = 900.0;
-/// What the parties send during a pause.
+/// The audio that the parties send during a pause.
 const SECRET_HERTZ: f64 = 1_900.0;
 const AGENT: &str = "sip:agent@192.0.2.20:5060";
 

@@ -107,7 +107,7 @@ fn a_recorder_keeps_its_dialog_in_a_takeover_and_gets_nothing_of_a_pause() {
 }
 
 #[test]
-fn a_recorder_gets_the_ids_of_the_call_and_an_aware_caller_is_told_of_it() {
+fn a_recorder_gets_the_ids_of_the_call_and_an_aware_caller_is_notified() {
     let ladder = cluster("recording.siprec = ['sip:192.0.2.40']");
     let recorder = ladder.udp("192.0.2.40");
     let [carrier, desk] = peers(&ladder);

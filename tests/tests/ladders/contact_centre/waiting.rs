@@ -247,7 +247,8 @@ fn a_repeated_invite_with_other_codecs_has_a_higher_version() {
             .unwrap()
     };
     let agent = desk.is_called().responds(488);
-    let (first, second) = (agent.first(), agent.receives("INVITE").last());
+    let first = agent.first();
+    let second = agent.receives("INVITE").last();
     assert_ne!(first.formats(), second.formats());
     assert_eq!(version(&second), version(&first) + 1);
 }

@@ -1,4 +1,4 @@
-//! Where two customers meet in a call, or one follows another under the same name.
+//! Calls between two customers, and a customer that reuses the name of a deleted one.
 
 mod calls;
 mod pauses;
@@ -35,7 +35,7 @@ const RESOURCES: &str = "
     delivery.targets = ['sip:192.0.2.22']
     headers.add = { X-Account = 'bank-key' }";
 
-/// What the shop must never learn of the bank, and the reverse.
+/// The details of each customer that must stay hidden from the other.
 const OF_THE_BANK: &[&str] = &["bank", BANK_PBX, MOBILE, "wholesale", CARRIER];
 const OF_THE_SHOP: &[&str] = &["shop", SHOP_PBX, "wholesale", CARRIER];
 

@@ -154,7 +154,8 @@ fn a_new_tenant_has_none_of_the_records_money_recordings_and_keys_of_the_deleted
 fn a_tenant_that_an_earlier_release_has_deleted_keeps_its_id_after_the_upgrade() {
     let ladder = cluster([15, 16, 16]);
     let [old_pbx, _, carrier] = peers(&ladder);
-    let (bank_keys, old_keys) = (keys(&ladder, "bank-pbx"), keys(&ladder, "shop-pbx"));
+    let bank_keys = keys(&ladder, "bank-pbx");
+    let old_keys = keys(&ladder, "shop-pbx");
     let (id, [caller, callee]) = call_mobile(&ladder, old_pbx, carrier);
     caller.hangs_up_on(callee);
     ladder.wait(Duration::from_secs(1));

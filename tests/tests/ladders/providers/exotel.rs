@@ -55,7 +55,8 @@ fn ex1_ex29_ex33_the_exophone_leads_to_its_flow_or_its_pbx_and_other_numbers_to_
 #[test]
 fn ex2_ex3_ex18_the_account_header_is_needed_and_must_agree() {
     let ladder = Ladder::example("exotel");
-    let ([pbx, _], agent) = (peers(&ladder), agent(&ladder));
+    let [pbx, _] = peers(&ladder);
+    let agent = agent(&ladder);
     refused(pbx.invite(EXOPHONE).without("X-Exotel-AccountSid"), 403).has("X-Exotel-AccountSid");
     refused(pbx.invite(EXOPHONE).with("X-Exotel-AccountSid: other"), 403);
     let from = |host: &str| {
@@ -70,7 +71,8 @@ fn ex2_ex3_ex18_the_account_header_is_needed_and_must_agree() {
 #[test]
 fn ex4_ex5_the_platform_sets_the_call_leg_and_trunk_ids_and_they_survive_a_takeover() {
     let ladder = Ladder::example("exotel");
-    let ([pbx, carrier], agent) = (peers(&ladder), agent(&ladder));
+    let [pbx, carrier] = peers(&ladder);
+    let agent = agent(&ladder);
     let forged = |user| {
         INJECTED.iter().fold(pbx.invite(user), |invite, name| {
             invite.with(&format!("{name}: forged"))
@@ -89,8 +91,9 @@ fn ex4_ex5_the_platform_sets_the_call_leg_and_trunk_ids_and_they_survive_a_takeo
     b.responds(500);
     let c = pbx.within(5).answers(a);
     c.hangs_up_on(a);
-    let [call_ids, leg_ids, _] = INJECTED
-        .map(|name| [first.clone(), b.first(), c.first()].map(|it| it.header(name).to_owned()));
+    let [call_ids, leg_ids, _] = INJECTED.map(|name| {
+        [first.clone(), b.first(), c.first()].map(|invite| invite.header(name).to_owned())
+    });
     assert!(
         call_ids[0] != call_ids[1]
             && call_ids[1] == call_ids[2]
@@ -165,10 +168,9 @@ fn ex10_ex11_ex12_ex13_tls_has_srtp_tcp_has_rtp_and_udp_is_not_served() {
 #[test]
 fn ex14_ex15_ex16_the_source_is_known_by_address_or_name_from_any_port() {
     let ladder = Ladder::example("exotel");
-    let (carrier, [known, first, second]) = (
-        carrier(&ladder),
-        ["192.0.2.40:6000", "192.0.2.50", "192.0.2.51"].map(|at| pbx_at(&ladder, at)),
-    );
+    let carrier = carrier(&ladder);
+    let [known, first, second] =
+        ["192.0.2.40:6000", "192.0.2.50", "192.0.2.51"].map(|at| pbx_at(&ladder, at));
     let is_ignored = |peer: Peer<'_>| {
         peer.disconnects().calls(FAR).receives_nothing(1);
     };
@@ -233,7 +235,7 @@ fn ex21_ex23_ex24_responses_follow_via_and_promise_only_the_profile() {
     assert!(
         ["REFER", "SUBSCRIBE", "NOTIFY", "INFO", "PUBLISH", "MESSAGE"]
             .iter()
-            .all(|it| !ok.header("Allow").contains(it))
+            .all(|method| !ok.header("Allow").contains(method))
     );
     assert!(ok.header("Allow").contains("INVITE"));
 }
@@ -242,10 +244,8 @@ fn ex21_ex23_ex24_responses_follow_via_and_promise_only_the_profile() {
 fn ex22_a_bye_goes_to_the_contacts_name_over_its_transport() {
     let ladder = Ladder::example("exotel");
     ladder.outside().host("pbx.example.com", "192.0.2.40");
-    let (pbx, carrier) = (
-        ladder.tls("192.0.2.40:5061").always(ACCOUNT),
-        carrier(&ladder),
-    );
+    let pbx = ladder.tls("192.0.2.40:5061").always(ACCOUNT);
+    let carrier = carrier(&ladder);
     let contact = "sip:+919900000001@pbx.example.com:5061;transport=tls";
     let (a, b) = connect(
         pbx.invite(FAR)

@@ -112,7 +112,8 @@ fn fl9_the_pstn_is_called_through_the_customers_carrier_or_refused() {
     let ladder = Ladder::example("flip");
     ladder
         .add("[[gateway]]\nname = 'own'\ntenant = 'shuttle'\ntargets = ['sip:198.51.100.20:5060']");
-    let ([_, flip, ..], own) = (peers(&ladder), ladder.udp("198.51.100.20"));
+    let [_, flip, ..] = peers(&ladder);
+    let own = ladder.udp("198.51.100.20");
     call(flip.invite(DRIVER), own);
     ladder.set("trunk flip", "destinations.pstn = false");
     refused(flip.invite(DRIVER), 403);
@@ -140,7 +141,8 @@ fn fl10_a_customer_is_served_at_its_own_domain_only() {
 #[test]
 fn fl11_fl24_fl25_only_listed_sources_are_served_and_only_at_5060() {
     let ladder = Ladder::example("flip");
-    let ([_, flip, pbx, _], stranger) = (peers(&ladder), ladder.udp("192.0.2.99"));
+    let [_, flip, pbx, _] = peers(&ladder);
+    let stranger = ladder.udp("192.0.2.99");
     flip.request("OPTIONS", "ping").send().receives(200);
     flip.to((HOME, 5160)).calls(QUEUE).receives_nothing(1);
 
@@ -170,7 +172,7 @@ fn fl12_fl13_fl14_fl15_ports_codecs_and_events_are_those_of_the_document() {
     assert!(
         [offer, a.last()]
             .iter()
-            .all(|it| (10_000..=20_000).contains(&it.media().port()))
+            .all(|message| (10_000..=20_000).contains(&message.media().port()))
     );
     refused(flip.invite(QUEUE).audio("9 3"), 488);
 }
@@ -191,14 +193,16 @@ fn fl16_an_inband_trunk_gets_digits_as_tones() {
     // ITU-T Q.23: 7 is 852 Hz and 1209 Hz.
     let samples: Vec<f64> = packets
         .iter()
-        .flat_map(|it| &it.payload)
-        .map(|it| f64::from(media::decode(Law::Mu, *it)))
+        .flat_map(|packet| &packet.payload)
+        .map(|byte| f64::from(media::decode(Law::Mu, *byte)))
         .collect();
     let level = |hertz: f64| {
         let part = |wave: fn(f64) -> f64| {
             (0..)
                 .zip(&samples)
-                .map(|(at, it)| it * wave(std::f64::consts::TAU * hertz * f64::from(at) / 8000.0))
+                .map(|(at, sample)| {
+                    sample * wave(std::f64::consts::TAU * hertz * f64::from(at) / 8000.0)
+                })
                 .sum::<f64>()
         };
         part(f64::sin).hypot(part(f64::cos))
@@ -209,8 +213,9 @@ fn fl16_an_inband_trunk_gets_digits_as_tones() {
 #[test]
 fn fl17_fl18_signalling_and_media_stay_within_the_regions_addresses() {
     let ladder = Ladder::example("flip");
-    let (sip, media) = ([1, 2, 3].map(node_sip), [1, 2, 3].map(node_media));
-    let list = |all: [std::net::IpAddr; 3]| format!("{:?}", all.map(|it| it.to_string()));
+    let sip = [1, 2, 3].map(node_sip);
+    let media = [1, 2, 3].map(node_media);
+    let list = |all: [std::net::IpAddr; 3]| format!("{:?}", all.map(|ip| ip.to_string()));
     ladder.add(&format!(
         "[[region]]\nname = 'na'\nsignalling = {}\nmedia = {}",
         list(sip),

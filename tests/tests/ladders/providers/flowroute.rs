@@ -122,7 +122,7 @@ fn fr8_a_missing_or_wrong_prefix_does_not_authenticate() {
 }
 
 #[test]
-fn fr9_two_trunks_at_one_address_are_told_apart_by_prefix() {
+fn fr9_two_trunks_at_one_address_are_distinguished_by_prefix() {
     let ladder = Ladder::example("flowroute");
     ladder.add(
         "[[trunk]]\nname = 'second'\nprofile = 'flowroute'\ndefault_caller_id = '+12025550111'\nlimits.concurrent = 1\n\
@@ -227,13 +227,15 @@ fn fr18_diversions_are_passed_and_recorded_in_order() {
         "<sip:+13125550102@example.com>;reason=user-busy",
     ];
     for (from, user, to) in [(carrier, OWN, pbx), (pbx, PREFIXED, carrier)] {
-        let invite = diversions.iter().fold(from.invite(user), |invite, it| {
-            invite.and(&format!("Diversion: {it}"))
-        });
+        let invite = diversions
+            .iter()
+            .fold(from.invite(user), |invite, diversion| {
+                invite.and(&format!("Diversion: {diversion}"))
+            });
         assert_eq!(call(invite, to).headers("Diversion"), diversions);
         let recorded = ladder.record()["diversion"].to_string();
-        let places =
-            ["+13125550101", "no-answer", "+13125550102", "user-busy"].map(|it| recorded.find(it));
+        let places = ["+13125550101", "no-answer", "+13125550102", "user-busy"]
+            .map(|text| recorded.find(text));
         assert!(places[0].is_some() && places.is_sorted(), "{recorded}");
     }
 }
@@ -330,7 +332,8 @@ fn fr22_line_information_is_passed_and_recorded_where_it_is_given() {
 fn fr23_fr24_fr25_tags_are_recorded_and_long_ones_cut_and_flagged() {
     let ladder = Ladder::example("flowroute");
     let [pbx, carrier] = peers(&ladder);
-    let (long, cut) = ("0123456789".repeat(4), "01234567890123456789012345678901");
+    let long = "0123456789".repeat(4);
+    let cut = "01234567890123456789012345678901";
     for (sent, kept, warnings) in [("campaign 7", "campaign 7", 0), (&*long, cut, 1)] {
         let field = format!("X-Tag: {sent}");
         call(pbx.invite(PREFIXED).with(&field), carrier);
@@ -384,10 +387,8 @@ fn fr30_hosts_are_tried_by_naptr_and_srv_within_one_call() {
         dns.host(&format!("h{host}.example.com"), &format!("192.0.2.{host}"));
     }
     ladder.set("trunk acme", "delivery.targets = ['sip:acme.example.com']");
-    let (tcp, [busy, last]) = (
-        ladder.tcp("192.0.2.31:5080"),
-        ["192.0.2.32:5080", "192.0.2.33:5080"].map(|at| ladder.udp(at)),
-    );
+    let tcp = ladder.tcp("192.0.2.31:5080");
+    let [busy, last] = ["192.0.2.32:5080", "192.0.2.33:5080"].map(|at| ladder.udp(at));
     let a = carrier(&ladder).calls(OWN);
     tcp.is_called();
     busy.within(5).is_called().responds(503);
@@ -460,7 +461,8 @@ fn fr33_fr34_other_methods_get_405_and_other_extensions_420() {
 fn fr36_a_6xx_ends_the_search_and_retry_after_is_honoured() {
     let ladder = Ladder::example("flowroute");
     ladder.add("[[gateway]]\nname = 'second'\npriority = 20\ntargets = ['sip:198.51.100.20:5060']");
-    let ([pbx, first], second) = (peers(&ladder), ladder.udp("198.51.100.20"));
+    let [pbx, first] = peers(&ladder);
+    let second = ladder.udp("198.51.100.20");
     let a = pbx.calls(PREFIXED);
     first.is_called().responds(603);
     a.receives(603);
@@ -481,7 +483,8 @@ fn fr36_a_6xx_ends_the_search_and_retry_after_is_honoured() {
 #[test]
 fn fr41_a_failover_host_uri_or_number_follows_the_configured_tries() {
     let ladder = Ladder::example("flowroute");
-    let ([pbx, carrier], spare) = (peers(&ladder), ladder.udp("192.0.2.31"));
+    let [pbx, carrier] = peers(&ladder);
+    let spare = ladder.udp("192.0.2.31");
     let routes = [
         ("sip:192.0.2.31", spare, OWN),
         ("sip:desk@192.0.2.31", spare, "desk"),
@@ -513,11 +516,9 @@ fn fr42_a_host_without_a_port_is_found_by_srv_and_sips_means_tls() {
         "pbx.example.com",
         5081,
     );
-    let (carrier, udp, tls) = (
-        carrier(&ladder),
-        ladder.udp("192.0.2.31:5080"),
-        ladder.tls("192.0.2.31:5081"),
-    );
+    let carrier = carrier(&ladder);
+    let udp = ladder.udp("192.0.2.31:5080");
+    let tls = ladder.tls("192.0.2.31:5081");
     ladder.set("trunk acme", "delivery.targets = ['sip:pbx.example.com']");
     call(carrier.invite(OWN), udp);
     ladder.set("trunk acme", "delivery.targets = ['sips:pbx.example.com']");

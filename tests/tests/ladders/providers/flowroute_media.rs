@@ -22,7 +22,7 @@ fn fr10_fr26_the_codecs_are_g711_and_g729_and_digits_are_events() {
         let events: Vec<(u8, u8)> = to
             .packets()
             .iter()
-            .map(|it| (it.format, it.payload[0]))
+            .map(|packet| (packet.format, packet.payload[0]))
             .collect();
         assert_eq!(events, [(101, 5); 7]);
     }

@@ -194,7 +194,7 @@ fn kw19_kw20_kw21_pcma_is_preferred_digits_are_events_and_t38_is_refused() {
     assert_eq!(
         b.packets()
             .iter()
-            .filter(|it| (it.format, it.payload[0]) == (101, 11))
+            .filter(|packet| (packet.format, packet.payload[0]) == (101, 11))
             .count(),
         7
     );
@@ -308,7 +308,8 @@ fn kw32_a_quirk_changes_its_own_trunk_alone() {
     let ladder = Ladder::example("kwebbl");
     ladder.set("trunk bakery", "quirks = ['ring-by-180']");
     ladder.add("[[trunk]]\nname = 'other'\nprofile = 'kwebbl'\ndefault_caller_id = '+31201110009'\naccount = [{ username = 'bakery-9', password = 'change-me-9' }]");
-    let ([bakery, _, carrier], other) = (peers(&ladder), pbx(ladder.udp("192.0.2.59"), 9));
+    let [bakery, _, carrier] = peers(&ladder);
+    let other = pbx(ladder.udp("192.0.2.59"), 9);
     for (pbx, status) in [(bakery, 180), (other, 183)] {
         let a = pbx.calls(FAR);
         carrier.is_called().responds(183);

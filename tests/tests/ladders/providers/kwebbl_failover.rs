@@ -31,7 +31,8 @@ fn kw1_kw2_kw3_the_second_account_is_tried_when_the_first_is_unavailable() {
 #[test]
 fn kw4_the_dial_plan_runs_when_both_accounts_are_unreachable() {
     let ladder = Ladder::example("kwebbl");
-    let ([first, second, carrier], plan) = (peers(&ladder), plan(&ladder));
+    let [first, second, carrier] = peers(&ladder);
+    let plan = plan(&ladder);
     call(carrier.invite(OWN), plan);
     let pbxs = [first.registered(), second.registered()];
     let a = carrier.calls(OWN);
@@ -44,7 +45,8 @@ fn kw4_the_dial_plan_runs_when_both_accounts_are_unreachable() {
 #[test]
 fn kw5_kw7_the_dial_plan_runs_on_a_malfunction_and_not_after_ringing() {
     let ladder = Ladder::example("kwebbl");
-    let ([pbx, _, carrier], plan) = (peers(&ladder), plan(&ladder));
+    let [pbx, _, carrier] = peers(&ladder);
+    let plan = plan(&ladder);
     pbx.registered();
     for status in [408, 500, 503] {
         let a = carrier.calls(OWN);
@@ -73,7 +75,8 @@ fn kw5_kw7_the_dial_plan_runs_on_a_malfunction_and_not_after_ringing() {
 fn kw6_a_full_trunk_runs_the_dial_plan_also_when_it_is_a_flow() {
     let ladder = Ladder::example("kwebbl");
     ladder.set("trunk bakery", "limits.concurrent = 1");
-    let ([pbx, _, carrier], plan) = (peers(&ladder), plan(&ladder));
+    let [pbx, _, carrier] = peers(&ladder);
+    let plan = plan(&ladder);
     connect(pbx.registered().invite(FAR), carrier);
     call(carrier.invite(OWN), plan);
     ladder.add("[[flow]]\nname = 'plan'\nsteps = [{ connect = 'sip:night@192.0.2.50:5060' }]");

@@ -101,7 +101,8 @@ fn ps4_a_trusted_domain_is_called_at_its_present_address() {
 #[test]
 fn ps5_an_untrusted_contact_is_authorised_and_billed_as_a_new_call() {
     let ladder = Ladder::example("portasip");
-    let (peers, untrusted) = (Peers::of(&ladder), ladder.udp("198.51.100.77"));
+    let peers = Peers::of(&ladder);
+    let untrusted = ladder.udp("198.51.100.77");
     let a = peers.redirected(UNTRUSTED);
     let b = peers.carrier.answers(a);
     assert_eq!(b.first().user(), "+12035554433");
@@ -150,7 +151,8 @@ fn ps6_ps11_only_an_account_with_the_policy_follows_redirects() {
 #[test]
 fn ps10_a_change_of_the_trusted_list_applies_to_the_next_call_on_every_node() {
     let ladder = Ladder::example("portasip");
-    let (peers, third) = (Peers::of(&ladder), ladder.udp("192.0.2.63"));
+    let peers = Peers::of(&ladder);
+    let third = ladder.udp("192.0.2.63");
     ladder.set(
         "trunk easycall",
         "redirect = { trusted = ['192.0.2.63'], untrusted = 'reject' }",
@@ -165,7 +167,8 @@ fn ps10_a_change_of_the_trusted_list_applies_to_the_next_call_on_every_node() {
 #[test]
 fn ps12_contacts_are_tried_by_q_and_each_is_checked() {
     let ladder = Ladder::example("portasip");
-    let (peers, untrusted) = (Peers::of(&ladder), ladder.udp("198.51.100.77"));
+    let peers = Peers::of(&ladder);
+    let untrusted = ladder.udp("198.51.100.77");
     let a = peers.redirected(&format!(
         "{FIRST};q=0.2, <sip:desk@198.51.100.77>;q=0.5, {SECOND};q=0.9"
     ));
@@ -200,7 +203,8 @@ fn ps13_a_chain_of_redirects_stops_at_the_limit() {
 fn ps14_private_denied_and_invalid_contacts_are_refused_unless_trusted() {
     let ladder = Ladder::example("portasip");
     ladder.set("trunk easycall", "redirect.deny = ['198.51.100.77']");
-    let (peers, private) = (Peers::of(&ladder), ladder.udp("192.168.1.5"));
+    let peers = Peers::of(&ladder);
+    let private = ladder.udp("192.168.1.5");
     for contact in [
         "<sip:12035554433@192.168.1.5>",
         UNTRUSTED,
@@ -256,7 +260,7 @@ fn ps16_ps23_a_silent_server_fails_over_and_a_stop_code_does_not() {
 }
 
 #[test]
-fn ps17_a_redirect_after_ringing_is_followed_only_if_the_trunk_says_so() {
+fn ps17_a_redirect_after_ringing_is_followed_only_if_the_trunk_allows_it() {
     let ladder = Ladder::example("portasip");
     let peers = Peers::of(&ladder);
     let rings_and_redirects = || {
@@ -317,7 +321,9 @@ fn ps22_a_node_that_dies_after_the_302_leads_to_one_invite_at_most() {
                 a.within(5).receives(200).sends("ACK");
             }
             None => assert!(
-                a.within(40).next().is_some_and(|it| it.name() >= "400"),
+                a.within(40)
+                    .next()
+                    .is_some_and(|message| message.name() >= "400"),
                 "after {delay} ms"
             ),
         }

@@ -94,7 +94,7 @@ fn flowroute_by_tech_prefix_and_by_digest() {
     let records: Vec<_> = ladder
         .records()
         .iter()
-        .map(|it| json!([it["trunk"], it["to"], it["tag"]]))
+        .map(|record| json!([record["trunk"], record["to"], record["tag"]]))
         .collect();
     assert_eq!(
         records,
@@ -111,7 +111,8 @@ fn exotel_over_tls_into_a_flow() {
     const CUSTOMER: &str = "+919900000001";
     let ladder = Ladder::example("exotel");
     ladder.outside().host("pbx.example.com", "192.0.2.40");
-    let (pbx, agent) = (ladder.tls("192.0.2.40:5061"), exotel::agent(&ladder));
+    let pbx = ladder.tls("192.0.2.40:5061");
+    let agent = exotel::agent(&ladder);
     let uri = format!("sip:{}@pstn.sgp1.exotel.com", exotel::EXOPHONE);
     let sample = [
         "Via: SIP/2.0/TLS pbx.example.com:5061;branch=z9hG4bK4041f853".to_owned(),
@@ -147,7 +148,8 @@ fn exotel_over_tls_into_a_flow() {
 fn kwebbl_with_two_registrations_and_three_reasons_for_failover() {
     let ladder = Ladder::example("kwebbl");
     ladder.set("trunk bakery", "limits.concurrent = 2");
-    let ([first, second, carrier], plan) = (kwebbl::peers(&ladder), kwebbl_failover::plan(&ladder));
+    let [first, second, carrier] = kwebbl::peers(&ladder);
+    let plan = kwebbl_failover::plan(&ladder);
     let pbxs = [first.registered(), second.registered()];
     let calls = [
         connect(carrier.invite(kwebbl::OWN), first),
@@ -155,7 +157,9 @@ fn kwebbl_with_two_registrations_and_three_reasons_for_failover() {
     ];
     survive(&ladder, &calls);
     call(carrier.invite(kwebbl::OWN), plan);
-    calls.iter().for_each(|(a, b)| a.hangs_up_on(*b));
+    for (a, b) in &calls {
+        a.hangs_up_on(*b);
+    }
 
     let a = carrier.calls(kwebbl::OWN);
     for pbx in pbxs {

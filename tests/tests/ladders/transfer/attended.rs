@@ -32,8 +32,12 @@ fn consult_and_join(ladder: &Ladder, server: Option<u64>) {
     customer.hangs_up_on(target);
     assert_charged(ladder, &[(OWN, "0.01"), (TARGET, "0.6")], "-0.61");
     let records = ladder.records();
-    let [first, second] =
-        [OWN, TARGET].map(|to| records.iter().find(|it| it["to"] == to).expect("a record"));
+    let [first, second] = [OWN, TARGET].map(|to| {
+        records
+            .iter()
+            .find(|record| record["to"] == to)
+            .expect("a record")
+    });
     assert_eq!(second["linked_id"], first["id"]);
 }
 

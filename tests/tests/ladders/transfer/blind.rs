@@ -37,7 +37,8 @@ fn the_caller_is_joined_to_the_target_and_each_call_is_priced_once() {
     target.hangs_up_on(customer);
     assert_charged(&ladder, &[(OWN, "0.01"), (TARGET, "0.6")], "-0.61");
     let records = ladder.records();
-    let [first, second] = [OWN, TARGET].map(|to| records.iter().find(|it| it["to"] == to).unwrap());
+    let [first, second] =
+        [OWN, TARGET].map(|to| records.iter().find(|record| record["to"] == to).unwrap());
     assert_eq!(second["linked_id"], first["id"]);
     assert!(
         first["events"].to_string().contains("transferred"),

@@ -147,10 +147,10 @@ fn assert_charged(ladder: &Ladder, amounts: &[(&str, &str)], balance: &str) {
     let records = ladder.records();
     let mut found: Vec<_> = records
         .iter()
-        .map(|it| {
+        .map(|record| {
             (
-                it["to"].as_str().unwrap_or(""),
-                it["amount"].as_str().unwrap_or(""),
+                record["to"].as_str().unwrap_or(""),
+                record["amount"].as_str().unwrap_or(""),
             )
         })
         .collect();

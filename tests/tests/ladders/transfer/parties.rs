@@ -130,7 +130,7 @@ fn digits_reach_the_target() {
         target
             .packets()
             .iter()
-            .any(|it| it.format == 101 && it.payload[0] == 7)
+            .any(|packet| packet.format == 101 && packet.payload[0] == 7)
     );
 }
 

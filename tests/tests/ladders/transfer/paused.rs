@@ -26,7 +26,7 @@ fn unpaused(ladder: &Ladder) -> usize {
     ladder
         .node(ladder.holder())
         .cluster()
-        .read(|state| state.calls().filter(|it| !it.is_paused()).count())
+        .read(|state| state.calls().filter(|call| !call.is_paused()).count())
 }
 
 #[test]

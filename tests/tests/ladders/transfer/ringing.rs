@@ -38,7 +38,7 @@ fn the_customer_is_connected_when_the_target_answers() {
 }
 
 #[test]
-fn the_transferor_is_told_of_the_targets_refusal() {
+fn the_transferor_is_notified_of_the_targets_refusal() {
     let ladder = Ladder::new(1, RESOURCES);
     let [customer, agent, consultation, target] = refer_to_ringing(Peers::of(&ladder));
     target.responds(486);

@@ -22,7 +22,7 @@ fn is_done(ladder: &Ladder, [customer, agent, target]: [Leg<'_>; 3]) {
     assert!(
         of_agent
             .iter()
-            .any(|it| it.body().starts_with("SIP/2.0 200")),
+            .any(|notify| notify.body().starts_with("SIP/2.0 200")),
         "{of_agent:?}"
     );
     assert!(names(&of_agent).contains(&"BYE"), "{of_agent:?}");

@@ -58,7 +58,7 @@ fn t20_an_emergency_call_needs_no_majority() {
     let of = |number: &str, status: u64| {
         records
             .iter()
-            .filter(|it| (it.text("to"), it.status()) == (number, status))
+            .filter(|record| (record.text("to"), record.status()) == (number, status))
             .count()
     };
     assert_eq!(

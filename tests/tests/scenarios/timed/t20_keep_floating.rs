@@ -16,12 +16,13 @@ use tests::wait;
 #[test]
 fn t20_the_last_holder_keeps_audio_bye_and_emergency_calls_and_their_records_are_exact() {
     let mut hosts = stage();
-    let (home, host) = (hosts.home_of(1), Hosts::host(1));
+    let home = hosts.home_of(1);
+    let host = Hosts::host(1);
     let calls = Calls::place(&hosts, home, (NUMBER, 21), 5, 7);
     wait::until("all is on record", || {
         hosts
             .metric(1, "banyan_proposals_waiting")
-            .is_some_and(|it| it == "0")
+            .is_some_and(|value| value == "0")
     });
     hosts.kill(2);
     hosts.kill(3);
@@ -47,16 +48,17 @@ fn t20_the_last_holder_keeps_audio_bye_and_emergency_calls_and_their_records_are
 
     // The others return without the holder and take its home, with calls that have ended long since.
     wait::pass(Duration::from_secs(2));
-    hosts.net.part(host, &[Hosts::host(2), Hosts::host(3)]);
+    hosts.net.partition(host, &[Hosts::host(2), Hosts::host(3)]);
     hosts.run(2);
     hosts.run(3);
     wait::until("another holds the home", || {
-        hosts.holder(2, home).is_some_and(|it| it != 1)
+        hosts.holder(2, home).is_some_and(|node| node != 1)
     });
     hosts.net.heal();
     wait::until("each call has a record", || hosts.records(2).len() >= 6);
     // The takeover was at least 12 s after the answers. A busy machine hangs up late.
-    let lasted = |it: &Record| Some(it.time_ms("ended_at")? - it.time_ms("answered_at")?);
+    let lasted =
+        |record: &Record| Some(record.time_ms("ended_at")? - record.time_ms("answered_at")?);
     let lasted_ms: Vec<i64> = hosts.records(2).iter().filter_map(lasted).collect();
     let count =
         |range: std::ops::Range<i64>| lasted_ms.iter().filter(|ms| range.contains(ms)).count();
@@ -71,16 +73,17 @@ fn t20_the_last_holder_keeps_audio_bye_and_emergency_calls_and_their_records_are
 #[test]
 fn t20_a_former_holder_stops_at_the_first_announcement_that_reaches_it() {
     let hosts = stage();
-    let (home, host) = (hosts.home_of(1), Hosts::host(1));
+    let home = hosts.home_of(1);
+    let host = Hosts::host(1);
     let address = Net::at(100 + home);
     // The peers are on the old holder's side of the partition: no announcement changes where they send.
-    ["carrier", "pbx"]
-        .iter()
-        .for_each(|peer| hosts.net.pin(peer, address, host));
+    for peer in ["carrier", "pbx"] {
+        hosts.net.pin(peer, address, host);
+    }
     let calls = Calls::place(&hosts, home, (NUMBER, 21), 10, 10);
-    hosts.net.part(host, &[Hosts::host(2), Hosts::host(3)]);
+    hosts.net.partition(host, &[Hosts::host(2), Hosts::host(3)]);
     wait::until("another holds the home", || {
-        hosts.holder(2, home).is_some_and(|it| it != 1)
+        hosts.holder(2, home).is_some_and(|node| node != 1)
     });
     // The first four announcements are over after a second.
     wait::pass(Duration::from_millis(1_500));
@@ -95,18 +98,20 @@ fn t20_a_former_holder_stops_at_the_first_announcement_that_reaches_it() {
     let (frames, announcements) = capture.finish_with_announcements();
     let hardware = hosts.net.hardware(host);
     assert!(
-        announcements.iter().all(|it| it.hardware != hardware),
+        announcements
+            .iter()
+            .all(|announcement| announcement.hardware != hardware),
         "{announcements:?}"
     );
     let first = announcements
         .iter()
-        .find(|it| it.address == address)
+        .find(|announcement| announcement.address == address)
         .expect("it is repeated")
         .at;
     let sent: Vec<Instant> = frames
         .iter()
-        .filter(|it| it.hardware == hardware && *it.from.ip() == address)
-        .map(|it| it.at)
+        .filter(|frame| frame.hardware == hardware && *frame.from.ip() == address)
+        .map(|frame| frame.at)
         .collect();
     let last = *sent.last().expect("the old holder relayed audio");
     let after = last.saturating_duration_since(first);
@@ -121,7 +126,7 @@ fn t20_a_former_holder_stops_at_the_first_announcement_that_reaches_it() {
     assert!(after < Duration::from_millis(100), "{after:?}");
     let arriving = frames
         .iter()
-        .filter(|it| *it.to.ip() == address && it.at > first + Duration::from_millis(100));
+        .filter(|frame| *frame.to.ip() == address && frame.at > first + Duration::from_millis(100));
     assert!(arriving.count() > 100, "the peers went on sending to it");
 
     for peer in ["carrier", "pbx"] {
@@ -157,10 +162,11 @@ fn t20_a_kept_ipv6_address_goes_at_an_advertisement_or_at_its_limit() {
             .ip(Hosts::host(node), &["-6", "address"])
             .contains(&format!("fd00:77::10{home}/"))
     };
-    let (home, others_home) = (hosts.home_of(1), hosts.home_of(2));
+    let home = hosts.home_of(1);
+    let others_home = hosts.home_of(2);
     hosts
         .net
-        .part(Hosts::host(1), &[Hosts::host(2), Hosts::host(3)]);
+        .partition(Hosts::host(1), &[Hosts::host(2), Hosts::host(3)]);
     let parted = wait::now();
     wait::until("another has the address", || {
         has(&hosts, 2, home) || has(&hosts, 3, home)
@@ -214,13 +220,11 @@ impl Calls {
             awaits: count,
             ..both.clone()
         };
-        let (callers, progress) = (
-            LoadArgs {
-                calls: count,
-                ..both
-            },
-            Arc::new(Progress::default()),
-        );
+        let callers = LoadArgs {
+            calls: count,
+            ..both
+        };
+        let progress = Arc::new(Progress::default());
         let watched = progress.clone();
         let callees = hosts.net.spawn("carrier", move || {
             run(&callees).expect("callees can listen")
@@ -242,7 +246,7 @@ impl Calls {
     /// and the number of lost packets.
     fn finish(self) -> (f64, u64) {
         let [callers, callees] =
-            [self.callers, self.callees].map(|it| it.join().expect("the load ends"));
+            [self.callers, self.callees].map(|load| load.join().expect("the load ends"));
         assert_eq!(callers.completed, self.count, "{callers:?}");
         for end in [&callers, &callees] {
             assert!(
@@ -267,10 +271,8 @@ fn stage() -> Hosts {
              prefixes = [\"{prefix}\"]\n[gateway.probe]\ninterval = \"0s\"\n"
         )
     };
-    let (carrier, psap) = (
-        gateway("carrier", Net::at(21), "+31"),
-        gateway("psap", Net::at(22), "+999"),
-    );
+    let carrier = gateway("carrier", Net::at(21), "+31");
+    let psap = gateway("psap", Net::at(22), "+999");
     let pbx = hosts.net.address("pbx");
     hosts.apply(&format!(
         "{carrier}{psap}[[trunk]]\nname = \"office\"\nprofile = \"generic\"\ndefault_caller_id = \"{OFFICE}\"\n\
@@ -291,23 +293,22 @@ fn keeping(file: &str, limit: &str) -> String {
 fn kept(hosts: &Hosts, node: u8) -> u32 {
     hosts
         .metric(node, "banyan_kept_addresses")
-        .and_then(|it| it.parse().ok())
+        .and_then(|text| text.parse().ok())
         .expect("the node answers")
 }
 
 /// The status of the first response to a request of the office, if one comes within half a second.
 fn ask(hosts: &Hosts, home: u8, method: &str, to_tag: &str) -> Option<u16> {
-    let (from, to) = (
-        SocketAddr::from((hosts.net.address("pbx"), 5999)),
-        Hosts::home(home),
-    );
+    let from = SocketAddr::from((hosts.net.address("pbx"), 5999));
+    let to = Hosts::home(home);
     let request = format!(
         "{method} sip:{NUMBER}@{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK{method}\r\nMax-Forwards: 70\r\n\
          From: <sip:{OFFICE}@{from}>;tag=1\r\nTo: <sip:{NUMBER}@{to}>{to_tag}\r\nCall-ID: {method}@{from}\r\n\
          CSeq: 1 {method}\r\nContact: <sip:{from}>\r\nContent-Length: 0\r\n\r\n"
     );
     hosts.net.on("pbx", || {
-        let (socket, mut buffer) = (UdpSocket::bind(from).expect("a free port"), [0; 4_096]);
+        let socket = UdpSocket::bind(from).expect("a free port");
+        let mut buffer = [0; 4_096];
         socket
             .set_read_timeout(Some(Duration::from_millis(500)))
             .expect("a socket takes a timeout");

@@ -56,11 +56,10 @@ fn t50_a_flood_of_junk_datagrams_does_not_disturb_calls() {
     // One unknown source, and one that the trunk admits.
     let floods: Vec<_> = [9, 2]
         .map(|last| {
-            let (stop, sent) = (Arc::clone(&stop), Arc::clone(&sent));
-            let (from, to) = (
-                SocketAddr::from((node.place().address(last), 0)),
-                node.sip(),
-            );
+            let stop = Arc::clone(&stop);
+            let sent = Arc::clone(&sent);
+            let from = SocketAddr::from((node.place().address(last), 0));
+            let to = node.sip();
             thread::spawn(move || flood(from, to, &stop, &sent))
         })
         .into_iter()
@@ -85,9 +84,9 @@ fn t50_a_flood_of_junk_datagrams_does_not_disturb_calls() {
 #[test]
 fn t50_ten_thousand_silent_trunks_do_not_disturb_calls() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
-    silent_trunks(&node)
-        .iter()
-        .for_each(|file| node.apply(file));
+    for file in &silent_trunks(&node) {
+        node.apply(file);
+    }
     // They go down meanwhile, a thousand a second.
     every_call_completes(&node, Transport::Udp, 50, 800);
     wait::until("all are known to be down", || {
@@ -99,15 +98,16 @@ fn t50_ten_thousand_silent_trunks_do_not_disturb_calls() {
 
 /// Each trunk has ten numbers and its own unreachable target; a thousand trunks per file.
 fn silent_trunks(node: &Node) -> Vec<String> {
-    let nobody = node.place().address(250);
+    let unreachable = node.place().address(250);
     let trunk = |n: usize| {
-        let (source, port) = (format!("127.128.{}.{}", n / 250, 1 + n % 250), 10_000 + n);
+        let source = format!("127.128.{}.{}", n / 250, 1 + n % 250);
+        let port = 10_000 + n;
         let numbers = (0..10)
             .map(|own| format!("\n[[number]]\ne164 = \"+4420{n:06}{own}\"\ntrunk = \"t{n}\"\n"));
         format!(
             "\n[[trunk]]\nname = \"t{n}\"\n[trunk.access]\nnetworks = [\"{source}/32\"]\nauth = [\"address\"]\n\
              [trunk.probe]\ninterval = \"10s\"\ndown_after = 1\n\
-             [trunk.delivery]\ntargets = [\"sip:{nobody}:{port}\"]\n{}",
+             [trunk.delivery]\ntargets = [\"sip:{unreachable}:{port}\"]\n{}",
             numbers.collect::<String>()
         )
     };
@@ -176,10 +176,9 @@ fn flood(from: SocketAddr, to: SocketAddr, stop: &AtomicBool, sent: &AtomicU64) 
                 2 => b"SIP/2.0 200 OK\r\nVia: SIP/2.0/UDP 127.0.0.1;branch=z9hG4bKnone\r\n",
                 _ => b"\r\n\r\n",
             };
-            buffer
-                .iter_mut()
-                .zip(head)
-                .for_each(|(to, from)| *to = *from);
+            for (to, from) in buffer.iter_mut().zip(head) {
+                *to = *from;
+            }
             if socket
                 .send_to(buffer.get(..len.max(head.len())).unwrap_or_default(), to)
                 .is_ok()
@@ -187,7 +186,7 @@ fn flood(from: SocketAddr, to: SocketAddr, stop: &AtomicBool, sent: &AtomicU64) 
                 sent.fetch_add(1, Ordering::Relaxed);
             }
         }
-        // About ten thousand a second from each, which leaves the two cores of a small machine some air.
+        // About ten thousand a second from each, which does not saturate a machine with two cores.
         thread::sleep(Duration::from_millis(2));
     }
 }

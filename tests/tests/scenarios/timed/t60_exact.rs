@@ -46,11 +46,14 @@ fn t60_a_limit_holds_over_three_nodes_that_die_in_turn() {
             None if passed >= due => {
                 trio.node_mut(victim).kill();
                 println!("{} s: node {victim} is killed", passed.as_secs());
-                (dead, due) = (Some(victim), passed + downtime);
+                dead = Some(victim);
+                due = passed + downtime;
             }
             Some(node) if passed >= due => {
                 trio.node_mut(node).spawn();
-                (dead, due, victim) = (None, passed + kill_every - downtime, node % 3 + 1);
+                dead = None;
+                due = passed + kill_every - downtime;
+                victim = node % 3 + 1;
             }
             _ => {}
         }
@@ -65,9 +68,9 @@ fn t60_a_limit_holds_over_three_nodes_that_die_in_turn() {
         }
         wait::pass(Duration::from_millis(50));
     }
-    trio.nodes
-        .iter_mut()
-        .for_each(tests::node::Node::wait_ready);
+    for node in &mut trio.nodes {
+        node.wait_ready();
+    }
     let reports = finish(loads);
     println!("{reports:?}");
 

@@ -8,7 +8,7 @@ use tests::{http, small_disk, wait};
 
 /// A follower's disk takes no more: the others carry on, and it catches up when there is room.
 #[test]
-fn t60_a_voter_whose_disk_is_full_harms_nobody() {
+fn t60_a_voter_whose_disk_is_full_does_not_affect_the_others() {
     let setup = Setup {
         launcher: small_disk::launcher("400m"),
         detect: Duration::from_secs(2),
@@ -21,8 +21,9 @@ fn t60_a_voter_whose_disk_is_full_harms_nobody() {
     let elsewhere =
         (1..=3).find(|home| cluster.holder(cluster.node(leader), *home) == Some(leader));
     let home = cluster.home(elsewhere.expect("the leader holds a home"));
-    // Segments are allocated ahead, so it takes some load until the disk is missed.
-    let (mut placed, mut noticed) = (0, false);
+    // Segments are allocated ahead, so it takes some load until the full disk has an effect.
+    let mut placed = 0;
+    let mut noticed = false;
     for _ in 0..40 {
         let figures = Load::start(home, cluster.pbx(), (1_000, 400), 0.1).figures();
         placed += 1_000;

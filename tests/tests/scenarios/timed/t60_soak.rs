@@ -47,7 +47,7 @@ impl Taken {
 
 /// A warm-up first, in which pools fill. Then 24,000 calls, or at full length 180,000 in thirty minutes.
 #[test]
-fn t60_after_a_long_load_everything_is_where_it_was() {
+fn t60_a_long_load_leaks_no_resources() {
     // The memory for traces is full before the load begins.
     let setup = Setup {
         more: "\n[trace]\nbytes = 1000000\n".to_owned(),
@@ -77,7 +77,7 @@ fn t60_after_a_long_load_everything_is_where_it_was() {
     let after: Vec<Taken> = nodes().collect();
     println!("before {before:#?}\nafter {after:#?}");
     for (before, after) in before.iter().zip(&after) {
-        // A connection may stand that did not.
+        // A further connection may be open now.
         assert!(
             after.descriptors <= before.descriptors + 4,
             "{before:?} {after:?}"

@@ -107,7 +107,8 @@ pub fn run(options: &Options) -> Result<(), BenchError> {
             is_recorded: false,
         },
     ];
-    let (mut columns, mut wrong) = (Vec::new(), 0);
+    let mut columns = Vec::new();
+    let mut wrong = 0;
     for run in &runs {
         println!(
             "{}: about {} s",
@@ -147,7 +148,7 @@ struct Run {
     is_recorded: bool,
 }
 
-/// What a run has measured.
+/// The measurements of a run.
 struct Measured {
     steady: SteadyState,
     elections: f64,
@@ -296,7 +297,8 @@ impl Run {
 impl SteadyState {
     fn observe(trio: &Trio, calls: &ToneCalls, duration: Duration) -> SteadyState {
         let process = trio.node(1).process().map_or(0, Process::id);
-        let (began, cpu_s) = (wait::now(), system::cpu_s(&[process]));
+        let began = wait::now();
+        let cpu_s = system::cpu_s(&[process]);
         let commits = Syncs::read_commits(&page(trio.node(1)));
         let mut state = SteadyState::default();
         while began.elapsed() < duration {
@@ -500,7 +502,7 @@ fn thread_names(process: u32) -> Vec<String> {
 }
 
 const S3_DELAY: Duration = Duration::from_millis(20);
-/// A new cluster stores parts until it has raised its version and the spools have heard each other.
+/// A new cluster stores parts until it has raised its version and the spools have exchanged their state.
 const WARM_UP: Duration = Duration::from_secs(4);
 /// The interval between calls that begin or end outside the steady state of the first run.
 const BURST_INTERVAL: Duration = Duration::from_millis(40);

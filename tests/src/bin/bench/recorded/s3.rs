@@ -103,7 +103,8 @@ struct Response {
 
 fn serve(stream: &TcpStream, bucket: &Mutex<Bucket>, delay: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let (mut reader, mut writer) = (BufReader::with_capacity(64 << 10, stream), stream);
+    let mut reader = BufReader::with_capacity(64 << 10, stream);
+    let mut writer = stream;
     loop {
         let request = Request::read(&mut reader)?;
         let is_head = request.method == "HEAD";
@@ -297,7 +298,9 @@ impl Bucket {
     }
 
     fn list(&self, prefix: &str, has_delimiter: bool) -> Response {
-        let (mut objects, mut folders, mut last_folder) = (String::new(), String::new(), "");
+        let mut objects = String::new();
+        let mut folders = String::new();
+        let mut last_folder = "";
         for (key, object) in self.objects.range(prefix.to_owned()..) {
             let Some(rest) = key.strip_prefix(prefix) else {
                 break;

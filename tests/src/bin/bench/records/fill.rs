@@ -15,9 +15,9 @@ use serde_json::Value;
 use crate::BenchError;
 
 /// Call `n` of those that are made, as it can be looked for.
-pub struct Made(pub u64);
+pub struct SyntheticCall(pub u64);
 
-impl Made {
+impl SyntheticCall {
     /// Its id.
     pub fn id(&self) -> String {
         format!("{:016}", 7_000_000_000_000_000 + self.0)
@@ -93,8 +93,9 @@ struct Template(Vec<String>);
 impl Template {
     fn new(line: &str) -> Option<Template> {
         let record: Value = serde_json::from_str(line).ok()?;
-        let (mut pieces, mut rest) = (Vec::new(), line);
-        for (name, _) in Made(1).fields() {
+        let mut pieces = Vec::new();
+        let mut rest = line;
+        for (name, _) in SyntheticCall(1).fields() {
             let begin = format!("\"{name}\":");
             let at = rest.find(&begin)? + begin.len();
             let (piece, behind) = rest.split_at(at);
@@ -105,7 +106,7 @@ impl Template {
         Some(Template(pieces))
     }
 
-    fn write(&self, made: &Made, out: &mut impl io::Write) -> io::Result<()> {
+    fn write(&self, made: &SyntheticCall, out: &mut impl io::Write) -> io::Result<()> {
         let fields = made.fields();
         let mut values = fields.iter().map(|(_, value)| value.as_str());
         for piece in &self.0 {
@@ -149,7 +150,8 @@ pub fn fill(directory: &Path, count: u64) -> Result<(), BenchError> {
 }
 
 fn write(directory: &Path, template: &Template, count: u64) -> io::Result<()> {
-    let (mut written, mut out) = (FILE_LEN, None::<BufWriter<File>>);
+    let mut written = FILE_LEN;
+    let mut out = None::<BufWriter<File>>;
     let mut line = Vec::new();
     for number in 1..=count {
         if written >= FILE_LEN {
@@ -163,7 +165,7 @@ fn write(directory: &Path, template: &Template, count: u64) -> io::Result<()> {
             written = 0;
         }
         line.clear();
-        template.write(&Made(number), &mut line)?;
+        template.write(&SyntheticCall(number), &mut line)?;
         written += line.len() as u64;
         if let Some(out) = &mut out {
             out.write_all(&line)?;
@@ -202,7 +204,7 @@ mod tests {
         let mut copy = Vec::new();
         Template::new(line)
             .unwrap()
-            .write(&Made(70), &mut copy)
+            .write(&SyntheticCall(70), &mut copy)
             .unwrap();
         let copy: Value = serde_json::from_slice(&copy).unwrap();
         assert_eq!(

@@ -20,7 +20,7 @@ use crate::figures::median;
 use crate::load::{self, Load, Outcome};
 use crate::subject::{self, Kind, Subject};
 use crate::system;
-use fill::Made;
+use fill::SyntheticCall;
 
 /// Options of the CDR bench.
 #[derive(Clone, Debug)]
@@ -104,7 +104,7 @@ pub fn run(options: &Options) -> Result<(), BenchError> {
 
 /// Measures the latency of each kind of search.
 fn searches(node: &Node, count: u64) -> Result<(), BenchError> {
-    let wanted = Made(count / 3);
+    let wanted = SyntheticCall(count / 3);
     let rare = "status=6xx".to_owned();
     let cases = [
         (
@@ -145,7 +145,7 @@ fn searches(node: &Node, count: u64) -> Result<(), BenchError> {
             })?;
             Ok::<_, BenchError>((began.elapsed().as_secs_f64(), answer))
         };
-        reader::forget(&node.data_dir());
+        reader::evict_page_cache(&node.data_dir());
         let (cold, answer) = ask()?;
         let warm = (0..5)
             .map(|_| Ok(ask()?.0))
@@ -171,7 +171,8 @@ fn exports(
     );
     let before = memory_mb(subject);
     for readers in [0, 1, options.readers] {
-        let (is_over, bytes) = (AtomicBool::new(false), AtomicU64::new(0));
+        let is_over = AtomicBool::new(false);
+        let bytes = AtomicU64::new(0);
         let (outcome, mut waits, most) = thread::scope(|scope| {
             for _ in 0..readers {
                 scope.spawn(|| {

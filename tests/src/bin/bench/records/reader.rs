@@ -20,7 +20,8 @@ pub fn read(http: SocketAddr, path: &str, is_over: &AtomicBool) -> io::Result<u6
         stream,
         "GET {path} HTTP/1.1\r\nHost: {http}\r\nConnection: close\r\n\r\n"
     )?;
-    let (mut piece, mut bytes) = (vec![0; 64 << 10], 0);
+    let mut piece = vec![0; 64 << 10];
+    let mut bytes = 0;
     while !is_over.load(Ordering::Relaxed) {
         let count = stream.read(&mut piece)?;
         let read = piece.get(..count).unwrap_or_default();
@@ -49,7 +50,7 @@ pub fn probe(http: SocketAddr, is_over: &AtomicBool) -> Vec<f64> {
 }
 
 /// Evicts a directory's files from the page cache, so that they are read from disk.
-pub fn forget(directory: &Path) {
+pub fn evict_page_cache(directory: &Path) {
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         if let Ok(file) = File::open(entry.path()) {
             // Dirty pages would stay cached.

@@ -139,7 +139,7 @@ impl Generator {
             targets,
             batch: RecvBatch::new(64, 2048),
             packets: vec![Vec::new(); BATCH],
-            voices: codec.map(|it| [it, env::AudioCodec::Pcma].map(Voice::new)),
+            voices: codec.map(|codec| [codec, env::AudioCodec::Pcma].map(Voice::new)),
             histogram: vec![0; 2_000_001],
             report: Report::default(),
         })
@@ -200,7 +200,7 @@ impl Generator {
             };
             for (i, packet) in (k..k + count).zip(&mut self.packets) {
                 fill(packet, i % calls, i / calls, side as u32, sent_at);
-                if let Some(voice) = self.voices.as_ref().and_then(|it| it.get(side)) {
+                if let Some(voice) = self.voices.as_ref().and_then(|voices| voices.get(side)) {
                     voice.write(packet, i / calls);
                 }
             }
@@ -280,7 +280,10 @@ fn fill(packet: &mut Vec<u8>, call: u64, frame: u64, side: u32, sent_at: u64) {
         return;
     };
     let sequence = (frame as u16).to_be_bytes();
-    (*b0, *b1, *s0, *s1) = (0x80, 8, sequence[0], sequence[1]);
+    *b0 = 0x80;
+    *b1 = 8;
+    *s0 = sequence[0];
+    *s1 = sequence[1];
     let fields = [
         (frame as u32).wrapping_mul(160),
         0x1000_0000 + (call as u32) * 2 + side,

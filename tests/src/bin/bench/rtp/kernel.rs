@@ -45,7 +45,8 @@ pub fn run(options: &Options) -> Result<(), BenchError> {
 fn compare(calls: usize, options: &Options) -> io::Result<Comparison> {
     syscall::raise_open_files(20_000)?;
     pin_thread(GENERATOR_CORE)?;
-    let (mut theirs, mut ours) = (Vec::new(), Vec::new());
+    let mut theirs = Vec::new();
+    let mut ours = Vec::new();
     for _ in 0..options.rounds {
         let net = build_net();
         let setup = ng::Setup {

@@ -99,16 +99,16 @@ impl Comparison {
 
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (name, it) in [("rtpengine", &self.rtpengine), ("banyan", &self.banyan)] {
+        for (name, figures) in [("rtpengine", &self.rtpengine), ("banyan", &self.banyan)] {
             writeln!(
                 f,
                 "{name:<10} {:>5} calls {:>7.2} CPU s per million packets  {:>5.0} calls a core  loss {:.4} %  latency p50 {} us  p99 {} us",
-                it.calls,
-                it.cpu_s_per_million,
-                10_000.0 / it.cpu_s_per_million,
-                it.loss_percent,
-                it.p50_us,
-                it.p99_us
+                figures.calls,
+                figures.cpu_s_per_million,
+                10_000.0 / figures.cpu_s_per_million,
+                figures.loss_percent,
+                figures.p50_us,
+                figures.p99_us
             )?;
         }
         write!(f, "ratio {:.2}", self.ratio())
@@ -170,7 +170,8 @@ fn compare(calls: usize, options: &Options) -> io::Result<Comparison> {
         codec: options.transcode,
         ..ng::Setup::default()
     };
-    let (mut theirs, mut ours) = (Vec::new(), Vec::new());
+    let mut theirs = Vec::new();
+    let mut ours = Vec::new();
     for _ in 0..options.rounds.max(1) {
         let (engine, ports) = ng::start(calls, &setup)?;
         theirs.push(measure(&engine, calls, &ports, options)?);
@@ -194,7 +195,7 @@ fn measure(sut: &Party, calls: usize, ports: &str, options: &Options) -> io::Res
         options.transcode.map_or("", env::AudioCodec::name),
     ];
     let mut generator = Party::this(&words, system::GENERATOR_CORE)?;
-    generator.say(ports)?;
+    generator.write_input(ports)?;
     let report = Report::read(&generator.read_all()?)?;
     let cpu = sut.cpu()?.saturating_sub(before);
     let forwards = report.sent_in_all * if options.srtp { 2 } else { 1 };

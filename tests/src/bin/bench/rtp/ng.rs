@@ -70,20 +70,19 @@ pub fn start(calls: usize, setup: &Setup<'_>) -> io::Result<(Party, String)> {
     let mut control = Control::open(recordings.is_some())?;
     let mut targets = String::new();
     for call in 0..calls {
-        let (id, next) = (format!("bench-{call}"), format!("bench-{call}-next"));
-        let (offer, answer) = (
-            sdp_of(ingress, codec.unwrap_or(env::AudioCodec::Pcma)),
-            sdp_of(egress, env::AudioCodec::Pcma),
-        );
+        let id = format!("bench-{call}");
+        let next = format!("bench-{call}-next");
+        let offer = sdp_of(ingress, codec.unwrap_or(env::AudioCodec::Pcma));
+        let answer = sdp_of(egress, env::AudioCodec::Pcma);
         // The caller sends to the address in the answer, the callee to the one in the offer.
         let (offered, answered) = if srtp {
-            let secured = with_suite(&control.ask(&id, "offer", "RTP/SAVP", &offer)?);
-            let offered = control.ask(&next, "offer", "RTP/AVP", &secured)?;
-            let secured = control.ask(&next, "answer", "", &answer)?;
-            (offered, control.ask(&id, "answer", "", &secured)?)
+            let secured = with_suite(&control.request(&id, "offer", "RTP/SAVP", &offer)?);
+            let offered = control.request(&next, "offer", "RTP/AVP", &secured)?;
+            let secured = control.request(&next, "answer", "", &answer)?;
+            (offered, control.request(&id, "answer", "", &secured)?)
         } else {
-            let offered = control.ask(&id, "offer", "RTP/AVP", &offer)?;
-            (offered, control.ask(&id, "answer", "", &answer)?)
+            let offered = control.request(&id, "offer", "RTP/AVP", &offer)?;
+            (offered, control.request(&id, "answer", "", &answer)?)
         };
         let unreadable = || io::Error::other("rtpengine refused a call");
         let to_egress = media_address(&offered).ok_or_else(unreadable)?;
@@ -128,14 +127,20 @@ impl Control {
     }
 
     /// Sends an offer or an answer, an offer for this profile; gives what rtpengine makes of it for the other side.
-    fn ask(&mut self, call: &str, command: &str, profile: &str, sdp: &str) -> io::Result<String> {
+    fn request(
+        &mut self,
+        call: &str,
+        command: &str,
+        profile: &str,
+        sdp: &str,
+    ) -> io::Result<String> {
         let is_transcoded = command == "offer" && !sdp.contains("PCMA");
         let codec = if is_transcoded {
             text("codec-transcode-PCMA")
         } else {
             String::new()
         };
-        // Bencode wants the keys in order.
+        // Bencode requires sorted keys.
         let mut fields = vec![
             ("DTLS", text("off")),
             ("ICE", text("remove")),
@@ -192,17 +197,16 @@ fn text(value: &str) -> String {
 
 /// One codec at this end.
 fn sdp_of(end: SocketAddr, codec: env::AudioCodec) -> String {
-    let (payload, name, rate) = (
-        super::voice::payload_type(codec),
-        codec.name(),
-        codec.clock_rate(),
-    );
+    let payload = super::voice::payload_type(codec);
+    let name = codec.name();
+    let rate = codec.clock_rate();
     let channels = if codec == env::AudioCodec::Opus {
         "/2"
     } else {
         ""
     };
-    let (ip, port) = (end.ip(), end.port());
+    let ip = end.ip();
+    let port = end.port();
     format!(
         "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\n\
          m=audio {port} RTP/AVP {payload}\r\na=rtpmap:{payload} {name}/{rate}{channels}\r\na=ptime:20\r\n"

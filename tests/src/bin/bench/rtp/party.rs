@@ -40,7 +40,7 @@ impl Party {
     }
 
     /// Writes to its input and closes it.
-    pub fn say(&mut self, text: &str) -> io::Result<()> {
+    pub fn write_input(&mut self, text: &str) -> io::Result<()> {
         let mut input = self.child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
         input.write_all(text.as_bytes())
     }

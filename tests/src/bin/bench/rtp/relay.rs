@@ -37,10 +37,10 @@ pub fn main(words: &[&str]) -> io::Result<()> {
     let srtp = words.get(1) == Some(&"srtp");
     let audio = words
         .get(1)
-        .and_then(|it| env::AudioCodec::from_name(it))
+        .and_then(|name| env::AudioCodec::from_name(name))
         .map(|codec| {
             let [ingress, egress] =
-                [codec, env::AudioCodec::Pcma].map(|it| Some(super::voice::format(it)));
+                [codec, env::AudioCodec::Pcma].map(|codec| Some(super::voice::format(codec)));
             env::Audio {
                 ingress,
                 egress,
@@ -57,17 +57,20 @@ pub fn main(words: &[&str]) -> io::Result<()> {
             u16::try_from(FIRST_PORT + call * 8 + n).map_err(|_| io::ErrorKind::InvalidInput)
         };
         let at = |n| Ok::<_, io::Error>(SocketAddr::new(ADDRESS, port(n)?));
-        let (ingress, egress) = (at(0)?, at(2)?);
+        let ingress = at(0)?;
+        let egress = at(2)?;
         let id = call as u64 * 2;
         if srtp {
-            let (secured, opened) = (at(4)?, at(6)?);
+            let secured = at(4)?;
+            let opened = at(6)?;
             let keys = |receive, send| {
                 Some(SideKeys {
                     receive: Some(receive),
                     send: Some(send),
                 })
             };
-            let (there, back) = (key(id)?, key(id + 1)?);
+            let there = key(id)?;
+            let back = key(id + 1)?;
             let first = [
                 side(ingress, INGRESS, None),
                 side(secured, opened, keys(back, there)),

@@ -18,7 +18,8 @@ pub fn payload_type(codec: AudioCodec) -> u8 {
 /// The format of a peer that has only this codec.
 pub fn format(codec: AudioCodec) -> AudioFormat {
     let payload = payload_type(codec);
-    let (received, received_events) = (vec![(payload, codec)], Vec::new());
+    let received = vec![(payload, codec)];
+    let received_events = Vec::new();
     AudioFormat {
         codec,
         payload,
@@ -45,14 +46,12 @@ impl Voice {
             let time = f64::from(at) / f64::from(hertz);
             let phase = TAU * 140.0 * time + 8.0 * (TAU * 3.0 * time).sin();
             let harmonics: f64 = (1..20)
-                .map(|it| (phase * f64::from(it)).sin() / f64::from(it))
+                .map(|harmonic| (phase * f64::from(harmonic)).sin() / f64::from(harmonic))
                 .sum();
             (harmonics * 3_000.0 * (1.2 + (TAU * 4.0 * time).sin())) as i16
         };
-        let (samples, mut encoder) = (
-            (0..hertz).map(sample).collect::<Vec<_>>(),
-            Encoder::new(codec, rate),
-        );
+        let samples = (0..hertz).map(sample).collect::<Vec<_>>();
+        let mut encoder = Encoder::new(codec, rate);
         let encode = |frame: &[i16]| {
             let mut payload = Vec::new();
             encoder.encode(frame, &mut payload);
