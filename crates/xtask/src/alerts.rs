@@ -55,7 +55,7 @@ fn promtool() -> Result<PathBuf, Failure> {
         return Ok(program);
     }
     if !shell::exists("apt-get") {
-        let remedy = "Install Prometheus, which has it, then try again.".to_owned();
+        let remedy = "Install Prometheus, which includes promtool, then try again.".to_owned();
         return Err(Failure::Missing {
             programs: vec!["promtool"],
             remedy,

@@ -39,7 +39,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use crate::shell::Failure;
 use crate::stages::Stages;
 
-/// The commands of the project: build, try, test, prove, measure.
+/// Builds, tests, measures and packages Banyan.
 #[derive(Debug, Parser)]
 #[command(
     name = "cargo xtask",
@@ -59,7 +59,7 @@ enum Command {
     /// Example: cargo xtask demo --calls 200 --rate 50
     #[command(disable_help_flag = true)]
     Demo {
-        /// Handed to `banyan demo` unchanged.
+        /// Passed to `banyan demo` unchanged.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -76,7 +76,7 @@ enum Command {
     ///
     /// Examples: cargo xtask test --only scenarios, cargo xtask test requirements
     Test {
-        /// Instead of the stages: the tests of this subject, in a table.
+        /// Runs the tests of this subject instead of the stages, and prints a table.
         #[arg(value_enum)]
         subject: Option<Subject>,
         #[command(flatten)]
@@ -101,7 +101,7 @@ enum Command {
     ///
     /// Example: cargo xtask explain-corpus ../corpora
     ExplainCorpus {
-        /// Has rfc4475/*.dat and rfc5118/*.dat, which the repository does not hold.
+        /// A directory with rfc4475/*.dat and rfc5118/*.dat, which are not in the repository.
         #[arg(value_name = "DIR")]
         corpus: PathBuf,
     },
@@ -110,7 +110,7 @@ enum Command {
     /// Example: cargo xtask bench signalling
     #[command(disable_help_flag = true)]
     Bench {
-        /// Handed to the bench binary unchanged.
+        /// Passed to the bench binary unchanged.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -121,18 +121,18 @@ enum Command {
         /// Seconds for each target.
         #[arg(long, default_value_t = 20)]
         seconds: u32,
-        /// The targets; left out: all of them.
+        /// The fuzz targets. Default: all.
         targets: Vec<String>,
     },
     /// Plants one bug after the other, and prints the seed or the test that catches each.
     ///
     /// Examples: cargo xtask museum cseq lease, cargo xtask museum --budget 10m
     Museum(museum::Options),
-    /// Makes packages for people without a compiler, in target/package: .deb, .rpm and an OCI image.
+    /// Builds packages in target/package: .deb, .rpm and an OCI image.
     ///
     /// Examples: cargo xtask package, cargo xtask package deb
     Package {
-        /// The kinds of packages; left out: all.
+        /// The kinds of packages. Default: all.
         #[arg(value_enum)]
         kinds: Vec<package::Kind>,
         /// Pack this program instead of building one.
@@ -151,7 +151,7 @@ enum Command {
     ///
     /// Example: cargo xtask ebpf
     Ebpf,
-    /// Format, clippy, documentation, dependency policy and scripts: the stages that only read.
+    /// Runs the static checks: format, clippy, documentation, dependency policy and scripts.
     ///
     /// Example: cargo xtask lint
     Lint,
@@ -173,7 +173,7 @@ struct Selection {
     /// All but these stages (repeatable).
     #[arg(long, value_name = "STAGE")]
     skip: Vec<String>,
-    /// Prints the names of the stages and ends.
+    /// Prints the names of the stages and exits.
     #[arg(long)]
     list: bool,
 }

@@ -257,14 +257,14 @@ pub fn ensure(wanted: &[(&'static str, &'static str)]) -> Result<(), Failure> {
     }
     if !shell::exists("apt-get") {
         let remedy = format!(
-            "Install what your system calls {} (Debian's names), then try again.",
+            "Install your system's equivalents of the Debian packages {}, then try again.",
             packages.join(", ")
         );
         return Err(Failure::Missing { programs, remedy });
     }
     if Run::new("id").args(["-u"]).read()?.trim() != "0" {
         let remedy = format!(
-            "This is not root, so run: sudo apt-get install {}",
+            "Installing needs root. Run: sudo apt-get install {}",
             packages.join(" ")
         );
         return Err(Failure::Missing { programs, remedy });

@@ -286,14 +286,10 @@ impl fmt::Display for Failure {
             Self::Ended { line, status, .. } => write!(f, "`{line}` ended with {status}"),
             Self::File { path, error } => write!(f, "{}: {error}", path.display()),
             Self::Missing { programs, remedy } => {
-                write!(f, "missing: {}. {remedy}", programs.join(", "))
+                write!(f, "not found: {}. {remedy}", programs.join(", "))
             }
             Self::Unknown { what, name, known } => {
-                write!(
-                    f,
-                    "there is no {what} `{name}`; known are: {}",
-                    known.join(", ")
-                )
+                write!(f, "unknown {what} `{name}`; expected: {}", known.join(", "))
             }
             Self::Fuzz { target, replay } => {
                 write!(
@@ -302,7 +298,10 @@ impl fmt::Display for Failure {
                 )
             }
             Self::Unmet { numbers } => {
-                write!(f, "without a test, or with one that failed: {numbers}")
+                write!(
+                    f,
+                    "requirements have no passing test: {numbers}; see the table above"
+                )
             }
             Self::Missed { bugs } => write!(
                 f,

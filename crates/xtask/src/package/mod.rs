@@ -18,9 +18,9 @@ pub use twice::check;
 /// A kind of package.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
-    /// For Debian, Ubuntu and their like, with the symbols as a package of their own.
+    /// For Debian, Ubuntu and derivatives, with a separate package of debug symbols.
     Deb,
-    /// For Fedora, Red Hat, SUSE and their like.
+    /// For Fedora, Red Hat, SUSE and derivatives.
     Rpm,
     /// An OCI image, for Docker, Podman and Kubernetes.
     Image,

@@ -359,10 +359,7 @@ mod tests {
             .select(&["lnit".to_owned()], &[])
             .err()
             .expect("no such stage");
-        assert_eq!(
-            failure.to_string(),
-            "there is no stage `lnit`; known are: lint"
-        );
+        assert_eq!(failure.to_string(), "unknown stage `lnit`; expected: lint");
     }
 
     #[test]
