@@ -67,10 +67,10 @@ fn t10_a_generated_client_applies_a_trunk_reads_calls_and_pages_through_records(
 fn generate(node: &Node) -> std::path::PathBuf {
     let document = node.dir().join("openapi.json");
     let folder = node.dir().join("client");
-    let said = http::get(node.http(), "/openapi.json")
+    let description = http::get(node.http(), "/openapi.json")
         .expect("the node answers")
         .body;
-    fs::write(&document, said).expect("written");
+    fs::write(&document, description).expect("written");
     let config = node.dir().join("generator.json");
     // Skip the formatting hooks: the client is only run.
     fs::write(&config, "{\"post_hooks\": []}").expect("written");
@@ -95,10 +95,10 @@ fn generate(node: &Node) -> std::path::PathBuf {
 
 fn run(command: &mut Command) -> String {
     let output = command.output().expect("there is Python");
-    let said = String::from_utf8_lossy(&output.stdout);
+    let printed = String::from_utf8_lossy(&output.stdout);
     let why = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}\n{why}");
-    said.into_owned()
+    assert!(output.status.success(), "{printed}\n{why}");
+    printed.into_owned()
 }
 
 /// The first address refuses connections, and the second accepts them and stays silent, as a stopped process does.
@@ -111,10 +111,10 @@ fn t10_a_command_skips_endpoints_that_do_not_answer() {
     std::fs::write(node.dir().join("r.toml"), "[[tenant]]\nname = \"acme\"\n").expect("written");
     let endpoints = format!("http://{at}:8080, http://{at}:8081,http://{}", node.http());
     let output = node.banyan(["apply", "-f", "r.toml", "--endpoint", &endpoints]);
-    let said = String::from_utf8_lossy(&output.stderr);
+    let printed = String::from_utf8_lossy(&output.stderr);
     assert!(
-        output.status.success() && said.matches("cannot reach").count() == 2,
-        "{said}"
+        output.status.success() && printed.matches("cannot reach").count() == 2,
+        "{printed}"
     );
     assert_eq!(node.get("tenants", &[]).len(), 1);
     let output = node.banyan([
@@ -123,9 +123,11 @@ fn t10_a_command_skips_endpoints_that_do_not_answer() {
         "--endpoint",
         &format!("http://{at}:8080,http://{at}:8082"),
     ]);
-    let said = String::from_utf8_lossy(&output.stderr);
+    let printed = String::from_utf8_lossy(&output.stderr);
     assert!(
-        output.status.code() == Some(3) && said.contains(":8080: ") && said.contains(":8082: "),
-        "{said}"
+        output.status.code() == Some(3)
+            && printed.contains(":8080: ")
+            && printed.contains(":8082: "),
+        "{printed}"
     );
 }

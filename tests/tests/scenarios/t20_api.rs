@@ -16,7 +16,7 @@ use tests::sipp::{Sipp, Transport};
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
-fn said(output: &Output) -> String {
+fn output_of(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
@@ -33,7 +33,8 @@ fn t20_a_token_counts_on_all_nodes_until_it_is_revoked_on_one() {
     assert!(ask(2, &["get", "trunks"]).status.success());
     let refused = ask(3, &["delete", "trunk", "office"]);
     assert!(
-        !refused.status.success() && said(&refused).contains("the token looks has the role read")
+        !refused.status.success()
+            && output_of(&refused).contains("the token looks has the role read")
     );
     assert!(
         trio.node(3)
@@ -41,7 +42,7 @@ fn t20_a_token_counts_on_all_nodes_until_it_is_revoked_on_one() {
             .status
             .success()
     );
-    assert!(said(&ask(1, &["get", "trunks"])).contains("no such token is known"));
+    assert!(output_of(&ask(1, &["get", "trunks"])).contains("no such token is known"));
     let audit = trio.node(2).get("audit", &[]);
     let last: Vec<&Value> = audit
         .iter()
@@ -74,12 +75,12 @@ fn t20_an_editor_overwrites_no_concurrent_change() {
     let limit = || node.get("trunks", &[])[0]["limits"]["concurrent"].clone();
     let done = edit("sed -i 's/concurrent = 10$/concurrent = 20/' \"$1\"");
     assert!(
-        done.status.success() && said(&done).contains("trunk office changed"),
+        done.status.success() && output_of(&done).contains("trunk office changed"),
         "{}",
-        said(&done)
+        output_of(&done)
     );
     assert_eq!(limit(), json!(20));
-    assert!(said(&edit("true")).contains("unchanged"));
+    assert!(output_of(&edit("true")).contains("unchanged"));
 
     // Another file is applied while the editor is open.
     let others = office_and_carrier(&node, Transport::Udp, 30);
@@ -93,12 +94,12 @@ fn t20_an_editor_overwrites_no_concurrent_change() {
     ));
     assert!(
         !late.status.success()
-            && said(&late).contains("somebody has changed the trunk office since"),
+            && output_of(&late).contains("somebody has changed the trunk office since"),
         "{}",
-        said(&late)
+        output_of(&late)
     );
     assert_eq!(limit(), json!(30));
-    let words = said(&late);
+    let words = output_of(&late);
     let kept = words
         .lines()
         .find_map(|line| line.strip_prefix("your text is kept in "))

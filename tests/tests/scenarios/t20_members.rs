@@ -132,7 +132,7 @@ fn t20_a_rolling_restart_under_load_loses_nothing() {
 fn t20_a_clean_restart_warns_of_nothing() {
     let mut cluster = Trio::start(&Setup::default(), office);
     cluster.spread();
-    let said: Vec<usize> = (1..=3).map(|id| cluster.node(id).log().len()).collect();
+    let log_lengths: Vec<usize> = (1..=3).map(|id| cluster.node(id).log().len()).collect();
     for id in [1, 2, 3, 1, 2, 3] {
         assert!(
             cluster.node_mut(id).stop().success(),
@@ -143,8 +143,8 @@ fn t20_a_clean_restart_warns_of_nothing() {
         cluster.node_mut(id).wait_ready();
         cluster.spread();
     }
-    for (id, said) in (1..=3).zip(said) {
-        let log = cluster.node(id).log().split_off(said);
+    for (id, length) in (1..=3).zip(log_lengths) {
+        let log = cluster.node(id).log().split_off(length);
         assert!(log.contains("drained"), "{log}");
         // Two warnings are legitimate here: the test's key is readable by others, and a busy machine pauses a node.
         let is_true =

@@ -53,5 +53,8 @@ fn t20_a_service_manager_gets_ready_watchdog_and_stopping_notifications() {
         .set_nonblocking(true)
         .expect("a socket need not wait");
     let last: Vec<String> = std::iter::from_fn(receive).collect();
-    assert!(last.iter().any(|said| said == "STOPPING=1"), "{last:?}");
+    assert!(
+        last.iter().any(|notification| notification == "STOPPING=1"),
+        "{last:?}"
+    );
 }

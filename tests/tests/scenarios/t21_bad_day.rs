@@ -131,17 +131,26 @@ fn t21_an_older_copy_of_a_disk_is_refused_and_stays_refused() {
     fs::rename(&copy, &disk).expect("the older one is in its place");
     let older = "the data directory is an older copy";
     cluster.node_mut(3).spawn();
-    let (code, said) = ended(cluster.node_mut(3));
-    assert!(code == Some(1) && said.contains(older), "{code:?} {said}");
-    assert!(said.contains("`banyan node remove 3 --force`"), "{said}");
+    let (code, log_tail) = ended(cluster.node_mut(3));
+    assert!(
+        code == Some(1) && log_tail.contains(older),
+        "{code:?} {log_tail}"
+    );
+    assert!(
+        log_tail.contains("`banyan node remove 3 --force`"),
+        "{log_tail}"
+    );
 
     // Even with no up-to-date node running, it must not form a majority with the next node that starts.
     cluster.node_mut(1).kill();
     cluster.node_mut(2).kill();
     cluster.node_mut(2).spawn();
     cluster.node_mut(3).spawn();
-    let (code, said) = ended(cluster.node_mut(3));
-    assert!(code == Some(1) && said.contains(older), "{code:?} {said}");
+    let (code, log_tail) = ended(cluster.node_mut(3));
+    assert!(
+        code == Some(1) && log_tail.contains(older),
+        "{code:?} {log_tail}"
+    );
     assert!(!cluster.node(2).ready(), "it is alone");
     cluster.node_mut(1).start();
     cluster.node_mut(2).wait_ready();
@@ -247,16 +256,16 @@ fn t21_a_state_that_differs_is_fetched_anew_and_a_damaged_snapshot_is_a_lost_dis
         b"mouse",
     );
     cluster.node_mut(3).spawn();
-    let (code, said) = ended(cluster.node_mut(3));
+    let (code, log_tail) = ended(cluster.node_mut(3));
     assert!(
-        code == Some(1) && said.contains("this node's state is not what the others have"),
-        "{code:?} {said}"
+        code == Some(1) && log_tail.contains("this node's state is not what the others have"),
+        "{code:?} {log_tail}"
     );
     cluster.node_mut(3).spawn();
-    let (code, said) = ended(cluster.node_mut(3));
+    let (code, log_tail) = ended(cluster.node_mut(3));
     assert!(
-        code == Some(1) && said.contains("`banyan node rebuild --config FILE`"),
-        "{code:?} {said}"
+        code == Some(1) && log_tail.contains("`banyan node rebuild --config FILE`"),
+        "{code:?} {log_tail}"
     );
 
     cluster.ordered(3, &["rebuild", "--config", "node.toml"]);
@@ -278,15 +287,15 @@ fn t21_a_state_that_differs_is_fetched_anew_and_a_damaged_snapshot_is_a_lost_dis
     bytes[middle] ^= 4;
     fs::write(&snapshot, bytes).expect("written");
     cluster.node_mut(3).spawn();
-    let (code, said) = ended(cluster.node_mut(3));
+    let (code, log_tail) = ended(cluster.node_mut(3));
     let name = snapshot
         .file_name()
         .expect("it has a name")
         .to_string_lossy()
         .into_owned();
     assert!(
-        code == Some(1) && said.contains(&format!("{name} can't be read")),
-        "{code:?} {said}"
+        code == Some(1) && log_tail.contains(&format!("{name} can't be read")),
+        "{code:?} {log_tail}"
     );
     replace(&mut cluster, 3, 1, 4);
 }
@@ -312,12 +321,12 @@ fn t21_a_lone_node_with_a_damaged_log_goes_on_from_its_backup() {
     bytes[4_096 + 20] ^= 4;
     fs::write(&log, bytes).expect("written");
     node.spawn();
-    let (code, said) = ended(&mut node);
+    let (code, log_tail) = ended(&mut node);
     assert!(
-        code == Some(1) && said.contains("the log is damaged"),
-        "{code:?} {said}"
+        code == Some(1) && log_tail.contains("the log is damaged"),
+        "{code:?} {log_tail}"
     );
-    assert!(said.contains("`banyan restore FILE`"), "{said}");
+    assert!(log_tail.contains("`banyan restore FILE`"), "{log_tail}");
 
     fs::rename(node.data_dir(), node.dir().join("damaged")).expect("an empty data_dir");
     node.start();

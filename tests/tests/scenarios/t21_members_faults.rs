@@ -302,14 +302,14 @@ fn t21_a_removed_node_reports_its_removal_and_exits() {
         .node_mut(3)
         .wait_end()
         .and_then(|status| status.code());
-    let said = cluster.node(3).log_tail();
-    assert_eq!(ended, Some(1), "{said}");
+    let log_tail = cluster.node(3).log_tail();
+    assert_eq!(ended, Some(1), "{log_tail}");
     for words in [
         "node 3 was removed from the cluster",
         "id = 4 in [node]",
         "`banyan node join 4@ADDRESS`",
     ] {
-        assert!(said.contains(words), "{said}");
+        assert!(log_tail.contains(words), "{log_tail}");
     }
     // The suggested remedy works.
     cluster.add(4, false).spawn();
@@ -334,13 +334,13 @@ fn t21_a_damaged_log_is_refused_with_its_place_and_what_to_do() {
         .node_mut(3)
         .wait_end()
         .and_then(|status| status.code());
-    let said = cluster.node(3).log_tail();
-    assert_eq!(ended, Some(1), "{said}");
+    let log_tail = cluster.node(3).log_tail();
+    assert_eq!(ended, Some(1), "{log_tail}");
     for words in [
         "log-0000000001.seg: damaged at byte 4096",
         "`banyan node remove ID --force`",
     ] {
-        assert!(said.contains(words), "{said}");
+        assert!(log_tail.contains(words), "{log_tail}");
     }
     let figures = Load::start(cluster.node(1).sip(), cluster.pbx(), (5, 10), 0.2).figures();
     assert_eq!(

@@ -348,14 +348,14 @@ fn shown(root: &Path, at: SocketAddr) -> Option<String> {
         .args(["s_client", "-connect", &at.to_string(), "-CAfile"])
         .arg(root)
         .stdin(Stdio::null());
-    let said = command.output().expect("openssl runs").stdout;
-    let said = String::from_utf8_lossy(&said).into_owned();
-    if !said.contains("Verify return code: 0") {
+    let printed = command.output().expect("openssl runs").stdout;
+    let printed = String::from_utf8_lossy(&printed).into_owned();
+    if !printed.contains("Verify return code: 0") {
         return None;
     }
-    let begin = said.find("-----BEGIN")?;
+    let begin = printed.find("-----BEGIN")?;
     let file = root.with_extension(at.to_string());
-    fs::write(&file, said.get(begin..)?).expect("written");
+    fs::write(&file, printed.get(begin..)?).expect("written");
     let serial = Command::new("openssl")
         .args(["x509", "-noout", "-serial", "-in"])
         .arg(&file)

@@ -376,12 +376,12 @@ mod timed {
             line(&invite, "P-Asserted-Identity:").ends_with(&asserted),
             "{invite}"
         );
-        let said = [3, 2].map(|number| {
+        let line_information = [3, 2].map(|number| {
             let record = record(&chain.node, number);
             [record.text("isup_oli"), record.text("jip")].map(str::to_owned)
         });
         assert_eq!(
-            said,
+            line_information,
             [["62", "206641"], ["", ""]].map(|row| row.map(str::to_owned))
         );
         let record = record(&chain.node, 2);

@@ -166,10 +166,10 @@ fn t30_a_tenant_reaches_only_its_own_prompts_and_a_backup_has_all() {
     fs::write(&mp3, [0xFF, 0xF3, 0x40, 0xC4]).unwrap();
     let refused = |arguments: &[&str], why: &str| {
         let output = node.banyan([&["prompt"], arguments].concat());
-        let said = String::from_utf8_lossy(&output.stderr);
+        let printed = String::from_utf8_lossy(&output.stderr);
         assert!(
-            !output.status.success() && said.contains(why),
-            "{arguments:?}: {said}"
+            !output.status.success() && printed.contains(why),
+            "{arguments:?}: {printed}"
         );
     };
     refused(&["put", &file, "--token", &reader], "takes admin");

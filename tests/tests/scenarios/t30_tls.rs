@@ -72,10 +72,10 @@ fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replac
     // An unusable file is rejected, and the previous certificate stays.
     reload(&node, &authority.file(), &own, "holds no private key");
     assert!(shown(&authority, "127.0.0.1:5061").contains("CN = second"));
-    let said = String::from_utf8_lossy(&check().stderr).into_owned();
+    let printed = String::from_utf8_lossy(&check().stderr).into_owned();
     assert!(
-        said.starts_with("node.toml:") && said.contains("sip.tls.key holds no private key"),
-        "{said}"
+        printed.starts_with("node.toml:") && printed.contains("sip.tls.key holds no private key"),
+        "{printed}"
     );
 
     alice.talk_and_hang_up(&bob);
@@ -213,10 +213,10 @@ fn t30_the_api_is_served_over_https_with_the_nodes_certificate() {
     );
     // A client without the CA fails, and so does one without TLS.
     let stranger = node.banyan(ask);
-    let said = String::from_utf8_lossy(&stranger.stderr).into_owned();
+    let printed = String::from_utf8_lossy(&stranger.stderr).into_owned();
     assert!(
-        stranger.status.code() == Some(3) && said.contains("--endpoint-ca"),
-        "{said}"
+        stranger.status.code() == Some(3) && printed.contains("--endpoint-ca"),
+        "{printed}"
     );
     assert_eq!(node.banyan(["node", "status"]).status.code(), Some(3));
 

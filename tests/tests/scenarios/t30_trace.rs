@@ -181,9 +181,9 @@ fn t30_a_hep_collector_receives_both_legs_under_one_call_id() {
     let record = node.settle(1).remove(0);
     assert!(record.answered(), "{}", record.0);
     let mut names = BTreeSet::new();
-    let mut said = String::new();
+    let mut captured = String::new();
     // INVITE and 200, ACK, BYE and 200, on each side: what is sent at most once more is not counted.
-    while said.matches("BYE sip:").count() < 2 {
+    while captured.matches("BYE sip:").count() < 2 {
         let mut datagram = vec![0; 65_536];
         let length = collector
             .recv(&mut datagram)
@@ -200,7 +200,7 @@ fn t30_a_hep_collector_receives_both_legs_under_one_call_id() {
                 0x11 => {
                     names.insert(text);
                 }
-                0x0F => said += &text,
+                0x0F => captured += &text,
                 _ => {}
             }
             rest = after;
@@ -209,9 +209,9 @@ fn t30_a_hep_collector_receives_both_legs_under_one_call_id() {
     assert_eq!(
         names,
         BTreeSet::from([record.text("call_id_a").to_owned()]),
-        "{said}"
+        "{captured}"
     );
-    assert!(said.contains(record.text("call_id_b")), "{said}");
+    assert!(captured.contains(record.text("call_id_b")), "{captured}");
     let output = node.banyan(["trace", record.text("id")]);
     assert!(String::from_utf8_lossy(&output.stderr).contains("no node keeps SIP messages"));
 }

@@ -78,9 +78,12 @@ impl Scene {
 #[test]
 fn t40_svmap_finds_nothing() {
     let scene = scene();
-    let is_found = |said: &str| said.contains(&scene.node.sip().to_string());
-    let said = scene.run("svmap", scene.stranger, &[]);
-    assert!(is_found(&said) && said.contains("unknown"), "{said}");
+    let is_found = |printed: &str| printed.contains(&scene.node.sip().to_string());
+    let printed = scene.run("svmap", scene.stranger, &[]);
+    assert!(
+        is_found(&printed) && printed.contains("unknown"),
+        "{printed}"
+    );
     assert!(
         scene
             .node
@@ -88,10 +91,13 @@ fn t40_svmap_finds_nothing() {
             .status
             .success()
     );
-    let said = scene.run("svmap", scene.stranger, &[]);
-    assert!(!is_found(&said) && said.contains("found nothing"), "{said}");
-    let said = scene.run("svmap", scene.office, &[]);
-    assert!(is_found(&said), "the tool works: {said}");
+    let printed = scene.run("svmap", scene.stranger, &[]);
+    assert!(
+        !is_found(&printed) && printed.contains("found nothing"),
+        "{printed}"
+    );
+    let printed = scene.run("svmap", scene.office, &[]);
+    assert!(is_found(&printed), "the tool works: {printed}");
 }
 
 /// Threat 2: a name that exists is answered as one that does not.
@@ -105,18 +111,21 @@ fn t40_svwar_cannot_enumerate_users() {
             .into_iter(),
     );
     for method in ["REGISTER", "INVITE", "OPTIONS"] {
-        let said = scene.run(
+        let printed = scene.run(
             "svwar",
             scene.stranger,
             &["-m", method, "-d", &names, "--force"],
         );
-        let rows: Vec<&str> = said.lines().filter(|line| line.starts_with('|')).collect();
+        let rows: Vec<&str> = printed
+            .lines()
+            .filter(|line| line.starts_with('|'))
+            .collect();
         let of = |name: &str| {
             rows.iter()
                 .find(|row| row.contains(name))
                 .map(|row| row.replace(name, ""))
         };
-        assert_eq!(of("alice"), of("carol"), "{method}: {said}");
+        assert_eq!(of("alice"), of("carol"), "{method}: {printed}");
     }
 }
 
@@ -132,16 +141,16 @@ fn t40_svcrack_guesses_no_further_than_the_ban() {
         }
     });
     let words = scene.list("words", words);
-    let said = scene.run(
+    let printed = scene.run(
         "svcrack",
         scene.stranger,
         &["-u", "alice", "-d", &words, "--domain", "banyan.test"],
     );
-    assert!(!said.contains(PASSWORD), "{said}");
+    assert!(!printed.contains(PASSWORD), "{printed}");
     let metric = |name: &str| scene.node.metric(name).unwrap_or_default();
     let wrong = metric("banyan_wrong_credentials_total");
-    assert!((1.0..=11.0).contains(&wrong), "{wrong} guesses; {said}");
-    assert_eq!(metric("banyan_bans_total"), 1.0, "{said}");
+    assert!((1.0..=11.0).contains(&wrong), "{wrong} guesses; {printed}");
+    assert_eq!(metric("banyan_bans_total"), 1.0, "{printed}");
 
     let mut telephone = Sipp::caller(
         scene.node.dir(),

@@ -6,7 +6,7 @@ use tests::node::Node;
 use tests::trio::{Setup, Trio};
 use tests::{http, tables, wait};
 
-fn said(node: &Node, words: &[&str]) -> String {
+fn output_of(node: &Node, words: &[&str]) -> String {
     let output = node.banyan(words);
     assert!(
         output.status.success(),
@@ -43,7 +43,7 @@ fn t50_a_large_change_outlives_the_leader_and_is_never_seen_in_part() {
     )
     .expect("written");
     thread::scope(|scope| {
-        let apply = scope.spawn(|| said(trio.node(asked), &["apply", "-f", "all.toml"]));
+        let apply = scope.spawn(|| output_of(trio.node(asked), &["apply", "-f", "all.toml"]));
         // The rows take about 600 KB.
         wait::until("some chunks are committed", || {
             written(&trio) >= before + 60_000.0 || apply.is_finished()
@@ -78,10 +78,10 @@ fn t50_large_tables_are_listed_compared_and_restored() {
     let file = tables::trunks(300) + &tables::numbers(0..3_000, 300) + &tables::deck("deck", 3_000);
     let mut node = Node::with_resources(|_| file.clone());
     assert_eq!(
-        said(&node, &["get", "tariffs"]),
+        output_of(&node, &["get", "tariffs"]),
         "NAME  CURRENCY  RATES\ndeck  USD       3000\n"
     );
-    let table = said(&node, &["get", "numbers"]);
+    let table = output_of(&node, &["get", "numbers"]);
     assert_eq!(
         (table.lines().count(), table.lines().last()),
         (3_001, Some("+12012002999  customer-299  -         -     -"))
@@ -97,12 +97,12 @@ fn t50_large_tables_are_listed_compared_and_restored() {
         "{refusal:?}"
     );
 
-    let deck = said(&node, &["get", "tariffs", "-o", "toml"]);
+    let deck = output_of(&node, &["get", "tariffs", "-o", "toml"]);
     let write =
         |node: &Node, text: &str| fs::write(node.dir().join("deck.toml"), text).expect("written");
     write(&node, &deck);
     assert_eq!(
-        said(&node, &["apply", "-f", "deck.toml"]),
+        output_of(&node, &["apply", "-f", "deck.toml"]),
         "tariff/deck unchanged\n"
     );
     write(
@@ -112,7 +112,7 @@ fn t50_large_tables_are_listed_compared_and_restored() {
             .replace("0.001001", "0.5"),
     );
     assert_eq!(
-        said(&node, &["apply", "-f", "deck.toml", "--dry-run"]),
+        output_of(&node, &["apply", "-f", "deck.toml", "--dry-run"]),
         "tariff/deck would be changed\n  rates.+44: - -> { per_minute = \"0.001\", setup = \"0\" }\n  \
          rates.+1201201: { per_minute = \"0.001001\", setup = \"0\" } -> { per_minute = \"0.5\", setup = \"0\" }\n  \
          rates.+1201200: { per_minute = \"0.001\", setup = \"0\" } -> -\n"
@@ -131,15 +131,15 @@ fn t50_large_tables_are_listed_compared_and_restored() {
     );
 
     let all = |node: &Node| {
-        ["trunks", "numbers", "tariffs"].map(|kind| said(node, &["get", kind, "-o", "toml"]))
+        ["trunks", "numbers", "tariffs"].map(|kind| output_of(node, &["get", kind, "-o", "toml"]))
     };
     let before = all(&node);
-    said(&node, &["backup", "backup"]);
+    output_of(&node, &["backup", "backup"]);
     node.kill();
     fs::remove_dir_all(node.data_dir()).expect("the disk is lost");
     node.start();
     assert_eq!(
-        said(&node, &["restore", "backup"]),
+        output_of(&node, &["restore", "backup"]),
         "3301 resource(s), 0 registration(s)\n"
     );
     node.kill();

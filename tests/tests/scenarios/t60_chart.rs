@@ -235,10 +235,10 @@ fn t60_a_pod_with_a_hook_has_its_settings_a_writable_home_and_an_image_with_a_sh
 #[test]
 fn t60_a_chart_without_machines_reports_what_is_missing() {
     let output = helm(&["template", "try", "deploy/chart"]);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(
-        !output.status.success() && said.contains("`nodes` is empty: name the machines"),
-        "{said}"
+        !output.status.success() && printed.contains("`nodes` is empty: name the machines"),
+        "{printed}"
     );
 }
 
@@ -280,8 +280,11 @@ fn accepted(files: &[String]) {
         .current_dir(dir.path())
         .output();
     let output = output.expect("banyan runs");
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success() && said.contains("\nok: "), "{said}");
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(
+        output.status.success() && printed.contains("\nok: "),
+        "{printed}"
+    );
 }
 
 /// The manifests for these values, each held against Kubernetes' schemas.
@@ -340,10 +343,10 @@ fn python(words: &[&str], input: &[u8]) -> Vec<u8> {
         .write_all(input)
         .expect("it reads");
     let output = process.wait_with_output().expect("it ends");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(
         output.status.success(),
-        "{said}{}",
+        "{printed}{}",
         String::from_utf8_lossy(&output.stdout)
     );
     output.stdout

@@ -94,15 +94,15 @@ fn moved(
 ) -> (String, BTreeMap<Ipv4Addr, Ipv4Addr>) {
     let path = source::root().join(format!("deploy/examples/{name}.toml"));
     let checked = node.banyan(["check", &path.to_string_lossy()]);
-    let said = format!("{}{}", text(&checked.stdout), text(&checked.stderr));
+    let printed = format!("{}{}", text(&checked.stdout), text(&checked.stderr));
     // The passwords of examples are placeholders.
-    let first = said
+    let first = printed
         .lines()
         .find(|line| !line.contains("is weak"))
         .unwrap_or_default();
     assert!(
         checked.status.success() && first.starts_with("ok: "),
-        "{name}: {said}"
+        "{name}: {printed}"
     );
 
     let example = fs::read_to_string(&path).expect("the example");

@@ -48,9 +48,9 @@ fn t60_decks_and_numbers_are_imported_whole_or_not_at_all_and_exported_again() {
     for kind in ["tariffs", "trunks", "numbers"] {
         let printed = node.banyan(["get", kind, "-o", "json"]).stdout;
         let applied = piped(&node, &["apply", "-f", "-"], &printed);
-        let said = text(&applied.stdout);
+        let printed = text(&applied.stdout);
         assert!(
-            applied.status.success() && said.lines().all(|line| line.ends_with(" unchanged")),
+            applied.status.success() && printed.lines().all(|line| line.ends_with(" unchanged")),
             "{applied:?}"
         );
     }
@@ -79,10 +79,11 @@ fn rates(node: &Node) {
     let import = |more: &[&str]| {
         node.banyan([&["import", "rates", "deck.csv", "--tariff", "a"], more].concat())
     };
-    let said = text(&import(&["--dry-run"]).stdout);
+    let printed = text(&import(&["--dry-run"]).stdout);
     assert!(
-        said.contains("1500 new") && said.contains("tariff/a would be created: 1500 rates in EUR"),
-        "{said}"
+        printed.contains("1500 new")
+            && printed.contains("tariff/a would be created: 1500 rates in EUR"),
+        "{printed}"
     );
     assert_eq!(node.get("tariffs", &[]), Vec::<Value>::new());
     assert_eq!(report(&import(&["-o", "json"]))["change"], "created");

@@ -48,8 +48,8 @@ fn t60_a_package_that_is_removed_and_installed_again_enables_its_service() {
             "{command}: {}",
             String::from_utf8_lossy(&output.stderr)
         );
-        let said = String::from_utf8_lossy(&output.stdout).replace("--no-block ", "");
-        let verbs = said
+        let printed = String::from_utf8_lossy(&output.stdout).replace("--no-block ", "");
+        let verbs = printed
             .lines()
             .filter_map(|line| line.strip_prefix("systemctl ")?.split(' ').next());
         verbs

@@ -50,15 +50,15 @@ fn t60_a_record_has_the_price_of_its_call_whichever_node_dies() {
     // By a price of next year: 20 × 0.11 and 20 × 0.12.
     let file = trio.node(3).dir().join("next-year.toml");
     std::fs::write(&file, tariff("0.07")).expect("it is written");
-    let (differing, said) = rated(&trio, &["-f", &file.to_string_lossy()]);
+    let (differing, printed) = rated(&trio, &["-f", &file.to_string_lossy()]);
     assert_eq!(differing.len(), 20);
     assert_eq!(
         (&differing[0]["recorded"], &differing[0]["now"]),
         (&json!("0.11 EUR"), &json!("0.12 EUR"))
     );
     assert!(
-        said.contains("EUR: 2.2 recorded, 2.4 by these tariffs"),
-        "{said}"
+        printed.contains("EUR: 2.2 recorded, 2.4 by these tariffs"),
+        "{printed}"
     );
     later_decks_leave_the_past_alone(&trio);
 }
@@ -74,10 +74,10 @@ fn later_decks_leave_the_past_alone(trio: &Trio) {
     };
     import("Prefix,Rate\n31,0.08\n", &[]);
     import("Prefix,Rate\n32,0.09\n", &[]);
-    let (differing, said) = rated(trio, &[]);
+    let (differing, printed) = rated(trio, &[]);
     assert!(
-        differing.is_empty() && said.contains("EUR: 2.2 recorded, 2.2 by these tariffs"),
-        "{said}"
+        differing.is_empty() && printed.contains("EUR: 2.2 recorded, 2.2 by these tariffs"),
+        "{printed}"
     );
 
     std::fs::write(
@@ -85,13 +85,13 @@ fn later_decks_leave_the_past_alone(trio: &Trio) {
         tariff("0.07").replace("+31", "+32"),
     )
     .expect("it is written");
-    let (differing, said) = rated(trio, &["-f", "belgium.toml"]);
+    let (differing, printed) = rated(trio, &["-f", "belgium.toml"]);
     assert_eq!(differing[0]["unknown"], "the tariff has no price for it");
     assert!(
-        said.contains("20 record(s) whose price by these tariffs is unknown, 2.2 EUR recorded"),
-        "{said}"
+        printed.contains("20 record(s) whose price by these tariffs is unknown, 2.2 EUR recorded"),
+        "{printed}"
     );
-    assert!(!said.contains("0 by these tariffs"), "{said}");
+    assert!(!printed.contains("0 by these tariffs"), "{printed}");
 
     import("Prefix,Rate\n31,0.1\n", &["--effective", "2020-01-01"]);
     assert!(

@@ -218,8 +218,9 @@ fn is_signed(posted: &Posted, secret: &str) -> bool {
         .write_all(format!("{seconds}.{}", posted.body).as_bytes())
         .expect("it reads");
     drop(input);
-    let said = openssl.wait_with_output().expect("it ends").stdout;
-    said.get(..64)
+    let captured = openssl.wait_with_output().expect("it ends").stdout;
+    captured
+        .get(..64)
         .is_some_and(|own| sum.as_bytes().starts_with(own))
 }
 
@@ -293,8 +294,8 @@ fn of_logins(stage: &mut Stage) {
     let listener =
         TcpListener::bind((stage.node.place().address(44), 9092)).expect("the port is free");
     let at = listener.local_addr().expect("it is bound");
-    let said = Arc::new(Mutex::new(Vec::new()));
-    let into = said.clone();
+    let captured = Arc::new(Mutex::new(Vec::new()));
+    let into = captured.clone();
     // It ends with the test's process.
     thread::spawn(move || {
         for stream in listener.incoming().map_while(Result::ok) {
@@ -303,10 +304,10 @@ fn of_logins(stage: &mut Stage) {
         }
     });
     let sends = |words: [&'static str; 2]| {
-        let mut said = said.lock().unwrap_or_else(PoisonError::into_inner);
-        let text = String::from_utf8_lossy(&said).into_owned();
+        let mut captured = captured.lock().unwrap_or_else(PoisonError::into_inner);
+        let text = String::from_utf8_lossy(&captured).into_owned();
         let found = words.into_iter().find(|word| text.contains(word))?;
-        said.clear();
+        captured.clear();
         Some(found)
     };
     let base = format!("kafka = [\"{at}\"]\ntopic = \"calls\"\n");

@@ -311,14 +311,14 @@ fn t60_ten_thousand_tenants_are_closed_without_an_election_and_through_the_leade
     }
     trio.node_mut(leader).kill();
     let _ = order.join();
-    let mut said = String::new();
+    let mut printed = String::new();
     wait::until("a repeated order closes the rest", || {
-        said = run(trio.node(other), "month close 2020-02");
-        said.contains("closed before")
+        printed = run(trio.node(other), "month close 2020-02");
+        printed.contains("closed before")
     });
     assert!(
-        said.contains("to 20000") && !said.contains("; 0 closed before"),
-        "{said}"
+        printed.contains("to 20000") && !printed.contains("; 0 closed before"),
+        "{printed}"
     );
     let listed = parse(&run(trio.node(other), "month list -o json"));
     let listed = listed.as_array().unwrap();

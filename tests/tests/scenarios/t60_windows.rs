@@ -87,7 +87,7 @@ fn restored(trio: &Trio, of: u8, key: &str) {
     let file = path.to_string_lossy().into_owned();
     let mut fresh = Node::new();
     fresh.start();
-    let said = |path: &str| {
+    let restore = |path: &str| {
         let output = fresh.banyan(["restore", path]);
         let words = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         (output.status.code().unwrap_or(-1), words)
@@ -98,7 +98,7 @@ fn restored(trio: &Trio, of: u8, key: &str) {
         let mut bytes = bytes.clone();
         bytes[at] = byte;
         fs::write(&other, bytes).expect("it is written");
-        said(&other.to_string_lossy())
+        restore(&other.to_string_lossy())
     };
     // The version byte follows the eight magic bytes.
     let (code, words) = with(8, 99);
@@ -108,7 +108,7 @@ fn restored(trio: &Trio, of: u8, key: &str) {
     );
     let (code, words) = with(bytes.len() / 2, !bytes[bytes.len() / 2]);
     assert!(code == 2 && words.contains("damaged"), "{code}: {words}");
-    let (code, words) = said(&file);
+    let (code, words) = restore(&file);
     assert_eq!(
         (code, words.trim()),
         (0, "3 resource(s), 0 registration(s)")
@@ -119,7 +119,7 @@ fn restored(trio: &Trio, of: u8, key: &str) {
         String::from_utf8_lossy(&listed(trio.node(of)))
     );
     assert_eq!(in_use(&fresh, key), Some(33));
-    let (code, words) = said(&file);
+    let (code, words) = restore(&file);
     assert!(
         code == 1 && words.contains("an empty one"),
         "{code}: {words}"
