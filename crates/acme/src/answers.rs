@@ -20,11 +20,11 @@ pub(crate) type Thumbprint = Arc<Mutex<String>>;
 
 /// Serves challenges forever. The port is public, so connections are limited in time.
 pub(crate) async fn serve(listener: TcpListener, thumbprint: Thumbprint) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    while let Ok(place) = places.clone().acquire_owned().await {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    while let Ok(permit) = permits.clone().acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
             // Too many files are open, for instance.
-            tokio::time::sleep(REST).await;
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
         let thumbprint = thumbprint.clone();
@@ -41,8 +41,8 @@ pub(crate) async fn serve(listener: TcpListener, thumbprint: Thumbprint) {
                 .keep_alive(false)
                 .serve_connection(TokioIo::new(stream), service);
             // A client that is slow or does not use HTTP is not the CA.
-            let _ = tokio::time::timeout(PATIENCE, connection).await;
-            drop(place);
+            let _ = tokio::time::timeout(CONNECTION_TIMEOUT, connection).await;
+            drop(permit);
         });
     }
 }
@@ -62,16 +62,16 @@ fn answer(method: &Method, path: &str, thumbprint: &str) -> Response<Full<Bytes>
             Response::new(Full::from(format!("{token}.{thumbprint}")))
         }
         _ => {
-            let mut nothing = Response::new(Full::default());
-            *nothing.status_mut() = StatusCode::NOT_FOUND;
-            nothing
+            let mut not_found = Response::new(Full::default());
+            *not_found.status_mut() = StatusCode::NOT_FOUND;
+            not_found
         }
     }
 }
 
 const CONNECTIONS_MAX: usize = 64;
-const PATIENCE: Duration = Duration::from_secs(10);
-const REST: Duration = Duration::from_secs(1);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+const ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 const TOKEN_MAX: usize = 200;
 
 #[cfg(test)]
@@ -80,7 +80,7 @@ mod tests {
 
     use super::*;
 
-    async fn said(method: Method, path: &str, thumbprint: &str) -> (u16, Bytes) {
+    async fn response_to(method: Method, path: &str, thumbprint: &str) -> (u16, Bytes) {
         let answer = answer(&method, path, thumbprint);
         (
             answer.status().as_u16(),
@@ -90,28 +90,29 @@ mod tests {
 
     /// The token and the thumbprint are those of RFC 8555 §8.1 and §8.3.
     #[tokio::test]
-    async fn a_token_is_answered_with_what_proves_the_account_and_nothing_else_is() {
-        let (token, thumbprint) = (
-            "LoqXcYV8q5ONbJQxbmR7SCTNo3tiAXDfowyjxAjEuX0",
-            "9jg46WB3rR_AHD-EBXdN7cBkH1WOu0tA3M9fm21mqTI",
-        );
+    async fn only_a_valid_token_gets_the_key_authorization() {
+        let token = "LoqXcYV8q5ONbJQxbmR7SCTNo3tiAXDfowyjxAjEuX0";
+        let thumbprint = "9jg46WB3rR_AHD-EBXdN7cBkH1WOu0tA3M9fm21mqTI";
         let path = format!("/.well-known/acme-challenge/{token}");
         let expected = format!("{token}.{thumbprint}");
         assert_eq!(
-            said(Method::GET, &path, thumbprint).await,
+            response_to(Method::GET, &path, thumbprint).await,
             (200, Bytes::from(expected))
         );
-        let nothing = (404, Bytes::new());
-        assert_eq!(said(Method::GET, &path, "").await, nothing);
-        assert_eq!(said(Method::POST, &path, thumbprint).await, nothing);
+        let not_found = (404, Bytes::new());
+        assert_eq!(response_to(Method::GET, &path, "").await, not_found);
+        assert_eq!(
+            response_to(Method::POST, &path, thumbprint).await,
+            not_found
+        );
         for other in ["", "a/b", "a.b", "%3Cscript%3E", &"a".repeat(201)] {
             let path = format!("/.well-known/acme-challenge/{other}");
             assert_eq!(
-                said(Method::GET, &path, thumbprint).await,
-                nothing,
+                response_to(Method::GET, &path, thumbprint).await,
+                not_found,
                 "{other}"
             );
         }
-        assert_eq!(said(Method::GET, "/", thumbprint).await, nothing);
+        assert_eq!(response_to(Method::GET, "/", thumbprint).await, not_found);
     }
 }

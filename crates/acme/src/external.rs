@@ -39,7 +39,7 @@ impl ExternalAccount {
 
 /// Some CAs show the key padded, or in the standard alphabet.
 fn decoded(text: &str) -> Option<Zeroizing<Vec<u8>>> {
-    let plain = |it| match it {
+    let plain = |character| match character {
         '+' => '-',
         '/' => '_',
         other => other,

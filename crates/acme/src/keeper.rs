@@ -59,7 +59,7 @@ pub struct Options {
 /// Keeps a node's certificate fresh until this is dropped.
 pub struct Certificates {
     stop: Option<oneshot::Sender<()>>,
-    hurries: Arc<AtomicBool>,
+    skips_backoff: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -73,17 +73,17 @@ impl Certificates {
             .enable_all()
             .build()?;
         let (stop, stopped) = oneshot::channel::<()>();
-        let hurries: Arc<AtomicBool> = Arc::default();
+        let skips_backoff: Arc<AtomicBool> = Arc::default();
         let mut keeper = Keeper {
             started: options.clock.now(),
             node,
             options,
-            hurries: hurries.clone(),
+            skips_backoff: skips_backoff.clone(),
             pause: Pause::default(),
             thumbprint: Thumbprint::default(),
             used: String::new(),
-            listens: Listens::No,
-            next_inquiry: Instant::ZERO,
+            listener_state: ListenerState::No,
+            next_renewal_poll: Instant::ZERO,
         };
         let (_, shared) = keeper.shared();
         keeper.put(&shared);
@@ -104,14 +104,14 @@ impl Certificates {
             .spawn(work)?;
         Ok(Certificates {
             stop: Some(stop),
-            hurries,
+            skips_backoff,
             thread: Some(thread),
         })
     }
 
     /// Skips the backoff before the next order, because the cause of the last failure is fixed.
-    pub fn hurry(&self) {
-        self.hurries.store(true, Ordering::Relaxed);
+    pub fn skip_backoff(&self) {
+        self.skips_backoff.store(true, Ordering::Relaxed);
     }
 }
 
@@ -131,19 +131,19 @@ struct Keeper {
     started: Instant,
     node: NodeHandle,
     options: Options,
-    hurries: Arc<AtomicBool>,
+    skips_backoff: Arc<AtomicBool>,
     pause: Pause,
     thumbprint: Thumbprint,
-    /// The chain that was put to use last, whether or not that went well.
+    /// The chain that was installed last, whether or not that succeeded.
     used: String,
-    listens: Listens,
+    listener_state: ListenerState,
     /// When this node asks for renewal information next, if it leads.
-    next_inquiry: Instant,
+    next_renewal_poll: Instant,
 }
 
 /// Whether this node serves HTTP challenges.
 #[derive(PartialEq)]
-enum Listens {
+enum ListenerState {
     No,
     Refused,
     Yes,
@@ -153,14 +153,14 @@ impl Keeper {
     async fn run(&mut self) {
         loop {
             self.listen().await;
-            let (notes, shared) = self.shared();
+            let (revision, shared) = self.shared();
             self.thumbprint
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .clone_from(&shared.thumbprint);
             self.put(&shared);
-            self.tend(notes, shared).await;
-            tokio::time::sleep(LOOK).await;
+            self.renew_if_due(revision, shared).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -168,37 +168,37 @@ impl Keeper {
         self.node.cluster().read(State::certificate)
     }
 
-    /// Takes the port as soon as it can be had.
+    /// Binds the challenge port, unless it is bound already.
     async fn listen(&mut self) {
         let Proof::Http(at) = self.options.proof else {
             return;
         };
-        if self.listens == Listens::Yes {
+        if self.listener_state == ListenerState::Yes {
             return;
         }
         match TcpListener::bind(at).await {
             Ok(listener) => {
                 tracing::info!("authorities are answered at http://{at}");
                 tokio::spawn(answers::serve(listener, self.thumbprint.clone()));
-                self.listens = Listens::Yes;
+                self.listener_state = ListenerState::Yes;
             }
-            Err(error) if self.listens == Listens::No => {
+            Err(error) if self.listener_state == ListenerState::No => {
                 let advice =
                     "no authority is answered here; free the port, or set sip.tls.acme.hook";
                 tracing::warn!(%error, "sip.tls.acme.listen {at}: {advice}");
-                self.listens = Listens::Refused;
+                self.listener_state = ListenerState::Refused;
             }
             Err(_) => {}
         }
     }
 
-    /// Uses what is shared, if it is new.
+    /// Installs the shared certificate, if it is new.
     fn put(&mut self, shared: &SharedCertificate) {
         if shared.chain == self.used {
             return;
         }
         self.used.clone_from(&shared.chain);
-        self.next_inquiry = Instant::ZERO;
+        self.next_renewal_poll = Instant::ZERO;
         let key = self
             .node
             .unseal(OWNER, KEY, &shared.key)
@@ -215,15 +215,16 @@ impl Keeper {
         }
     }
 
-    /// Orders a certificate if it is time, and this node's turn.
-    async fn tend(&mut self, notes: u64, mut shared: SharedCertificate) {
-        let (cluster, now) = (self.node.cluster(), self.options.clock.wall());
+    /// Orders a certificate if one is due and this node is the leader.
+    async fn renew_if_due(&mut self, revision: u64, mut shared: SharedCertificate) {
+        let cluster = self.node.cluster();
+        let now = self.options.clock.wall();
         if !cluster.read(|state| state.version().shares_certificates()) {
             return;
         }
-        if self.hurries.swap(false, Ordering::Relaxed) && shared.hurry(now) {
+        if self.skips_backoff.swap(false, Ordering::Relaxed) && shared.hurry(now) {
             // The leader reads it from the shared state.
-            self.share(notes, &shared).await;
+            self.share(revision, &shared).await;
             return;
         }
         if cluster.status().leads && shared.is_due(now, &self.options.wanted) {
@@ -231,14 +232,14 @@ impl Keeper {
                 return;
             }
             shared.begin(now, &self.options.wanted);
-            if let Some(notes) = self.share(notes, &shared).await {
-                self.order(notes, shared).await;
+            if let Some(revision) = self.share(revision, &shared).await {
+                self.order(revision, shared).await;
             }
         } else if cluster.status().leads
-            && self.options.clock.now() >= self.next_inquiry
+            && self.options.clock.now() >= self.next_renewal_poll
             && now < shared.ends
         {
-            self.inquire(notes, shared).await;
+            self.poll_renewal_info(revision, shared).await;
         }
     }
 
@@ -260,57 +261,63 @@ impl Keeper {
     }
 
     /// Asks the CA when to renew, and shares a changed time.
-    async fn inquire(&mut self, notes: u64, mut shared: SharedCertificate) {
+    async fn poll_renewal_info(&mut self, revision: u64, mut shared: SharedCertificate) {
         let now = self.options.clock.now();
-        self.next_inquiry = now + renewal::AGAIN;
+        self.next_renewal_poll = now + renewal::AGAIN;
         let Some(id) = renewal::identifier(&shared.chain) else {
             return;
         };
-        let (agent, directory, id) = (
-            self.options.agent.clone(),
-            shared.of.directory.clone(),
-            id.to_string(),
-        );
+        let agent = self.options.agent.clone();
+        let directory = shared.of.directory.clone();
+        let id = id.to_string();
         let asked =
             tokio::task::spawn_blocking(move || renewal::ask(&agent, &directory, &id)).await;
         let suggestion = match asked.map_err(|error| error.to_string()).flatten() {
             Ok(suggestion) => suggestion,
             Err(why) => {
-                self.next_inquiry = now + INQUIRY_PAUSE;
+                self.next_renewal_poll = now + RENEWAL_POLL_BACKOFF;
                 return tracing::info!(why, "no renewal information; the time of renewal stays");
             }
         };
-        self.next_inquiry = now + suggestion.again;
+        self.next_renewal_poll = now + suggestion.again;
         if shared.suggested != suggestion.renew_at {
             shared.suggested = suggestion.renew_at;
             tracing::info!(
                 at = shared.renews_at().to_rfc3339(),
                 "the CA has suggested a time of renewal"
             );
-            if self.share(notes, &shared).await.is_none() {
-                self.next_inquiry = now + INQUIRY_PAUSE;
+            if self.share(revision, &shared).await.is_none() {
+                self.next_renewal_poll = now + RENEWAL_POLL_BACKOFF;
             }
         }
     }
 
-    /// Replicates the shared state. Returns the new count of notes, or `None` if another node changed it first.
-    async fn share(&self, notes: u64, shared: &SharedCertificate) -> Option<u64> {
-        let told = self.node.cluster().share_certificate(notes, shared).await?;
-        told.ok().map(|()| notes + 1)
+    /// Replicates the shared state. Returns the new revision, or `None` if another node changed it first.
+    async fn share(&self, revision: u64, shared: &SharedCertificate) -> Option<u64> {
+        let outcome = self
+            .node
+            .cluster()
+            .share_certificate(revision, shared)
+            .await?;
+        outcome.ok().map(|()| revision + 1)
     }
 
-    async fn order(&mut self, mut notes: u64, mut shared: SharedCertificate) {
+    async fn order(&mut self, mut revision: u64, mut shared: SharedCertificate) {
         let names = shared.asked.names.join(", ");
         tracing::info!(
             names,
             directory = shared.asked.directory,
             "a certificate is ordered"
         );
-        let issued = match self.account(&mut notes, &mut shared).await {
+        let issued = match self.account(&mut revision, &mut shared).await {
             Ok(account) => {
                 let is_successor =
                     shared.suggested.is_some() && shared.of.directory == shared.asked.directory;
-                let replaces = renewal::identifier(&shared.chain).filter(|_| is_successor);
+                let replaces = if is_successor {
+                    renewal::identifier(&shared.chain)
+                } else {
+                    None
+                };
                 order::order(&account, &shared.asked, replaces, &self.options.proof).await
             }
             Err(refusal) => Err(refusal),
@@ -339,30 +346,31 @@ impl Keeper {
                 "no certificate was given; SIGHUP tries again at once"
             );
         }
-        self.share(notes, &shared).await;
+        self.share(revision, &shared).await;
     }
 
     /// The cluster's account with the CA, created if there is none.
     async fn account(
         &self,
-        notes: &mut u64,
+        revision: &mut u64,
         shared: &mut SharedCertificate,
     ) -> Result<Account, Refusal> {
         let web = Web {
             agent: self.options.agent.clone(),
             pause: self.pause.clone(),
         };
-        let door = Account::builder_with_http(Box::new(web));
+        let builder = Account::builder_with_http(Box::new(web));
         let external = self.options.external.as_ref();
         if shared.account_of == shared.asked.directory
-            && shared.external_account.as_ref() == external.map(|it| &it.id)
+            && shared.external_account.as_ref() == external.map(|account| &account.id)
             && let Some(known) = self.node.unseal(OWNER, ACCOUNT, &shared.account)
             && let Ok(known) = serde_json::from_str::<AccountCredentials>(&known)
         {
-            return Ok(door.from_credentials(known).await?);
+            return Ok(builder.from_credentials(known).await?);
         }
         let contact = self.options.contact.as_ref();
-        let contact = contact.map(|it| format!("mailto:{}", it.trim_start_matches("mailto:")));
+        let contact =
+            contact.map(|address| format!("mailto:{}", address.trim_start_matches("mailto:")));
         let contact: Vec<&str> = contact.iter().map(String::as_str).collect();
         // Setting `directory` in a node file implies agreement to the terms, as docs/reference/settings.md states.
         let account = NewAccount {
@@ -371,16 +379,16 @@ impl Keeper {
             only_return_existing: false,
         };
         let key = external.map(ExternalAccount::key).transpose()?;
-        let (account, credentials) = door
+        let (account, credentials) = builder
             .create(&account, shared.asked.directory.clone(), key.as_ref())
             .await?;
-        shared.external_account = external.map(|it| it.id.clone());
+        shared.external_account = external.map(|account| account.id.clone());
         let credentials = serde_json::to_string(&credentials).map_err(|error| error.to_string())?;
         shared.account = self.node.seal(OWNER, ACCOUNT, &credentials);
         shared.account_of.clone_from(&shared.asked.directory);
         account.key_thumbprint().clone_into(&mut shared.thumbprint);
-        *notes = self
-            .share(*notes, shared)
+        *revision = self
+            .share(*revision, shared)
             .await
             .ok_or_else(|| "another node has begun an order".to_owned())?;
         // The local poll loop is blocked until the order ends, so set the thumbprint here.
@@ -388,16 +396,16 @@ impl Keeper {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone_from(&shared.thumbprint);
-        // Any node may be asked, and the last of them looks this much later.
-        tokio::time::sleep(LOOK * 3).await;
+        // The CA may ask any node, so wait until all have polled the new thumbprint.
+        tokio::time::sleep(POLL_INTERVAL * 3).await;
         Ok(account)
     }
 }
 
 const SEALED: &str = "its key was encrypted under another cluster's secret";
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long after its own start a leader delays an order for nodes that have not reported yet.
 const MEMBERS_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The time after a failed request for renewal information.
-const INQUIRY_PAUSE: Duration = Duration::from_secs(3_600);
+const RENEWAL_POLL_BACKOFF: Duration = Duration::from_secs(3_600);

@@ -20,7 +20,7 @@ pub(crate) struct Issued {
 /// Orders a certificate, as the successor of `replaces` (RFC 9773 §5).
 ///
 /// # Errors
-/// In words for people.
+/// The order failed. The error has a message for the operator.
 pub(crate) async fn order(
     account: &Account,
     wanted: &Wanted,
@@ -53,7 +53,7 @@ pub(crate) async fn order(
     match issued {
         Ok(issued) => Ok(issued),
         // The order reports only that it failed, so fetch the reason. The CA accepted the order, so it knows the account.
-        Err(Refusal { why, .. }) => Err(objection(&mut order).await.unwrap_or(why).into()),
+        Err(Refusal { why, .. }) => Err(challenge_error(&mut order).await.unwrap_or(why).into()),
     }
 }
 
@@ -62,25 +62,25 @@ async fn finish(
     proof: &Proof,
     records: &mut Vec<(String, String)>,
 ) -> Result<Issued, Refusal> {
-    let mut all = order.authorizations();
-    while let Some(one) = all.next().await {
-        let mut one = one?;
-        // A name that was proved lately need not be again.
-        if one.status != AuthorizationStatus::Valid {
-            prove(&mut one, proof, records).await?;
+    let mut authorizations = order.authorizations();
+    while let Some(authorization) = authorizations.next().await {
+        let mut authorization = authorization?;
+        // The CA may still hold a valid authorization for this name.
+        if authorization.status != AuthorizationStatus::Valid {
+            prove(&mut authorization, proof, records).await?;
         }
     }
-    if order.poll_ready(&PATIENCE).await? == OrderStatus::Invalid {
+    if order.poll_ready(&POLL_POLICY).await? == OrderStatus::Invalid {
         return Err("the authority has refused the order".to_owned().into());
     }
     let key = Zeroizing::new(order.finalize().await?);
-    let chain = order.poll_certificate(&PATIENCE).await?;
+    let chain = order.poll_certificate(&POLL_POLICY).await?;
     Ok(Issued { chain, key })
 }
 
 /// Runs the challenge that proves control of a name to the CA.
 async fn prove<'a>(
-    one: &'a mut AuthorizationHandle<'a>,
+    authorization: &'a mut AuthorizationHandle<'a>,
     proof: &Proof,
     records: &mut Vec<(String, String)>,
 ) -> Result<(), Refusal> {
@@ -88,8 +88,8 @@ async fn prove<'a>(
         Proof::Http(_) => (ChallengeType::Http01, "http-01"),
         Proof::Dns(_) => (ChallengeType::Dns01, "dns-01"),
     };
-    let name = one.identifier().to_string();
-    let challenge = one.challenge(kind);
+    let name = authorization.identifier().to_string();
+    let challenge = authorization.challenge(kind);
     let mut challenge =
         challenge.ok_or_else(|| format!("the authority does not offer {word} for {name}"))?;
     if let Proof::Dns(hook) = proof {
@@ -104,11 +104,15 @@ async fn prove<'a>(
 }
 
 /// The CA's reason for a failed challenge.
-async fn objection(order: &mut Order) -> Option<String> {
-    let mut all = order.authorizations();
-    while let Some(Ok(mut one)) = all.next().await {
-        let state = one.refresh().await.ok()?;
-        if let Some(problem) = state.challenges.iter().find_map(|it| it.error.as_ref()) {
+async fn challenge_error(order: &mut Order) -> Option<String> {
+    let mut authorizations = order.authorizations();
+    while let Some(Ok(mut authorization)) = authorizations.next().await {
+        let state = authorization.refresh().await.ok()?;
+        if let Some(problem) = state
+            .challenges
+            .iter()
+            .find_map(|challenge| challenge.error.as_ref())
+        {
             let detail = problem.detail.as_deref().unwrap_or("it does not say why");
             return Some(format!("{}: {detail}", state.identifier()));
         }
@@ -150,7 +154,7 @@ impl From<Error> for Refusal {
                 // RFC 8555 §6.7: what is unknown, and what was deactivated.
                 let is_unknown = ["accountDoesNotExist", "unauthorized"]
                     .iter()
-                    .any(|it| kind.ends_with(it));
+                    .any(|suffix| kind.ends_with(suffix));
                 let hint = if kind.ends_with("externalAccountRequired") {
                     "; set eab_id and eab_key_file"
                 } else {
@@ -169,8 +173,8 @@ impl From<Error> for Refusal {
     }
 }
 
-/// A constant interval: the policy gives up as soon as its next look would come after the deadline.
-const PATIENCE: RetryPolicy = RetryPolicy::new()
+/// A constant interval: the policy gives up as soon as its next poll would come after the deadline.
+const POLL_POLICY: RetryPolicy = RetryPolicy::new()
     .initial_delay(Duration::from_secs(1))
     .backoff(1.0)
     .timeout(Duration::from_secs(62));

@@ -28,7 +28,7 @@ pub(crate) fn identifier(chain: &str) -> Option<CertificateIdentifier<'static>> 
         certificate
             .iter_extensions()
             .find_map(|extension| match extension.parsed_extension() {
-                ParsedExtension::AuthorityKeyIdentifier(it) => it.key_identifier.as_ref(),
+                ParsedExtension::AuthorityKeyIdentifier(issuer) => issuer.key_identifier.as_ref(),
                 _ => None,
             })?;
     Some(CertificateIdentifier::new(
@@ -65,7 +65,8 @@ fn chosen(info: &Value, id: &str) -> Option<WallTime> {
             .ok()
             .map(OffsetDateTime::unix_timestamp)
     };
-    let (start, end) = (time("start")?, time("end")?);
+    let start = time("start")?;
+    let end = time("end")?;
     let draw = id.bytes().fold(0_i64, |sum, byte| {
         sum.wrapping_mul(131).wrapping_add(byte.into())
     });
@@ -83,7 +84,7 @@ fn get(agent: &ureq::Agent, url: &str) -> Result<(Value, Option<Duration>), Stri
     let seconds = response
         .headers()
         .get("retry-after")
-        .and_then(|it| it.to_str().ok()?.trim().parse().ok());
+        .and_then(|value| value.to_str().ok()?.trim().parse().ok());
     let body = response
         .body_mut()
         .with_config()
@@ -119,7 +120,8 @@ mod tests {
     fn a_certificate_is_named_by_its_issuers_key_and_its_serial_number() {
         let key_id =
             b"\x69\x88\x5B\x6B\x87\x46\x40\x41\xE1\xB3\x7B\x84\x7B\xA0\xAE\x2C\xDE\x01\xC8\xD4";
-        let (mut ca, mut own) = (CertificateParams::default(), CertificateParams::default());
+        let mut ca = CertificateParams::default();
+        let mut own = CertificateParams::default();
         ca.key_identifier_method = KeyIdMethod::PreSpecified(key_id.to_vec());
         own.serial_number = Some(SerialNumber::from_slice(&[0x87, 0x65, 0x43, 0x21]));
         own.use_authority_key_identifier_extension = true;
@@ -141,7 +143,7 @@ mod tests {
             let lines: Vec<_> = BufReader::new(&stream)
                 .lines()
                 .map_while(Result::ok)
-                .take_while(|it| !it.is_empty())
+                .take_while(|line| !line.is_empty())
                 .collect();
             let body = body.replace("BASE", &base);
             write!(

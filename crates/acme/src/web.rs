@@ -21,13 +21,13 @@ impl Pause {
     }
 
     /// Records the Retry-After of a 429 or 503 response (RFC 8555 §6.6).
-    fn hear<T>(&self, answer: &Response<T>) {
+    fn record<T>(&self, answer: &Response<T>) {
         let refuses = [429, 503].contains(&answer.status().as_u16());
         let seconds = answer
             .headers()
             .get("retry-after")
             .and_then(|value| value.to_str().ok()?.trim().parse().ok());
-        if let Some(seconds) = seconds.filter(|_| refuses) {
+        if refuses && let Some(seconds) = seconds {
             *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
                 Some(Duration::from_secs(seconds));
         }
@@ -45,7 +45,8 @@ impl HttpClient for Web {
         &self,
         request: Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
-        let (agent, pause) = (self.agent.clone(), self.pause.clone());
+        let agent = self.agent.clone();
+        let pause = self.pause.clone();
         Box::pin(async move {
             let (parts, body) = request.into_parts();
             let body = body.collect().await.map_err(other)?.to_bytes();
@@ -53,7 +54,7 @@ impl HttpClient for Web {
             let answer = tokio::task::spawn_blocking(move || ask(&agent, request))
                 .await
                 .map_err(other)??;
-            pause.hear(&answer);
+            pause.record(&answer);
             Ok(BytesResponse::from(answer))
         })
     }
@@ -86,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_authority_that_refuses_may_say_for_how_long() {
+    fn retry_after_of_a_refusal_is_recorded() {
         let pause = Pause::default();
         let answer = |status: u16, after: &str| {
             Response::builder()
@@ -95,18 +96,18 @@ mod tests {
                 .body(())
                 .unwrap()
         };
-        pause.hear(&answer(200, "5"));
+        pause.record(&answer(200, "5"));
         assert_eq!(
             pause.take(),
             None,
             "an order under way is asked again after that"
         );
-        pause.hear(&answer(429, "3600"));
+        pause.record(&answer(429, "3600"));
         assert_eq!(
             (pause.take(), pause.take()),
             (Some(Duration::from_secs(3_600)), None)
         );
-        pause.hear(&answer(503, "soon"));
+        pause.record(&answer(503, "soon"));
         assert_eq!(pause.take(), None);
     }
 }

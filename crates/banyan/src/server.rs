@@ -350,7 +350,7 @@ impl Signals {
     }
 
     fn reload(&self) {
-        self.orders.iter().for_each(acme::Certificates::hurry);
+        self.orders.iter().for_each(acme::Certificates::skip_backoff);
         match &self.certificates {
             Some(certificates) => certificates.reload(),
             None => tracing::info!(
