@@ -115,7 +115,7 @@ impl Bench {
             node::world::Resolver::new(Arc::new(Zone), world.clock.clone(), world.spawn.clone());
         let listen = vec![(Transport::Udp, "127.0.0.1:0".parse().expect("literal"))];
         let tenant_networks = ["127.0.0.0/28", "192.0.2.8/32"]
-            .map(|it| it.parse().expect("literal"))
+            .map(|network| network.parse().expect("literal"))
             .to_vec();
         let prompts = Some(directory.path().join("prompts"));
         let node = Node::start(
@@ -314,10 +314,8 @@ async fn fr15_a_name_is_refused_for_a_toll_free_number_of_a_trunk_that_is_there(
 
 /// Places a call to a number; gives the answer to it, if one comes, other than 100.
 async fn place_call(from: &UdpSocket, to: SocketAddr, number: &str) -> Option<u16> {
-    let (at, name) = (
-        from.local_addr().expect("bound"),
-        CALLS.fetch_add(1, Ordering::Relaxed),
-    );
+    let at = from.local_addr().expect("bound");
+    let name = CALLS.fetch_add(1, Ordering::Relaxed);
     let invite = format!(
         "INVITE sip:{number}@{to} SIP/2.0\r\nVia: SIP/2.0/UDP {at};branch=z9hG4bK{name}\r\nMax-Forwards: 70\r\n\
          From: <sip:+31201234567@{at}>;tag={name}\r\nTo: <sip:{number}@{to}>\r\nCall-ID: {name}\r\n\
@@ -334,7 +332,7 @@ static CALLS: AtomicU32 = AtomicU32::new(0);
 
 /// The next message of a kind, if one comes within a moment.
 async fn receive(at: &UdpSocket, is_it: impl Fn(&str) -> bool) -> Option<String> {
-    let heard = async {
+    let reception = async {
         let mut buffer = vec![0; 65_536];
         loop {
             let length = at.recv(&mut buffer).await.expect("received");
@@ -344,7 +342,7 @@ async fn receive(at: &UdpSocket, is_it: impl Fn(&str) -> bool) -> Option<String>
             }
         }
     };
-    tokio::time::timeout(Duration::from_millis(700), heard)
+    tokio::time::timeout(Duration::from_millis(700), reception)
         .await
         .ok()
 }
@@ -357,7 +355,7 @@ async fn answer_options(socket: UdpSocket) {
         let kept = |line: &&str| {
             ["Via:", "From:", "To:", "Call-ID:", "CSeq:"]
                 .iter()
-                .any(|it| line.starts_with(it))
+                .any(|name| line.starts_with(name))
         };
         let lines: Vec<&str> = request.lines().filter(kept).collect();
         let answer = format!(
@@ -370,16 +368,16 @@ async fn answer_options(socket: UdpSocket) {
 
 /// The findings of a check, each with its result.
 fn findings(answer: &Value, check: &str) -> Vec<(String, String)> {
-    let text = |it: &Value, name: &str| it[name].as_str().unwrap_or_default().to_owned();
+    let text = |finding: &Value, name: &str| finding[name].as_str().unwrap_or_default().to_owned();
     let all = answer["findings"]
         .as_array()
         .expect("a list")
         .iter()
-        .filter(|it| it["check"] == check);
-    all.map(|it| {
+        .filter(|finding| finding["check"] == check);
+    all.map(|finding| {
         (
-            text(it, "result"),
-            format!("{}; {}", text(it, "found"), text(it, "advice")),
+            text(finding, "result"),
+            format!("{}; {}", text(finding, "found"), text(finding, "advice")),
         )
     })
     .collect()
@@ -387,7 +385,7 @@ fn findings(answer: &Value, check: &str) -> Vec<(String, String)> {
 
 /// FL6, EX35, FR39, FL27: each thing that the providers' pages have people look at has a finding of its own.
 #[tokio::test]
-async fn fl6_ex35_fr39_fl27_the_doctor_tells_what_keeps_a_trunk_from_working() {
+async fn fl6_ex35_fr39_fl27_the_doctor_reports_the_faults_of_a_trunk() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let records =
         answered(1, "well", "", 140) + &answered(2, "ill", "\"private-address-from-callee\"", 0);
@@ -425,12 +423,12 @@ async fn fl6_ex35_fr39_fl27_the_doctor_tells_what_keeps_a_trunk_from_working() {
 
     let well = bench.get("/v1/doctor/well").await.json();
     assert_eq!(well["well"], true, "{well}");
-    let one = |answer: &Value, check: &str, result: &str, says: &str| {
+    let one = |answer: &Value, check: &str, result: &str, fragment: &str| {
         let found = findings(answer, check);
         assert!(
             found
                 .iter()
-                .any(|(is, text)| is == result && text.contains(says)),
+                .any(|(is, text)| is == result && text.contains(fragment)),
             "{check}: {found:?}"
         );
     };
@@ -545,7 +543,7 @@ async fn mistakes_are_problem_documents_with_their_places() {
 }
 
 #[tokio::test]
-async fn what_goes_on_can_be_asked() {
+async fn live_state_is_served() {
     let bench = Bench::start(None, 0).await;
     assert_eq!(bench.get("/livez").await.status, 200);
     assert_eq!(bench.get("/readyz").await.status, 200);
@@ -606,7 +604,7 @@ fn recorded(count: u64) -> tempfile::TempDir {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let lines: String = (1..=count)
         .map(|n| {
-            let (minute, second) = (n / 60 % 60, n % 60);
+            let minute = n / 60 % 60; let second = n % 60;
             format!(
                 "{{\"seq\":{n},\"id\":\"{n:016x}\",\"call_id_a\":\"a{n}@example.net\",\"trunk\":\"t\",\"tenant\":\"house\",\"from\":\"+3120{n:07}\",\
                  \"to\":\"+31201234567\",\"ended_at\":\"2026-11-21T05:{minute:02}:{second:02}.000Z\",\"sip_status\":200}}\n"
@@ -628,14 +626,17 @@ async fn call_detail_records_are_read_on_page_by_page_each_once() {
             .filter_map(|item| item["seq"].as_u64())
             .collect()
     };
-    let (mut seen, mut after, mut pages) = (Vec::new(), Some(0), 0);
+    let mut seen = Vec::new();
+    let mut after = Some(0);
+    let mut pages = 0;
     while let Some(seq) = after {
         let page = bench
             .get(&format!("/v1/cdrs?after={seq}&limit=700"))
             .await
             .json();
         seen.extend(seqs(&page));
-        (after, pages) = (page["next"].as_u64(), pages + 1);
+        after = page["next"].as_u64();
+        pages += 1;
     }
     assert_eq!((seen, pages), ((1..=3_000).collect(), 5));
     assert_eq!(
@@ -753,7 +754,7 @@ async fn silent_connections_make_room_for_a_request_the_oldest_first() {
     assert!(
         silent[599]
             .try_read(&mut [0])
-            .is_err_and(|it| it.kind() == std::io::ErrorKind::WouldBlock)
+            .is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
     );
 }
 
@@ -776,7 +777,8 @@ mod timed {
     async fn ex32_a_trunk_is_provisioned_step_by_step_and_each_direction_works_from_its_own() {
         let bench = Bench::start(None, 0).await;
         let bind = async |at| UdpSocket::bind((at, 0)).await.expect("loopback");
-        let (pbx, carrier) = (bind("127.0.0.2").await, bind("127.0.0.3").await);
+        let pbx = bind("127.0.0.2").await;
+        let carrier = bind("127.0.0.3").await;
         let put = async |path: &str, body: Value| {
             let answer = bench
                 .ask("PUT", path, "application/json", &body.to_string())

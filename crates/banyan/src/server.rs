@@ -119,7 +119,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     // While the node waits for the others, the API reports that.
     let seat = Arc::new(OnceLock::new());
     let http = http
-        .saying(config.waiting.clone())
+        .with_start_status(config.waiting.clone())
         .serve(seat.clone())
         .map_err(|error| Failure::No(error.to_string()))?;
     let node = tokio::select! {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use trunk::{Name, Resource};
 use utoipa::ToSchema;
 
-use crate::access::{Caller, NOTED_MAX};
+use crate::access::{AUDITED_MAX, Client};
 use crate::http::{Query, large};
 use crate::problem::Problem;
 
@@ -53,19 +53,20 @@ pub(crate) struct ChangeList {
 /// GET /v1/audit.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(wanted): Query<ChangeQuery>,
 ) -> Result<Json<ChangeList>, Problem> {
-    let (after, limit) = (wanted.after, wanted.limit.unwrap_or(DEFAULT).min(LIMIT_MAX));
+    let after = wanted.after;
+    let limit = wanted.limit.unwrap_or(DEFAULT).min(LIMIT_MAX);
     let cluster = node.cluster().clone();
-    let owner = caller
+    let owner = client
         .tenant
         .as_ref()
         .map(|tenant| cluster.read(|state| state.resources().tenant_id(tenant)));
     // One more shows whether another page follows.
     let read =
         move || cluster.audit_log(owner.as_ref(), after, limit + usize::from(after.is_some()));
-    let mut entries = large::aside(read)
+    let mut entries = large::off_thread(read)
         .await?
         .map_err(|error| Problem::internal(error.to_string()))?;
     let has_more = entries.len() > limit;
@@ -77,7 +78,7 @@ pub(crate) async fn list(
     };
     let items = entries
         .into_iter()
-        .map(|entry| row(&node, &caller, entry))
+        .map(|entry| row(&node, &client, entry))
         .collect();
     Ok(Json(ChangeList { items, next }))
 }
@@ -86,14 +87,14 @@ pub(crate) async fn list(
 pub(crate) async fn changed_keys(
     changes: impl Iterator<Item = (Option<Resource>, Resource)>,
 ) -> Vec<Vec<String>> {
-    let changes: Vec<_> = changes.take(NOTED_MAX).collect();
+    let changes: Vec<_> = changes.take(AUDITED_MAX).collect();
     let each = move || {
         changes
             .iter()
             .map(|(old, new)| old.as_ref().map(|old| keys(old, new)).unwrap_or_default())
             .collect()
     };
-    large::aside(each).await.unwrap_or_default()
+    large::off_thread(each).await.unwrap_or_default()
 }
 
 fn keys(old: &Resource, new: &Resource) -> Vec<String> {
@@ -105,14 +106,14 @@ fn keys(old: &Resource, new: &Resource) -> Vec<String> {
     let first = differences
         .iter()
         .take(KEYS_MAX)
-        .map(|it| trunk::clipped(&it.key));
+        .map(|difference| trunk::clipped(&difference.key));
     first
         .chain(more.map(|more| format!("{more} more")))
         .collect()
 }
 
-fn row(node: &NodeHandle, caller: &Caller, entry: AuditEntry) -> ChangeRow {
-    let shows_author = caller.tenant.as_ref().is_none_or(|tenant| {
+fn row(node: &NodeHandle, client: &Client, entry: AuditEntry) -> ChangeRow {
+    let shows_author = client.tenant.as_ref().is_none_or(|tenant| {
         entry
             .is_by_tenant
             .unwrap_or_else(|| node.cluster().read(|state| is_by(state, &entry, tenant)))

@@ -15,7 +15,7 @@ use machine::Instant;
 use node::NodeHandle;
 use sha2::{Digest, Sha256};
 
-use crate::access::{Caller, Credential, Reach};
+use crate::access::{Client, Credential, Reach};
 use crate::people::{cookie, sessions};
 use crate::problem::Problem;
 
@@ -40,7 +40,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const USER_FACTOR: u32 = 5;
 
 /// The prefix of our tokens' secrets.
-pub(crate) const MARK: &str = "banyan_";
+pub(crate) const TOKEN_PREFIX: &str = "banyan_";
 /// The caller name for the token that the node file configures.
 const FILE: &str = "http.token_file";
 /// The caller name for a local request that needs no token.
@@ -67,8 +67,8 @@ impl Guard {
         request: &Request,
         from: Option<IpAddr>,
         node: &NodeHandle,
-    ) -> Result<(Caller, Option<Quota>), Problem> {
-        let caller = |who: &str, credential| Caller {
+    ) -> Result<(Client, Option<Quota>), Problem> {
+        let client = |who: &str, credential| Client {
             who: who.to_owned(),
             from,
             role: Role::Admin,
@@ -81,19 +81,19 @@ impl Guard {
             .map(HeaderValue::as_bytes)
             .and_then(bearer);
         if let (None, Some(secret)) = (given, cookie::read(headers)) {
-            let caller = sessions::caller_of(node, secret, from)?;
+            let client = sessions::client_of(node, secret, from)?;
             cookie::check_csrf(request.method(), headers, secret)?;
             // No token has a space in its name.
             let quota = self.take_of(
-                &format!("user {}", caller.who),
+                &format!("user {}", client.who),
                 self.per_minute.saturating_mul(USER_FACTOR),
             );
-            return Ok((caller, Some(quota)));
+            return Ok((client, Some(quota)));
         }
         if let (Some(given), Some(token)) = (given, &self.token)
             && is_same(given, token.as_bytes())
         {
-            return Ok((caller(FILE, Credential::File), Some(self.take(FILE))));
+            return Ok((client(FILE, Credential::File), Some(self.take(FILE))));
         }
         let digest = given.map(digest);
         let (known, are_there_any) = node.cluster().read(|state| {
@@ -116,15 +116,15 @@ impl Guard {
                 digest,
                 ..
             } = token;
-            let caller = Caller {
+            let client = Client {
                 role,
                 tenant,
-                ..caller(&name, Credential::Token(digest))
+                ..client(&name, Credential::Token(digest))
             };
-            return Ok((caller, Some(quota)));
+            return Ok((client, Some(quota)));
         }
         // A revoked token must never gain rights, even if it was the last token.
-        let is_ours = given.is_some_and(|given| given.starts_with(MARK.as_bytes()));
+        let is_ours = given.is_some_and(|given| given.starts_with(TOKEN_PREFIX.as_bytes()));
         if self.token.is_some() || is_ours || (given.is_some() && are_there_any) {
             return Err(Problem::unauthorized(match given {
                 None => "send Authorization: Bearer TOKEN",
@@ -135,7 +135,7 @@ impl Guard {
         }
         // Without a token we listen on loopback only. A web page must not reach the API through a local browser.
         if is_local(headers) {
-            Ok((caller(LOCAL, Credential::Local), None))
+            Ok((client(LOCAL, Credential::Local), None))
         } else {
             Err(Problem::forbidden(
                 "ask by address or as localhost, from no other site's page",
@@ -198,12 +198,12 @@ pub(crate) async fn guard(State(gate): State<Gate>, mut request: Request, next: 
         .extensions()
         .get::<ConnectInfo<SocketAddr>>()
         .map(|peer| peer.0.ip());
-    let (caller, quota) = match guard.check(&request, from, &node) {
+    let (client, quota) = match guard.check(&request, from, &node) {
         Ok(known) => known,
         Err(problem) => return problem.into_response(),
     };
-    let allowed = caller.may(needs);
-    request.extensions_mut().insert(caller);
+    let allowed = client.may(needs);
+    request.extensions_mut().insert(client);
     let over = quota.as_ref().filter(|quota| quota.is_over);
     let mut response = match over.map_or(allowed, |quota| {
         Err(Problem::too_many(quota.limit, quota.reset_s))
@@ -250,7 +250,7 @@ fn is_local(headers: &HeaderMap) -> bool {
     let is_ours = |origin: &str| {
         ["http://", "https://"]
             .iter()
-            .any(|it| origin.strip_prefix(it) == Some(host))
+            .any(|scheme| origin.strip_prefix(scheme) == Some(host))
     };
     let same_origin = text(header::ORIGIN).is_none_or(is_ours);
     (is_address || bare == "localhost") && same_origin
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_whole_token_is_the_token() {
+    fn a_partial_token_does_not_match() {
         assert!(is_same(b"secret", b"secret"));
         for wrong in [&b""[..], b"secre", b"secrets", b"Secret"] {
             assert!(!is_same(wrong, b"secret"));
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_stands_behind_its_scheme() {
+    fn the_token_follows_the_bearer_scheme() {
         for value in [&b"Bearer secret"[..], b"bearer secret", b"BEARER  secret "] {
             assert_eq!(bearer(value), Some(&b"secret"[..]));
         }
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_page_cannot_ask_through_a_local_browser() {
+    fn cross_origin_requests_are_not_local() {
         assert!(is_local(&headers(&[(header::HOST, "127.0.0.1:8080")])));
         assert!(is_local(&headers(&[(header::HOST, "[::1]:8080")])));
         assert!(is_local(&headers(&[(header::HOST, "localhost")])));

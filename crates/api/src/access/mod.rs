@@ -26,7 +26,7 @@ pub(crate) enum Reach {
 
 /// The authenticated client of a request.
 #[derive(Clone, Debug)]
-pub(crate) struct Caller {
+pub(crate) struct Client {
     /// The name of its token, or what stands in its place.
     pub(crate) who: String,
     pub(crate) from: Option<IpAddr>,
@@ -49,11 +49,11 @@ pub(crate) enum Credential {
     Session([u8; 32]),
 }
 
-impl Caller {
+impl Client {
     /// # Errors
     /// Its token does not allow it.
     pub(crate) fn may(&self, (role, reach): (Role, Reach)) -> Result<(), Problem> {
-        let Caller { who, role: own, .. } = self;
+        let Client { who, role: own, .. } = self;
         let is_user = matches!(self.credential, Credential::Session(_));
         if is_user && (*own < role || (self.tenant.is_some() && reach == Reach::Cluster)) {
             let needed = if *own < role {
@@ -82,7 +82,7 @@ impl Caller {
     }
 
     /// Whether its token or session is still valid.
-    pub(crate) fn still_counts(&self, node: &NodeHandle) -> bool {
+    pub(crate) fn is_still_valid(&self, node: &NodeHandle) -> bool {
         let now = node.wall();
         node.cluster().read(|state| match &self.credential {
             Credential::Local | Credential::File => true,
@@ -92,7 +92,7 @@ impl Caller {
             Credential::Session(digest) => state
                 .users()
                 .session(digest)
-                .is_some_and(|(_, it)| it.ends_at() > now),
+                .is_some_and(|(_, session)| session.ends_at() > now),
         })
     }
 
@@ -108,7 +108,9 @@ impl Caller {
 
     /// A resource as it is shown it: to a tenant, without the provider's note.
     pub(crate) fn shown(&self, mut resource: Resource) -> Resource {
-        if let Some(note) = resource.note_mut().filter(|_| self.tenant.is_some()) {
+        if self.tenant.is_some()
+            && let Some(note) = resource.note_mut()
+        {
             *note = None;
         }
         resource
@@ -129,11 +131,14 @@ impl Caller {
             for address in trunk::ServiceAddress::all_of(new) {
                 *address.is_restricted = known
                     .iter()
-                    .find(|it| it.text == address.text)
-                    .map_or(self.tenant.is_some(), |it| *it.is_restricted);
+                    .find(|old| old.text == address.text)
+                    .map_or(self.tenant.is_some(), |old| *old.is_restricted);
             }
         }
-        for new in set.iter_mut().filter(|_| self.tenant.is_some()) {
+        if self.tenant.is_none() {
+            return set;
+        }
+        for new in &mut set {
             let old = all
                 .get(new.kind(), new.name())
                 .and_then(|mut old| old.note_mut()?.take());
@@ -176,12 +181,12 @@ impl Caller {
         let differences = config::diff(Some(old), new);
         if let Some(other) = differences
             .iter()
-            .find(|it| !TENANTS_KEYS.contains(&it.key.as_str()))
+            .find(|difference| !TENANT_EDITABLE_KEYS.contains(&difference.key.as_str()))
         {
             return Some(format!(
                 "{what}: `{}` is changed with a token that has no tenant; a tenant's changes {}",
                 other.key,
-                TENANTS_KEYS.join(", ")
+                TENANT_EDITABLE_KEYS.join(", ")
             ));
         }
         let undoes_recording = match (old, new) {
@@ -203,11 +208,11 @@ impl Caller {
         let is_known = |kind, name: &str| {
             known
                 .iter()
-                .any(|it| it.kind == kind && it.name.as_str() == name)
+                .any(|reference| reference.kind == kind && reference.name.as_str() == name)
         };
         let is_seen = |kind, name: &str| {
             all.get(kind, name)
-                .is_some_and(|it| self.sees_resource(&it, all))
+                .is_some_and(|resource| self.sees_resource(&resource, all))
         };
         let was_given = |kind, name: &str| {
             old.removed_by_tenant()
@@ -223,7 +228,12 @@ impl Caller {
         let foreign = named
             .iter()
             .find(|reference| !may_name(reference.kind, &reference.name));
-        foreign.map(|it| format!("{what}: the tenant {tenant} has no {} {}", it.kind, it.name))
+        foreign.map(|reference| {
+            format!(
+                "{what}: the tenant {tenant} has no {} {}",
+                reference.kind, reference.name
+            )
+        })
     }
 
     /// Records one change in the audit log.
@@ -235,7 +245,7 @@ impl Caller {
         name: &str,
         of: Option<&Name>,
     ) {
-        self.note_all(
+        self.audit_all(
             node,
             what,
             &[(kind.to_owned(), name.to_owned(), of.cloned())],
@@ -244,17 +254,17 @@ impl Caller {
     }
 
     /// Records several changes in the audit log: the kind, name and tenant of each.
-    pub(crate) async fn note_all(
+    pub(crate) async fn audit_all(
         &self,
         node: &NodeHandle,
         what: &str,
         all: &[(String, String, Option<Name>)],
     ) {
-        self.note_with_keys(node, what, all, &[]).await;
+        self.audit_with_keys(node, what, all, &[]).await;
     }
 
     /// The same, with the keys that changed in each of the first ones.
-    pub(crate) async fn note_with_keys(
+    pub(crate) async fn audit_with_keys(
         &self,
         node: &NodeHandle,
         what: &str,
@@ -276,14 +286,18 @@ impl Caller {
         };
         let mut deeds: Vec<Deed> = all
             .iter()
-            .take(NOTED_MAX)
+            .take(AUDITED_MAX)
             .map(|(kind, name, tenant)| deed(kind, name, tenant))
             .collect();
-        for (deed, keys) in deeds.iter_mut().zip(keys).filter(|_| version.audits_keys()) {
-            keys.iter().for_each(|key| deed.push_key(key));
+        if version.audits_keys() {
+            for (deed, keys) in deeds.iter_mut().zip(keys) {
+                for key in keys {
+                    deed.push_key(key);
+                }
+            }
         }
-        if all.len() > NOTED_MAX {
-            let more = format!("{} more", all.len() - NOTED_MAX);
+        if all.len() > AUDITED_MAX {
+            let more = format!("{} more", all.len() - AUDITED_MAX);
             deeds.push(deed("resources", &more, &self.tenant));
         }
         // The change is already applied, so the request succeeds even if the audit entry fails.
@@ -303,18 +317,18 @@ impl Caller {
 /// The tenant that owns a resource; `None` for a shared one.
 pub(crate) fn owner<'a>(resource: &'a Resource, all: &'a Resources) -> Option<&'a Name> {
     match resource {
-        Resource::Tenant(it) => Some(&it.name),
-        Resource::Trunk(it) => it.tenant.as_ref(),
-        Resource::Gateway(it) => it.tenant.as_ref(),
-        Resource::Schedule(it) => it.tenant.as_ref(),
+        Resource::Tenant(tenant) => Some(&tenant.name),
+        Resource::Trunk(trunk) => trunk.tenant.as_ref(),
+        Resource::Gateway(gateway) => gateway.tenant.as_ref(),
+        Resource::Schedule(schedule) => schedule.tenant.as_ref(),
         Resource::Flow(flow) => flow.tenant.as_ref(),
-        Resource::Number(it) => all.trunk_of(it)?.tenant.as_ref(),
+        Resource::Number(number) => all.trunk_of(number)?.tenant.as_ref(),
         _ => None,
     }
 }
 
 /// The keys that a tenant changes of its trunks, gateways, numbers, flows and schedules.
-pub(crate) const TENANTS_KEYS: &[&str] = &[
+pub(crate) const TENANT_EDITABLE_KEYS: &[&str] = &[
     "account",
     "account.password",
     "forward",
@@ -337,4 +351,4 @@ pub(crate) const TENANTS_KEYS: &[&str] = &[
 ];
 
 /// The maximum number of changes of one request that get their own audit entry.
-pub(crate) const NOTED_MAX: usize = 50;
+pub(crate) const AUDITED_MAX: usize = 50;

@@ -6,7 +6,7 @@ use serde::Serialize;
 use trunk::Name;
 use utoipa::ToSchema;
 
-use crate::access::{Caller, Credential};
+use crate::access::{Client, Credential};
 use crate::problem::Problem;
 use crate::resources::{decided, fenced};
 
@@ -29,8 +29,8 @@ impl Rights {
     }
 
     /// The rights of a client at this node, whose file may name it in `recording.playback`.
-    pub(crate) fn of(node: &NodeHandle, caller: &Caller) -> Rights {
-        let (kind, principal) = match &caller.credential {
+    pub(crate) fn of(node: &NodeHandle, client: &Client) -> Rights {
+        let (kind, principal) = match &client.credential {
             Credential::Local | Credential::File => {
                 return Rights {
                     play_recordings: true,
@@ -61,7 +61,7 @@ impl Rights {
         rights.play_recordings |= node
             .config()
             .playback
-            .contains(&format!("{kind}:{}", caller.who));
+            .contains(&format!("{kind}:{}", client.who));
         rights
     }
 
@@ -74,11 +74,11 @@ impl Rights {
 }
 
 /// Fails unless the client has this right.
-pub(crate) fn require(node: &NodeHandle, caller: &Caller, right: Right) -> Result<(), Problem> {
-    if Rights::of(node, caller).has(right) {
+pub(crate) fn require(node: &NodeHandle, client: &Client, right: Right) -> Result<(), Problem> {
+    if Rights::of(node, client).has(right) {
         return Ok(());
     }
-    let kind = if matches!(caller.credential, Credential::Session(_)) {
+    let kind = if matches!(client.credential, Credential::Session(_)) {
         "user"
     } else {
         "token"
@@ -86,17 +86,17 @@ pub(crate) fn require(node: &NodeHandle, caller: &Caller, right: Right) -> Resul
     let flag = key(right).replace('_', "-");
     Err(Problem::forbidden(format!(
         "this takes a right of its own: ask the operator for `banyan {kind} set {} --{flag}`",
-        caller.who
+        client.who
     )))
 }
 
 /// Fails if a user has a right that the client lacks, since the client could sign in with a password that it sets.
 pub(crate) fn check_password_change(
     node: &NodeHandle,
-    caller: &Caller,
+    client: &Client,
     user: &Principal,
 ) -> Result<(), Problem> {
-    let own = Rights::of(node, caller);
+    let own = Rights::of(node, client);
     let theirs = node.cluster().read(|state| Rights::stored(state, user));
     match ALL
         .into_iter()
@@ -106,7 +106,7 @@ pub(crate) fn check_password_change(
         Some(right) => Err(Problem::forbidden(format!(
             "the user has the right `{}`, and {} has not: withdraw it before you set the password",
             key(right),
-            caller.who
+            client.who
         ))),
     }
 }
@@ -118,12 +118,12 @@ impl RightsChange {
     /// Checks the request's fields for a user or token, or for a new one. A client grants only rights that it has.
     pub(crate) async fn check(
         node: &NodeHandle,
-        caller: &Caller,
+        client: &Client,
         principal: Option<&Principal>,
         play_recordings: Option<bool>,
         delete_recordings: Option<bool>,
     ) -> Result<RightsChange, Problem> {
-        let own = Rights::of(node, caller);
+        let own = Rights::of(node, client);
         let mut changes = Vec::new();
         for (right, wanted) in ALL.into_iter().zip([play_recordings, delete_recordings]) {
             let has_it = principal.is_some_and(|principal| {
@@ -156,7 +156,7 @@ impl RightsChange {
     pub(crate) async fn commit(
         self,
         node: &NodeHandle,
-        caller: &Caller,
+        client: &Client,
         principal: &Principal,
         tenant: Option<&Name>,
     ) -> Result<(), Problem> {
@@ -174,7 +174,7 @@ impl RightsChange {
                 .ok_or_else(fenced)?
                 .map_err(|why| Problem::not_found(why.to_string()))?;
             let verb = if is_granted { "granted" } else { "withdrew" };
-            caller
+            client
                 .note(node, &format!("{verb} {}", key(right)), kind, name, tenant)
                 .await;
         }

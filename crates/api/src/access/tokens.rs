@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use trunk::{Name, Word};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
-use crate::access::auth::{MARK, digest};
+use crate::access::Client;
+use crate::access::auth::{TOKEN_PREFIX, digest};
 use crate::access::rights::{Rights, RightsChange};
 use crate::http::{JsonBody, Paging, Query, time};
 use crate::problem::Problem;
@@ -114,7 +114,7 @@ pub(crate) async fn by_name(
 /// POST /v1/tokens.
 pub(crate) async fn create(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     JsonBody(wanted): JsonBody<NewToken>,
 ) -> Result<Json<MadeToken>, Problem> {
     if !node.cluster().read(|state| state.version().has_tokens()) {
@@ -122,11 +122,11 @@ pub(crate) async fn create(
             "a node runs an older program, which knows no tokens: upgrade all nodes first",
         ));
     }
-    let secret = draw(&node);
+    let secret = generate_secret(&node);
     let token = read(&wanted, node.wall(), digest(secret.as_bytes()))?;
     let rights = RightsChange::check(
         &node,
-        &caller,
+        &client,
         None,
         wanted.play_recordings,
         wanted.delete_recordings,
@@ -140,7 +140,7 @@ pub(crate) async fn create(
         Some(Err(error)) => return Err(Problem::conflict(error.to_string())),
         None => return Err(fenced()),
     }
-    caller
+    client
         .note(
             &node,
             "created",
@@ -152,7 +152,7 @@ pub(crate) async fn create(
     rights
         .commit(
             &node,
-            &caller,
+            &client,
             &Principal::from(&token),
             token.tenant.as_ref(),
         )
@@ -166,7 +166,7 @@ pub(crate) async fn create(
 /// PATCH /v1/tokens/{name}.
 pub(crate) async fn change(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
     JsonBody(TokenChange {
         play_recordings,
@@ -177,14 +177,14 @@ pub(crate) async fn change(
     let principal = Principal::from(&token);
     let rights = RightsChange::check(
         &node,
-        &caller,
+        &client,
         Some(&principal),
         play_recordings,
         delete_recordings,
     )
     .await?;
     rights
-        .commit(&node, &caller, &principal, token.tenant.as_ref())
+        .commit(&node, &client, &principal, token.tenant.as_ref())
         .await?;
     Ok(Json(current_row(&node, &token)))
 }
@@ -192,7 +192,7 @@ pub(crate) async fn change(
 /// DELETE /v1/tokens/{name}.
 pub(crate) async fn withdraw(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<TokenRow>, Problem> {
     let token = find(&node, &name)?;
@@ -201,7 +201,7 @@ pub(crate) async fn withdraw(
         Some(Err(_)) => return Err(unknown(&name)),
         None => return Err(fenced()),
     }
-    caller
+    client
         .note(
             &node,
             "withdrawn",
@@ -233,10 +233,10 @@ fn unknown(name: &str) -> Problem {
 }
 
 /// 192 random bits, with a prefix by which secret scanners can find a leaked token.
-fn draw(node: &NodeHandle) -> String {
+fn generate_secret(node: &NodeHandle) -> String {
     node.draw::<24>()
         .iter()
-        .fold(MARK.to_owned(), |mut text, byte| {
+        .fold(TOKEN_PREFIX.to_owned(), |mut text, byte| {
             let _ = write!(text, "{byte:02x}");
             text
         })
@@ -250,7 +250,7 @@ fn read(wanted: &NewToken, now: WallTime, digest: [u8; 32]) -> Result<Token, Pro
     let ends_at = wanted
         .expires
         .as_deref()
-        .map(|text| moment(text.trim(), now))
+        .map(|text| parse_expiry(text.trim(), now))
         .transpose()?;
     if ends_at.is_some_and(|end| end <= now) {
         return Err(Problem::field(
@@ -290,7 +290,7 @@ pub(crate) fn role(text: &str) -> Result<Role, Problem> {
     })
 }
 
-fn moment(text: &str, now: WallTime) -> Result<WallTime, Problem> {
+fn parse_expiry(text: &str, now: WallTime) -> Result<WallTime, Problem> {
     let span = trunk::span::parse(text).and_then(|span| i64::try_from(span.as_millis()).ok());
     if let Some(span) = span {
         return Ok(WallTime(now.0.saturating_add(span)));
@@ -301,7 +301,7 @@ fn moment(text: &str, now: WallTime) -> Result<WallTime, Problem> {
             format!(
                 "`expires`: `{}` is neither a time span as 90d nor {}",
                 trunk::clipped(text),
-                time::LOOKS
+                time::FORMATS
             ),
         )
     })

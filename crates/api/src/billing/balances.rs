@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use trunk::{Name, Sum};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::{JsonBody, Paging, Query};
 use crate::problem::Problem;
 use crate::resources::{decided, fenced};
@@ -82,19 +82,23 @@ pub(crate) struct BalanceQuery {
 /// GET /v1/balances.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(wanted): Query<BalanceQuery>,
 ) -> Result<Json<BalanceList>, Problem> {
     let named: Option<BTreeSet<&str>> = wanted
         .tenants
         .as_ref()
-        .map(|it| it.split(',').map(str::trim).collect());
+        .map(|list| list.split(',').map(str::trim).collect());
     let resources = node.cluster().read(|state| state.resources().clone());
     let seen = resources
         .tenants
         .keys()
-        .filter(|name| caller.sees(Some(name)));
-    let seen = seen.filter(|name| named.as_ref().is_none_or(|it| it.contains(name.as_str())));
+        .filter(|name| client.sees(Some(name)));
+    let seen = seen.filter(|name| {
+        named
+            .as_ref()
+            .is_none_or(|names| names.contains(name.as_str()))
+    });
     let paging = Paging {
         after: wanted.after.clone(),
         limit: wanted.limit,
@@ -112,10 +116,10 @@ pub(crate) async fn list(
 /// GET /v1/balances/{tenant}.
 pub(crate) async fn get(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(tenant): Path<String>,
 ) -> Answer {
-    let is_seen = caller.tenant.as_deref().is_none_or(|own| own == tenant);
+    let is_seen = client.tenant.as_deref().is_none_or(|own| own == tenant);
     let found = is_seen.then(|| of(&node, &tenant)).flatten();
     found
         .map(Json)
@@ -125,7 +129,7 @@ pub(crate) async fn get(
 /// POST /v1/balances/{tenant}.
 pub(crate) async fn pay(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(tenant): Path<String>,
     JsonBody(paid): JsonBody<Paid>,
 ) -> Answer {
@@ -143,13 +147,13 @@ pub(crate) async fn pay(
             if node.cluster().read(|state| {
                 state
                     .balance(&name)
-                    .is_some_and(|it| it.payments.contains(&payment))
+                    .is_some_and(|balance| balance.payments.contains(&payment))
             }) {
-                caller
+                client
                     .note(&node, &what, "tenant", &tenant, Some(&name))
                     .await;
             }
-            get(State(node), Extension(caller), Path(tenant)).await
+            get(State(node), Extension(client), Path(tenant)).await
         }
         Some(Err(error @ cluster::Refused::UnknownTenant(_))) => {
             Err(Problem::not_found(error.to_string()))
@@ -231,10 +235,10 @@ pub(crate) fn of(node: &NodeHandle, tenant: &str) -> Option<BalanceRow> {
         ))
     })?;
     let last = balance.payments.iter().rev().take(SHOWN);
-    let last = last.map(|it| PaymentRow {
-        id: it.id.clone(),
-        amount: it.amount.to_string(),
-        at: it.at.to_rfc3339(),
+    let last = last.map(|payment| PaymentRow {
+        id: payment.id.clone(),
+        amount: payment.amount.to_string(),
+        at: payment.at.to_rfc3339(),
     });
     Some(BalanceRow {
         tenant: tenant.to_owned(),

@@ -8,7 +8,8 @@ use crate::problem::Problem;
 
 /// Refuses a set that gives a tenant with a cap a second currency. Returns a warning for each that had two before.
 pub(crate) fn check(set: &[Resource], all: &Resources) -> Result<Vec<String>, Problem> {
-    let (before, after) = (View::new(&[], all), View::new(set, all));
+    let before = View::new(&[], all);
+    let after = View::new(set, all);
     let mut errors = Vec::new();
     let mut warnings = Vec::new();
     for tenant in after.touched_tenants() {

@@ -14,7 +14,7 @@ use serde_json::Value;
 use trunk::{Change, Kind, Rate, Rates, Resource, Resources, Tariff};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::{Query, large};
 use crate::problem::{Code, Problem};
 use crate::resources::{self, Applications, TRIES, fenced};
@@ -56,7 +56,7 @@ pub(crate) struct AmendQuery {
 /// GET /v1/tariffs/{name}/rates. A tenant reads the tariffs of its trunks.
 pub(crate) async fn page(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
     Query(wanted): Query<RatesQuery>,
 ) -> Result<Json<RatePage>, Problem> {
@@ -64,29 +64,32 @@ pub(crate) async fn page(
     let is_charged = || {
         all.trunks
             .values()
-            .any(|it| it.tenant == caller.tenant && it.tariff.as_deref() == Some(&*name))
+            .any(|trunk| trunk.tenant == client.tenant && trunk.tariff.as_deref() == Some(&*name))
     };
-    if caller.tenant.is_some() && !is_charged() {
+    if client.tenant.is_some() && !is_charged() {
         return Err(unknown(&name));
     }
     let tariff = find(&all, &name)?;
     let select = move || {
-        let (search, limit) = (
-            Search::new(wanted.search.as_deref()),
-            wanted.limit.unwrap_or(100).min(1_000),
-        );
+        let search = Search::new(wanted.search.as_deref());
+        let limit = wanted.limit.unwrap_or(100).min(1_000);
         let rest = (1..)
             .zip(tariff.rates.iter())
             .skip(wanted.after.unwrap_or(0));
         let mut found: Vec<(usize, &Rate)> = rest
-            .filter(|(_, it)| search.matches(it))
+            .filter(|(_, rate)| search.matches(rate))
             .take(limit + 1)
             .collect();
-        let is_more = found.drain(limit.min(found.len())..).count() > 0;
-        let next = found.last().filter(|_| is_more).map(|(at, _)| *at);
+        let is_more = found.len() > limit;
+        found.truncate(limit);
+        let next = if is_more {
+            found.last().map(|(at, _)| *at)
+        } else {
+            None
+        };
         let items = found
             .into_iter()
-            .map(|(_, it)| config::rate_to_json(it.clone()))
+            .map(|(_, rate)| config::rate_to_json(rate.clone()))
             .collect();
         RatePage {
             items,
@@ -94,7 +97,7 @@ pub(crate) async fn page(
             tariff: config::tariff_summary(tariff),
         }
     };
-    large::aside(select).await.map(Json)
+    large::off_thread(select).await.map(Json)
 }
 
 enum Search {
@@ -126,7 +129,7 @@ impl Search {
 /// PATCH /v1/tariffs/{name}/rates.
 pub(crate) async fn amend(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
     Query(AmendQuery { remove, dry_run }): Query<AmendQuery>,
     Extension(upload): Extension<Upload>,
@@ -136,7 +139,7 @@ pub(crate) async fn amend(
     let stored = node
         .cluster()
         .read(|state| find(state.resources(), &name))?;
-    let copies = large::aside(move || import::memory_to_copy(&stored)).await?
+    let copies = large::off_thread(move || import::memory_to_copy(&stored)).await?
         + resources::KEYS_MEMORY_PER_BYTE * body.len();
     for _ in 0..TRIES {
         let turn = upload
@@ -154,7 +157,11 @@ pub(crate) async fn amend(
         .await
         .map_err(Problem::of_one_resource)?;
         let given = match set.resources.pop() {
-            Some(Resource::Tariff(it)) if it.name == old.name && set.resources.is_empty() => it,
+            Some(Resource::Tariff(tariff))
+                if tariff.name == old.name && set.resources.is_empty() =>
+            {
+                tariff
+            }
             _ => {
                 return Err(Problem::bad(format!(
                     "the body must be keys of the tariff {name}"
@@ -165,7 +172,7 @@ pub(crate) async fn amend(
         let concerned = given
             .rates
             .iter()
-            .filter_map(|it| old.rates.same(it))
+            .filter_map(|rate| old.rates.same(rate))
             .cloned()
             .collect();
         let before = Resource::Tariff(Tariff {
@@ -197,15 +204,19 @@ pub(crate) async fn amend(
                 Err(other) => return Err(Problem::conflict(other.to_string())),
             }
         };
-        let applied = outcome.map_err(|error| resources::refusal(error, &caller))?;
-        if !dry_run && applied.iter().any(|it| it.change != Change::Unchanged) {
+        let applied = outcome.map_err(|error| resources::refusal(error, &client))?;
+        if !dry_run
+            && applied
+                .iter()
+                .any(|outcome| outcome.change != Change::Unchanged)
+        {
             let pairs = set
                 .resources
                 .iter()
                 .map(|after| (Some(before.clone()), after.clone()));
             let keys = crate::access::audit::changed_keys(pairs).await;
-            caller
-                .note_with_keys(&node, "put", &[("tariff".to_owned(), name, None)], &keys)
+            client
+                .audit_with_keys(&node, "put", &[("tariff".to_owned(), name, None)], &keys)
                 .await;
         }
         return Ok(Json(resources::report(
@@ -255,14 +266,15 @@ fn amended(old: &Tariff, given: Tariff, removes: bool) -> Tariff {
     let kept = old
         .rates
         .counted()
-        .filter_map(|it| match given.rates.same(it) {
-            Some(new) => Some(new).filter(|_| !removes),
-            None => Some(it),
+        .filter_map(|rate| match given.rates.same(rate) {
+            Some(_) if removes => None,
+            Some(new) => Some(new),
+            None => Some(rate),
         });
     let added = given
         .rates
         .iter()
-        .filter(|it| !removes && old.rates.same(it).is_none());
+        .filter(|rate| !removes && old.rates.same(rate).is_none());
     let rates = kept.chain(added).cloned().collect();
     Tariff { rates, ..given }
 }
@@ -270,7 +282,7 @@ fn amended(old: &Tariff, given: Tariff, removes: bool) -> Tariff {
 fn find(all: &Resources, name: &str) -> Result<Tariff, Problem> {
     all.tariffs
         .get(name)
-        .map(|it| Tariff::clone(it))
+        .map(|tariff| Tariff::clone(tariff))
         .ok_or_else(|| unknown(name))
 }
 

@@ -15,9 +15,9 @@ use serde::Serialize;
 use trunk::{Name, Party};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::access::auth::{self, is_same};
-use crate::calls::control::{REPEAT, TURN, TURNS};
+use crate::calls::control::{POLL_INTERVAL, POLLS_MAX, POLLS_PER_RESEND};
 use crate::problem::Problem;
 use crate::view::VisibleCalls;
 
@@ -43,14 +43,14 @@ pub(crate) struct KeyOwner(Name);
 /// GET /v1/trunks/{name}/stream-key.
 pub(crate) async fn stream_key(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<StreamKey>, Problem> {
     match node
         .cluster()
         .read(|state| state.resources().trunks.get(name.as_str()).cloned())
     {
-        Some(trunk) if caller.sees(trunk.tenant.as_ref()) => Ok(Json(StreamKey {
+        Some(trunk) if client.sees(trunk.tenant.as_ref()) => Ok(Json(StreamKey {
             key: node.stream_key(&trunk),
         })),
         _ => Err(Problem::not_found(format!(
@@ -93,7 +93,7 @@ pub(crate) async fn guard(
 pub(crate) async fn hang_up(
     State(node): State<NodeHandle>,
     owner: Option<Extension<KeyOwner>>,
-    caller: Option<Extension<Caller>>,
+    client: Option<Extension<Client>>,
     Path((account_sid, resource)): Path<(String, String)>,
     body: Bytes,
 ) -> Result<Json<CompletedCall>, Problem> {
@@ -104,9 +104,9 @@ pub(crate) async fn hang_up(
     }
     let sid = resource.strip_suffix(".json").unwrap_or(&resource);
     let (live, owners) = node.cluster().read(|state| (state.live(), state.owners()));
-    let visible = caller
+    let visible = client
         .as_ref()
-        .map(|caller| VisibleCalls::of(&node, caller));
+        .map(|client| VisibleCalls::of(&node, client));
     let is_allowed = |call: &LiveCall<'_>| match (&owner, &visible) {
         // The key of a trunk's new tenant does not end the calls of the former one.
         (Some(Extension(KeyOwner(trunk))), _) => {
@@ -125,8 +125,8 @@ pub(crate) async fn hang_up(
     };
     end_unless_taken_over(&node, call.id()).await?;
     // With a stream key this is the ordinary end of a call, which would flood the audit log.
-    if let Some((caller, visible)) = caller.zip(visible) {
-        caller
+    if let Some((client, visible)) = client.zip(visible) {
+        client
             .note(
                 &node,
                 "ended",
@@ -153,7 +153,7 @@ async fn end_unless_taken_over(node: &NodeHandle, id: CallId) -> Result<(), Prob
         })
     };
     let first = holder();
-    for turn in 0..TURNS {
+    for turn in 0..POLLS_MAX {
         let current = holder();
         if current.is_none() {
             return Ok(());
@@ -163,10 +163,10 @@ async fn end_unless_taken_over(node: &NodeHandle, id: CallId) -> Result<(), Prob
                 "another node has taken the call over, and opens a new stream; to end the call, send the request again",
             ));
         }
-        if turn % REPEAT == 0 {
+        if turn % POLLS_PER_RESEND == 0 {
             node.hang_up(id);
         }
-        tokio::time::sleep(TURN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(Problem::unavailable(
         "the node that carries the call can't be reached; try again in a moment",

@@ -14,7 +14,7 @@ use trunk::settings::RecordingFormat;
 use trunk::{Party, ServiceUrl, TargetSpec};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::calls::idempotency::{self, Idempotency};
 use crate::calls::pause;
 use crate::http::JsonBody;
@@ -94,7 +94,7 @@ pub(crate) struct Ordered {
 /// The parts of a request that every order needs. A tuple of extractors is an extractor.
 pub(crate) type Request = (
     State<NodeHandle>,
-    Extension<Caller>,
+    Extension<Client>,
     Path<String>,
     Extension<Idempotency>,
 );
@@ -109,8 +109,8 @@ pub(crate) async fn play(
             "`prompt` is the name of a prompt, such as welcome.wav",
         ));
     }
-    let (node, caller, id, _) = &request;
-    let tenant = prompt_tenant(node, caller, VisibleCalls::of(node, caller).find(id)?);
+    let (node, client, id, _) = &request;
+    let tenant = prompt_tenant(node, client, VisibleCalls::of(node, client).find(id)?);
     crate::resources::flows::check_prompt(node, tenant.as_ref(), &prompt).await?;
     give(
         &request,
@@ -120,11 +120,11 @@ pub(crate) async fn play(
 }
 
 /// The tenant whose prompts an order plays: the client's, else that of the first leg which has one.
-fn prompt_tenant(node: &NodeHandle, caller: &Caller, call: LiveCall<'_>) -> Option<trunk::Name> {
+fn prompt_tenant(node: &NodeHandle, client: &Client, call: LiveCall<'_>) -> Option<trunk::Name> {
     let resources = node.cluster().read(|state| state.resources().clone());
     let (from, to) = call.parties();
     let of_trunk = |party: &Party| resources.trunks.get(party.trunk()?)?.tenant.clone();
-    caller
+    client
         .tenant
         .clone()
         .or_else(|| of_trunk(from))
@@ -137,7 +137,9 @@ pub(crate) async fn digits(
 ) -> Result<Json<Ordered>, Problem> {
     let digits = digits.replace([' ', '-'], "").to_ascii_uppercase();
     if !(1..=32).contains(&digits.len())
-        || !digits.chars().all(|it| "0123456789*#ABCD".contains(it))
+        || !digits
+            .chars()
+            .all(|digit| "0123456789*#ABCD".contains(digit))
     {
         return Err(Problem::field(
             "digits",
@@ -155,9 +157,9 @@ pub(crate) async fn recording(
     request: Request,
     JsonBody(Recording { action, format }): JsonBody<Recording>,
 ) -> Result<Json<Ordered>, Problem> {
-    let (node, caller, id, _) = &request;
-    let owner = VisibleCalls::of(node, caller).find(id)?.tenant().cloned();
-    let tenant = caller.tenant.clone().or(owner);
+    let (node, client, id, _) = &request;
+    let owner = VisibleCalls::of(node, client).find(id)?.tenant().cloned();
+    let tenant = client.tenant.clone().or(owner);
     let action = match (action.as_str(), format.as_deref()) {
         ("start", _) if node.config().recordings.is_none() => {
             return Err(Problem::conflict("the node file has no [recording]"));
@@ -183,14 +185,14 @@ pub(crate) async fn stream(
     request: Request,
     JsonBody(Stream { action, url, track }): JsonBody<Stream>,
 ) -> Result<Json<Ordered>, Problem> {
-    let (node, caller, ..) = &request;
+    let (node, client, ..) = &request;
     let action = match (action.as_str(), url, track.as_deref().unwrap_or("both")) {
         ("start", Some(url), track @ ("inbound" | "outbound" | "both")) => {
             let mut url = ServiceUrl::of_stream(url.trim_start_matches("stream:"))
-                .map_err(|it| Problem::field("url", format!("url: {it}")))?;
-            url.is_restricted = caller.tenant.is_some();
-            if let Some(why) =
-                reserved::private(node, url.host().as_ref()).filter(|_| url.is_restricted)
+                .map_err(|error| Problem::field("url", format!("url: {error}")))?;
+            url.is_restricted = client.tenant.is_some();
+            if url.is_restricted
+                && let Some(why) = reserved::private(node, url.host().as_ref())
             {
                 return Err(Problem::forbidden(why));
             }
@@ -215,10 +217,10 @@ pub(crate) async fn stream(
 
 /// Gives an order to a call, and waits until its decision is committed.
 pub(crate) async fn give(
-    (node, caller, id, idempotency): &Request,
+    (node, client, id, idempotency): &Request,
     action: Action,
 ) -> Result<Json<Ordered>, Problem> {
-    let visible = VisibleCalls::of(node, caller);
+    let visible = VisibleCalls::of(node, client);
     let call = visible.find_controlled(id)?;
     check_version(node)?;
     if call.answered_at().is_none() {
@@ -228,8 +230,8 @@ pub(crate) async fn give(
         ));
     }
     let order = Control {
-        id: idempotency.order_id(node, caller, call, action.word()),
-        tenant: caller.tenant.clone(),
+        id: idempotency.order_id(node, client, call, action.word()),
+        tenant: client.tenant.clone(),
         action,
     };
     match order.action {
@@ -242,7 +244,7 @@ pub(crate) async fn give(
     } else {
         action
     };
-    caller
+    client
         .note(node, what, "call", id, visible.acting_for(call).as_ref())
         .await;
     Ok(Json(Ordered {
@@ -273,7 +275,7 @@ fn outcome(decided: &DoneOrder, order: u64) -> Result<(), Problem> {
 
 /// The outcome of a transfer with the same Idempotency-Key, if a call has decided one.
 pub(crate) fn earlier_transfer(
-    (node, caller, _, idempotency): &Request,
+    (node, client, _, idempotency): &Request,
     call: LiveCall<'_>,
 ) -> Option<Result<(), Problem>> {
     let LiveCall::Full(record) = call else {
@@ -281,7 +283,7 @@ pub(crate) fn earlier_transfer(
     };
     // An order without a key would get a random id.
     idempotency.key.as_ref()?;
-    let id = idempotency.order_id(node, caller, call, "transfer");
+    let id = idempotency.order_id(node, client, call, "transfer");
     Some(outcome(decision(record, id)?, id))
 }
 
@@ -291,7 +293,7 @@ pub(crate) async fn decide(
     call: CallId,
     order: &Control,
 ) -> Result<(), Problem> {
-    for turn in 0..TURNS {
+    for turn in 0..POLLS_MAX {
         let decided = node.cluster().read(|state| match state.live_call(call) {
             Some(LiveCall::Full(record)) => Ok(decision(record, order.id).cloned()),
             Some(LiveCall::Summary(_)) => Ok(None),
@@ -300,10 +302,10 @@ pub(crate) async fn decide(
         if let Some(decided) = decided {
             return outcome(&decided, order.id);
         }
-        if turn % REPEAT == 0 {
+        if turn % POLLS_PER_RESEND == 0 {
             node.control(call, order);
         }
-        tokio::time::sleep(TURN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(Problem::new(Code::Undecided, UNDECIDED))
 }
@@ -311,7 +313,7 @@ pub(crate) async fn decide(
 /// Reads a target for a trunk's call. A number needs no `number:`.
 pub(crate) fn target(
     node: &NodeHandle,
-    caller: &Caller,
+    client: &Client,
     trunk: &trunk::Trunk,
     field: &str,
     text: &str,
@@ -324,7 +326,7 @@ pub(crate) fn target(
     let spec = TargetSpec::parse(&text)
         .map_err(|error| Problem::field(field, format!("{}: {error}", trunk::clipped(&text))))?;
     let resources = node.cluster().read(|state| state.resources().clone());
-    match caller.tenant.as_ref().and_then(|_| {
+    match client.tenant.as_ref().and_then(|_| {
         reserved::refused_target(node, &spec, trunk, &resources, &OwnAddresses::of(node))
     }) {
         Some(why) => Err(Problem::forbidden(why).at(field)),
@@ -336,16 +338,17 @@ pub(super) fn check_version(node: &NodeHandle) -> Result<(), Problem> {
     let is_known = node
         .cluster()
         .read(|state| state.version().has_numbered_fields());
-    is_known.then_some(()).ok_or_else(|| {
-        Problem::upgrade_needed(
+    if !is_known {
+        return Err(Problem::upgrade_needed(
             "a node runs an older program, which can't do this: upgrade all nodes first",
-        )
-    })
+        ));
+    }
+    Ok(())
 }
 
 pub(super) const UNDECIDED: &str =
     "no decision within 8 s; send the request again with the same Idempotency-Key";
-pub(crate) const TURN: Duration = Duration::from_millis(20);
-pub(crate) const TURNS: u32 = 400;
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub(crate) const POLLS_MAX: u32 = 400;
 /// The turns between two repetitions.
-pub(crate) const REPEAT: u32 = 20;
+pub(crate) const POLLS_PER_RESEND: u32 = 20;

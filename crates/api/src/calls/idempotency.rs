@@ -10,10 +10,10 @@ use cluster::LiveCall;
 use node::NodeHandle;
 use serde_json::{Map, Value};
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::problem::{Code, Problem};
 
-/// What tells a request from its repetitions.
+/// Identifies a request and its retries.
 #[derive(Clone, Debug)]
 pub(crate) struct Idempotency {
     pub(crate) key: Option<Vec<u8>>,
@@ -52,7 +52,7 @@ impl Idempotency {
     pub(crate) fn order_id(
         &self,
         node: &NodeHandle,
-        caller: &Caller,
+        client: &Client,
         call: LiveCall<'_>,
         action: &str,
     ) -> u64 {
@@ -60,7 +60,7 @@ impl Idempotency {
             return u64::from_le_bytes(node.draw());
         };
         // The id of release 0.4. The call may have decided the order before the upgrade.
-        let plain = digest(&[key, caller.who.as_bytes(), action.as_bytes()]);
+        let plain = digest(&[key, client.who.as_bytes(), action.as_bytes()]);
         let is_decided = match call {
             LiveCall::Full(record) => record
                 .services
@@ -72,7 +72,7 @@ impl Idempotency {
         match self.fingerprint(node) {
             Some(body) if !is_decided => body.within(digest(&[
                 key,
-                caller.who.as_bytes(),
+                client.who.as_bytes(),
                 action.as_bytes(),
                 b"body",
             ])),

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use trunk::{Name, Party, Word};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
-use crate::calls::control::{REPEAT, TURN, TURNS};
+use crate::access::Client;
+use crate::calls::control::{POLL_INTERVAL, POLLS_MAX, POLLS_PER_RESEND};
 use crate::http::{Paging, Query};
 use crate::nodes::hooks::{HookRow, Hooks};
 use crate::problem::Problem;
@@ -89,7 +89,7 @@ pub(crate) struct HungUp {
 /// GET /v1/calls: the oldest first; with a limit alone, the newest of them.
 pub(crate) async fn calls(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(wanted): Query<CallQuery>,
 ) -> Result<Json<CallList>, Problem> {
     let after = wanted.after.as_deref().map(|text| {
@@ -102,8 +102,9 @@ pub(crate) async fn calls(
         })
     });
     let after = after.transpose()?;
-    let visible = VisibleCalls::of(&node, &caller);
-    let (live, view) = (&visible.live, visible.view.as_ref());
+    let visible = VisibleCalls::of(&node, &client);
+    let live = &visible.live;
+    let view = visible.view.as_ref();
     let is_wanted = |call: &LiveCall<'_>| {
         let is_of = |trunk: &str| trunk_of(*call, view).is_some_and(|name| name.as_str() == trunk);
         let has = |number: &str| {
@@ -128,10 +129,11 @@ pub(crate) async fn calls(
     );
     let is_more = page.len() > limit;
     page.truncate(limit);
-    let next = page
-        .last()
-        .filter(|_| is_more)
-        .map(|call| call.id().to_string());
+    let next = if is_more {
+        page.last().map(|call| call.id().to_string())
+    } else {
+        None
+    };
     let items = page
         .into_iter()
         .map(|found| call(&node, found, &visible.owners, view))
@@ -153,10 +155,10 @@ fn trunk_of<'a>(call: LiveCall<'a>, view: Option<&TenantView>) -> Option<&'a Nam
 /// GET /v1/calls/{id}.
 pub(crate) async fn call_by_id(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(id): Path<String>,
 ) -> Result<Json<Call>, Problem> {
-    let visible = VisibleCalls::of(&node, &caller);
+    let visible = VisibleCalls::of(&node, &client);
     Ok(Json(call(
         &node,
         visible.find(&id)?,
@@ -168,10 +170,10 @@ pub(crate) async fn call_by_id(
 /// DELETE /v1/calls/{id}. The order is repeated until the end is committed, since it can be lost with a link or a node.
 pub(crate) async fn hang_up(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(id): Path<String>,
 ) -> Result<Json<HungUp>, Problem> {
-    let visible = VisibleCalls::of(&node, &caller);
+    let visible = VisibleCalls::of(&node, &client);
     let call = visible.find_controlled(&id)?;
     let unreachable = || {
         Problem::unavailable(
@@ -181,7 +183,7 @@ pub(crate) async fn hang_up(
     if !node.hang_up(call.id()) {
         return Err(unreachable());
     }
-    caller
+    client
         .note(
             &node,
             "ended",
@@ -190,7 +192,7 @@ pub(crate) async fn hang_up(
             visible.acting_for(call).as_ref(),
         )
         .await;
-    for turn in 1..=TURNS {
+    for turn in 1..=POLLS_MAX {
         if node
             .cluster()
             .read(|state| state.live_call(call.id()).is_none())
@@ -200,10 +202,10 @@ pub(crate) async fn hang_up(
                 state: "ending",
             }));
         }
-        if turn % REPEAT == 0 {
+        if turn % POLLS_PER_RESEND == 0 {
             node.hang_up(call.id());
         }
-        tokio::time::sleep(TURN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(unreachable())
 }
@@ -266,7 +268,8 @@ pub(crate) fn call(
         .map(|view| view.id().clone())
         .or_else(|| owners.of_call(call));
     let is_shown = |gateway: &str| view.is_none_or(|view| view.has_gateway(gateway));
-    let ((party, callee), [from, to]) = (call.parties(), numbers(call, view).map(str::to_owned));
+    let (party, callee) = call.parties();
+    let [from, to] = numbers(call, view).map(str::to_owned);
     let gateway = [Some(party), callee]
         .into_iter()
         .flatten()
@@ -303,7 +306,9 @@ pub(crate) fn call(
         from,
         to,
         account,
-        gateway: gateway.filter(|it| is_shown(it)).map(ToString::to_string),
+        gateway: gateway
+            .filter(|name| is_shown(name))
+            .map(ToString::to_string),
         node: holder,
         home,
         started_at: call.started_at().to_rfc3339(),

@@ -38,12 +38,16 @@ pub(crate) async fn order(
     let pending = |done: &BTreeSet<CallId>| {
         let live = node.cluster().read(cluster::State::live);
         let mut calls = conversation(&live, call.id());
-        calls.retain(|it| {
-            !done.contains(&it.id()) && has_audio(*it) && !recorded_for(*it).is_disjoint(&tenants)
+        calls.retain(|linked| {
+            !done.contains(&linked.id())
+                && has_audio(*linked)
+                && !recorded_for(*linked).is_disjoint(&tenants)
         });
         if has_one_pause
             && order.tenant.is_some()
-            && calls.iter().any(|it| changes_other_tenant(*it, is_paused))
+            && calls
+                .iter()
+                .any(|linked| changes_other_tenant(*linked, is_paused))
         {
             return Err(Problem::conflict(
                 "another tenant records the same call, so only the operator can pause or resume it until all nodes are upgraded",
@@ -72,14 +76,18 @@ pub(crate) async fn order(
 /// The calls of a conversation. The target of a transfer in progress commits its link first, and is found by a search.
 fn conversation(live: &LiveCalls, call: CallId) -> Vec<LiveCall<'_>> {
     let linked = live.linked([call]);
-    let is_dialling =
-        |record: &&CallRecord| record.transfers.as_ref().is_some_and(|it| it.is_dialling());
+    let is_dialling = |record: &&CallRecord| {
+        record
+            .transfers
+            .as_ref()
+            .is_some_and(|transfers| transfers.is_dialling())
+    };
     let dialling: Vec<CallId> = linked
         .iter()
         .copied()
         .filter_map(record_of)
         .filter(is_dialling)
-        .map(|it| it.id)
+        .map(|record| record.id)
         .collect();
     if dialling.is_empty() {
         return linked;
@@ -87,13 +95,14 @@ fn conversation(live: &LiveCalls, call: CallId) -> Vec<LiveCall<'_>> {
     let targets = live
         .iter()
         .filter_map(record_of)
-        .filter(|it| it.linked_calls().any(|id| dialling.contains(&id)));
-    live.linked(targets.map(|it| it.id).chain([call]))
+        .filter(|record| record.linked_calls().any(|id| dialling.contains(&id)));
+    live.linked(targets.map(|record| record.id).chain([call]))
 }
 
 /// Before version 16 a call has one pause for all its copies.
 fn changes_other_tenant(call: LiveCall<'_>, is_paused: bool) -> bool {
-    record_of(call).is_some_and(|it| it.is_paused() != is_paused && it.recorded_for().len() > 1)
+    record_of(call)
+        .is_some_and(|record| record.is_paused() != is_paused && record.recorded_for().len() > 1)
 }
 
 fn recorded_for(call: LiveCall<'_>) -> BTreeSet<Option<Name>> {

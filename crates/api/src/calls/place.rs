@@ -11,9 +11,11 @@ use serde::Deserialize;
 use trunk::{Chosen, Party, Routing, TargetSpec};
 use utoipa::ToSchema;
 
-use super::control::{Ordered, REPEAT, TURN, TURNS, UNDECIDED, check_version, target};
+use super::control::{
+    Ordered, POLL_INTERVAL, POLLS_MAX, POLLS_PER_RESEND, UNDECIDED, check_version, target,
+};
 use super::idempotency::{self, Idempotency};
-use crate::access::Caller;
+use crate::access::Client;
 use crate::cdrs;
 use crate::http::JsonBody;
 use crate::problem::{Code, Problem};
@@ -34,7 +36,7 @@ pub(crate) struct Place {
 
 pub(crate) async fn place(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Extension(turns): Extension<cdrs::Turns>,
     Extension(idempotency): Extension<Idempotency>,
     JsonBody(wanted): JsonBody<Place>,
@@ -52,7 +54,7 @@ pub(crate) async fn place(
     let trunk = resources
         .trunks
         .get(wanted.trunk.as_str())
-        .filter(|it| caller.sees(it.tenant.as_ref()));
+        .filter(|trunk| client.sees(trunk.tenant.as_ref()));
     let trunk = trunk.ok_or_else(|| {
         Problem::not_found(format!(
             "there is no trunk {}",
@@ -60,16 +62,14 @@ pub(crate) async fn place(
         ))
     })?;
     check_version(&node)?;
-    let (party, is_restricted) = (
-        Party::Trunk {
-            name: trunk.name.clone(),
-            account: None,
-        },
-        caller.tenant.is_some(),
-    );
+    let party = Party::Trunk {
+        name: trunk.name.clone(),
+        account: None,
+    };
+    let is_restricted = client.tenant.is_some();
     let targets = [
-        target(&node, &caller, trunk, "from", &wanted.from)?,
-        target(&node, &caller, trunk, "to", &wanted.to)?,
+        target(&node, &client, trunk, "from", &wanted.from)?,
+        target(&node, &client, trunk, "to", &wanted.to)?,
     ];
     for (spec, is_first) in targets.iter().zip([true, false]) {
         // Registrations decide when the call is made.
@@ -120,12 +120,12 @@ pub(crate) async fn place(
     let id = match decide(&node, &placing).await? {
         Placement::Admitted(id) => id,
         Placement::Failed(id) => {
-            check_attempted(&node, turns, &caller, id).await?;
+            check_attempted(&node, turns, &client, id).await?;
             id
         }
         Placement::OtherRequest => return Err(idempotency::reused()),
     };
-    caller
+    client
         .note(
             &node,
             "placed",
@@ -144,8 +144,8 @@ pub(crate) async fn place(
 /// Repeats the INVITE until its admission is decided.
 async fn decide(node: &NodeHandle, placing: &Placing) -> Result<Placement, Problem> {
     let mut key = None;
-    for turn in 0..TURNS {
-        if turn % REPEAT == 0 {
+    for turn in 0..POLLS_MAX {
+        if turn % POLLS_PER_RESEND == 0 {
             key = node.place(placing).or(key);
         }
         if let Some(placement) =
@@ -153,7 +153,7 @@ async fn decide(node: &NodeHandle, placing: &Placing) -> Result<Placement, Probl
         {
             return Ok(placement);
         }
-        tokio::time::sleep(TURN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     if !node.is_ready() {
         let detail = format!(
@@ -170,13 +170,13 @@ async fn decide(node: &NodeHandle, placing: &Placing) -> Result<Placement, Probl
 async fn check_attempted(
     node: &NodeHandle,
     turns: cdrs::Turns,
-    caller: &Caller,
+    client: &Client,
     id: CallId,
 ) -> Result<(), Problem> {
     let found = cdrs::by_id(
         State(node.clone()),
         Extension(turns),
-        Extension(caller.clone()),
+        Extension(client.clone()),
         Path(id.to_string()),
     )
     .await;

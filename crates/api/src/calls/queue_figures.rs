@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use trunk::TenantId;
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::{Query, time};
 use crate::problem::Problem;
 use crate::view;
@@ -123,10 +123,10 @@ impl QueueSums {
 
 pub(crate) async fn report(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(query): Query<QueueReportQuery>,
 ) -> Result<Json<QueueReport>, Problem> {
-    let tenant = view::asked_tenant(&node, &caller, query.tenant.as_deref())?;
+    let tenant = view::asked_tenant(&node, &client, query.tenant.as_deref())?;
     let (since, until) = query.period(node.wall())?;
     let within_ms = query.within_ms()?;
     let interval_ms = query.interval_ms()?;
@@ -192,7 +192,7 @@ impl QueueReportQuery {
                 let text = trunk::clipped(text);
                 let message = format!(
                     "{name}: `{text}` is not {}, or a time span back from now as 8h",
-                    time::LOOKS
+                    time::FORMATS
                 );
                 Problem::parameter(name, message)
             })

@@ -9,7 +9,7 @@ use node::NodeHandle;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::Query;
 use crate::problem::Problem;
 use crate::view::VisibleCalls;
@@ -42,11 +42,11 @@ pub(crate) struct QueueQuery {
 
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(query): Query<QueueQuery>,
 ) -> Json<QueueList> {
     let callers = node.cluster().read(cluster::State::queued);
-    let visible = VisibleCalls::of(&node, &caller);
+    let visible = VisibleCalls::of(&node, &client);
     let now = node.cluster().time();
     let mut queues = BTreeMap::new();
     for (call, queued) in callers
@@ -83,13 +83,13 @@ pub(crate) struct LookupKey {
 
 pub(crate) async fn lookup_key(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<LookupKey>, Problem> {
     let trunk = node
         .cluster()
         .read(|state| state.resources().trunks.get(name.as_str()).cloned());
-    let trunk = trunk.filter(|it| caller.sees(it.tenant.as_ref()));
+    let trunk = trunk.filter(|trunk| client.sees(trunk.tenant.as_ref()));
     let trunk = trunk.ok_or_else(|| {
         Problem::not_found(format!("there is no trunk {}", trunk::clipped(&name)))
     })?;

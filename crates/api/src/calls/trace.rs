@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use trunk::Word;
 use utoipa::ToSchema;
 
-use crate::access::{Caller, Reach};
+use crate::access::{Client, Reach};
 use crate::http::Query;
 use crate::problem::Problem;
 use crate::view::{OwnLegs, TenantView};
@@ -41,7 +41,7 @@ struct TracedMessage<'a> {
 /// GET /v1/trace/{id}.
 pub(crate) async fn trace(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(id): Path<String>,
     Query(view): Query<TraceQuery>,
 ) -> Result<Response, Problem> {
@@ -55,49 +55,49 @@ pub(crate) async fn trace(
             ));
         }
     };
-    let with_sound = view.sound.unwrap_or_default();
-    if with_sound && !is_capture {
+    let with_audio = view.sound.unwrap_or_default();
+    if with_audio && !is_capture {
         return Err(Problem::parameter(
             "sound",
             "sound is in captures alone: add format=pcapng",
         ));
     }
-    if with_sound {
-        caller.may((Role::Admin, Reach::Own))?;
+    if with_audio {
+        client.may((Role::Admin, Reach::Own))?;
     }
     let trace_replies = node.trace(&id).await;
-    let mut all = said(&trace_replies);
+    let mut all = traced_messages(&trace_replies);
     let mut received = BTreeSet::new();
-    if let Some(view) = TenantView::of(&node, &caller) {
+    if let Some(view) = TenantView::of(&node, &client) {
         received = keep_own(&node, &view, &mut all).await;
         keep_own_legs(&node, &view, &id, &mut all);
     }
     // Within one microsecond, a received message sorts before the messages that it caused.
-    all.sort_by_key(|said| (said.head.at_us, said.head.way != MessageDirection::In));
+    all.sort_by_key(|traced| (traced.head.at_us, traced.head.way != MessageDirection::In));
     if all.is_empty() {
-        return Err(Problem::not_found(nothing(&id, &trace_replies)));
+        return Err(Problem::not_found(explain_no_messages(&id, &trace_replies)));
     }
     if !is_capture {
         return Ok(Json(document(&node, &all, &trace_replies)).into_response());
     }
-    let file = if with_sound {
+    let file = if with_audio {
         let (calls, since_us) = audible(&all, &received);
         let sound = node.sound(&calls).await;
-        let mut packets = said(&sound);
+        let mut packets = traced_messages(&sound);
         packets.retain(|packet| packet.head.at_us >= since_us);
-        if caller.tenant.is_some() {
+        if client.tenant.is_some() {
             hide_far_sources(&all, &mut packets);
         }
         if packets.is_empty() {
-            return Err(Problem::not_found(silence(&id, &sound)));
+            return Err(Problem::not_found(explain_no_audio(&id, &sound)));
         }
         tracing::info!(
             call = id,
             packets = packets.len(),
             "somebody has asked for the sound of a call"
         );
-        caller
-            .note(&node, "heard", "call", &id, caller.tenant.as_ref())
+        client
+            .note(&node, "heard", "call", &id, client.tenant.as_ref())
             .await;
         capture(&node, &all, &packets)
     } else {
@@ -116,7 +116,7 @@ pub(crate) async fn trace(
 }
 
 /// All that nodes have kept, except for internal messages: those only lead the search to the other call of a transfer.
-fn said(trace_replies: &BTreeMap<NodeId, TraceReply>) -> Vec<TracedMessage<'_>> {
+fn traced_messages(trace_replies: &BTreeMap<NodeId, TraceReply>) -> Vec<TracedMessage<'_>> {
     let mut all = Vec::new();
     for (node, trace_reply) in trace_replies {
         if let TraceReply::Kept(found, _) = trace_reply {
@@ -142,7 +142,7 @@ async fn keep_own(
     view: &TenantView,
     all: &mut Vec<TracedMessage<'_>>,
 ) -> BTreeSet<CallId> {
-    let lines: Vec<Line> = all.iter().map(|said| Line::of(said.message)).collect();
+    let lines: Vec<Line> = all.iter().map(|traced| Line::of(traced.message)).collect();
     let mut dialogs: BTreeMap<String, BTreeSet<CallId>> = BTreeMap::new();
     for line in &lines {
         let named = line.call.into_iter().chain(line.leg.map(|(call, _)| call));
@@ -161,7 +161,8 @@ async fn keep_own(
                 .insert(call.id());
         }
     });
-    let (view, reader) = (view.clone(), node.clone());
+    let view = view.clone();
+    let reader = node.clone();
     // Ended calls are looked up in the CDR files.
     let own = crate::http::blocking::run(move || {
         let legs = |call| Some((call, OwnLegs::of(&view, &reader, call)?));
@@ -173,10 +174,10 @@ async fn keep_own(
     });
     let own = own.await.unwrap_or_default();
     let mut opened: BTreeSet<(&str, Vec<u8>)> = BTreeSet::new();
-    for (said, line) in all.iter().zip(&lines) {
-        if said.head.way != MessageDirection::In
+    for (traced, line) in all.iter().zip(&lines) {
+        if traced.head.way != MessageDirection::In
             && line.status.is_none()
-            && let Ok(message) = sip::Message::parse(said.message, sip::Framing::Datagram)
+            && let Ok(message) = sip::Message::parse(traced.message, sip::Framing::Datagram)
             && let Ok(Some(tag)) = message.from_tag()
         {
             opened.insert((&line.call_id, tag.to_vec()));
@@ -211,9 +212,10 @@ async fn keep_own(
 /// The calls of these messages whose audio may be given, and from which time. A tenant gets that of a call that it has
 /// `received` only from its own answer on.
 fn audible(messages: &[TracedMessage<'_>], received: &BTreeSet<CallId>) -> (BTreeSet<CallId>, u64) {
-    let (mut calls, mut since_us) = (BTreeSet::new(), 0);
-    for said in messages {
-        let line = Line::of(said.message);
+    let mut calls = BTreeSet::new();
+    let mut since_us = 0;
+    for traced in messages {
+        let line = Line::of(traced.message);
         let Some(call) = line.call.map(CallId::original) else {
             continue;
         };
@@ -224,7 +226,7 @@ fn audible(messages: &[TracedMessage<'_>], received: &BTreeSet<CallId>) -> (BTre
         if !received.contains(&call) {
             calls.insert(call);
         } else if is_answer && calls.insert(call) {
-            since_us = said.head.at_us;
+            since_us = traced.head.at_us;
         }
     }
     (calls, since_us)
@@ -233,60 +235,63 @@ fn audible(messages: &[TracedMessage<'_>], received: &BTreeSet<CallId>) -> (BTre
 /// Removes the source of the packets that came to a port which none of these messages of ours has offered.
 fn hide_far_sources(messages: &[TracedMessage<'_>], packets: &mut [TracedMessage<'_>]) {
     let mut offered = BTreeSet::new();
-    for said in messages
+    for traced in messages
         .iter()
-        .filter(|said| said.head.way == MessageDirection::Out)
+        .filter(|traced| traced.head.way == MessageDirection::Out)
     {
-        let text = String::from_utf8_lossy(said.message);
+        let text = String::from_utf8_lossy(traced.message);
         let media = text.lines().filter_map(|line| line.strip_prefix("m="));
         offered.extend(media.filter_map(|line| line.split(' ').nth(1)?.parse::<u16>().ok()));
     }
     for packet in packets {
         // RTCP has the odd port above that of RTP.
         if !offered.contains(&(packet.head.local.port() & !1)) {
-            let nowhere = if packet.head.remote.is_ipv4() {
+            let unspecified = if packet.head.remote.is_ipv4() {
                 IpAddr::from([0; 4])
             } else {
                 IpAddr::from([0u16; 8])
             };
-            packet.head.remote.set_ip(nowhere);
+            packet.head.remote.set_ip(unspecified);
         }
     }
 }
 
 /// Leaves the legs of a tenant's calls that are not a carrier's, of those calls that they alone show to be asked for by `id`.
 fn keep_own_legs(node: &NodeHandle, view: &TenantView, id: &str, all: &mut Vec<TracedMessage<'_>>) {
-    all.sort_by_key(|said| (said.head.at_us, said.head.way != MessageDirection::In));
-    let lines: Vec<Line> = all.iter().map(|said| Line::of(said.message)).collect();
+    all.sort_by_key(|traced| (traced.head.at_us, traced.head.way != MessageDirection::In));
+    let lines: Vec<Line> = all.iter().map(|traced| Line::of(traced.message)).collect();
     let legs = legs(node, all, &lines);
     let hidden: BTreeSet<&str> = all
         .iter()
         .zip(&lines)
-        .filter(|(said, _)| {
-            let remote = said.head.remote;
+        .filter(|(traced, _)| {
+            let remote = traced.head.remote;
             match view.gateway_at(remote.ip(), remote.port()) {
                 Some(is_own) => !is_own,
-                None => said.head.way != MessageDirection::In && has_withheld_number(said.message),
+                None => {
+                    traced.head.way != MessageDirection::In && has_withheld_number(traced.message)
+                }
             }
         })
         .map(|(_, line)| line.call_id.as_str())
         .collect();
     let call_of = |line: &Line| {
-        legs.get(&line.call_id)
-            .filter(|_| !hidden.contains(line.call_id.as_str()))
-            .map(|leg| &leg.call)
+        if hidden.contains(line.call_id.as_str()) {
+            return None;
+        }
+        legs.get(&line.call_id).map(|leg| &leg.call)
     };
     let is_asked = |line: &&Line| {
         let is_named = line.call_id == id || call_of(line).is_some_and(|call| call == id);
         is_named
             || [&line.from, &line.to]
                 .iter()
-                .any(|it| cluster::is_same_number(it, id))
+                .any(|number| cluster::is_same_number(number, id))
     };
     let is_id = |line: &Line| {
         line.call_id == id
             || line.call.is_some_and(|call| {
-                CallId::from_hex(id.as_bytes()).is_some_and(|it| it.original() == call)
+                CallId::from_hex(id.as_bytes()).is_some_and(|asked| asked.original() == call)
             })
     };
     let by_id = lines.iter().any(is_id);
@@ -316,29 +321,33 @@ fn has_withheld_number(message: &[u8]) -> bool {
 
 /// A capture of the SIP messages, with the audio if there is any.
 fn capture(node: &NodeHandle, all: &[TracedMessage<'_>], sound: &[TracedMessage<'_>]) -> Vec<u8> {
-    let nodes: BTreeSet<NodeId> = all.iter().chain(sound).map(|said| said.node).collect();
+    let nodes: BTreeSet<NodeId> = all.iter().chain(sound).map(|traced| traced.node).collect();
     let names: Vec<String> = nodes.iter().map(|id| name_of(node, *id)).collect();
-    let places: BTreeMap<NodeId, u32> = nodes.into_iter().zip(0..).collect();
+    let interfaces: BTreeMap<NodeId, u32> = nodes.into_iter().zip(0..).collect();
     let mut capture = Capture::new(names.iter().map(String::as_str));
     // Omit messages that were never sent.
     let messages = all
         .iter()
-        .filter(|said| said.head.way != MessageDirection::Unsent)
-        .map(|said| (said, !sound.is_empty()));
+        .filter(|traced| traced.head.way != MessageDirection::Unsent)
+        .map(|traced| (traced, !sound.is_empty()));
     let mut packets: Vec<_> = messages
-        .chain(sound.iter().map(|said| (said, false)))
+        .chain(sound.iter().map(|traced| (traced, false)))
         .collect();
-    packets.sort_by_key(|(said, _)| said.head.at_us);
-    for (said, is_beside_sound) in packets {
-        let clear = is_beside_sound.then(|| in_clear(said.message)).flatten();
-        let place = places.get(&said.node).copied().unwrap_or_default();
-        capture.push(place, &said.head, clear.as_deref().unwrap_or(said.message));
+    packets.sort_by_key(|(traced, _)| traced.head.at_us);
+    for (traced, is_with_audio) in packets {
+        let clear = is_with_audio.then(|| in_clear(traced.message)).flatten();
+        let interface = interfaces.get(&traced.node).copied().unwrap_or_default();
+        capture.push(
+            interface,
+            &traced.head,
+            clear.as_deref().unwrap_or(traced.message),
+        );
     }
     capture.end()
 }
 
 /// Explains why there is no audio, and what to do about it.
-fn silence(id: &str, sound: &BTreeMap<NodeId, TraceReply>) -> String {
+fn explain_no_audio(id: &str, sound: &BTreeMap<NodeId, TraceReply>) -> String {
     if sound
         .values()
         .any(|trace_reply| matches!(trace_reply, TraceReply::Kept(..)))
@@ -352,8 +361,11 @@ fn silence(id: &str, sound: &BTreeMap<NodeId, TraceReply>) -> String {
 }
 
 /// Why there is nothing to show, and what to do about it.
-fn nothing(id: &str, trace_replies: &BTreeMap<NodeId, TraceReply>) -> String {
-    if trace_replies.values().all(|it| *it == TraceReply::Off) {
+fn explain_no_messages(id: &str, trace_replies: &BTreeMap<NodeId, TraceReply>) -> String {
+    if trace_replies
+        .values()
+        .all(|reply| *reply == TraceReply::Off)
+    {
         return "no node keeps SIP messages: set `bytes` in [trace] of the node files".to_owned();
     }
     let each = trace_replies
@@ -433,24 +445,27 @@ fn document(
     all: &[TracedMessage<'_>],
     trace_replies: &BTreeMap<NodeId, TraceReply>,
 ) -> Trace {
-    let lines: Vec<Line> = all.iter().map(|said| Line::of(said.message)).collect();
+    let lines: Vec<Line> = all.iter().map(|traced| Line::of(traced.message)).collect();
     let legs = legs(node, all, &lines);
-    let began = all.first().map(|said| said.head.at_us).unwrap_or_default();
-    let messages = all.iter().zip(&lines).map(|(said, line)| {
-        let (source, destination) = said.head.ends();
+    let began = all
+        .first()
+        .map(|traced| traced.head.at_us)
+        .unwrap_or_default();
+    let messages = all.iter().zip(&lines).map(|(traced, line)| {
+        let (source, destination) = traced.head.ends();
         let leg = legs.get(&line.call_id);
         TraceMessage {
             call: leg.map(|leg| leg.call.clone()),
-            at: time(said.head.at_us),
-            after_us: said.head.at_us - began,
-            node: said.node.0,
-            direction: if said.head.way == MessageDirection::In {
+            at: time(traced.head.at_us),
+            after_us: traced.head.at_us - began,
+            node: traced.node.0,
+            direction: if traced.head.way == MessageDirection::In {
                 "in"
             } else {
                 "out"
             },
-            sent: said.head.way != MessageDirection::Unsent,
-            transport: said.head.transport.word(),
+            sent: traced.head.way != MessageDirection::Unsent,
+            transport: traced.head.transport.word(),
             source: source.to_string(),
             destination: destination.to_string(),
             leg: if leg.is_some_and(|leg| leg.side == Side::Egress) {
@@ -465,7 +480,7 @@ fn document(
             cseq: line.cseq,
             sdp: line.has_sdp,
             reason: line.reason.clone(),
-            message: String::from_utf8_lossy(said.message).into_owned(),
+            message: String::from_utf8_lossy(traced.message).into_owned(),
         }
     });
     let nodes = trace_replies.iter().map(|(id, trace_reply)| {
@@ -497,33 +512,35 @@ fn calls(
     legs: &BTreeMap<String, Leg>,
 ) -> Vec<TraceCall> {
     let mut calls: Vec<TraceCall> = Vec::new();
-    for (said, line) in all.iter().zip(lines) {
+    for (traced, line) in all.iter().zip(lines) {
         let Some(leg) = legs.get(&line.call_id) else {
             continue;
         };
         if !calls.iter().any(|call| call.id == leg.call) {
-            let (source, _) = said.head.ends();
+            let (source, _) = traced.head.ends();
             calls.push(TraceCall {
                 id: leg.call.clone(),
-                at: time(said.head.at_us),
+                at: time(traced.head.at_us),
                 source: source.to_string(),
                 from: line.from.clone(),
                 to: line.to.clone(),
                 status: None,
-                reason: Some(unanswered(node, &said.head)),
+                reason: Some(unanswered(node, &traced.head)),
             });
         }
         let Some(call) = calls.iter_mut().find(|call| call.id == leg.call) else {
             continue;
         };
-        if said.head.way == MessageDirection::Out && call.status.is_none() {
+        if traced.head.way == MessageDirection::Out && call.status.is_none() {
             call.reason = None;
         }
-        let told = line
+        let final_status = line
             .status
             .as_ref()
             .filter(|(status, _)| *status >= 200 && line.method == "INVITE");
-        if let Some((status, phrase)) = told.filter(|_| leg.side == Side::Ingress) {
+        if leg.side == Side::Ingress
+            && let Some((status, phrase)) = final_status
+        {
             call.status = Some(*status);
             call.reason = Some(line.reason.as_ref().unwrap_or(phrase).clone());
         }
@@ -534,7 +551,8 @@ fn calls(
 /// The likely reason why a request got no response.
 fn unanswered(node: &NodeHandle, head: &Head) -> String {
     let resources = node.cluster().read(|state| state.resources().clone());
-    let (from, transport) = (head.remote, head.transport);
+    let from = head.remote;
+    let transport = head.transport;
     if resources.is_known(from, transport, head.local.port()) {
         return format!(
             "not answered: it is malformed, or its source is banned for wrong passwords; `banyan get refused {}` says which",
@@ -557,8 +575,8 @@ struct Leg {
 /// The leg of each Call-ID, taken from our tags. Without a tag, a leg whose first message was received is the caller's.
 fn legs(node: &NodeHandle, all: &[TracedMessage<'_>], lines: &[Line]) -> BTreeMap<String, Leg> {
     let mut legs: BTreeMap<String, Leg> = BTreeMap::new();
-    for (said, line) in all.iter().zip(lines) {
-        let side = if said.head.way == MessageDirection::In {
+    for (traced, line) in all.iter().zip(lines) {
+        let side = if traced.head.way == MessageDirection::In {
             Side::Ingress
         } else {
             Side::Egress
@@ -579,7 +597,7 @@ fn legs(node: &NodeHandle, all: &[TracedMessage<'_>], lines: &[Line]) -> BTreeMa
     for call in calls {
         let caller = node
             .cluster()
-            .read(|state| state.live_call(call).map(|it| it.call_id().to_owned()));
+            .read(|state| state.live_call(call).map(|live| live.call_id().to_owned()));
         if let Some(leg) = caller.and_then(|caller| legs.get_mut(&caller)) {
             leg.call = call.to_string();
         }
@@ -590,7 +608,7 @@ fn legs(node: &NodeHandle, all: &[TracedMessage<'_>], lines: &[Line]) -> BTreeMa
 fn name_of(node: &NodeHandle, id: NodeId) -> String {
     let name = node
         .cluster()
-        .read(|state| state.node(id).map(|it| it.name.clone()));
+        .read(|state| state.node(id).map(|member| member.name.clone()));
     name.unwrap_or_else(|| format!("node-{id}"))
 }
 

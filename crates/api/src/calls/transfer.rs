@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use trunk::Party;
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::calls::idempotency::Idempotency;
 use crate::problem::Problem;
 use crate::view::VisibleCalls;
@@ -38,12 +38,12 @@ pub(crate) struct Transferring {
 
 pub(crate) async fn transfer(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(id): Path<String>,
     idempotency: Extension<Idempotency>,
     JsonBody(wanted): JsonBody<Transfer>,
 ) -> Result<Json<Transferring>, Problem> {
-    let visible = await_earlier_transfer(&node, &caller, &id).await?;
+    let visible = await_earlier_transfer(&node, &client, &id).await?;
     let named = visible.find(&id)?;
     let (call, leg) = match recorded_half(&visible.live, named, wanted.leg) {
         Some(half) => (half, Some(Leg::Callee)),
@@ -52,14 +52,14 @@ pub(crate) async fn transfer(
     let resources = node.cluster().read(|state| state.resources().clone());
     let request = (
         State(node.clone()),
-        Extension(caller.clone()),
+        Extension(client.clone()),
         Path(call.id().to_string()),
         idempotency,
     );
     // The first request has changed the call, so the checks below would refuse its repetition.
     if let Some(outcome) = control::earlier_transfer(&request, call) {
         outcome?;
-        caller
+        client
             .note(
                 &node,
                 "transferred",
@@ -75,7 +75,7 @@ pub(crate) async fn transfer(
     }
     // A trunk that has changed hands during the call is neither tenant's.
     let is_own = |trunk: &trunk::Name| {
-        visible.has_trunk(call.id(), trunk) && caller.sees_trunk(trunk, &resources)
+        visible.has_trunk(call.id(), trunk) && client.sees_trunk(trunk, &resources)
     };
     let flow_owner = call.flow_owner();
     if flow_owner.is_some_and(|owner| !resources.trunks.contains_key(owner)) {
@@ -87,20 +87,15 @@ pub(crate) async fn transfer(
         .and_then(|owner| resources.trunks.get(owner))
         .filter(|trunk| is_own(&trunk.name));
     if let Some((owner, to)) = owner.zip(wanted.to.as_ref()) {
-        drop(
-            control::give(
-                &request,
-                Action::Connect(control::target(&node, &caller, owner, "to", to)?),
-            )
-            .await?,
-        );
+        let target = control::target(&node, &client, owner, "to", to)?;
+        let _ordered = control::give(&request, Action::Connect(target)).await?;
         return Ok(Json(Transferring {
             id,
             state: "transferring",
         }));
     }
     let (side, transferor) = leaving(call, leg)?;
-    if caller.tenant.is_some() && !transferor.trunk().is_some_and(is_own) {
+    if client.tenant.is_some() && !transferor.trunk().is_some_and(is_own) {
         return Err(Problem::forbidden(
             "only a leg of your own trunks can leave a call",
         ));
@@ -108,9 +103,11 @@ pub(crate) async fn transfer(
     let target = match (wanted.to, wanted.call) {
         (Some(to), None)
             if to.contains(':')
-                && let Some(trunk) = transferor.trunk().and_then(|it| resources.trunks.get(it)) =>
+                && let Some(trunk) = transferor
+                    .trunk()
+                    .and_then(|name| resources.trunks.get(name)) =>
         {
-            TransferTarget::Spec(control::target(&node, &caller, trunk, "to", &to)?)
+            TransferTarget::Spec(control::target(&node, &client, trunk, "to", &to)?)
         }
         (Some(to), None) => match node.plan(&transferor, &to, "", &[]) {
             Some((_, Err(answer))) => {
@@ -131,7 +128,7 @@ pub(crate) async fn transfer(
     } else {
         Action::TransferFor(transferor, order)
     };
-    drop(control::give(&request, action).await?);
+    let _ordered = control::give(&request, action).await?;
     Ok(Json(Transferring {
         id,
         state: "transferring",
@@ -142,11 +139,11 @@ pub(crate) async fn transfer(
 /// node, or on its telephone.
 async fn await_earlier_transfer(
     node: &NodeHandle,
-    caller: &Caller,
+    client: &Client,
     id: &str,
 ) -> Result<VisibleCalls, Problem> {
     for _ in 0..LAG_TURNS {
-        let visible = VisibleCalls::of(node, caller);
+        let visible = VisibleCalls::of(node, client);
         let is_dialling = match visible.find(id)? {
             LiveCall::Full(record) => record
                 .transfers
@@ -157,9 +154,9 @@ async fn await_earlier_transfer(
         if !is_dialling {
             return Ok(visible);
         }
-        tokio::time::sleep(control::TURN).await;
+        tokio::time::sleep(control::POLL_INTERVAL).await;
     }
-    Ok(VisibleCalls::of(node, caller))
+    Ok(VisibleCalls::of(node, client))
 }
 
 /// A follower applies a commit within 300 ms.
@@ -224,7 +221,11 @@ fn own_leg(visible: &VisibleCalls, call: LiveCall<'_>) -> Option<Leg> {
 fn leaving(call: LiveCall<'_>, leg: Option<Leg>) -> Result<(Side, Party), Problem> {
     let is_busy = match call {
         LiveCall::Full(record) => {
-            record.is_in_flow() || record.transfers.as_ref().is_some_and(|it| it.is_dialling())
+            record.is_in_flow()
+                || record
+                    .transfers
+                    .as_ref()
+                    .is_some_and(|transfers| transfers.is_dialling())
         }
         LiveCall::Summary(_) => call.flow_owner().is_some(),
     };
@@ -269,7 +270,8 @@ fn default_side(call: LiveCall<'_>) -> Result<Side, Problem> {
 
 /// The trunk that has sent the call to a carrier by forwarding or by a transfer, unless the caller is a trunk itself.
 fn forwarder(record: &CallRecord) -> Option<Party> {
-    let (admit, callee) = (&record.admit, record.attempts.last()?);
+    let admit = &record.admit;
+    let callee = record.attempts.last()?;
     if callee.party.trunk().is_some() {
         return None;
     }
@@ -294,7 +296,7 @@ fn earlier_transferor(record: &CallRecord, side: Side) -> Option<Party> {
 
 fn is_answered_call_of(call: LiveCall<'_>, transferor: &Party) -> bool {
     let mut parties = Side::BOTH.into_iter().filter_map(|side| party(call, side));
-    call.answered_at().is_some() && parties.any(|it| it.name() == transferor.name())
+    call.answered_at().is_some() && parties.any(|party| party.name() == transferor.name())
 }
 
 fn party(call: LiveCall<'_>, side: Side) -> Option<&Party> {

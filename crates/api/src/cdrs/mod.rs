@@ -19,7 +19,7 @@ use node::NodeHandle;
 use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::time;
 use crate::problem::Problem;
 use crate::view::{self, RecordView, TenantView};
@@ -59,25 +59,25 @@ const BEGIN: &str = "{\"items\":[";
 /// The maximum number of chunks in flight. One thread sends them all, and two keep it busy.
 const READERS_MAX: usize = 2;
 /// The pause between chunks, so that an export does not starve calls. One list still reaches 30 MB a second.
-const REST: Duration = Duration::from_millis(4);
+const CHUNK_PAUSE: Duration = Duration::from_millis(4);
 
 /// GET /v1/cdrs.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
     Extension(turns): Extension<Turns>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Response, Problem> {
     let tenant = query
         .iter()
         .find(|(name, _)| name == "tenant")
         .map(|(_, value)| value.as_str());
-    let filter = of_caller(&node, read(&query, node.wall())?, &caller, tenant)?;
+    let filter = of_client(&node, read(&query, node.wall())?, &client, tenant)?;
     // The filter would reveal which of the provider's gateways carried a tenant's call.
-    if filter.gateway.as_ref().is_some_and(|it| {
+    if filter.gateway.as_ref().is_some_and(|name| {
         !node
             .cluster()
-            .read(|state| caller.sees_gateway(it, state.resources()))
+            .read(|state| client.sees_gateway(name, state.resources()))
     }) {
         return Err(Problem::forbidden(
             "a tenant's token finds records only by the tenant's own gateways".to_owned(),
@@ -85,9 +85,9 @@ pub(crate) async fn list(
     }
     let is_newest = filter.after.is_none() && filter.since.is_none();
     let search = node.cluster().search_cdrs(&filter);
-    let view = RecordView::new(&filter, TenantView::of(&node, &caller));
+    let view = RecordView::new(&filter, TenantView::of(&node, &client));
     // Read the first chunk before responding, so that a failure becomes an error response.
-    let Piece { search, lines, .. } = turns
+    let Chunk { search, lines, .. } = turns
         .next_lines(search, &view, BEGIN, Duration::ZERO)
         .await
         .map_err(Problem::internal)?;
@@ -106,17 +106,17 @@ pub(crate) async fn list(
 }
 
 /// Limits a filter to the client's tenant, or else to the one that it asks for.
-fn of_caller(
+fn of_client(
     node: &NodeHandle,
     filter: CdrFilter,
-    caller: &Caller,
+    client: &Client,
     asked: Option<&str>,
 ) -> Result<CdrFilter, Problem> {
-    let tenant = view::asked_tenant(node, caller, asked)?;
+    let tenant = view::asked_tenant(node, client, asked)?;
     Ok(CdrFilter {
         tenant,
         includes_received: true,
-        hides_withheld: caller.tenant.is_some(),
+        hides_withheld: client.tenant.is_some(),
         ..filter
     })
 }
@@ -125,7 +125,7 @@ fn of_caller(
 pub(crate) async fn by_id(
     State(node): State<NodeHandle>,
     Extension(turns): Extension<Turns>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(id): Path<String>,
 ) -> Result<Json<Value>, Problem> {
     let filter = CdrFilter {
@@ -133,18 +133,18 @@ pub(crate) async fn by_id(
         limit: Some(1),
         ..CdrFilter::default()
     };
-    let filter = of_caller(&node, filter, &caller, None)?;
+    let filter = of_client(&node, filter, &client, None)?;
     let search = node.cluster().search_cdrs(&filter);
-    let piece = turns
+    let chunk = turns
         .next_lines(
             search,
-            &RecordView::new(&filter, TenantView::of(&node, &caller)),
+            &RecordView::new(&filter, TenantView::of(&node, &client)),
             "",
             Duration::ZERO,
         )
         .await
         .map_err(Problem::internal)?;
-    let found = piece
+    let found = chunk
         .lines
         .and_then(|line| serde_json::from_slice(&line).ok());
     found
@@ -164,7 +164,7 @@ struct Listing {
 }
 
 /// One chunk and its permit, which is released on drop.
-struct Piece {
+struct Chunk {
     search: CdrSearch,
     /// Nothing: there is no more.
     lines: Option<Vec<u8>>,
@@ -181,19 +181,19 @@ impl Listing {
             return Ok(Some((first.into(), self)));
         }
         // Release the permit once the chunk is handed over, so that a stalled client does not block others.
-        let Piece {
+        let Chunk {
             search,
             lines,
             _turn,
         } = self
             .turns
-            .next_lines(self.search, &self.view, ",", REST)
+            .next_lines(self.search, &self.view, ",", CHUNK_PAUSE)
             .await
             .inspect_err(|why| {
                 tracing::error!(%why, "a list of call detail records broke off");
             })?;
         self.is_over = lines.is_none();
-        let next = search.next().filter(|_| !self.is_newest);
+        let next = if self.is_newest { None } else { search.next() };
         let lines =
             lines.unwrap_or_else(|| format!("],\"next\":{}}}", Value::from(next)).into_bytes());
         Ok(Some((lines.into(), Listing { search, ..self })))
@@ -201,15 +201,15 @@ impl Listing {
 }
 
 impl Turns {
-    /// Searches until there are lines, or no more. They come with commas between them and this before them: the thread that
-    /// sends them has others to answer.
+    /// Searches until there are lines, or no more. The lines are prefixed with `before` and joined
+    /// with commas here, to keep that work off the HTTP thread.
     async fn next_lines(
         &self,
         mut search: CdrSearch,
         view: &RecordView,
         before: &'static str,
-        rest: Duration,
-    ) -> Result<Piece, String> {
+        pause: Duration,
+    ) -> Result<Chunk, String> {
         loop {
             // Queue behind the other readers before each step.
             let turn = self
@@ -218,7 +218,7 @@ impl Turns {
                 .acquire_owned()
                 .await
                 .map_err(|error| error.to_string())?;
-            tokio::time::sleep(rest).await;
+            tokio::time::sleep(pause).await;
             let view = view.clone();
             let step = move || {
                 let found = search
@@ -232,7 +232,7 @@ impl Turns {
             let lines = found.map_err(|error| error.to_string())?;
             search = back;
             if lines.as_ref().is_none_or(|lines| !lines.is_empty()) {
-                return Ok(Piece {
+                return Ok(Chunk {
                     search,
                     lines,
                     _turn: turn,
@@ -244,11 +244,12 @@ impl Turns {
 
 fn with_commas(mut lines: Vec<u8>, before: &str) -> Vec<u8> {
     if lines.pop_if(|last| *last == b'\n').is_some() {
-        // Within a line JSON has no line's end.
-        lines
-            .iter_mut()
-            .filter(|byte| **byte == b'\n')
-            .for_each(|byte| *byte = b',');
+        // A line of JSON contains no raw newline.
+        for byte in &mut lines {
+            if *byte == b'\n' {
+                *byte = b',';
+            }
+        }
         lines.splice(0..0, before.bytes());
     }
     lines
@@ -272,7 +273,7 @@ fn read(query: &[(String, String)], now: WallTime) -> Result<CdrFilter, Problem>
             time::read_past(value, now).map(Some).ok_or_else(|| {
                 wrong(&format!(
                     "{}, or a time span back from now as 1h",
-                    time::LOOKS
+                    time::FORMATS
                 ))
             })
         };
@@ -353,22 +354,22 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_question_is_told_what_a_right_one_looks_like() {
-        let said = |query: &[(&str, &str)]| asked(query).unwrap_err();
+    fn an_invalid_query_gets_the_expected_format() {
+        let error_of = |query: &[(&str, &str)]| asked(query).unwrap_err();
         assert!(
-            said(&[("sinse", "2026-11-21")])
+            error_of(&[("sinse", "2026-11-21")])
                 .contains("no parameter `sinse`; did you mean `since`?")
         );
         assert!(
-            said(&[("since", "yesterday")])
+            error_of(&[("since", "yesterday")])
                 .contains("`yesterday` is not a time as 2026-11-21T05:00:00Z")
         );
-        assert!(said(&[("after", "-1")]).contains("the seq of a record"));
-        assert!(said(&[("limit", "many")]).contains("a number of records"));
-        assert!(said(&[("trunk", "a"), ("trunk", "b")]).contains("trunk is given twice"));
+        assert!(error_of(&[("after", "-1")]).contains("the seq of a record"));
+        assert!(error_of(&[("limit", "many")]).contains("a number of records"));
+        assert!(error_of(&[("trunk", "a"), ("trunk", "b")]).contains("trunk is given twice"));
         for wrong in ["", "99", "700", "7xx", "xx", "4x", "busy"] {
             assert!(
-                said(&[("status", wrong)]).contains("a SIP status as 486"),
+                error_of(&[("status", wrong)]).contains("a SIP status as 486"),
                 "{wrong}"
             );
         }

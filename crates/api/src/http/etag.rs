@@ -57,7 +57,7 @@ impl Condition {
     pub(crate) fn only_absence(self) -> Condition {
         Condition {
             r#match: None,
-            none_match: self.none_match.filter(|it| it.trim() == "*"),
+            none_match: self.none_match.filter(|tags| tags.trim() == "*"),
         }
     }
 
@@ -130,8 +130,9 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_made_to_what_was_seen_alone() {
-        let (old, new) = (tenant("a.test"), tenant("b.test"));
+    fn a_change_needs_the_current_etag() {
+        let old = tenant("a.test");
+        let new = tenant("b.test");
         let seen = tag(&old);
         assert!(
             holds(header::IF_MATCH, &seen, Some(&old))

@@ -8,7 +8,7 @@ use crate::problem::Problem;
 use crate::resources::DECIDED_MAX;
 
 /// Does work that may take seconds.
-pub(crate) async fn aside<T: Send + 'static>(
+pub(crate) async fn off_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Problem> {
     crate::http::blocking::run(work)
@@ -22,8 +22,11 @@ pub(crate) async fn decided<T>(
     order: impl Future<Output = T>,
 ) -> Result<T, Problem> {
     let progress = || {
-        node.cluster()
-            .read(|state| state.stage_progress().map(|it| (it, state.time())))
+        node.cluster().read(|state| {
+            state
+                .stage_progress()
+                .map(|progress| (progress, state.time()))
+        })
     };
     let mut order = pin!(order);
     loop {

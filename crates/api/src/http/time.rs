@@ -3,7 +3,7 @@
 use machine::WallTime;
 
 /// The accepted time formats, for error messages.
-pub(crate) const LOOKS: &str = "a time as 2026-11-21T05:00:00Z, 2026-11-21T06:00:00+01:00, 2026-11-21 (UTC) or \
+pub(crate) const FORMATS: &str = "a time as 2026-11-21T05:00:00Z, 2026-11-21T06:00:00+01:00, 2026-11-21 (UTC) or \
                                 1795237200 (seconds since 1970)";
 
 /// Reads a time of RFC 3339 with any offset, a date alone, or seconds since 1970.
@@ -74,30 +74,26 @@ fn split_offset(clock: &str) -> Option<(&str, i64)> {
         return Some((clock, 0));
     }
     let at = clock.rfind(['+', '-', ' '])?;
-    let (clock, offset) = (clock.get(..at)?, clock.get(at..)?);
-    let (sign, offset) = (
-        if offset.starts_with('-') { -1 } else { 1 },
-        offset.get(1..)?,
-    );
+    let (clock, offset) = clock.split_at_checked(at)?;
+    let sign = if offset.starts_with('-') { -1 } else { 1 };
+    let offset = offset.get(1..)?;
     let (hours, minutes) = match offset.split_once(':') {
         Some((hours, minutes)) => (hours, minutes),
         None => offset.split_at_checked(2)?,
     };
-    let (hours, minutes) = (
-        digits(hours, 2)?,
-        if minutes.is_empty() {
-            0
-        } else {
-            digits(minutes, 2)?
-        },
-    );
+    let hours = digits(hours, 2)?;
+    let minutes = if minutes.is_empty() {
+        0
+    } else {
+        digits(minutes, 2)?
+    };
     (hours < 24 && minutes < 60).then_some((clock, sign * (hours * HOUR + minutes * MINUTE)))
 }
 
 /// A number of so many digits.
 fn digits(text: &str, count: usize) -> Option<i64> {
     let is_number = text.len() == count && text.bytes().all(|byte| byte.is_ascii_digit());
-    text.parse().ok().filter(|_| is_number)
+    if is_number { text.parse().ok() } else { None }
 }
 
 const MINUTE: i64 = 60_000;
@@ -138,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_mean_another_time_is_no_time() {
+    fn ambiguous_times_are_rejected() {
         let wrong = [
             "yesterday",
             "2026-13-01",

@@ -20,7 +20,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use trunk::{Resources, SipTarget, TargetSpec, TenantId};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::calls::live;
 use crate::http::Query;
 use crate::monitoring::displaced::{Displaced, DisplacedEvent};
@@ -195,7 +195,12 @@ impl Feed {
             }
             *seq = first;
         }
-        let Some(from) = seq.checked_sub(first).filter(|_| *seq <= self.last) else {
+        let offset = if *seq <= self.last {
+            seq.checked_sub(first)
+        } else {
+            None
+        };
+        let Some(from) = offset else {
             *seq = self.last;
             return Next::Gap;
         };
@@ -214,7 +219,7 @@ impl Feed {
                 let own = tenant.and_then(|id| event.tenants.get(id)?.as_ref());
                 self.write(&mut text, *seq, event.kind, own.unwrap_or(&event.data));
             }
-            if text.len() > PIECE {
+            if text.len() > CHUNK_BYTES {
                 break;
             }
         }
@@ -231,7 +236,7 @@ impl Feed {
 
     /// Reports the orders that a call has decided since its last change, each to the tenant that has given it, or else to the call's.
     fn push_orders(&mut self, record: &call::CallRecord, owners: &Owners) {
-        for order in record.services.iter().flat_map(|it| &it.orders) {
+        for order in record.services.iter().flat_map(|services| &services.orders) {
             if self
                 .orders
                 .get(&record.id)
@@ -297,8 +302,8 @@ impl Feed {
         self.visits.remove(cdr.id);
     }
 
-    /// A call is in this state now; whether that is new.
-    fn turns(&mut self, call: CallId, state: &'static str) -> bool {
+    /// Records a call's state. Returns whether it has changed.
+    fn set_call_state(&mut self, call: CallId, state: &'static str) -> bool {
         self.calls.insert(call, state) != Some(state)
     }
 }
@@ -315,14 +320,14 @@ fn id(run: u64, seq: u64) -> String {
 #[derive(Clone)]
 pub(crate) struct Events {
     feed: Arc<Mutex<Option<Feed>>>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl Default for Events {
     fn default() -> Events {
         Events {
             feed: Arc::default(),
-            places: Arc::new(Semaphore::new(STREAMS_MAX)),
+            permits: Arc::new(Semaphore::new(STREAMS_MAX)),
         }
     }
 }
@@ -332,8 +337,8 @@ impl Events {
         self.feed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins to listen to the node, unless that is so.
-    fn wake(&self, node: &NodeHandle) {
+    /// Starts the feed, unless it is running.
+    fn start_feed(&self, node: &NodeHandle) {
         if self.lock().is_some() {
             return;
         }
@@ -342,34 +347,34 @@ impl Events {
             run,
             ..Feed::default()
         });
-        let news = node.watch_calls(WAITING_MAX);
+        let changes = node.watch_calls(WAITING_MAX);
         self.begin(node);
-        tokio::spawn(self.clone().listen(node.clone(), news));
+        tokio::spawn(self.clone().listen(node.clone(), changes));
     }
 
     /// Collects events while there are readers, and a while longer in case they reconnect.
-    async fn listen(self, node: NodeHandle, mut news: Receiver<CallChange>) {
+    async fn listen(self, node: NodeHandle, mut changes: Receiver<CallChange>) {
         let mut idle = Duration::ZERO;
         for turn in 0u32.. {
-            tokio::time::sleep(TURN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             loop {
-                match news.try_recv() {
-                    Ok(news) => self.heard(&node, news),
+                match changes.try_recv() {
+                    Ok(change) => self.on_call_change(&node, change),
                     Err(TryRecvError::Empty) => break,
                     Err(TryRecvError::Disconnected) => {
                         // The queue overflowed. Missed events are not recovered.
-                        news = node.watch_calls(WAITING_MAX);
+                        changes = node.watch_calls(WAITING_MAX);
                         self.begin(&node);
                     }
                 }
             }
-            if turn % LOOKS == 0 {
-                self.look(&node);
+            if turn % TICKS_PER_POLL == 0 {
+                self.poll(&node);
             }
-            idle = if self.places.available_permits() < STREAMS_MAX {
+            idle = if self.permits.available_permits() < STREAMS_MAX {
                 Duration::ZERO
             } else {
-                idle + TURN
+                idle + POLL_INTERVAL
             };
             if idle > IDLE_MAX {
                 *self.lock() = None;
@@ -382,7 +387,7 @@ impl Events {
     fn begin(&self, node: &NodeHandle) {
         let calls = node.cluster().read(cluster::State::live);
         let status = members::status_of(node);
-        let alerts = overview::alerts(node, &everybody(), &status)
+        let alerts = overview::alerts(node, &unrestricted_client(), &status)
             .into_iter()
             .collect();
         let registrations = known_registrations(node);
@@ -396,8 +401,8 @@ impl Events {
                 .map(|call| (call.id(), live::state_of(call)))
                 .collect();
             let last = |call: LiveCall<'_>| {
-                if let LiveCall::Full(it) = call {
-                    Some((it.id, it.services.as_ref()?.orders.last()?.number))
+                if let LiveCall::Full(record) = call {
+                    Some((record.id, record.services.as_ref()?.orders.last()?.number))
                 } else {
                     None
                 }
@@ -409,18 +414,20 @@ impl Events {
                     feed.visits.changes(call.id(), visits);
                 }
             }
-            (feed.alerts, feed.registrations) = (alerts, registrations);
-            (feed.down, feed.bindings) = (down, Some(bindings));
+            feed.alerts = alerts;
+            feed.registrations = registrations;
+            feed.down = down;
+            feed.bindings = Some(bindings);
         }
     }
 
-    fn heard(&self, node: &NodeHandle, news: CallChange) {
+    fn on_call_change(&self, node: &NodeHandle, change: CallChange) {
         let mut feed = self.lock();
         let Some(feed) = &mut *feed else { return };
         let owners = node.cluster().read(cluster::State::owners);
         let view_of = |id: &TenantId| TenantView::new(id.clone(), owners.clone());
         let mut changed = |call: LiveCall<'_>| {
-            if feed.turns(call.id(), live::state_of(call)) {
+            if feed.set_call_state(call.id(), live::state_of(call)) {
                 let shown = |id: TenantId| {
                     (
                         id.clone(),
@@ -432,7 +439,7 @@ impl Events {
             }
             feed.push_visits(call, &owners);
         };
-        match news {
+        match change {
             CallChange::Changed(record) => {
                 changed(LiveCall::Full(&record));
                 feed.push_orders(&record, &owners);
@@ -473,9 +480,9 @@ impl Events {
     }
 
     /// Polls for changes that have no notification.
-    fn look(&self, node: &NodeHandle) {
+    fn poll(&self, node: &NodeHandle) {
         let status = members::status_of(node);
-        let alerts: BTreeSet<Alert> = overview::alerts(node, &everybody(), &status)
+        let alerts: BTreeSet<Alert> = overview::alerts(node, &unrestricted_client(), &status)
             .into_iter()
             .collect();
         let (down, versions, resources) = node
@@ -492,7 +499,7 @@ impl Events {
         if let Some(registrations) = registrations {
             feed.register(registrations, &resources);
         }
-        feed.turn_health(down, &resources);
+        feed.update_health(down, &resources);
         let before = std::mem::replace(&mut feed.alerts, alerts);
         let raised: Vec<Alert> = feed.alerts.difference(&before).cloned().collect();
         let cleared = before.difference(&feed.alerts).cloned().collect::<Vec<_>>();
@@ -516,32 +523,37 @@ impl Feed {
     fn register(&mut self, now: BTreeMap<String, Registration>, resources: &Resources) {
         let mut before = std::mem::replace(&mut self.registrations, now);
         let mut changed: Vec<Registration> = Vec::new();
-        for (place, it) in &self.registrations {
-            if before.remove(place).is_none_or(|was| !was.is_like(it)) {
-                changed.push(it.clone());
+        for (place, registration) in &self.registrations {
+            if before
+                .remove(place)
+                .is_none_or(|was| !was.is_like(registration))
+            {
+                changed.push(registration.clone());
             }
         }
         changed.extend(before.into_values().map(Registration::gone));
-        for it in changed {
-            let tenant = it.tenant(resources).map(|name| resources.tenant_id(name));
-            self.push("registration", tenant, &it);
+        for registration in changed {
+            let tenant = registration
+                .tenant(resources)
+                .map(|name| resources.tenant_id(name));
+            self.push("registration", tenant, &registration);
         }
     }
 
-    fn turn_health(&mut self, now: BTreeMap<SipTarget, u16>, resources: &Resources) {
+    fn update_health(&mut self, now: BTreeMap<SipTarget, u16>, resources: &Resources) {
         let before = std::mem::replace(&mut self.down, now);
-        let fell = self
+        let went_down = self
             .down
             .iter()
             .filter(|(target, _)| !before.contains_key(*target));
-        let fell: Vec<_> = fell
+        let went_down: Vec<_> = went_down
             .map(|(target, status)| (target.clone(), Some(*status)))
             .collect();
-        let rose = before
+        let came_up = before
             .into_keys()
             .filter(|target| !self.down.contains_key(target));
-        let rose: Vec<_> = rose.map(|target| (target, None)).collect();
-        for (target, status) in fell.into_iter().chain(rose) {
+        let came_up: Vec<_> = came_up.map(|target| (target, None)).collect();
+        for (target, status) in went_down.into_iter().chain(came_up) {
             let state = if status.is_some() { "down" } else { "up" };
             let change = HealthChange {
                 target: target.to_string(),
@@ -555,16 +567,20 @@ impl Feed {
 
 /// The tenants whose trunks and gateways name a target.
 fn owners(target: &SipTarget, resources: &Resources) -> BTreeSet<TenantId> {
-    let is_it = |other: &SipTarget| other.peer() == *target;
+    let is_target = |other: &SipTarget| other.peer() == *target;
     let gateways = resources
         .gateways
         .values()
-        .filter(|it| it.targets.iter().any(is_it));
-    let trunks = resources.trunks.values().filter(|it| {
-        let mut listed = it.delivery.targets.iter().chain(&it.delivery.failover);
-        listed.any(|spec| matches!(spec.plain(), TargetSpec::Sip(other) if is_it(other)))
+        .filter(|gateway| gateway.targets.iter().any(is_target));
+    let trunks = resources.trunks.values().filter(|trunk| {
+        let mut listed = trunk
+            .delivery
+            .targets
+            .iter()
+            .chain(&trunk.delivery.failover);
+        listed.any(|spec| matches!(spec.plain(), TargetSpec::Sip(other) if is_target(other)))
     });
-    let gateways = gateways.filter_map(|it| it.tenant.clone());
+    let gateways = gateways.filter_map(|gateway| gateway.tenant.clone());
     gateways
         .chain(trunks.filter_map(|trunk| trunk.tenant.clone()))
         .map(|name| resources.tenant_id(&name))
@@ -583,15 +599,15 @@ fn versions(state: &cluster::State) -> (u64, (u64, u64)) {
 }
 
 fn known_registrations(node: &NodeHandle) -> BTreeMap<String, Registration> {
-    registrations::all(node, &everybody())
+    registrations::all(node, &unrestricted_client())
         .into_iter()
-        .map(|it| (it.place(), it))
+        .map(|registration| (registration.place(), registration))
         .collect()
 }
 
 /// An unrestricted caller: events are generated for the whole cluster, and filtered per reader.
-fn everybody() -> Caller {
-    Caller {
+fn unrestricted_client() -> Client {
+    Client {
         who: String::new(),
         from: None,
         role: Role::Read,
@@ -665,31 +681,31 @@ fn ended(seq: u64, cdr: &Cdr) -> CallEnded {
 struct Reader {
     events: Events,
     node: NodeHandle,
-    caller: Caller,
+    client: Client,
     tenant: Option<TenantId>,
     kinds: Vec<&'static str>,
     run: u64,
     seq: u64,
     /// For how long nothing was sent.
     quiet: Duration,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 /// GET /v1/events.
 pub(crate) async fn stream(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Extension(events): Extension<Events>,
     Query(wanted): Query<EventQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let kinds = kinds(wanted.kinds.as_deref())?;
-    let place = events.places.clone().try_acquire_owned().map_err(|_| {
+    let place = events.permits.clone().try_acquire_owned().map_err(|_| {
         Problem::unavailable(format!(
             "{STREAMS_MAX} event streams of this node are open, and there can be no more: close some, or ask another node"
         ))
     })?;
-    events.wake(&node);
+    events.start_feed(&node);
     let after = headers
         .get("last-event-id")
         .and_then(|id| id.to_str().ok())
@@ -699,17 +715,17 @@ pub(crate) async fn stream(
         Some((u64::from_str_radix(run, 16).ok()?, seq.parse().ok()?))
     });
     let (run, seq) = known.unwrap_or_default();
-    let tenant = view::asked_tenant(&node, &caller, None)?;
+    let tenant = view::asked_tenant(&node, &client, None)?;
     let reader = Reader {
         events,
         node,
-        caller,
+        client,
         tenant,
         kinds,
         run,
         seq,
         quiet: Duration::ZERO,
-        _place: place,
+        _permit: place,
     };
     let body = Body::from_stream(futures::stream::unfold(reader, Reader::next));
     let kind = HeaderValue::from_static("text/event-stream");
@@ -744,7 +760,8 @@ impl Reader {
                 let feed = self.events.lock();
                 let feed = feed.as_ref()?;
                 if feed.run != self.run {
-                    (self.run, self.seq) = (feed.run, u64::MAX);
+                    self.run = feed.run;
+                    self.seq = u64::MAX;
                 }
                 feed.after(&mut self.seq, self.tenant.as_ref(), &self.kinds)
             };
@@ -756,11 +773,11 @@ impl Reader {
                 Next::Events(text) => text,
             };
             if text.is_empty() && self.quiet < KEEP_ALIVE {
-                tokio::time::sleep(TURN).await;
-                self.quiet += TURN;
+                tokio::time::sleep(POLL_INTERVAL).await;
+                self.quiet += POLL_INTERVAL;
                 continue;
             }
-            if !self.caller.still_counts(&self.node) {
+            if !self.client.is_still_valid(&self.node) {
                 return None;
             }
             self.quiet = Duration::ZERO;
@@ -779,14 +796,14 @@ const RESET: &str = r#"{"what":"events begin here: read the lists that you need 
 /// The number of events kept for clients that reconnect.
 const KEPT_MAX: usize = 10_000;
 /// The size of one chunk.
-const PIECE: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 /// The maximum number of streams.
 pub(crate) const STREAMS_MAX: usize = 200;
 /// The maximum number of call events queued between two turns.
 const WAITING_MAX: usize = 10_000;
-const TURN: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The number of turns between two polls for changes that have no notification.
-const LOOKS: u32 = 5;
+const TICKS_PER_POLL: u32 = 5;
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
@@ -814,8 +831,9 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_goes_on_where_it_ended() {
-        let (feed, mut seq) = (feed(4), 2);
+    fn a_reader_resumes_after_its_last_event() {
+        let feed = feed(4);
+        let mut seq = 2;
         let expected = "id: a-3\nevent: alert\ndata: 3\n\nid: a-4\nevent: call\ndata: 4\n\n";
         assert_eq!(
             feed.after(&mut seq, None, &KINDS),
@@ -828,7 +846,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_too_slow_or_comes_from_elsewhere_is_told_so() {
+    fn a_slow_reader_or_one_of_another_feed_gets_a_reset() {
         let feed = feed(KEPT_MAX as u64 + 5);
         for (mut seq, is_gap) in [(4, true), (5, false), (u64::MAX, true)] {
             assert_eq!(
@@ -862,7 +880,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tenant_hears_of_its_own_things_and_everybody_of_what_was_asked_for() {
+    fn events_are_filtered_by_tenant_and_kind() {
         let feed = feed(6);
         let hears =
             |tenant: Option<&TenantId>, kinds: &[&str]| match feed.after(&mut 0, tenant, kinds) {

@@ -11,7 +11,7 @@ use serde::Serialize;
 use trunk::{Name, Scope};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::nodes::members::{self, Status};
 use crate::trunks::quality::{self, GatewayQuality};
 use crate::view::TenantView;
@@ -77,22 +77,22 @@ impl Alert {
 /// GET /v1/overview.
 pub(crate) async fn overview(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
 ) -> Json<Overview> {
     let mut status = members::status_of(&node);
-    let mut alerts = alerts(&node, &caller, &status);
+    let mut alerts = alerts(&node, &client, &status);
     alerts.truncate(4 * ROWS);
-    if caller.tenant.is_some() {
+    if client.tenant.is_some() {
         status = status.for_tenants();
     }
-    let view = TenantView::of(&node, &caller);
+    let view = TenantView::of(&node, &client);
     Json(node.cluster().read(|state| {
         let resources = state.resources();
         let own = || {
             resources
                 .trunks
                 .values()
-                .filter(|trunk| caller.sees(trunk.tenant.as_ref()))
+                .filter(|trunk| client.sees(trunk.tenant.as_ref()))
         };
         let [ringing, answered] = match &view {
             Some(view) => view.call_counts(
@@ -102,7 +102,7 @@ pub(crate) async fn overview(
             None => state.call_counts().of_tenants(|_| true),
         };
         let count = ringing + answered;
-        let placed = caller
+        let placed = client
             .tenant
             .is_none()
             .then(|| state.cdrs_made() + count as u64);
@@ -112,9 +112,9 @@ pub(crate) async fn overview(
                 ringing,
                 placed,
             },
-            busiest: busiest(state, &caller),
-            quality: quality::busiest(state, &caller, ROWS),
-            trunks: if caller.tenant.is_none() {
+            busiest: busiest(state, &client),
+            quality: quality::busiest(state, &client, ROWS),
+            trunks: if client.tenant.is_none() {
                 resources.trunks.len()
             } else {
                 own().count()
@@ -122,11 +122,13 @@ pub(crate) async fn overview(
             gateways: resources
                 .gateways
                 .values()
-                .filter(|it| caller.sees(it.tenant.as_ref()))
+                .filter(|gateway| client.sees(gateway.tenant.as_ref()))
                 .count(),
-            numbers: match caller.tenant {
+            numbers: match client.tenant {
                 None => resources.numbers.len(),
-                Some(_) => own().map(|it| resources.count_numbers_of(&it.name)).sum(),
+                Some(_) => own()
+                    .map(|trunk| resources.count_numbers_of(&trunk.name))
+                    .sum(),
             },
             status,
             alerts,
@@ -135,8 +137,8 @@ pub(crate) async fn overview(
 }
 
 /// The alerts that the client may see.
-pub(crate) fn alerts(node: &NodeHandle, caller: &Caller, status: &Status) -> Vec<Alert> {
-    let mut alerts = if caller.tenant.is_none() {
+pub(crate) fn alerts(node: &NodeHandle, client: &Client, status: &Status) -> Vec<Alert> {
+    let mut alerts = if client.tenant.is_none() {
         of_members(status)
     } else {
         Vec::new()
@@ -145,26 +147,31 @@ pub(crate) fn alerts(node: &NodeHandle, caller: &Caller, status: &Status) -> Vec
         status
             .shards
             .iter()
-            .filter(|it| !it.majority && caller.tenant.is_none())
+            .filter(|shard| !shard.majority && client.tenant.is_none())
             .map(of_shard),
     );
-    alerts.extend(node.cluster().read(|state| of_resources(state, caller)));
+    alerts.extend(node.cluster().read(|state| of_resources(state, client)));
     let raised = node.cluster().read(|state| state.tenant_alerts().clone());
     alerts.extend(
         raised
             .values()
-            .filter(|it| caller.sees(Some(&it.tenant)))
-            .map(|it| {
-                let level = if it.kind == cluster::AlertKind::LowBalance {
+            .filter(|raised| client.sees(Some(&raised.tenant)))
+            .map(|raised| {
+                let level = if raised.kind == cluster::AlertKind::LowBalance {
                     "note"
                 } else {
                     "bad"
                 };
-                alert(level, "tenant", Some(it.tenant.as_str()), &it.message())
+                alert(
+                    level,
+                    "tenant",
+                    Some(raised.tenant.as_str()),
+                    &raised.message(),
+                )
             }),
     );
     // A customer is not told which of its calls are free.
-    if caller.tenant.is_none() {
+    if client.tenant.is_none() {
         let unpriced = node.cluster().read(|state| state.unpriced_calls().clone());
         alerts.extend(
             unpriced
@@ -195,10 +202,10 @@ fn of_shard(shard: &members::ShardRow) -> Alert {
 }
 
 /// The trunks and gateways with the most calls, and their limits.
-fn busiest(state: &Replicated, caller: &Caller) -> Vec<Busy> {
+fn busiest(state: &Replicated, client: &Client) -> Vec<Busy> {
     let is_seen = |scope: &Scope| match scope {
-        Scope::Trunk(name) | Scope::PaidLegs(name) => caller.sees_trunk(name, state.resources()),
-        Scope::Gateway(name) => caller.sees_gateway(name, state.resources()),
+        Scope::Trunk(name) | Scope::PaidLegs(name) => client.sees_trunk(name, state.resources()),
+        Scope::Gateway(name) => client.sees_gateway(name, state.resources()),
     };
     let used = state.slots_used().map(|(scope, used)| (scope, used as u64));
     let mut rows: Vec<(&Scope, u64)> = used.filter(|(scope, _)| is_seen(scope)).collect();
@@ -249,14 +256,14 @@ fn of_members(status: &Status) -> Vec<Alert> {
 }
 
 /// Alerts about trunks, gateways and sinks.
-fn of_resources(state: &Replicated, caller: &Caller) -> Vec<Alert> {
+fn of_resources(state: &Replicated, client: &Client) -> Vec<Alert> {
     let resources = state.resources();
     let mut alerts = Vec::new();
     if state.targets_down() > 0 {
         let gateways = resources
             .gateways
             .iter()
-            .filter(|(_, it)| caller.sees(it.tenant.as_ref()));
+            .filter(|(_, gateway)| client.sees(gateway.tenant.as_ref()));
         for (name, gateway) in gateways {
             if let Some(target) = gateway
                 .targets
@@ -273,11 +280,11 @@ fn of_resources(state: &Replicated, caller: &Caller) -> Vec<Alert> {
         }
     }
     alerts.extend(
-        quality::alerts(state, caller)
+        quality::alerts(state, client)
             .map(|(name, what)| alert("bad", "gateway", Some(name.as_str()), &what)),
     );
     let fails =
-        |name: &&Name| caller.tenant.is_none() && state.sink(name).is_some_and(|it| it.fails);
+        |name: &&Name| client.tenant.is_none() && state.sink(name).is_some_and(|sink| sink.fails);
     for name in resources.sinks.keys().filter(fails) {
         alerts.push(alert(
             "bad",
@@ -289,7 +296,7 @@ fn of_resources(state: &Replicated, caller: &Caller) -> Vec<Alert> {
     alerts.truncate(ROWS);
     for flow in resources
         .broken_flows()
-        .filter(|flow| caller.sees(flow.tenant.as_ref()))
+        .filter(|flow| client.sees(flow.tenant.as_ref()))
         .take(ROWS)
     {
         if let Some(mistake) = flow

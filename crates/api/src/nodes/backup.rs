@@ -10,7 +10,7 @@ use node::NodeHandle;
 use serde_json::{Value, json};
 use trunk::{Kind, Word};
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::billing::statement::saved_usage;
 use crate::billing::usage::Queries;
 use crate::http::large;
@@ -44,7 +44,7 @@ pub(crate) async fn backup(
 /// POST /v1/restore.
 pub(crate) async fn restore(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Extension(upload): Extension<Upload>,
     Extension(queries): Extension<Queries>,
     body: Bytes,
@@ -102,7 +102,7 @@ pub(crate) async fn restore(
     }
     match large::decided(&node, node.cluster().restore(backup)).await? {
         Some(Ok(())) => {
-            caller
+            client
                 .note(&node, "restored", "cluster", "backup", None)
                 .await;
             Ok(Json(done))

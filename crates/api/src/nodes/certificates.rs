@@ -51,7 +51,7 @@ pub(crate) async fn by_name(
     State(node): State<NodeHandle>,
     Path(name): Path<String>,
 ) -> Result<Json<CertificateRow>, Problem> {
-    let has = |row: &CertificateRow| row.names.iter().any(|it| it.eq_ignore_ascii_case(&name));
+    let has = |row: &CertificateRow| row.names.iter().any(|own| own.eq_ignore_ascii_case(&name));
     let found = all(&node).into_iter().find(has);
     found
         .map(Json)
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_says_until_when_it_counts_and_why_the_next_one_is_not_there() {
+    fn a_certificate_row_has_its_expiry_and_the_last_order_error() {
         let wanted = Wanted {
             directory: "https://ca.test/dir".to_owned(),
             names: vec!["sip.test".to_owned()],

@@ -42,7 +42,8 @@ impl Hooks {
         home: &str,
         holder: Option<NodeId>,
     ) -> (Option<HookRow>, Vec<HookRow>) {
-        let (mut own, mut others) = (None, Vec::new());
+        let mut own = None;
+        let mut others = Vec::new();
         for (node, reports) in &self.0 {
             let runs = reports.iter().filter(|report| report.home == home);
             match runs
@@ -65,22 +66,21 @@ impl Hooks {
                 .get(&node)
                 .into_iter()
                 .flatten()
-                .filter(|it| it.action == HookAction::Add)
+                .filter(|report| report.action == HookAction::Add)
         };
-        let running = adds().filter(|it| it.phase == HookPhase::Running && it.error.is_none());
+        let running =
+            adds().filter(|report| report.phase == HookPhase::Running && report.error.is_none());
         (
             running.count(),
-            adds().filter(|it| it.error.is_some()).count(),
+            adds().filter(|report| report.error.is_some()).count(),
         )
     }
 }
 
 fn row(node: NodeId, report: &HookReport) -> HookRow {
-    let (action, state, seconds) = (
-        report.action.word(),
-        report.phase.word(),
-        report.elapsed.as_secs_f64(),
-    );
+    let action = report.action.word();
+    let state = report.phase.word();
+    let seconds = report.elapsed.as_secs_f64();
     let summary = match (report.phase, &report.error) {
         (HookPhase::Running, None) => format!("{action} running for {seconds:.0} s"),
         (HookPhase::Running, Some(error)) => {

@@ -16,7 +16,7 @@ use node::{MemberError, NodeHandle, Reports};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::{JsonBody, Paging, Query};
 use crate::nodes::keys::{self, KeyRow};
 use crate::problem::Problem;
@@ -188,8 +188,8 @@ pub(crate) async fn node_by_name(
     State(node): State<NodeHandle>,
     Path(name): Path<String>,
 ) -> Result<Json<NodeRow>, Problem> {
-    let is_it = |row: &NodeRow| row.name.as_ref() == Some(&name) || row.id.to_string() == name;
-    let found = rows(&node).into_iter().find(is_it);
+    let is_named = |row: &NodeRow| row.name.as_ref() == Some(&name) || row.id.to_string() == name;
+    let found = rows(&node).into_iter().find(is_named);
     found.map(Json).ok_or_else(|| unknown(&name))
 }
 
@@ -211,15 +211,16 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
     let voters: Vec<NodeId> = status
         .members
         .iter()
-        .filter(|it| it.is_voter)
-        .map(|it| it.node)
+        .filter(|member| member.is_voter)
+        .map(|member| member.node)
         .collect();
-    let is_seen = |id: &&NodeId| **id == node.config().id || is_heard(node, &reports, **id);
-    let (voters, seen) = (voters.len(), voters.iter().filter(is_seen).count());
+    let is_seen = |id: &&NodeId| **id == node.config().id || is_reporting(node, &reports, **id);
+    let seen = voters.iter().filter(is_seen).count();
+    let voters = voters.len();
     let leader = status.leader.map(|leader| leader.0);
     let has_quorum = node.cluster().may_send() || (leader.is_some() && seen * 2 > voters);
     let (calls, homes, version, is_alive) = node.cluster().read(|state| {
-        let is_alive = state.node(node.config().id).is_some_and(|it| it.alive);
+        let is_alive = state.node(node.config().id).is_some_and(|own| own.alive);
         (
             state.call_counts().all(),
             state.homes().len(),
@@ -268,10 +269,8 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
 
 fn detect_warning(node: &NodeHandle) -> Option<String> {
     let standing = node.cluster().standing();
-    let (round_trip, needed) = (
-        standing.round_trip.as_millis(),
-        standing.detect_needed?.as_millis(),
-    );
+    let round_trip = standing.round_trip.as_millis();
+    let needed = standing.detect_needed?.as_millis();
     Some(format!(
         "a round trip between nodes takes {round_trip} ms, too long for cluster.detect: set detect = \"{needed}ms\" on every node"
     ))
@@ -299,12 +298,12 @@ fn shards(state: &cluster::State) -> Vec<ShardRow> {
             _ => "open",
         },
         majority: shard.has_majority(state),
-        nodes: shard.replicas.iter().map(|it| it.0).collect(),
+        nodes: shard.replicas.iter().map(|replica| replica.0).collect(),
         users: shard
             .users
             .iter()
-            .filter(|it| state.shards().used_by(**it) == Some(id))
-            .map(|it| it.0)
+            .filter(|user| state.shards().used_by(**user) == Some(id))
+            .map(|user| user.0)
             .collect(),
         calls: shard.calls,
     };
@@ -324,20 +323,25 @@ fn moves(state: &cluster::State) -> Vec<Move> {
     state.moves_ahead().into_iter().filter_map(row).collect()
 }
 
-fn is_heard(node: &NodeHandle, reports: &Reports, id: NodeId) -> bool {
+fn is_reporting(node: &NodeHandle, reports: &Reports, id: NodeId) -> bool {
     reports.get(&id).is_some_and(|(_, age)| *age < FRESH) && node.cluster().is_linked(id)
 }
 
 /// A row per node, whether the state knows it, the members, or both.
 fn rows(node: &NodeHandle) -> Vec<NodeRow> {
-    let (own, status, reports) = (node.config().id, node.cluster().status(), node.reports());
-    let known: BTreeMap<NodeId, Node> = node
-        .cluster()
-        .read(|state| state.nodes().map(|(id, it)| (id, it.clone())).collect());
+    let own = node.config().id;
+    let status = node.cluster().status();
+    let reports = node.reports();
+    let known: BTreeMap<NodeId, Node> = node.cluster().read(|state| {
+        state
+            .nodes()
+            .map(|(id, entry)| (id, entry.clone()))
+            .collect()
+    });
     let mut ids: Vec<NodeId> = known
         .keys()
         .copied()
-        .chain(status.members.iter().map(|it| it.node))
+        .chain(status.members.iter().map(|member| member.node))
         .collect();
     ids.sort_unstable();
     ids.dedup();
@@ -349,17 +353,18 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
     let lights = leader_lights(status.leader, &reports);
     let problems = node.problems();
     let row = |id: &NodeId| {
-        let (it, load) = (known.get(id), node.load_of(*id));
+        let entry = known.get(id);
+        let load = node.load_of(*id);
+        let alive = entry.is_some_and(|entry| entry.alive);
+        let drained = entry.is_some_and(|entry| entry.drained.is_some());
         let member = status.members.iter().find(|member| member.node == *id);
-        let heard = reports
-            .get(id)
-            .filter(|_| *id == own || is_heard(node, &reports, *id));
-        let report = heard.map(|(report, _)| report);
-        let word = match (
-            it.is_some_and(|it| it.alive),
-            it.is_some_and(|it| it.drained.is_some()),
-            report,
-        ) {
+        let fresh = if *id == own || is_reporting(node, &reports, *id) {
+            reports.get(id)
+        } else {
+            None
+        };
+        let report = fresh.map(|(report, _)| report);
+        let word = match (alive, drained, report) {
             (false, true, _) => "stopped",
             (false, false, _) => "dead",
             (true, true, _) if load.floating > 0 || load.calls > 0 => "draining",
@@ -377,11 +382,11 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
         };
         NodeRow {
             id: id.0,
-            name: it.map(|it| it.name.clone()),
+            name: entry.map(|entry| entry.name.clone()),
             state: word,
             role,
-            alive: it.is_some_and(|it| it.alive),
-            drained: it.is_some_and(|it| it.drained.is_some()),
+            alive,
+            drained,
             leader: status.leader == Some(*id),
             voter: member.is_some_and(|member| member.is_voter),
             cluster_address: member.and_then(|member| member.at).map(|at| at.to_string()),
@@ -404,16 +409,16 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
                 state
                     .shards()
                     .iter()
-                    .filter(|(_, it)| it.replicas.contains(id))
+                    .filter(|(_, shard)| shard.replicas.contains(id))
                     .count()
             }),
             calls: load.calls,
-            incarnation: it.map(|it| it.incarnation.0),
-            cdrs_durable: it.map(|it| it.cdrs_durable),
-            zone: it
-                .and_then(|it| it.seat.zone.as_ref())
+            incarnation: entry.map(|entry| entry.incarnation.0),
+            cdrs_durable: entry.map(|entry| entry.cdrs_durable),
+            zone: entry
+                .and_then(|entry| entry.seat.zone.as_ref())
                 .map(ToString::to_string),
-            weight: it.map(|it| it.seat.weight.get()),
+            weight: entry.map(|entry| entry.seat.weight.get()),
             problems: problems
                 .get(id)
                 .into_iter()
@@ -462,7 +467,7 @@ pub(crate) struct Join {
 /// POST /v1/nodes.
 pub(crate) async fn join(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     JsonBody(wanted): JsonBody<Join>,
 ) -> Result<Json<MemberChange>, Problem> {
     if wanted.id == 0 {
@@ -470,7 +475,7 @@ pub(crate) async fn join(
     }
     let id = NodeId(wanted.id);
     let votes = node.join(id, wanted.address).await.map_err(problem)?;
-    caller
+    client
         .note(&node, "let in", "node", &id.0.to_string(), None)
         .await;
     Ok(Json(MemberChange {
@@ -483,12 +488,12 @@ pub(crate) async fn join(
 /// POST /v1/nodes/{name}/drain.
 pub(crate) async fn drain(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<NodeRow>, Problem> {
     let id = id_of(&node, &name)?;
     node.drain_node(id).await.map_err(problem)?;
-    caller
+    client
         .note(&node, "drained", "node", &id.0.to_string(), None)
         .await;
     node_by_name(State(node), Path(id.0.to_string())).await
@@ -497,12 +502,12 @@ pub(crate) async fn drain(
 /// POST /v1/nodes/{name}/resume.
 pub(crate) async fn resume(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<NodeRow>, Problem> {
     let id = id_of(&node, &name)?;
     node.resume_node(id).await.map_err(problem)?;
-    caller
+    client
         .note(&node, "resumed", "node", &id.0.to_string(), None)
         .await;
     node_by_name(State(node), Path(id.0.to_string())).await
@@ -520,13 +525,13 @@ pub(crate) struct Remove {
 /// DELETE /v1/nodes/{name}.
 pub(crate) async fn remove(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
     Query(query): Query<Remove>,
 ) -> Result<Json<MemberChange>, Problem> {
     let id = id_of(&node, &name)?;
     node.remove(id, query.force).await.map_err(problem)?;
-    caller
+    client
         .note(&node, "removed", "node", &id.0.to_string(), None)
         .await;
     Ok(Json(MemberChange {
@@ -544,7 +549,7 @@ fn id_of(node: &NodeHandle, name: &str) -> Result<NodeId, Problem> {
     let found = node.cluster().read(|state| {
         state
             .nodes()
-            .find(|(_, it)| it.name == name)
+            .find(|(_, entry)| entry.name == name)
             .map(|(id, _)| id)
     });
     found.ok_or_else(|| unknown(name))

@@ -30,7 +30,7 @@ pub(crate) async fn records(
     Query(wanted): Query<RecordBackupQuery>,
 ) -> Response {
     stream(&node, wanted.after, |cluster, after| {
-        let lines = cluster.cdrs_after(after, PIECE_BYTES)?;
+        let lines = cluster.cdrs_after(after, CHUNK_BYTES)?;
         let last = lines
             .split_inclusive(|byte| *byte == b'\n')
             .next_back()
@@ -71,7 +71,7 @@ fn stream(
             if after >= end {
                 return Ok(None);
             }
-            let piece = large::aside(move || read(&cluster, after))
+            let piece = large::off_thread(move || read(&cluster, after))
                 .await
                 .map_err(|problem| format!("{problem:?}"))?;
             piece.map_err(|error| {
@@ -92,4 +92,4 @@ fn stream(
         .into_response()
 }
 
-const PIECE_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;

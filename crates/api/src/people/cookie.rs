@@ -16,16 +16,16 @@ pub(crate) fn read(headers: &HeaderMap) -> Option<&str> {
         let fields = headers
             .get_all(header::COOKIE)
             .iter()
-            .filter_map(|it| it.to_str().ok());
+            .filter_map(|field| field.to_str().ok());
         fields
-            .flat_map(|it| it.split(';'))
-            .filter_map(|it| it.trim().split_once('='))
+            .flat_map(|field| field.split(';'))
+            .filter_map(|pair| pair.trim().split_once('='))
     };
     let secure = pairs().find(|(name, _)| name.strip_prefix(SECURE) == Some(NAME));
     secure
         .or_else(|| pairs().find(|(name, _)| *name == NAME))
         .map(|(_, value)| value)
-        .filter(|it| !it.is_empty())
+        .filter(|value| !value.is_empty())
 }
 
 /// The value of Set-Cookie. An empty secret removes the cookie.
@@ -45,7 +45,7 @@ pub(super) fn set(secret: &str, is_secure: bool) -> HeaderValue {
 pub(super) fn is_https(headers: &HeaderMap) -> bool {
     headers
         .get(header::ORIGIN)
-        .is_some_and(|it| it.as_bytes().starts_with(b"https://"))
+        .is_some_and(|origin| origin.as_bytes().starts_with(b"https://"))
 }
 
 /// The token that a session's changes must carry. Another site can read neither it nor the cookie.

@@ -33,9 +33,9 @@ pub(super) async fn verify(
     password: String,
 ) -> Result<bool, Problem> {
     one_at_a_time(move || match &stored {
-        Some(stored) => argon2::PasswordHash::new(&stored.0).is_ok_and(|it| {
+        Some(stored) => argon2::PasswordHash::new(&stored.0).is_ok_and(|hash| {
             Argon2::default()
-                .verify_password(password.as_bytes(), &it)
+                .verify_password(password.as_bytes(), &hash)
                 .is_ok()
         }),
         None => {
@@ -93,7 +93,7 @@ async fn one_at_a_time<T: Send + 'static>(
         .map_err(|_| Problem::unavailable("too many sign in at once: try again"))?;
     let turn = RUNNING.acquire().await;
     // The permits outlast a client that disconnects.
-    large::aside(move || (work(), place, turn).0).await
+    large::off_thread(move || (work(), place, turn).0).await
 }
 
 #[cfg(test)]

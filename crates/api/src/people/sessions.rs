@@ -18,7 +18,7 @@ use super::throttle::{Throttle, source_of};
 use super::{commit, cookie, normal, passwords};
 use crate::access::auth::digest;
 use crate::access::rights::Rights;
-use crate::access::{Caller, Credential};
+use crate::access::{Client, Credential};
 use crate::http::read_json;
 use crate::problem::Problem;
 
@@ -85,11 +85,14 @@ impl Attempts {
         let user = node
             .cluster()
             .read(|state| state.users().get(&name).cloned());
-        let is_right =
-            passwords::verify(user.as_ref().map(|it| it.password.clone()), given.password).await;
+        let is_right = passwords::verify(
+            user.as_ref().map(|user| user.password.clone()),
+            given.password,
+        )
+        .await;
         if matches!(is_right, Ok(false)) {
             tracing::warn!(
-                user = user.as_ref().map(|it| it.name.as_str()),
+                user = user.as_ref().map(|user| user.name.as_str()),
                 ?from,
                 "a sign-in has failed"
             );
@@ -101,10 +104,8 @@ impl Attempts {
 
     /// One source leaves a part of the queue to the others.
     fn join_queue(&self, from: Option<IpAddr>) -> Result<Place<IpAddr>, Problem> {
-        let (source, free) = (
-            from.map(source_of),
-            self.waiting.free(passwords::WAITING_MAX),
-        );
+        let source = from.map(source_of);
+        let free = self.waiting.free(passwords::WAITING_MAX);
         if source.is_some_and(|source| !self.waiting.allows(&source, 1, free)) {
             return Err(Problem::unavailable(
                 "too many sign in at once from this address: try again",
@@ -119,27 +120,28 @@ impl Attempts {
 }
 
 /// The caller that a session's cookie stands for. Records the use now and then.
-pub(crate) fn caller_of(
+pub(crate) fn client_of(
     node: &NodeHandle,
     secret: &str,
     from: Option<IpAddr>,
-) -> Result<Caller, Problem> {
-    let (digest, now) = (digest(secret.as_bytes()), node.wall());
+) -> Result<Client, Problem> {
+    let digest = digest(secret.as_bytes());
+    let now = node.wall();
     let found = node.cluster().read(|state| {
         state
             .users()
             .session(&digest)
-            .map(|(user, it)| (user.clone(), it))
+            .map(|(user, session)| (user.clone(), session))
     });
     let (user, session) = found
-        .filter(|(_, it)| it.ends_at() > now)
+        .filter(|(_, session)| session.ends_at() > now)
         .ok_or_else(|| Problem::unauthorized("the session has ended: sign in again"))?;
     // Without a majority, commands would pile up.
     if session.records_use_at(now) && node.cluster().may_send() {
         let node = node.clone();
         tokio::spawn(async move { commit(&node, UserOrder::Use(digest, now)).await });
     }
-    Ok(Caller {
+    Ok(Client {
         who: user.name,
         from,
         role: user.role,
@@ -160,36 +162,37 @@ pub(crate) async fn sign_in(
     // A form of another site can't send this type.
     if !headers
         .get(header::CONTENT_TYPE)
-        .is_some_and(|it| it.as_bytes().starts_with(b"application/json"))
+        .is_some_and(|value| value.as_bytes().starts_with(b"application/json"))
     {
         return Err(Problem::bad("send Content-Type: application/json"));
     }
     let given = read_json(&body)?;
     let user = attempts.verify(&node, given, Some(peer.ip())).await?;
     let user = user.ok_or_else(|| Problem::unauthorized("the name or the password is wrong"))?;
-    let (secret, now) = (super::hex(&node.draw::<32>()), node.wall());
+    let secret = super::hex(&node.draw::<32>());
+    let now = node.wall();
     let session = Session {
         digest: digest(secret.as_bytes()),
         made_at: now,
         used_at: now,
     };
     commit(&node, UserOrder::SignIn(user.name, user.password, session)).await?;
-    let caller = caller_of(&node, &secret, Some(peer.ip()))?;
-    tracing::info!(user = caller.who, from = %peer.ip(), "a user has signed in");
+    let client = client_of(&node, &secret, Some(peer.ip()))?;
+    tracing::info!(user = client.who, from = %peer.ip(), "a user has signed in");
     let cookie = [(
         header::SET_COOKIE,
         cookie::set(&secret, cookie::is_https(&headers)),
     )];
-    Ok((cookie, Json(identity(&node, &caller, Some(&secret)))).into_response())
+    Ok((cookie, Json(identity(&node, &client, Some(&secret)))).into_response())
 }
 
 /// GET /v1/session.
 pub(crate) async fn get(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     headers: HeaderMap,
 ) -> Json<Identity> {
-    Json(identity(&node, &caller, cookie::read(&headers)))
+    Json(identity(&node, &client, cookie::read(&headers)))
 }
 
 /// DELETE /v1/session. It also removes the cookie of a session that has ended.
@@ -198,10 +201,10 @@ pub(crate) async fn sign_out(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     cookie::check_site(&headers)?;
-    let digest = cookie::read(&headers).map(|it| digest(it.as_bytes()));
-    if let Some(digest) = digest.filter(|it| {
+    let digest = cookie::read(&headers).map(|secret| digest(secret.as_bytes()));
+    if let Some(digest) = digest.filter(|digest| {
         node.cluster()
-            .read(|state| state.users().session(it).is_some())
+            .read(|state| state.users().session(digest).is_some())
     }) {
         commit(&node, UserOrder::SignOut(digest)).await?;
     }
@@ -213,55 +216,55 @@ pub(crate) async fn sign_out(
 pub(crate) async fn change_password(
     State(node): State<NodeHandle>,
     Extension(attempts): Extension<Attempts>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Json<Identity>, Problem> {
-    let Credential::Session(session) = caller.credential else {
+    let Credential::Session(session) = client.credential else {
         return Err(Problem::bad(
             "a token has no password; PATCH /v1/users/{name} sets that of a user",
         ));
     };
     let change: PasswordChange = read_json(&body)?;
     let given = SignIn {
-        name: caller.who.clone(),
+        name: client.who.clone(),
         password: change.current,
     };
     attempts
-        .verify(&node, given, caller.from)
+        .verify(&node, given, client.from)
         .await?
         .ok_or_else(|| Problem::field("current", "current: it is wrong"))?;
-    let password = passwords::hash(&node, &caller.who, change.password).await?;
+    let password = passwords::hash(&node, &client.who, change.password).await?;
     commit(
         &node,
-        UserOrder::SetPassword(caller.who.clone(), password, Some(session)),
+        UserOrder::SetPassword(client.who.clone(), password, Some(session)),
     )
     .await?;
-    caller
+    client
         .note(
             &node,
             "set the password",
             "user",
-            &caller.who,
-            caller.tenant.as_ref(),
+            &client.who,
+            client.tenant.as_ref(),
         )
         .await;
-    Ok(Json(identity(&node, &caller, cookie::read(&headers))))
+    Ok(Json(identity(&node, &client, cookie::read(&headers))))
 }
 
-fn identity(node: &NodeHandle, caller: &Caller, secret: Option<&str>) -> Identity {
-    let (kind, secret) = match caller.credential {
+fn identity(node: &NodeHandle, client: &Client, secret: Option<&str>) -> Identity {
+    let (kind, secret) = match client.credential {
         Credential::Session(_) => ("user", secret),
         Credential::Token(_) | Credential::File => ("token", None),
         Credential::Local => ("local", None),
     };
     Identity {
-        name: caller.who.clone(),
+        name: client.who.clone(),
         kind,
-        role: caller.role.word(),
-        tenant: caller.tenant.as_ref().map(ToString::to_string),
+        role: client.role.word(),
+        tenant: client.tenant.as_ref().map(ToString::to_string),
         csrf_token: secret.map(cookie::csrf_token),
-        rights: Rights::of(node, caller),
+        rights: Rights::of(node, client),
     }
 }
 

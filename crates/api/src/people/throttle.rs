@@ -39,10 +39,16 @@ impl Throttle {
         now: WallTime,
     ) -> Result<(), u64> {
         let keys = limits(name, from);
-        let full = keys
-            .iter()
-            .filter_map(|(key, limit)| self.counts.get(key).filter(|it| it.failures >= *limit));
-        if let Some(end) = full.map(|it| it.ends_at).filter(|end| *end > now).max() {
+        let full = keys.iter().filter_map(|(key, limit)| {
+            self.counts
+                .get(key)
+                .filter(|count| count.failures >= *limit)
+        });
+        if let Some(end) = full
+            .map(|count| count.ends_at)
+            .filter(|end| *end > now)
+            .max()
+        {
             return Err(end.0.abs_diff(now.0).div_ceil(1_000));
         }
         if self.counts.len() >= COUNTS_MAX {
@@ -56,7 +62,7 @@ impl Throttle {
             let count = self
                 .counts
                 .remove(&key)
-                .filter(|it| it.ends_at > now)
+                .filter(|count| count.ends_at > now)
                 .unwrap_or(new);
             self.counts.insert(
                 key,
@@ -134,7 +140,9 @@ mod tests {
     #[test]
     fn five_failures_make_one_source_wait_for_the_rest_of_fifteen_minutes() {
         let mut throttle = Throttle::default();
-        (0..5).for_each(|_| throttle.admit("anna", ip(1), WallTime(0)).unwrap());
+        for _ in 0..5 {
+            throttle.admit("anna", ip(1), WallTime(0)).unwrap();
+        }
         assert_eq!(throttle.admit("anna", ip(1), WallTime(60_000)), Err(840));
         assert_eq!(throttle.admit("anna", ip(2), WallTime(60_000)), Ok(()));
         assert_eq!(throttle.admit("anna", ip(1), WallTime(900_000)), Ok(()));
@@ -142,7 +150,8 @@ mod tests {
 
     #[test]
     fn many_names_or_many_sources_stop_at_fifty() {
-        let (mut names, mut sources) = (Throttle::default(), Throttle::default());
+        let mut names = Throttle::default();
+        let mut sources = Throttle::default();
         assert_eq!(
             (0..99)
                 .filter(|n| names.admit(&n.to_string(), ip(1), WallTime(0)).is_ok())

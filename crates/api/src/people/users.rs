@@ -10,7 +10,7 @@ use trunk::{Name, Word};
 use utoipa::ToSchema;
 
 use super::{commit, normal, passwords};
-use crate::access::Caller;
+use crate::access::Client;
 use crate::access::rights::{self, Rights, RightsChange};
 use crate::access::tokens::role;
 use crate::http::{JsonBody, Query};
@@ -89,22 +89,22 @@ pub(crate) async fn list(
 ) -> Json<UserList> {
     let users = node.cluster().read(|state| state.users().clone());
     let search = normal(wanted.search.as_deref().unwrap_or_default());
-    let has = |it: &User| {
-        it.name.contains(&search)
-            || it
+    let has = |user: &User| {
+        user.name.contains(&search)
+            || user
                 .tenant
                 .as_ref()
-                .is_some_and(|it| normal(it).contains(&search))
+                .is_some_and(|tenant| normal(tenant).contains(&search))
     };
     let mut found = users
         .iter()
-        .filter(|it| Some(&it.name) > wanted.after.as_ref() && has(it));
+        .filter(|user| Some(&user.name) > wanted.after.as_ref() && has(user));
     let items: Vec<UserRow> = found
         .by_ref()
         .take(wanted.limit.unwrap_or(usize::MAX))
         .map(|user| row(&node, user, None))
         .collect();
-    let next = found.next().and(items.last()).map(|it| it.name.clone());
+    let next = found.next().and(items.last()).map(|user| user.name.clone());
     Json(UserList { items, next })
 }
 
@@ -119,7 +119,7 @@ pub(crate) async fn get(
 /// POST /v1/users.
 pub(crate) async fn create(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     JsonBody(wanted): JsonBody<NewUser>,
 ) -> Result<Json<UserRow>, Problem> {
     let name = normal(&wanted.name);
@@ -137,16 +137,14 @@ pub(crate) async fn create(
     let tenant = wanted
         .tenant
         .as_deref()
-        .map(|it| Name::new(it.trim()))
+        .map(|name| Name::new(name.trim()))
         .transpose();
     let tenant = tenant.map_err(|why| Problem::field("tenant", format!("tenant: {why}")))?;
-    let (role, drawn) = (
-        role(&wanted.role)?,
-        wanted.password.is_none().then(|| passwords::draw(&node)),
-    );
+    let role = role(&wanted.role)?;
+    let generated = wanted.password.is_none().then(|| passwords::draw(&node));
     let rights = RightsChange::check(
         &node,
-        &caller,
+        &client,
         None,
         wanted.play_recordings,
         wanted.delete_recordings,
@@ -155,7 +153,7 @@ pub(crate) async fn create(
     let password = passwords::hash(
         &node,
         &name,
-        wanted.password.or(drawn.clone()).unwrap_or_default(),
+        wanted.password.or(generated.clone()).unwrap_or_default(),
     )
     .await?;
     let user = User {
@@ -166,24 +164,24 @@ pub(crate) async fn create(
         made_at: node.wall(),
     };
     commit(&node, UserOrder::Create(user.clone())).await?;
-    caller
+    client
         .note(&node, "created", "user", &user.name, user.tenant.as_ref())
         .await;
     rights
         .commit(
             &node,
-            &caller,
+            &client,
             &Principal::from(&user),
             user.tenant.as_ref(),
         )
         .await?;
-    Ok(Json(row(&node, &user, drawn)))
+    Ok(Json(row(&node, &user, generated)))
 }
 
 /// PATCH /v1/users/{name}.
 pub(crate) async fn change(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
     JsonBody(wanted): JsonBody<UserChange>,
 ) -> Result<Json<UserRow>, Problem> {
@@ -192,29 +190,29 @@ pub(crate) async fn change(
     let User { name, tenant, .. } = user;
     let rights = RightsChange::check(
         &node,
-        &caller,
+        &client,
         Some(&principal),
         wanted.play_recordings,
         wanted.delete_recordings,
     )
     .await?;
     let role = wanted.role.as_deref().map(role).transpose()?;
-    let drawn =
+    let generated =
         (wanted.reset_password && wanted.password.is_none()).then(|| passwords::draw(&node));
-    if let Some(password) = wanted.password.or(drawn.clone()) {
-        rights::check_password_change(&node, &caller, &principal)?;
+    if let Some(password) = wanted.password.or(generated.clone()) {
+        rights::check_password_change(&node, &client, &principal)?;
         let password = passwords::hash(&node, &name, password).await?;
         commit(&node, UserOrder::SetPassword(name.clone(), password, None)).await?;
-        caller
+        client
             .note(&node, "set the password", "user", &name, tenant.as_ref())
             .await;
     }
     rights
-        .commit(&node, &caller, &principal, tenant.as_ref())
+        .commit(&node, &client, &principal, tenant.as_ref())
         .await?;
     if let Some(role) = role {
         commit(&node, UserOrder::SetRole(name.clone(), role)).await?;
-        caller
+        client
             .note(
                 &node,
                 &format!("set the role {}", role.word()),
@@ -224,18 +222,18 @@ pub(crate) async fn change(
             )
             .await;
     }
-    Ok(Json(row(&node, &find(&node, &name)?, drawn)))
+    Ok(Json(row(&node, &find(&node, &name)?, generated)))
 }
 
 /// DELETE /v1/users/{name}.
 pub(crate) async fn delete(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<UserRow>, Problem> {
     let user = find(&node, &name)?;
     commit(&node, UserOrder::Delete(user.name.clone())).await?;
-    caller
+    client
         .note(&node, "deleted", "user", &user.name, user.tenant.as_ref())
         .await;
     Ok(Json(row(&node, &user, None)))

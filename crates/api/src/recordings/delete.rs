@@ -21,8 +21,8 @@ pub(crate) async fn delete(
     Path(id): Path<String>,
     Query(query): Query<RecordingQuery>,
 ) -> Result<Json<RecordingList>, Problem> {
-    let Locator { node, caller, .. } = &locator;
-    rights::require(node, caller, Right::DeleteRecordings)?;
+    let Locator { node, client, .. } = &locator;
+    rights::require(node, client, Right::DeleteRecordings)?;
     if let Some(call) = call_in_file_name(&id) {
         return Err(Problem::bad(format!(
             "a recording is deleted with all its files: give the call's id, {call}"
@@ -80,15 +80,15 @@ pub(crate) async fn delete(
     } else {
         "began to delete"
     };
-    caller
+    client
         .note(node, action, "recording", recording.call(), tenant.as_ref())
         .await;
     result.map(|()| Json(RecordingList::new(&files, None)))
 }
 
 /// A tenant can't undo a recording that the provider requires. A file does not tell its trunk, so any of the tenant's counts.
-fn check_not_required(Locator { node, caller, .. }: &Locator) -> Result<(), Problem> {
-    let Some(tenant) = &caller.tenant else {
+fn check_not_required(Locator { node, client, .. }: &Locator) -> Result<(), Problem> {
+    let Some(tenant) = &client.tenant else {
         return Ok(());
     };
     let all = node.cluster().read(|state| state.resources().clone());

@@ -92,8 +92,8 @@ pub(crate) async fn list(
     locator: Locator,
     Query(query): Query<RecordingListQuery>,
 ) -> Result<Json<RecordingList>, Problem> {
-    if !Rights::of(&locator.node, &locator.caller).delete_recordings {
-        rights::require(&locator.node, &locator.caller, Right::PlayRecordings)?;
+    if !Rights::of(&locator.node, &locator.client).delete_recordings {
+        rights::require(&locator.node, &locator.client, Right::PlayRecordings)?;
     }
     let storage = Storage::of(&locator.node)?;
     let (files, next) = match &query.id {
@@ -152,7 +152,7 @@ async fn page(
                 key,
                 format!(
                     "`{key}` must be {}, or a time span back from now as 7d",
-                    time::LOOKS
+                    time::FORMATS
                 ),
             )
         };

@@ -13,7 +13,7 @@ use trunk::{Name, TenantId};
 use utoipa::ToSchema;
 
 use super::storage::{Storage, unavailable};
-use crate::access::Caller;
+use crate::access::Client;
 use crate::cdrs;
 use crate::problem::Problem;
 use crate::view;
@@ -30,7 +30,7 @@ pub(crate) struct RecordingQuery {
 /// What a request needs to find the recordings that its client may see.
 pub(crate) struct Locator {
     pub(super) node: NodeHandle,
-    pub(super) caller: Caller,
+    pub(super) client: Client,
     turns: cdrs::Turns,
 }
 
@@ -41,12 +41,12 @@ impl FromRequestParts<NodeHandle> for Locator {
 
     async fn from_request_parts(parts: &mut Parts, node: &NodeHandle) -> Result<Locator, Problem> {
         match (
-            parts.extensions.get::<Caller>(),
+            parts.extensions.get::<Client>(),
             parts.extensions.get::<cdrs::Turns>(),
         ) {
-            (Some(caller), Some(turns)) => Ok(Locator {
+            (Some(client), Some(turns)) => Ok(Locator {
                 node: node.clone(),
-                caller: caller.clone(),
+                client: client.clone(),
                 turns: turns.clone(),
             }),
             _ => Err(Problem::internal("the request has not been authenticated")),
@@ -57,14 +57,14 @@ impl FromRequestParts<NodeHandle> for Locator {
 impl Locator {
     /// The tenant's folder that a request is limited to, by its client or by its parameter.
     pub(super) fn folder(&self, asked: Option<&str>) -> Result<Option<String>, Problem> {
-        match (&self.caller.tenant, asked) {
+        match (&self.client.tenant, asked) {
             (None, Some(PROVIDER)) => Ok(Some(PROVIDER.to_owned())),
             (None, Some(asked)) if TenantId::parse(asked).is_none() => Err(Problem::parameter(
                 "tenant",
                 format!("`tenant` must be a tenant's name or id, or {PROVIDER}"),
             )),
             _ => {
-                Ok(view::asked_tenant(&self.node, &self.caller, asked)?
+                Ok(view::asked_tenant(&self.node, &self.client, asked)?
                     .map(|id| id.key().to_string()))
             }
         }
@@ -125,11 +125,9 @@ impl Locator {
             && query.tenant.is_some()
             && CallId::from_hex(id.as_bytes()).is_some();
         if !is_exact {
-            let (turns, caller) = (
-                Extension(self.turns.clone()),
-                Extension(self.caller.clone()),
-            );
-            match cdrs::by_id(State(self.node.clone()), turns, caller, Path(id.to_owned())).await {
+            let turns = Extension(self.turns.clone());
+            let client = Extension(self.client.clone());
+            match cdrs::by_id(State(self.node.clone()), turns, client, Path(id.to_owned())).await {
                 Ok(record) => {
                     let names = names(&record.0, folder.as_deref()).unwrap_or_default();
                     return storage

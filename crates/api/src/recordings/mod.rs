@@ -1,4 +1,4 @@
-//! Lists, plays, verifies and deletes recordings. Each takes a right of its own; playing and deleting are audited.
+//! Lists, plays, verifies and deletes recordings. Each requires a separate right; playing and deleting are audited.
 
 mod delete;
 mod list;

@@ -43,7 +43,7 @@ pub(crate) async fn get(
     Query(query): Query<RecordingQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    rights::require(&locator.node, &locator.caller, Right::PlayRecordings)?;
+    rights::require(&locator.node, &locator.client, Right::PlayRecordings)?;
     let file = locator.file(&id, query).await?;
     let storage = Storage::of(&locator.node)?;
     let name = file.name.clone();
@@ -55,7 +55,7 @@ pub(crate) async fn get(
     // Otherwise a player that seeks would make an entry in the audit log for each range.
     if selection == Selection::Whole || !was_just_played(&locator, &id, tenant.as_ref()) {
         locator
-            .caller
+            .client
             .note(&locator.node, PLAYED, "recording", &id, tenant.as_ref())
             .await;
     }
@@ -68,7 +68,7 @@ pub(crate) async fn checksum(
     Path(id): Path<String>,
     Query(query): Query<RecordingQuery>,
 ) -> Result<Json<RecordingChecksum>, Problem> {
-    rights::require(&locator.node, &locator.caller, Right::PlayRecordings)?;
+    rights::require(&locator.node, &locator.client, Right::PlayRecordings)?;
     let file = locator.file(&id, query).await?;
     let storage = Storage::of(&locator.node)?;
     let report = storage.run(move |playback| {
@@ -88,7 +88,7 @@ pub(crate) async fn checksum(
 
 /// Whether the audit log has a recent entry for this client and this recording.
 fn was_just_played(
-    Locator { node, caller, .. }: &Locator,
+    Locator { node, client, .. }: &Locator,
     id: &str,
     tenant: Option<&Name>,
 ) -> bool {
@@ -97,7 +97,7 @@ fn was_just_played(
         state.deeds().any(|(_, deed)| {
             (0..AUDIT_INTERVAL_MS).contains(&(now.0 - deed.at.0))
                 && (deed.action(), deed.name.as_str(), deed.tenant.as_ref()) == (PLAYED, id, tenant)
-                && (&deed.who, deed.from) == (&caller.who, caller.from)
+                && (&deed.who, deed.from) == (&client.who, client.from)
         })
     })
 }
@@ -142,13 +142,13 @@ fn respond(
         ));
     }
     let pieces = futures::stream::try_unfold(range, move |rest| {
-        next_piece(storage.clone(), file.clone(), rest)
+        next_chunk(storage.clone(), file.clone(), rest)
     });
     (status, AppendHeaders(headers), Body::from_stream(pieces)).into_response()
 }
 
 /// The start of a range, and the rest of the range.
-async fn next_piece(
+async fn next_chunk(
     storage: Storage,
     file: StoredFile,
     range: Range<u64>,
@@ -156,8 +156,8 @@ async fn next_piece(
     if range.is_empty() {
         return Ok(None);
     }
-    let end = range.end.min(range.start + PIECE_BYTES);
-    let read = storage.run_with_patience(PIECE_PATIENCE, move |playback| {
+    let end = range.end.min(range.start + CHUNK_BYTES);
+    let read = storage.run_with_timeout(CHUNK_TIMEOUT, move |playback| {
         playback.read(&file, range.start..end)
     });
     Ok(Some((read.await?, end..range.end)))
@@ -165,6 +165,6 @@ async fn next_piece(
 
 const PLAYED: &str = "played";
 const AUDIT_INTERVAL_MS: i64 = 5 * 60_000;
-const PIECE_BYTES: u64 = 512 << 10;
+const CHUNK_BYTES: u64 = 512 << 10;
 /// A response that has begun can only be broken off, so it waits longer.
-const PIECE_PATIENCE: Duration = Duration::from_secs(40);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(40);

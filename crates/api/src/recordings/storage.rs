@@ -32,15 +32,15 @@ impl Storage {
         &self,
         work: impl FnOnce(&Playback) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Problem> {
-        self.run_with_patience(SILENCE_MAX, work)
+        self.run_with_timeout(SILENCE_MAX, work)
             .await
             .map_err(unavailable)
     }
 
-    /// Runs work until the storage has responded to no request for `patience`.
-    pub(super) async fn run_with_patience<T: Send + 'static>(
+    /// Runs work until the storage has responded to no request for `timeout`.
+    pub(super) async fn run_with_timeout<T: Send + 'static>(
         &self,
-        patience: Duration,
+        timeout: Duration,
         work: impl FnOnce(&Playback) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let recordings = self.0.clone();
@@ -50,7 +50,7 @@ impl Storage {
         )));
         for _ in 0..WAITS_MAX {
             let responses = self.0.playback().responses();
-            if let Ok(result) = tokio::time::timeout(patience, &mut task).await {
+            if let Ok(result) = tokio::time::timeout(timeout, &mut task).await {
                 return result?;
             }
             if self.0.playback().responses() == responses {

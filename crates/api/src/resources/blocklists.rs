@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use trunk::{Blocklist, Blocklists, ListChange, ListId, ListKind, Pattern, Word as _};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::{Query, large};
 use crate::problem::{Code, Problem};
 use crate::resources::imports::LARGE;
@@ -101,21 +101,19 @@ enum Mode {
 /// GET /v1/blocklists/{list}.
 pub(crate) async fn page(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(list): Path<String>,
     Query(query): Query<PageQuery>,
 ) -> Result<Json<BlocklistPage>, Problem> {
-    let id = list_id(&node, &caller, &list, query.tenant.as_deref())?;
+    let id = list_id(&node, &client, &list, query.tenant.as_deref())?;
     let list = node
         .cluster()
         .read(|state| state.resources().blocklists.list(&id));
-    let (total, limit) = (
-        list.count(),
-        query.limit.unwrap_or(1_000).clamp(1, PAGE_MAX),
-    );
+    let total = list.count();
+    let limit = query.limit.unwrap_or(1_000).clamp(1, PAGE_MAX);
     let after = query
         .after
-        .map(|it| Pattern::parse(&it, Some("+")))
+        .map(|text| Pattern::parse(&text, Some("+")))
         .transpose()
         .map_err(Problem::bad)?;
     let prefix = query
@@ -133,18 +131,24 @@ pub(crate) async fn page(
         Some(number) => {
             let all: std::collections::BTreeSet<Pattern> = list.matches(&number).collect();
             all.into_iter()
-                .filter(|it| Some(*it) > after && it.to_string().starts_with(&prefix))
+                .filter(|pattern| {
+                    Some(*pattern) > after && pattern.to_string().starts_with(&prefix)
+                })
                 .collect()
         }
         None => list.page(&prefix, after).take(limit + 1).collect(),
     };
     let has_more = entries.len() > limit;
     entries.truncate(limit);
-    let next = entries.last().filter(|_| has_more).map(Pattern::to_string);
+    let next = if has_more {
+        entries.last().map(Pattern::to_string)
+    } else {
+        None
+    };
     let items = entries
         .iter()
-        .map(|it| BlocklistEntry {
-            entry: it.to_string(),
+        .map(|pattern| BlocklistEntry {
+            entry: pattern.to_string(),
         })
         .collect();
     Ok(Json(BlocklistPage { items, next, total }))
@@ -153,31 +157,31 @@ pub(crate) async fn page(
 /// PUT and DELETE /v1/blocklists/{list}/{entry}.
 pub(crate) async fn entry(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     method: axum::http::Method,
     Path((list, entry)): Path<(String, String)>,
     Query(query): Query<EntryQuery>,
 ) -> Changed {
-    let id = list_id(&node, &caller, &list, query.tenant.as_deref())?;
+    let id = list_id(&node, &client, &list, query.tenant.as_deref())?;
     let entry = Pattern::parse(&entry, None).map_err(Problem::bad)?;
     let mode = if method == axum::http::Method::DELETE {
         Mode::Remove
     } else {
         Mode::Add
     };
-    change(&node, &caller, id, (mode, vec![entry]), false).await
+    change(&node, &client, id, (mode, vec![entry]), false).await
 }
 
 /// POST /v1/blocklists/{list}.
 pub(crate) async fn load(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(list): Path<String>,
     Query(query): Query<FileQuery>,
     Extension(upload): Extension<Upload>,
     body: Bytes,
 ) -> Changed {
-    let id = list_id(&node, &caller, &list, query.tenant.as_deref())?;
+    let id = list_id(&node, &client, &list, query.tenant.as_deref())?;
     let mode = match query.mode.as_deref() {
         None | Some("add") => Mode::Add,
         Some("remove") => Mode::Remove,
@@ -225,13 +229,13 @@ pub(crate) async fn load(
             "the file has no entries, and nothing was changed",
         ));
     }
-    change(&node, &caller, id, (mode, entries), query.dry_run).await
+    change(&node, &client, id, (mode, entries), query.dry_run).await
 }
 
 /// The list that a request is about.
 fn list_id(
     node: &NodeHandle,
-    caller: &Caller,
+    client: &Client,
     list: &str,
     tenant: Option<&str>,
 ) -> Result<ListId, Problem> {
@@ -239,7 +243,7 @@ fn list_id(
         .ok_or_else(|| Problem::not_found("the block lists are callers and destinations"))?;
     let Some(name) = tenant else {
         return Ok(ListId {
-            tenant: caller.tenant.clone(),
+            tenant: client.tenant.clone(),
             kind,
         });
     };
@@ -248,9 +252,9 @@ fn list_id(
             .resources()
             .tenants
             .get(name)
-            .map(|it| it.name.clone())
+            .map(|tenant| tenant.name.clone())
     });
-    match found.filter(|it| caller.sees(Some(it))) {
+    match found.filter(|tenant| client.sees(Some(tenant))) {
         None => Err(Problem::not_found(format!(
             "no tenant is called {}",
             trunk::clipped(name)
@@ -261,7 +265,7 @@ fn list_id(
 
 async fn change(
     node: &NodeHandle,
-    caller: &Caller,
+    client: &Client,
     id: ListId,
     (mode, entries): (Mode, Vec<Pattern>),
     dry_run: bool,
@@ -270,12 +274,14 @@ async fn change(
     let all = node
         .cluster()
         .read(|state| state.resources().blocklists.clone());
-    let (list, old) = (all.list(&id), all.list(&id));
-    let (add, remove) = large::aside(move || difference(&old, mode, entries)).await?;
-    let (added, removed) = (add.len(), remove.len());
+    let list = all.list(&id);
+    let old = all.list(&id);
+    let (add, remove) = large::off_thread(move || difference(&old, mode, entries)).await?;
+    let added = add.len();
+    let removed = remove.len();
     let total = list.count() + added - removed;
     if added > removed {
-        let (count, limit) = match caller.tenant {
+        let (count, limit) = match client.tenant {
             Some(_) if total > OF_A_TENANT_MAX => (total, OF_A_TENANT_MAX),
             _ => (all.count() + added - removed, Blocklists::ENTRIES_MAX),
         };
@@ -287,7 +293,7 @@ async fn change(
     }
     if !dry_run {
         let sent = send(node, &id, &add, &remove).await;
-        note(node, caller, &id, &add, &remove, sent.is_ok()).await;
+        note(node, client, &id, &add, &remove, sent.is_ok()).await;
         sent?;
     }
     Ok(Json(BlocklistChange {
@@ -304,18 +310,18 @@ fn difference(list: &Blocklist, mode: Mode, entries: Vec<Pattern>) -> (Vec<Patte
         Mode::Remove => entries
             .iter()
             .copied()
-            .filter(|it| list.contains(*it))
+            .filter(|entry| list.contains(*entry))
             .collect(),
         Mode::Replace => list
             .clone()
             .page("", None)
-            .filter(|it| entries.binary_search(it).is_err())
+            .filter(|entry| entries.binary_search(entry).is_err())
             .collect(),
     };
     (
         entries
             .into_iter()
-            .filter(|it| mode != Mode::Remove && !list.contains(*it))
+            .filter(|entry| mode != Mode::Remove && !list.contains(*entry))
             .collect(),
         remove,
     )
@@ -356,7 +362,7 @@ async fn send(
 /// Records a change in the audit log: a few entries by name, more by their count.
 async fn note(
     node: &NodeHandle,
-    caller: &Caller,
+    client: &Client,
     list: &ListId,
     add: &[Pattern],
     remove: &[Pattern],
@@ -379,9 +385,9 @@ async fn note(
         };
         let name = list.tenant.as_ref().map_or_else(
             || list.kind.to_string(),
-            |it| format!("{} of {it}", list.kind),
+            |tenant| format!("{} of {tenant}", list.kind),
         );
-        caller
+        client
             .note(node, &what, "blocklist", &name, list.tenant.as_ref())
             .await;
     }

@@ -6,7 +6,7 @@ use config::ResourceSet;
 use node::NodeHandle;
 use trunk::{Flow, Kind, Name, Owners, Resource, Resources, TargetSpec};
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::blocking;
 use crate::problem::Problem;
 use crate::resources::LISTED_MAX;
@@ -14,14 +14,14 @@ use crate::resources::reserved::{self, OwnAddresses};
 
 /// The mistakes in the steps of a set's flows. To a tenant, only its own resources exist, and those that the flow has.
 pub(crate) fn mistakes(
-    caller: &Caller,
+    client: &Client,
     set: &ResourceSet,
     all: &Resources,
 ) -> Vec<config::Problem> {
     let owners = Owners::after(all, &[]);
     set.flow_mistakes(all, |flow, kind, name| {
         let is_known = || all.flows_naming(kind, name).any(|naming| naming == flow);
-        all.contains(kind, name) && (caller.sees(owners.of_named(kind, name)) || is_known())
+        all.contains(kind, name) && (client.sees(owners.of_named(kind, name)) || is_known())
     })
 }
 
@@ -34,7 +34,8 @@ pub(crate) fn check_owners(set: &[Resource], all: &Resources) -> Result<(), Prob
         .iter()
         .take(LISTED_MAX)
     {
-        let (kind, name) = (set[foreign.position].kind(), set[foreign.position].name());
+        let kind = set[foreign.position].kind();
+        let name = set[foreign.position].name();
         let position = set
             .iter()
             .take(foreign.position)

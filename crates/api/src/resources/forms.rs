@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use crate::access::{Caller, TENANTS_KEYS};
+use crate::access::{Client, TENANT_EDITABLE_KEYS};
 use crate::problem::Problem;
 
 /// A setting, or a table of settings.
@@ -32,11 +32,11 @@ pub(crate) struct FormField {
 
 /// GET /v1/forms/{kind}. A tenant gets only the settings that it may change.
 pub(crate) async fn get(
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(kind): Path<String>,
 ) -> Result<Json<FormField>, Problem> {
     let mut form = config::form(crate::resources::parse(&kind)?);
-    if caller.tenant.is_some() {
+    if client.tenant.is_some() {
         keep_tenants(&mut form.fields, "");
     }
     Ok(Json(form.into()))
@@ -46,7 +46,7 @@ fn keep_tenants(fields: &mut Vec<config::FormField>, above: &str) {
     fields.retain_mut(|field| {
         let path = format!("{above}{}", field.key);
         if field.input != "table" {
-            return TENANTS_KEYS.contains(&path.as_str());
+            return TENANT_EDITABLE_KEYS.contains(&path.as_str());
         }
         keep_tenants(&mut field.fields, &format!("{path}."));
         !field.fields.is_empty()

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use trunk::Resource;
 use utoipa::ToSchema;
 
-use crate::access::{Caller, owner};
+use crate::access::{Client, owner};
 use crate::http::{Paging, Query};
 use crate::problem::Problem;
 
@@ -52,7 +52,7 @@ type Parts = Box<dyn Iterator<Item = String> + Send>;
 /// GET /v1/{kind}.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(kind): Path<String>,
     Query(view): Query<ResourcesQuery>,
 ) -> Result<Response, Problem> {
@@ -72,25 +72,25 @@ pub(crate) async fn list(
     let resources = node.cluster().read(|state| state.resources().clone());
     let is_number = kind == trunk::Kind::Number;
     // An index finds a tenant's numbers.
-    let tenant = view
-        .tenant
-        .clone()
-        .or_else(|| Some(caller.tenant.as_ref()?.to_string()))
-        .filter(|_| is_number);
+    let tenant = if is_number {
+        view.tenant
+            .clone()
+            .or_else(|| Some(client.tenant.as_ref()?.to_string()))
+    } else {
+        None
+    };
     let filter =
         crate::resources::numbers::filter(&view.trunk, &tenant, &view.prefix, view.unassigned)?;
-    let (all, after) = (
-        Arc::clone(&resources),
-        view.after.as_deref().unwrap_or_default(),
-    );
+    let all = Arc::clone(&resources);
+    let after = view.after.as_deref().unwrap_or_default();
     let all: Box<dyn Iterator<Item = Resource> + Send> = match filter {
         None => Box::new(all.each(kind, after)),
         Some(filter) if is_number => {
-            crate::resources::numbers::check_names(&filter, &caller, &resources)?;
+            crate::resources::numbers::check_names(&filter, &client, &resources)?;
             Box::new(
                 filter
                     .select(all, after)
-                    .map(|it| Resource::Number((*it).clone())),
+                    .map(|number| Resource::Number((*number).clone())),
             )
         }
         Some(_) => {
@@ -99,19 +99,19 @@ pub(crate) async fn list(
             ));
         }
     };
-    let (tenant, search) = (
-        view.tenant.clone(),
-        view.search.as_ref().map(|it| it.trim().to_lowercase()),
-    );
-    let seen = all.filter_map(move |it| {
-        let is_wanted = caller.sees_resource(&it, &resources)
-            && tenant
-                .as_deref()
-                .is_none_or(|name| owner(&it, &resources).is_some_and(|it| **it == *name))
-            && search
-                .as_ref()
-                .is_none_or(|text| it.labels().any(|it| it.to_lowercase().contains(text)));
-        is_wanted.then(|| caller.shown(it))
+    let tenant = view.tenant.clone();
+    let search = view.search.as_ref().map(|text| text.trim().to_lowercase());
+    let seen = all.filter_map(move |resource| {
+        let is_wanted = client.sees_resource(&resource, &resources)
+            && tenant.as_deref().is_none_or(|name| {
+                owner(&resource, &resources).is_some_and(|owner| **owner == *name)
+            })
+            && search.as_ref().is_none_or(|text| {
+                resource
+                    .labels()
+                    .any(|label| label.to_lowercase().contains(text))
+            });
+        is_wanted.then(|| client.shown(resource))
     });
     Ok(streamed(listing(seen, view)))
 }
@@ -134,15 +134,19 @@ pub(crate) fn deck(tariff: &trunk::Tariff) -> Response {
         .into_response()
 }
 
-fn listing(all: impl Iterator<Item = Resource> + Send + 'static, view: ResourcesQuery) -> Parts {
+fn listing(
+    mut all: impl Iterator<Item = Resource> + Send + 'static,
+    view: ResourcesQuery,
+) -> Parts {
     let is_toml = view.format.as_deref() == Some("toml");
     let (begin, between, end) = if is_toml {
         ("{\"toml\":\"", "\\n", "\"")
     } else {
         ("{\"items\":[", ",", "]")
     };
-    let (mut all, mut left, mut last, mut is_over) =
-        (all, view.limit.unwrap_or(usize::MAX), None, false);
+    let mut left = view.limit.unwrap_or(usize::MAX);
+    let mut last = None;
+    let mut is_over = false;
     let items = std::iter::from_fn(move || -> Option<Parts> {
         if is_over {
             return None;
@@ -151,7 +155,7 @@ fn listing(all: impl Iterator<Item = Resource> + Send + 'static, view: Resources
             Some(resource) if left > 0 => resource,
             more => {
                 is_over = true;
-                let next = json!(last.take().filter(|_| more.is_some()));
+                let next = json!(if more.is_some() { last.take() } else { None });
                 return Some(Box::new(text_of(&format!("{end},\"next\":{next}}}"))));
             }
         };

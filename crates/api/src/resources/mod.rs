@@ -31,7 +31,7 @@ use trunk::{
 };
 use utoipa::ToSchema;
 
-use crate::access::{self, Caller};
+use crate::access::{self, Client};
 use crate::http::etag::{self, Condition};
 use crate::http::{Query, large};
 use crate::problem::{Code, Problem};
@@ -96,7 +96,7 @@ pub(crate) struct KeyChange {
 /// GET /v1/{kind}/{name}.
 pub(crate) async fn get(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path((kind, name)): Path<(String, String)>,
     Query(view): Query<ResourceQuery>,
 ) -> Result<Response, Problem> {
@@ -110,8 +110,8 @@ pub(crate) async fn get(
     let resources = node.cluster().read(|state| state.resources().clone());
     let found = resources
         .get(kind, &name)
-        .filter(|it| caller.sees_resource(it, &resources));
-    let found = found.map(|it| caller.shown(it));
+        .filter(|resource| client.sees_resource(resource, &resources));
+    let found = found.map(|resource| client.shown(resource));
     let resource =
         found.ok_or_else(|| Problem::not_found(format!("no {kind} is called {name}")))?;
     if let (Resource::Tariff(tariff), Some("csv")) = (&resource, view.format.as_deref()) {
@@ -128,9 +128,11 @@ pub(crate) async fn get(
         config::resource_to_json
     };
     let mut value = print(&resource);
-    if let Some(object) = value.as_object_mut().filter(|_| view.describe) {
+    if view.describe
+        && let Some(object) = value.as_object_mut()
+    {
         // Its failures are read from files.
-        let view = TenantView::of(&node, &caller);
+        let view = TenantView::of(&node, &client);
         let facts =
             crate::http::blocking::run(move || facts(&node, &resource, view.as_ref())).await;
         for (key, fact) in facts.unwrap_or_default() {
@@ -147,14 +149,14 @@ fn facts(
     view: Option<&TenantView>,
 ) -> Vec<(&'static str, Value)> {
     let (scope, trunk) = match resource {
-        Resource::Trunk(it) => (Scope::Trunk(it.name.clone()), Some(it.name.clone())),
-        Resource::Gateway(it) => (Scope::Gateway(it.name.clone()), None),
+        Resource::Trunk(trunk) => (Scope::Trunk(trunk.name.clone()), Some(trunk.name.clone())),
+        Resource::Gateway(gateway) => (Scope::Gateway(gateway.name.clone()), None),
         Resource::Number(trunk::Number {
             trunk: Some(trunk), ..
         }) => (Scope::Trunk(trunk.clone()), Some(trunk.clone())),
-        Resource::Sink(it) => return crate::resources::sinks::facts(node, it),
-        Resource::Tenant(it) => {
-            return crate::billing::balances::of(node, &it.name)
+        Resource::Sink(sink) => return crate::resources::sinks::facts(node, sink),
+        Resource::Tenant(tenant) => {
+            return crate::billing::balances::of(node, &tenant.name)
                 .map(|balance| ("balance", json!(balance)))
                 .into_iter()
                 .collect();
@@ -181,12 +183,13 @@ fn facts(
     } = usage;
     let mut facts = Vec::new();
     match resource {
-        Resource::Trunk(it) => {
-            facts.push(("registrations", crate::trunks::registrations::of(node, it)))
-        }
-        Resource::Gateway(it) => facts.push((
+        Resource::Trunk(trunk) => facts.push((
             "registrations",
-            crate::trunks::registrations::with(node, it),
+            crate::trunks::registrations::of(node, trunk),
+        )),
+        Resource::Gateway(gateway) => facts.push((
+            "registrations",
+            crate::trunks::registrations::with(node, gateway),
         )),
         _ => {}
     }
@@ -234,7 +237,7 @@ fn facts(
 /// PUT /v1/{kind}/{name}.
 pub(crate) async fn put(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path((kind, name)): Path<(String, String)>,
     Query(apply): Query<ApplyQuery>,
     Extension(upload): Extension<Upload>,
@@ -254,15 +257,19 @@ pub(crate) async fn put(
             )));
         }
     }
-    let _turn = keep_omitted(&node, &caller, &mut set, turn).await?;
+    let _turn = keep_omitted(&node, &client, &mut set, turn).await?;
     let tag = match set.resources.first().cloned() {
-        Some(tariff @ Resource::Tariff(_)) => Some(large::aside(move || etag::of(&tariff)).await?),
+        Some(tariff @ Resource::Tariff(_)) => {
+            Some(large::off_thread(move || etag::of(&tariff)).await?)
+        }
         other => other.as_ref().map(etag::of),
     };
     let condition = Condition::read(&headers);
-    let done = put_all(&node, &caller, set, apply.dry_run, &condition).await;
+    let done = put_all(&node, &client, set, apply.dry_run, &condition).await;
     let mut done = done.map_err(Problem::of_one_resource)?.into_response();
-    if let Some(tag) = tag.filter(|_| !apply.dry_run) {
+    if !apply.dry_run
+        && let Some(tag) = tag
+    {
         done.headers_mut().insert(header::ETAG, tag);
     }
     Ok(done)
@@ -292,7 +299,7 @@ fn wrap(turn: &Turn, kind: Kind, body: String) -> Result<String, Problem> {
 /// DELETE /v1/{kind}/{name}.
 pub(crate) async fn delete(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path((kind, name)): Path<(String, String)>,
     headers: HeaderMap,
 ) -> Result<Json<Application>, Problem> {
@@ -324,15 +331,16 @@ pub(crate) async fn delete(
         };
         return match outcome {
             Ok(()) => {
-                caller
+                client
                     .note(&node, "deleted", &kind.to_string(), &name, tenant.as_ref())
                     .await;
-                let (kind, change) = (kind.to_string(), "deleted".to_owned());
+                let kind = kind.to_string();
+                let change = "deleted".to_owned();
                 let warnings = match &old {
                     Some(Resource::Number(number)) => config::stale_caller_ids(number, &resources),
                     _ => Vec::new(),
                 };
-                let warnings = Some(warnings).filter(|it| !it.is_empty());
+                let warnings = Some(warnings).filter(|warnings| !warnings.is_empty());
                 Ok(Json(Application {
                     kind,
                     name,
@@ -351,7 +359,7 @@ pub(crate) async fn delete(
 /// POST /v1/apply.
 pub(crate) async fn apply(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(apply): Query<ApplyQuery>,
     Extension(upload): Extension<Upload>,
     headers: HeaderMap,
@@ -359,10 +367,10 @@ pub(crate) async fn apply(
 ) -> Result<Json<Applications>, Problem> {
     let turn = upload.turn_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
     let mut set = read(&turn, notation(&headers), None, body).await?;
-    let _turn = keep_omitted(&node, &caller, &mut set, turn).await?;
+    let _turn = keep_omitted(&node, &client, &mut set, turn).await?;
     put_all(
         &node,
-        &caller,
+        &client,
         set,
         apply.dry_run,
         &Condition::read(&headers).only_absence(),
@@ -373,7 +381,7 @@ pub(crate) async fn apply(
 /// Fills in the keys that keep their stored values. Kept rates are stored again, so the turn must cover them.
 async fn keep_omitted(
     node: &NodeHandle,
-    caller: &Caller,
+    client: &Client,
     set: &mut config::ResourceSet,
     turn: Arc<Turn>,
 ) -> Result<Arc<Turn>, Problem> {
@@ -395,16 +403,16 @@ async fn keep_omitted(
         }
     }
     // A tenant's change of a tariff is refused before anything is stored.
-    if kept.is_empty() || caller.tenant.is_some() {
+    if kept.is_empty() || client.tenant.is_some() {
         return Ok(turn);
     }
-    turn.extend(large::aside(move || kept.iter().map(import::memory_to_copy).sum()).await?)
+    turn.extend(large::off_thread(move || kept.iter().map(import::memory_to_copy).sum()).await?)
         .await
 }
 
 pub(crate) async fn put_all(
     node: &NodeHandle,
-    caller: &Caller,
+    client: &Client,
     mut set: config::ResourceSet,
     dry_run: bool,
     condition: &Condition,
@@ -420,7 +428,7 @@ pub(crate) async fn put_all(
             .cluster()
             .read(|state| (state.resources().clone(), state.apply_version()));
         let keeps_stored = set.keep_omitted(|kind, name| resources.get(kind, name), version);
-        let (mut before, known_mistakes) = judge(caller, &set, &resources, condition)?;
+        let (mut before, known_mistakes) = check_allowed(client, &set, &resources, condition)?;
         let handover = trunk::hand_over(&mut set.resources, &resources);
         let changes_hands = handover.is_some();
         handover_warnings.extend(handover.into_iter().flatten());
@@ -433,20 +441,20 @@ pub(crate) async fn put_all(
         flows::check_owners(&set.resources, &resources)?;
         let mixed_currencies = crate::billing::currencies::check(&set.resources, &resources)?;
         // A tenant changes neither sources nor owners, and does not learn those of others.
-        let conflicts = match caller.tenant {
+        let conflicts = match client.tenant {
             Some(_) => {
                 check_targets(node, &before, &set.resources, &resources).map(|()| Vec::new())?
             }
             None => config::conflicts(&set.resources, &resources),
         };
-        let mut stored = caller.stored(set.resources.clone(), &resources);
-        record_authors(node, caller, &mut stored, &before, &resources);
+        let mut stored = client.stored(set.resources.clone(), &resources);
+        record_authors(node, client, &mut stored, &before, &resources);
         let outcome = if dry_run {
             node.cluster().rehearse(stored)
         } else {
             // If the previous state matters, a concurrent change forces the checks to run again.
             let depends =
-                condition.is_any() || caller.tenant.is_some() || keeps_stored || changes_hands;
+                condition.is_any() || client.tenant.is_some() || keeps_stored || changes_hands;
             let seen = depends.then_some(resources.version);
             match large::decided(node, node.cluster().put_at(seen, stored))
                 .await?
@@ -457,7 +465,7 @@ pub(crate) async fn put_all(
                 Err(other) => return Err(Problem::conflict(other.to_string())),
             }
         };
-        let applied = outcome.map_err(|error| refusal(error, caller))?;
+        let applied = outcome.map_err(|error| refusal(error, client))?;
         if !dry_run {
             let resources = node.cluster().read(|state| state.resources().clone());
             let changed = applied
@@ -475,7 +483,7 @@ pub(crate) async fn put_all(
             let keys =
                 crate::access::audit::changed_keys(changes(&applied, &before, &set.resources))
                     .await;
-            caller.note_with_keys(node, "put", &changed, &keys).await;
+            client.audit_with_keys(node, "put", &changed, &keys).await;
         }
         let mut report = report(&applied, &before, &set, dry_run);
         report.warnings.extend(known_mistakes);
@@ -503,14 +511,15 @@ pub(crate) async fn put_all(
 /// Records who has set the targets of each resource, as far as every node can store that.
 fn record_authors(
     node: &NodeHandle,
-    caller: &Caller,
+    client: &Client,
     set: &mut [Resource],
     before: &[Option<Resource>],
     all: &Resources,
 ) {
     let version = node.cluster().read(cluster::State::version);
-    let is_by_tenant = caller.tenant.is_some();
-    let (owners_before, owners_after) = (Owners::after(all, &[]), Owners::after(all, set));
+    let is_by_tenant = client.tenant.is_some();
+    let owners_before = Owners::after(all, &[]);
+    let owners_after = Owners::after(all, set);
     for (new, old) in set.iter_mut().zip(before) {
         if version.restricts_targets() {
             new.record_authors(old.as_ref(), is_by_tenant);
@@ -537,8 +546,8 @@ fn changes(
 
 /// Checks that the client may apply these resources, and returns their previous versions. With them come warnings
 /// about the mistakes that a flow has already.
-fn judge(
-    caller: &Caller,
+fn check_allowed(
+    client: &Client,
     set: &config::ResourceSet,
     resources: &Resources,
     condition: &Condition,
@@ -549,19 +558,21 @@ fn judge(
         .map(|new| {
             resources
                 .get(new.kind(), new.name())
-                .map(|old| caller.shown(old))
+                .map(|old| client.shown(old))
         })
         .collect();
     let pairs = || before.iter().map(Option::as_ref).zip(&set.resources);
     let forbidden: Vec<String> = pairs()
-        .filter_map(|(old, new)| caller.refused(old, new, resources))
+        .filter_map(|(old, new)| client.refused(old, new, resources))
         .take(LISTED_MAX)
         .collect();
     if !forbidden.is_empty() {
         return Err(Problem::forbidden(forbidden.join("\n")));
     }
-    pairs().try_for_each(|(old, new)| condition.check(old, new.kind(), new.name()))?;
-    let (in_steps, known): (Vec<_>, Vec<_>) = flows::mistakes(caller, set, resources)
+    for (old, new) in pairs() {
+        condition.check(old, new.kind(), new.name())?;
+    }
+    let (in_steps, known): (Vec<_>, Vec<_>) = flows::mistakes(client, set, resources)
         .into_iter()
         .partition(|mistake| mistake.severity == Severity::Error);
     let mut errors = set.unresolved(|kind, name| resources.contains(kind, name));
@@ -606,13 +617,13 @@ fn check_targets(
     }
 }
 
-pub(crate) fn refusal(error: ApplyError, caller: &Caller) -> Problem {
+pub(crate) fn refusal(error: ApplyError, client: &Client) -> Problem {
     match error {
         ApplyError::Dangling { .. } | ApplyError::TooLarge { .. } => {
             Problem::file(vec![error.to_string()])
         }
         // Do not reveal the owner of the username to a tenant.
-        ApplyError::SharedUsername { username, .. } if caller.tenant.is_some() => {
+        ApplyError::SharedUsername { username, .. } if client.tenant.is_some() => {
             Problem::conflict(format!("the username {username} is taken: choose another"))
         }
         ApplyError::NewKind { .. }
@@ -647,14 +658,17 @@ pub(crate) fn report(
 fn refused_names(set: &[Resource], resources: &Resources) -> Vec<String> {
     let in_set: BTreeSet<&Name> = set
         .iter()
-        .filter_map(|it| match it {
+        .filter_map(|resource| match resource {
             Resource::Trunk(trunk) => Some(&trunk.name),
             _ => None,
         })
         .collect();
     let refused = set.iter().filter_map(|resource| match resource {
         Resource::Number(number)
-            if number.trunk.as_ref().is_some_and(|it| !in_set.contains(it)) =>
+            if number
+                .trunk
+                .as_ref()
+                .is_some_and(|trunk| !in_set.contains(trunk)) =>
         {
             let kind = number.refuses_name(resources.trunk_of(number)?)?;
             Some(format!(

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use trunk::{Number, NumberFilter, Resources};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::{Query, read_json};
 use crate::problem::Problem;
 use crate::resources::{TRIES, busy, decided, fenced};
@@ -53,7 +53,7 @@ pub(crate) struct DeletedNumbers {
 /// POST /v1/numbers/delete.
 pub(crate) async fn delete(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(query): Query<DeleteQuery>,
     Extension(upload): Extension<Upload>,
     body: Bytes,
@@ -64,10 +64,12 @@ pub(crate) async fn delete(
     let selection = Arc::new(selection);
     for _ in 0..TRIES {
         let resources = node.cluster().read(|state| state.resources().clone());
-        let (wanted, by, all) = (selection.clone(), caller.clone(), resources.clone());
+        let wanted = selection.clone();
+        let by = client.clone();
+        let all = resources.clone();
         let numbers = turn.run(move |_| select(&wanted, &by, &all)).await??;
         if !query.dry_run && !numbers.is_empty() {
-            let names = numbers.iter().map(|it| it.e164.clone()).collect();
+            let names = numbers.iter().map(|number| number.e164.clone()).collect();
             match decided(node.cluster().delete_numbers_at(resources.version, names))
                 .await?
                 .ok_or_else(fenced)?
@@ -79,15 +81,18 @@ pub(crate) async fn delete(
             let tenant = |number: &Number| resources.trunk_of(number)?.tenant.clone();
             let noted: Vec<_> = numbers
                 .iter()
-                .map(|it| ("number".to_owned(), it.e164.to_string(), tenant(it)))
+                .map(|number| ("number".to_owned(), number.e164.to_string(), tenant(number)))
                 .collect();
-            caller.note_all(&node, "deleted", &noted).await;
+            client.audit_all(&node, "deleted", &noted).await;
         }
         return Ok(Json(DeletedNumbers {
-            deleted: numbers.iter().map(|it| it.e164.to_string()).collect(),
+            deleted: numbers
+                .iter()
+                .map(|number| number.e164.to_string())
+                .collect(),
             warnings: numbers
                 .iter()
-                .flat_map(|it| config::stale_caller_ids(it, &resources))
+                .flat_map(|number| config::stale_caller_ids(number, &resources))
                 .collect(),
         }));
     }
@@ -96,7 +101,7 @@ pub(crate) async fn delete(
 
 fn select(
     selection: &NumberSelection,
-    caller: &Caller,
+    client: &Client,
     all: &Arc<Resources>,
 ) -> Result<Vec<Arc<Number>>, Problem> {
     let NumberSelection {
@@ -112,16 +117,16 @@ fn select(
     ) {
         (None, false) => numbers
             .iter()
-            .map(|it| listed(it, all))
+            .map(|text| listed(text, all))
             .collect::<Result<_, _>>()?,
         (Some(filter), true) => {
-            check_names(&filter, caller, all)?;
+            check_names(&filter, client, all)?;
             let found: Vec<_> = filter
                 .clone()
                 .select(all.clone(), "")
                 .take(DELETED_MAX + 1)
                 .collect();
-            if let Some(block) = found.iter().find(|it| !filter.covers(it)) {
+            if let Some(block) = found.iter().find(|number| !filter.covers(number)) {
                 return Err(Problem::conflict(format!(
                     "only a part of the block {} begins with {}: change its `e164` or `last` instead",
                     block.e164, filter.prefix
@@ -178,22 +183,22 @@ pub(crate) fn filter(
         prefix,
         unassigned,
     };
-    Ok(Some(filter).filter(|it| *it != NumberFilter::default()))
+    Ok(Some(filter).filter(|filter| *filter != NumberFilter::default()))
 }
 
 /// Refuses a filter that names a trunk or tenant which the client can't see.
 pub(crate) fn check_names(
     filter: &NumberFilter,
-    caller: &Caller,
+    client: &Client,
     all: &Resources,
 ) -> Result<(), Problem> {
     for (kind, name) in [
         (trunk::Kind::Trunk, &filter.trunk),
         (trunk::Kind::Tenant, &filter.tenant),
     ] {
-        if let Some(name) = name.as_ref().filter(|it| {
-            !all.get(kind, it)
-                .is_some_and(|it| caller.sees_resource(&it, all))
+        if let Some(name) = name.as_ref().filter(|name| {
+            !all.get(kind, name)
+                .is_some_and(|resource| client.sees_resource(&resource, all))
         }) {
             return Err(Problem::not_found(format!(
                 "no {kind} is called {}",

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use trunk::{Name, clipped};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::{Paging, Query, large};
 use crate::problem::Problem;
 use crate::resources::{decided, fenced};
@@ -59,14 +59,14 @@ pub(crate) struct PromptListQuery {
 /// GET /v1/prompts.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(PromptListQuery {
         tenant,
         after,
         limit,
     }): Query<PromptListQuery>,
 ) -> Result<Json<PromptList>, Problem> {
-    let tenant = PromptQuery { tenant }.tenant(&caller)?;
+    let tenant = PromptQuery { tenant }.tenant(&client)?;
     let prompts = node.cluster().read(|state| state.prompts().clone());
     let wanted = prompts
         .iter()
@@ -79,12 +79,12 @@ pub(crate) async fn list(
 /// GET /v1/prompts/{name}.
 pub(crate) async fn download(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
     Query(query): Query<PromptQuery>,
 ) -> Result<Response, Problem> {
-    let prompt = find(&node, &query.key(&caller, name)?)?;
-    let file = large::aside(move || {
+    let prompt = find(&node, &query.key(&client, name)?)?;
+    let file = large::off_thread(move || {
         let octets = prompt.audio().pieces.iter().flat_map(|piece| piece.iter());
         media::write_wave(
             &octets
@@ -98,13 +98,13 @@ pub(crate) async fn download(
 /// POST /v1/prompts/{name}.
 pub(crate) async fn upload(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
     Query(query): Query<PromptQuery>,
     Extension(upload): Extension<Upload>,
     body: Bytes,
 ) -> Result<Json<PromptRow>, Problem> {
-    let key = query.key(&caller, name)?;
+    let key = query.key(&client, name)?;
     let size = media::measure_wave(&body).map_err(|error| Problem::bad(error.to_string()))?;
     if size.seconds > Prompts::ONE_S_MAX {
         let refused = Refused::PromptTooLong {
@@ -119,7 +119,7 @@ pub(crate) async fn upload(
         let encoded = |samples: Vec<i16>| {
             samples
                 .into_iter()
-                .map(|it| media::encode(Law::Mu, it))
+                .map(|sample| media::encode(Law::Mu, sample))
                 .collect()
         };
         media::read_wave(&body).map(encoded)
@@ -142,7 +142,7 @@ pub(crate) async fn upload(
         Some(Err(error)) => return Err(Problem::conflict(error.to_string())),
         None => return Err(fenced()),
     }
-    caller
+    client
         .note(&node, "uploaded", "prompt", &key.name, key.tenant.as_ref())
         .await;
     Ok(Json(row(&key, mu_law.len(), now)))
@@ -151,11 +151,11 @@ pub(crate) async fn upload(
 /// DELETE /v1/prompts/{name}.
 pub(crate) async fn delete(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
     Query(query): Query<PromptQuery>,
 ) -> Result<Json<PromptRow>, Problem> {
-    let key = query.key(&caller, name)?;
+    let key = query.key(&client, name)?;
     let prompt = find(&node, &key)?;
     if !decided(node.cluster().delete_prompt(key.clone()))
         .await?
@@ -163,19 +163,19 @@ pub(crate) async fn delete(
     {
         return Err(unknown(&key));
     }
-    caller
+    client
         .note(&node, "deleted", "prompt", &key.name, key.tenant.as_ref())
         .await;
     Ok(Json(row(&key, prompt.samples(), prompt.uploaded_at())))
 }
 
 impl PromptQuery {
-    fn tenant(&self, caller: &Caller) -> Result<Option<Name>, Problem> {
+    fn tenant(&self, client: &Client) -> Result<Option<Name>, Problem> {
         let named = self.tenant.as_deref().map(Name::new).transpose();
         let tenant = named
             .map_err(|error| Problem::parameter("tenant", error.to_string()))?
-            .or_else(|| caller.tenant.clone());
-        if !caller.sees(tenant.as_ref()) {
+            .or_else(|| client.tenant.clone());
+        if !client.sees(tenant.as_ref()) {
             return Err(Problem::forbidden(
                 "a tenant's token reaches only the prompts of that tenant",
             ));
@@ -183,7 +183,7 @@ impl PromptQuery {
         Ok(tenant)
     }
 
-    fn key(&self, caller: &Caller, name: String) -> Result<PromptKey, Problem> {
+    fn key(&self, client: &Client, name: String) -> Result<PromptKey, Problem> {
         if !trunk::is_prompt_name(&name)
             || name.len() > NAME_BYTES_MAX
             || name.contains(char::is_control)
@@ -194,7 +194,7 @@ impl PromptQuery {
             )));
         }
         Ok(PromptKey {
-            tenant: self.tenant(caller)?,
+            tenant: self.tenant(client)?,
             name,
         })
     }
@@ -209,7 +209,7 @@ fn find(node: &NodeHandle, key: &PromptKey) -> Result<Prompt, Problem> {
 fn unknown(key: &PromptKey) -> Problem {
     let whose = key.tenant.as_ref().map_or_else(
         || "shared prompt".to_owned(),
-        |it| format!("prompt of {it}"),
+        |tenant| format!("prompt of {tenant}"),
     );
     Problem::not_found(format!(
         "no {whose} is called {}; `banyan prompt list` shows them",

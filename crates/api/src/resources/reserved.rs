@@ -25,8 +25,8 @@ impl OwnAddresses {
                 .filter_map(|(_, home)| home.floating().cloned())
                 .collect()
         });
-        let sockets = node.published().into_iter().filter_map(|it| {
-            if let node::Published::Sip(_, host, port) = it {
+        let sockets = node.published().into_iter().filter_map(|published| {
+            if let node::Published::Sip(_, host, port) = published {
                 Some((host, port))
             } else {
                 None
@@ -45,7 +45,7 @@ impl OwnAddresses {
             config
                 .interfaces
                 .iter()
-                .flat_map(|it| &it.listen)
+                .flat_map(|interface| &interface.listen)
                 .map(|(_, at)| at.ip()),
         );
         addresses.extend(floating.iter().map(|home| home.address));
@@ -86,7 +86,11 @@ impl OwnAddresses {
                 let is_own = ip.is_unspecified() || self.addresses.contains(&ip);
                 is_own
                     && (self.ports.contains(&port)
-                        || !trunk.access.networks.iter().any(|it| it.contains(&ip)))
+                        || !trunk
+                            .access
+                            .networks
+                            .iter()
+                            .any(|network| network.contains(&ip)))
             }
         }
     }
@@ -108,7 +112,7 @@ pub(crate) fn refused(
     let known: BTreeSet<_> = old.delivery_entries().map(TargetSpec::plain).collect();
     let why = new
         .delivery_entries()
-        .filter(|it| !known.contains(it.plain()))
+        .filter(|entry| !known.contains(entry.plain()))
         .find_map(|spec| match spec.plain() {
             TargetSpec::Trunk { name, .. } if !all.is_same_customer(trunk, name) => {
                 Some(format!("{spec} {}", Barred::Customer))
@@ -148,7 +152,7 @@ pub(crate) fn refused_target(
 pub(crate) fn private(node: &NodeHandle, host: Option<&Host>) -> Option<String> {
     let address = host?
         .ip()
-        .filter(|it| !trunk::may_reach(*it, &node.config().tenant_networks))?;
+        .filter(|ip| !trunk::may_reach(*ip, &node.config().tenant_networks))?;
     Some(format!(
         "{address} is no public address; the operator can allow it in media.tenant_networks"
     ))
@@ -163,10 +167,11 @@ pub(crate) fn refused_service(
     all: &Resources,
     own: &OwnAddresses,
 ) -> Option<String> {
-    let (mut before, mut after) = (old.clone(), new.clone());
+    let mut before = old.clone();
+    let mut after = new.clone();
     let known: Vec<String> = ServiceAddress::all_of(&mut before)
         .into_iter()
-        .map(|it| it.text)
+        .map(|service| service.text)
         .collect();
     let refused_recorder = |target: SipTarget| match old {
         Resource::Trunk(trunk) => refused_target(node, &TargetSpec::Sip(target), trunk, all, own),
@@ -183,10 +188,10 @@ pub(crate) fn refused_service(
     };
     let why = ServiceAddress::all_of(&mut after)
         .into_iter()
-        .filter(|it| !known.contains(&it.text))
-        .find_map(|it| match SipTarget::parse(&it.text) {
+        .filter(|service| !known.contains(&service.text))
+        .find_map(|service| match SipTarget::parse(&service.text) {
             Ok(recorder) => refused_recorder(recorder),
-            Err(_) => private(node, it.host.as_ref()),
+            Err(_) => private(node, service.host.as_ref()),
         })?;
     Some(format!("{} {}: {why}", new.kind(), new.name()))
 }

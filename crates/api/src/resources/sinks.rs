@@ -36,7 +36,7 @@ pub(crate) fn facts(node: &NodeHandle, sink: &Sink) -> Vec<(&'static str, Value)
                 "delivering"
             }),
         ),
-        ("node", Value::from(deliverer.map(|it| it.0))),
+        ("node", Value::from(deliverer.map(|node| node.0))),
         ("delivered_seq", Value::from(progress.delivered)),
         ("behind", Value::from(behind)),
         (
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_says_when_its_call_ended() {
+    fn the_end_time_is_read_from_a_record() {
         let time = WallTime(1_795_237_980_123);
         let line = format!("{{\"seq\":1,\"ended_at\":\"{}\"}}\n", time.to_rfc3339());
         assert_eq!(ended_at(line.as_bytes()), Some(time));

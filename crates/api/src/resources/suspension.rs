@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use trunk::{Kind, Resource};
 use utoipa::ToSchema;
 
-use crate::access::{self, Caller};
+use crate::access::{self, Client};
 use crate::http::Query;
 use crate::problem::Problem;
 use crate::resources::{TRIES, busy, decided, fenced};
@@ -36,7 +36,7 @@ pub(crate) struct Suspension {
 }
 
 /// The client, and the name in the path.
-type Request = (State<NodeHandle>, Extension<Caller>, Path<String>);
+type Request = (State<NodeHandle>, Extension<Client>, Path<String>);
 type Answer = Result<Json<Suspension>, Problem>;
 
 pub(super) async fn suspend_trunk(request: Request, Query(query): Query<SuspendQuery>) -> Answer {
@@ -56,16 +56,23 @@ pub(super) async fn resume_tenant(request: Request) -> Answer {
 }
 
 async fn set(request: Request, kind: Kind, suspend: Option<SuspendQuery>) -> Answer {
-    let (State(node), Extension(caller), Path(name)) = request;
-    let (suspended, hang_up) = (suspend.is_some(), suspend.is_some_and(|it| it.hang_up));
+    let (State(node), Extension(client), Path(name)) = request;
+    let suspended = suspend.is_some();
+    let hang_up = suspend.is_some_and(|query| query.hang_up);
     for _ in 0..TRIES {
         let resources = node.cluster().read(|state| state.resources().clone());
         let found = resources.get(kind, &name);
         let mut resource =
             found.ok_or_else(|| Problem::not_found(format!("no {kind} is called {name}")))?;
         match &mut resource {
-            Resource::Trunk(it) => (it.suspended, it.hang_up) = (suspended, hang_up),
-            Resource::Tenant(it) => (it.suspended, it.hang_up) = (suspended, hang_up),
+            Resource::Trunk(trunk) => {
+                trunk.suspended = suspended;
+                trunk.hang_up = hang_up;
+            }
+            Resource::Tenant(tenant) => {
+                tenant.suspended = suspended;
+                tenant.hang_up = hang_up;
+            }
             _ => {}
         }
         let tenant = access::owner(&resource, &resources).cloned();
@@ -76,7 +83,9 @@ async fn set(request: Request, kind: Kind, suspend: Option<SuspendQuery>) -> Ans
         .await?
         .ok_or_else(fenced)?
         {
-            Ok(outcome) => drop(outcome.map_err(|error| Problem::conflict(error.to_string()))?),
+            Ok(outcome) => {
+                outcome.map_err(|error| Problem::conflict(error.to_string()))?;
+            }
             Err(Refused::Stale) => continue,
             Err(other) => return Err(Problem::conflict(other.to_string())),
         }
@@ -85,13 +94,14 @@ async fn set(request: Request, kind: Kind, suspend: Option<SuspendQuery>) -> Ans
             (true, false) => "suspended",
             (false, _) => "resumed",
         };
-        caller
+        client
             .note(&node, what, &kind.to_string(), &name, tenant.as_ref())
             .await;
-        let tenant = tenant
-            .filter(|_| kind == Kind::Trunk)
-            .and_then(|it| resources.tenants.get(&it));
-        let tenant_suspended = tenant.is_some_and(|it| it.suspended);
+        let tenant = match tenant {
+            Some(tenant) if kind == Kind::Trunk => resources.tenants.get(&tenant),
+            _ => None,
+        };
+        let tenant_suspended = tenant.is_some_and(|tenant| tenant.suspended);
         return Ok(Json(Suspension {
             kind: kind.to_string(),
             name,

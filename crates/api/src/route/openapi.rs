@@ -53,10 +53,10 @@ type Schemas = Map<String, Value>;
 
 /// GET /openapi.json.
 pub(crate) async fn document() -> Json<Value> {
-    Json(whole())
+    Json(build_document())
 }
 
-fn whole() -> Value {
+fn build_document() -> Value {
     let mut schemas = Schemas::new();
     component::<ProblemDocument>(&mut schemas);
     schemas["ProblemDocument"]["properties"]["error_code"]["x-extensible-enum"] = Code::described();
@@ -296,16 +296,22 @@ mod tests {
         match value {
             Value::Object(map) => {
                 found.extend(map.get("$ref").and_then(Value::as_str).map(str::to_owned));
-                map.values().for_each(|value| references(value, found));
+                for value in map.values() {
+                    references(value, found);
+                }
             }
-            Value::Array(items) => items.iter().for_each(|value| references(value, found)),
+            Value::Array(items) => {
+                for value in items {
+                    references(value, found);
+                }
+            }
             _ => {}
         }
     }
 
     #[test]
-    fn what_is_referred_to_is_there_and_each_request_has_a_name_of_its_own() {
-        let document = whole();
+    fn references_resolve_and_operation_ids_are_unique() {
+        let document = build_document();
         let mut found = BTreeSet::new();
         references(&document, &mut found);
         for reference in &found {
@@ -316,11 +322,11 @@ mod tests {
         let paths = document["paths"].as_object().unwrap();
         let operations: Vec<&Value> = paths
             .values()
-            .flat_map(|it| it.as_object().unwrap().values())
+            .flat_map(|path| path.as_object().unwrap().values())
             .collect();
         let names: BTreeSet<&str> = operations
             .iter()
-            .filter_map(|it| it["operationId"].as_str())
+            .filter_map(|operation| operation["operationId"].as_str())
             .collect();
         assert_eq!(names.len(), operations.len());
         assert_eq!(
@@ -346,7 +352,9 @@ mod tests {
             assert!(operation.request.is_some() || !is_large, "{}", operation.id);
         }
         assert!(
-            whole()["components"]["schemas"].get("Value").is_none(),
+            build_document()["components"]["schemas"]
+                .get("Value")
+                .is_none(),
             "`Json<Value>` needs `gives`"
         );
     }

@@ -21,7 +21,8 @@ use crate::uploads::{self, Budget};
 
 /// The router of all routes. Only a client with valid credentials learns that a path or method is not served.
 pub(crate) fn router(node: &NodeHandle, guard: Arc<Guard>, budget: Budget) -> Router<NodeHandle> {
-    let (budget, shares) = (Arc::new(budget), Arc::new(Shares::default()));
+    let budget = Arc::new(budget);
+    let shares = Arc::new(Shares::default());
     let gate = |needs| Gate {
         guard: guard.clone(),
         node: node.clone(),

@@ -30,10 +30,8 @@ pub(crate) async fn serve(
     proxies: TrustedProxies,
     app: Router,
 ) -> Infallible {
-    let (mut tasks, mut open) = (
-        JoinSet::new(),
-        BTreeMap::<Id, (tokio::task::AbortHandle, Activity)>::new(),
-    );
+    let mut tasks = JoinSet::new();
+    let mut open = BTreeMap::<Id, (tokio::task::AbortHandle, Activity)>::new();
     loop {
         while let Some(ended) = tasks.try_join_next_with_id() {
             open.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id));
@@ -131,7 +129,8 @@ impl Connection {
             request
                 .extensions_mut()
                 .insert(ConnectInfo(SocketAddr::new(client, from.port())));
-            let (serving, app) = (activity.begin(), app.clone());
+            let serving = activity.begin();
+            let app = app.clone();
             async move {
                 // The body owns `serving`, so a stream of events counts as served until it ends.
                 let keep = move |error: axum::Error| {

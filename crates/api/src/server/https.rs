@@ -39,11 +39,12 @@ impl Https {
 }
 
 fn read(certificate: &[u8], key: &[u8]) -> Result<Arc<ServerConfig>, rustls::Error> {
-    let nonsense = |error: rustls::pki_types::pem::Error| rustls::Error::General(error.to_string());
+    let invalid_pem =
+        |error: rustls::pki_types::pem::Error| rustls::Error::General(error.to_string());
     let chain = CertificateDer::pem_slice_iter(certificate)
         .collect::<Result<_, _>>()
-        .map_err(nonsense)?;
-    let key = PrivateKeyDer::from_pem_slice(key).map_err(nonsense)?;
+        .map_err(invalid_pem)?;
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(invalid_pem)?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder =
         ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;

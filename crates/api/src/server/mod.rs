@@ -157,7 +157,7 @@ pub fn bind(options: Options) -> Result<Bound, ServeError> {
 impl Bound {
     /// Sets the source of the status that is reported while the node starts.
     #[must_use]
-    pub fn saying(self, waiting: cluster::Waiting) -> Bound {
+    pub fn with_start_status(self, waiting: cluster::Waiting) -> Bound {
         Bound { waiting, ..self }
     }
 
@@ -213,19 +213,21 @@ impl Bound {
 /// A router that reports the start-up status until the node is ready, and then serves the node.
 fn until_ready(
     node: Arc<OnceLock<NodeHandle>>,
-    rule: Arc<Guard>,
+    guard: Arc<Guard>,
     waiting: cluster::Waiting,
 ) -> Router {
     let ready: Arc<OnceLock<Router>> = Arc::default();
     let answer = move |request: Request| {
-        let (node, rule, ready, waiting) =
-            (node.clone(), rule.clone(), ready.clone(), waiting.clone());
+        let node = node.clone();
+        let guard = guard.clone();
+        let ready = ready.clone();
+        let waiting = waiting.clone();
         async move {
             match node.get() {
                 Some(node) => {
                     let budget = || uploads::Budget::new(node::world::machine::free_memory);
                     let app = ready
-                        .get_or_init(|| app(node.clone(), rule, budget()))
+                        .get_or_init(|| app(node.clone(), guard, budget()))
                         .clone();
                     app.oneshot(request).await.into_response()
                 }

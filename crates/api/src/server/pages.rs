@@ -124,7 +124,7 @@ mod tests {
             .flatten()
         {
             let path = folder.join(entry.file_name());
-            match path.extension().and_then(|it| it.to_str()) {
+            match path.extension().and_then(|extension| extension.to_str()) {
                 None => served(root, &path, found),
                 Some("js" | "css") => found.push(path.display().to_string()),
                 Some(_) => {}

@@ -75,7 +75,8 @@ fn joined(headers: &HeaderMap, name: &str) -> Option<String> {
 /// quote that the client has left open does not hide what a proxy has appended.
 fn split_from_end(text: &str, separator: char) -> Vec<&str> {
     let mut parts = Vec::new();
-    let (mut rest, mut is_quoted) = (text, false);
+    let mut rest = text;
+    let mut is_quoted = false;
     for (at, character) in text.char_indices().rev() {
         let (before, from_here) = rest.split_at(at);
         if character == '"' && !(is_quoted && before.ends_with('\\')) {

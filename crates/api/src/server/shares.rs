@@ -14,7 +14,7 @@ use trunk::{Name, Share};
 
 use super::BLOCKING_MAX;
 use super::connections::CONNECTIONS_MAX;
-use crate::access::Caller;
+use crate::access::Client;
 use crate::monitoring::events::STREAMS_MAX;
 use crate::problem::Problem;
 
@@ -49,8 +49,8 @@ pub(crate) async fn admit(
 ) -> Result<Response, Problem> {
     let tenant = request
         .extensions()
-        .get::<Caller>()
-        .and_then(|caller| caller.tenant.clone());
+        .get::<Client>()
+        .and_then(|client| client.tenant.clone());
     let has_shares =
         tenant.is_some() && node.cluster().read(|state| state.resources().has_shares());
     let own_pool = pool.map(|pool| shares.counted(pool));
@@ -124,7 +124,8 @@ impl Counted {
             && let Some(tenant) = tenant
             && !self.pool.allows(tenant, 1, self.pool.free(self.capacity))
         {
-            let (held, what) = (self.pool.held(tenant), self.what);
+            let held = self.pool.held(tenant);
+            let what = self.what;
             tracing::warn!(%tenant, held, "a request is refused: the tenant has its share of the {what}");
             let detail = format!(
                 "the tenant {tenant} has {held} {what} open at this node, which is its share: end some, or ask another node"
@@ -151,7 +152,8 @@ mod tests {
 
     #[test]
     fn a_fourth_read_waits_for_its_own_tenant_only() {
-        let (shares, [shop, cafe]) = (Shares::default(), tenants());
+        let shares = Shares::default();
+        let [shop, cafe] = tenants();
         let mut slow: Vec<_> = (0..3)
             .map(|_| Box::pin(shares.in_turn(&shop, std::future::pending::<()>())))
             .collect();
@@ -164,7 +166,8 @@ mod tests {
 
     #[test]
     fn a_tenant_leaves_a_quarter_of_the_readers_of_recordings() {
-        let (shares, [shop, cafe]) = (Shares::default(), tenants());
+        let shares = Shares::default();
+        let [shop, cafe] = tenants();
         let readers = shares.counted(RoutePool::Recordings);
         let held: Vec<_> = std::iter::from_fn(|| readers.take(Some(&shop), true).ok()).collect();
         assert_eq!(held.len(), 48);

@@ -8,28 +8,28 @@ use trunk::{Resource, SipTarget, TargetSpec};
 /// `unwatched` if it is not probed.
 pub(crate) fn of(state: &State, resource: &Resource) -> Value {
     let targets: Vec<SipTarget> = match resource {
-        Resource::Gateway(it) => it.targets.clone(),
-        Resource::Trunk(it) => {
-            let listed = it
+        Resource::Gateway(gateway) => gateway.targets.clone(),
+        Resource::Trunk(own) => {
+            let listed = own
                 .delivery
                 .targets
                 .iter()
-                .chain(&it.delivery.failover)
+                .chain(&own.delivery.failover)
                 .filter_map(at);
-            let bound = state.bindings().filter(|(trunk, ..)| **trunk == it.name);
+            let bound = state.bindings().filter(|(trunk, ..)| **trunk == own.name);
             listed
                 .chain(bound.filter_map(|(_, _, binding)| binding.place.asked_at()))
                 .collect()
         }
-        Resource::Number(it) => it.delivery.iter().filter_map(at).collect(),
+        Resource::Number(number) => number.delivery.iter().filter_map(at).collect(),
         _ => Vec::new(),
     };
     let watched = state.watched();
     let row = |target: &SipTarget| {
         let watcher = watched
             .iter()
-            .find(|it| it.target == target.peer())
-            .map(|it| it.node.0);
+            .find(|watch| watch.target == target.peer())
+            .map(|watch| watch.node.0);
         let down = state.down(target);
         let word = match (down, watcher) {
             (Some(_), _) => "down",
@@ -39,8 +39,8 @@ pub(crate) fn of(state: &State, resource: &Resource) -> Value {
         json!({
             "target": target.to_string(),
             "state": word,
-            "status": down.map(|it| it.status),
-            "since": down.map(|it| it.since.to_rfc3339()),
+            "status": down.map(|down| down.status),
+            "since": down.map(|down| down.since.to_rfc3339()),
             "node": watcher,
         })
     };

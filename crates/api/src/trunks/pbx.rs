@@ -10,7 +10,7 @@ use serde::Serialize;
 use trunk::{Resources, Trunk, Word};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::problem::Problem;
 
 /// What a PBX needs to use a trunk.
@@ -47,7 +47,8 @@ pub(crate) struct Addresses {
 impl Addresses {
     /// The addresses that the trunk's region publishes, else all of the cluster's: any of them may serve a call after a takeover.
     pub(crate) fn of(node: &NodeHandle, resources: &Resources, trunk: &Trunk) -> Addresses {
-        let (mut signalling, mut media) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+        let mut signalling = Vec::new();
+        let mut media = BTreeMap::<String, Vec<String>>::new();
         let region = trunk
             .region
             .as_ref()
@@ -56,7 +57,7 @@ impl Addresses {
             trunk
                 .media
                 .ports
-                .map_or_else(|| format!("{first}-{last}"), |it| it.to_string())
+                .map_or_else(|| format!("{first}-{last}"), |ports| ports.to_string())
         };
         if let Some(region) = region {
             let own = &node.config().media_ports;
@@ -65,17 +66,18 @@ impl Addresses {
                 ports(*own.start(), *own.end()),
                 region.media.iter().map(ToString::to_string).collect(),
             );
-        }
-        for published in node.published().into_iter().filter(|_| region.is_none()) {
-            match published {
-                Published::Sip(over, host, port) if trunk.access.transports.contains(&over) => {
-                    signalling.push(format!("{over} {host}:{port}"))
+        } else {
+            for published in node.published() {
+                match published {
+                    Published::Sip(over, host, port) if trunk.access.transports.contains(&over) => {
+                        signalling.push(format!("{over} {host}:{port}"))
+                    }
+                    Published::Sip(..) => {}
+                    Published::Media(address, first, last) => media
+                        .entry(ports(first, last))
+                        .or_default()
+                        .push(address.to_string()),
                 }
-                Published::Sip(..) => {}
-                Published::Media(address, first, last) => media
-                    .entry(ports(first, last))
-                    .or_default()
-                    .push(address.to_string()),
             }
         }
         let media: Vec<_> = media
@@ -89,14 +91,14 @@ impl Addresses {
 /// GET /v1/trunks/{name}/pbx.
 pub(crate) async fn get(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<PbxSettings>, Problem> {
     let resources = node.cluster().read(|state| state.resources().clone());
     let trunk = resources
         .trunks
         .get(name.as_str())
-        .filter(|it| caller.sees(it.tenant.as_ref()));
+        .filter(|trunk| client.sees(trunk.tenant.as_ref()));
     let trunk = trunk.ok_or_else(|| {
         Problem::not_found(format!("no trunk is called {}", trunk::clipped(&name)))
     })?;
@@ -104,12 +106,12 @@ pub(crate) async fn get(
     let floating = node
         .published_floating()
         .into_iter()
-        .filter_map(|it| match it {
+        .filter_map(|published| match published {
             Published::Sip(over, host, port) => Some(format!("{over} {host}:{port}")),
             Published::Media(..) => None,
         });
     let floating: Vec<String> = floating
-        .filter(|it| addresses.signalling.contains(it))
+        .filter(|address| addresses.signalling.contains(address))
         .collect();
     Ok(Json(PbxSettings {
         servers: if floating.is_empty() {
@@ -122,7 +124,7 @@ pub(crate) async fn get(
         usernames: trunk
             .accounts
             .iter()
-            .map(|it| it.username.clone())
+            .map(|account| account.username.clone())
             .collect(),
         registers: trunk.access.register && !trunk.accounts.is_empty(),
         networks: trunk

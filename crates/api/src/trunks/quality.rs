@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use trunk::Name;
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::view::{self, TenantView};
 
 /// The attempts at a gateway in the last hour.
@@ -44,17 +44,17 @@ pub(crate) fn of(state: &State, gateway: &Name) -> GatewayQuality {
         asr: tenths(sums.answered * 1_000, sums.attempts),
         acd_s: tenths(sums.duration_ms, sums.durations * 100),
         pdd_ms: sums.delay_ms.checked_div(sums.delays),
-        demoted: state.demotion(gateway).map(|it| it.to_string()),
+        demoted: state.demotion(gateway).map(|demotion| demotion.to_string()),
     }
 }
 
 /// The gateways with the most attempts.
-pub(crate) fn busiest(state: &State, caller: &Caller, limit: usize) -> Vec<GatewayQuality> {
-    let mut rows: Vec<_> = seen(state, caller)
-        .map(|it| of(state, it))
-        .filter(|it| it.attempts > 0)
+pub(crate) fn busiest(state: &State, client: &Client, limit: usize) -> Vec<GatewayQuality> {
+    let mut rows: Vec<_> = seen(state, client)
+        .map(|gateway| of(state, gateway))
+        .filter(|row| row.attempts > 0)
         .collect();
-    rows.sort_by_key(|it| Reverse(it.attempts));
+    rows.sort_by_key(|row| Reverse(row.attempts));
     rows.truncate(limit);
     rows
 }
@@ -62,15 +62,15 @@ pub(crate) fn busiest(state: &State, caller: &Caller, limit: usize) -> Vec<Gatew
 /// Gateways that fail or are demoted. The texts stay the same while an alert lasts, so that it is one event.
 pub(crate) fn alerts<'a>(
     state: &'a State,
-    caller: &'a Caller,
+    client: &'a Client,
 ) -> impl Iterator<Item = (&'a Name, String)> {
-    seen(state, caller).flat_map(|gateway| {
+    seen(state, client).flat_map(|gateway| {
         let sums = state.attempt_sums(gateway, ALERT_SPAN);
         let fails = sums.failed >= FAILURES_MIN && sums.failed * 10 > sums.attempts * 3;
         let fails = fails.then(|| "fails more than 30 % of its attempts".to_owned());
         let demoted = state
             .demotion(gateway)
-            .map(|it| format!("is demoted: {}", it.shortfall));
+            .map(|demotion| format!("is demoted: {}", demotion.shortfall));
         fails
             .into_iter()
             .chain(demoted)
@@ -78,10 +78,10 @@ pub(crate) fn alerts<'a>(
     })
 }
 
-fn seen<'a>(state: &'a State, caller: &'a Caller) -> impl Iterator<Item = &'a Name> {
+fn seen<'a>(state: &'a State, client: &'a Client) -> impl Iterator<Item = &'a Name> {
     state
         .attempted_gateways()
-        .filter(|it| caller.sees_gateway(it, state.resources()))
+        .filter(|gateway| client.sees_gateway(gateway, state.resources()))
 }
 
 /// The latest calls that a gateway did not connect, newest first, also those that another gateway then connected.
@@ -106,7 +106,10 @@ pub(crate) fn recent_failures(
 
 fn failure(cdr: &Value, gateway: &str) -> Option<Value> {
     let attempts = cdr["attempts"].as_array()?;
-    let Some(at) = attempts.iter().rposition(|it| it["gateway"] == gateway) else {
+    let Some(at) = attempts
+        .iter()
+        .rposition(|attempt| attempt["gateway"] == gateway)
+    else {
         // A call from the gateway.
         let row = || json!({"ended_at": cdr["ended_at"], "to": cdr["to"], "sip_status": cdr["sip_status"], "reason": cdr["reason"]});
         return cdr["answered_at"].is_null().then(row);
@@ -115,7 +118,7 @@ fn failure(cdr: &Value, gateway: &str) -> Option<Value> {
     let is_own = cdr["direction"] != "in";
     let attempt = attempts
         .get(at)
-        .filter(|it| is_own && it["status"].as_u64() >= Some(300))?;
+        .filter(|attempt| is_own && attempt["status"].as_u64() >= Some(300))?;
     let reason = match attempts.get(at + 1) {
         Some(_) => "the next target was tried".into(),
         None => cdr["reason"].clone(),

@@ -70,17 +70,17 @@ async fn all(node: &NodeHandle) -> RefusalList {
     refused
         .refusals
         .sort_by_key(|(_, refusal)| std::cmp::Reverse(refusal.last_at));
-    let row = |(by, it): (call::NodeId, node::Refusal)| RefusalRow {
-        source: it.source.to_string(),
-        rule: it.rule,
-        count: it.count,
-        first_at: it.first_at.to_rfc3339(),
-        last_at: it.last_at.to_rfc3339(),
-        method: it.method,
-        number: it.number,
-        from: it.from,
+    let row = |(by, refusal): (call::NodeId, node::Refusal)| RefusalRow {
+        source: refusal.source.to_string(),
+        rule: refusal.rule,
+        count: refusal.count,
+        first_at: refusal.first_at.to_rfc3339(),
+        last_at: refusal.last_at.to_rfc3339(),
+        method: refusal.method,
+        number: refusal.number,
+        from: refusal.from,
         node: by.0,
-        advice: it.advice,
+        advice: refusal.advice,
     };
     let silent_nodes = refused.silent.iter().map(|node| node.0).collect();
     RefusalList {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use trunk::{Gateway, Name, Resources, Trunk};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::problem::Problem;
 
 /// Which registrations are wanted.
@@ -37,8 +37,8 @@ pub(crate) struct BindingQuery {
 }
 
 impl BindingQuery {
-    fn matches(&self, it: &Registration) -> bool {
-        self.binding.is_none() || self.binding == it.binding
+    fn matches(&self, registration: &Registration) -> bool {
+        self.binding.is_none() || self.binding == registration.binding
     }
 
     /// The binding, for messages.
@@ -100,13 +100,13 @@ impl Registration {
 
     /// Whether it is as another was: a refresh changes nothing.
     pub(crate) fn is_like(&self, other: &Registration) -> bool {
-        let facts = |it: &Registration| {
+        let facts = |registration: &Registration| {
             (
-                it.state,
-                it.status,
-                it.name.clone(),
-                it.contact.clone(),
-                it.node,
+                registration.state,
+                registration.status,
+                registration.name.clone(),
+                registration.contact.clone(),
+                registration.node,
             )
         };
         facts(self) == facts(other)
@@ -142,35 +142,39 @@ pub(crate) struct RegistrationList {
 /// GET /v1/registrations.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(wanted): Query<RegistrationQuery>,
 ) -> Json<RegistrationList> {
-    let mut items = all(&node, &caller);
+    let mut items = all(&node, &client);
     if let Some(after) = wanted.after {
         // In the order of the list: a colon comes before no character of a name, so names are compared by themselves.
         let parts = |place: &str| place.split(':').map(str::to_owned).collect::<Vec<_>>();
         let after = parts(&after);
-        items.retain(|it| parts(&it.place()) > after);
+        items.retain(|registration| parts(&registration.place()) > after);
     }
     let limit = wanted.limit.unwrap_or(usize::MAX);
     let is_more = items.len() > limit;
     items.truncate(limit);
-    let next = items.last().filter(|_| is_more).map(Registration::place);
+    let next = if is_more {
+        items.last().map(Registration::place)
+    } else {
+        None
+    };
     Json(RegistrationList { items, next })
 }
 
 /// GET /v1/registrations/{username}.
 pub(crate) async fn by_name(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
     Query(wanted): Query<BindingQuery>,
 ) -> Result<Json<Registration>, Problem> {
     let found = preferred(
         &node,
-        all(&node, &caller)
+        all(&node, &client)
             .into_iter()
-            .filter(|it| it.name == name && wanted.matches(it)),
+            .filter(|registration| registration.name == name && wanted.matches(registration)),
     );
     found.map(Json).ok_or_else(|| {
         Problem::not_found(format!(
@@ -183,15 +187,15 @@ pub(crate) async fn by_name(
 /// DELETE /v1/registrations/{username}.
 pub(crate) async fn delete(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
     Query(wanted): Query<BindingQuery>,
 ) -> Result<Json<Registration>, Problem> {
     let found = preferred(
         &node,
-        inbound(&node, &caller)
+        inbound(&node, &client)
             .into_iter()
-            .filter(|it| it.name == name && wanted.matches(it)),
+            .filter(|registration| registration.name == name && wanted.matches(registration)),
     );
     let (resources, can) = node
         .cluster()
@@ -214,7 +218,7 @@ pub(crate) async fn delete(
     decided(node.cluster().unbind(trunk.name.clone(), account, device))
         .await?
         .ok_or_else(fenced)?;
-    caller
+    client
         .note(
             &node,
             "deleted",
@@ -234,8 +238,11 @@ fn preferred(node: &NodeHandle, rows: impl Iterator<Item = Registration>) -> Opt
             node.cluster()
                 .read(|state| state.bindings_of(&trunk, row.account))
         });
-        all.and_then(|all| all.iter().position(|it| Some(id_of(it)) == row.binding))
-            .unwrap_or(usize::MAX)
+        all.and_then(|all| {
+            all.iter()
+                .position(|binding| Some(id_of(binding)) == row.binding)
+        })
+        .unwrap_or(usize::MAX)
     })
 }
 
@@ -244,22 +251,22 @@ fn id_of(binding: &Binding) -> String {
 }
 
 /// All registrations that the client may see.
-pub(crate) fn all(node: &NodeHandle, caller: &Caller) -> Vec<Registration> {
-    let mut all = inbound(node, caller);
-    all.extend(outbound(node, caller));
+pub(crate) fn all(node: &NodeHandle, client: &Client) -> Vec<Registration> {
+    let mut all = inbound(node, client);
+    all.extend(outbound(node, client));
     all
 }
 
 /// Those of trunks' accounts with us.
-fn inbound(node: &NodeHandle, caller: &Caller) -> Vec<Registration> {
+fn inbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
     let bound: Vec<_> = node.cluster().read(|state| {
         let owned = |(trunk, account, binding): (&Name, u8, &Arc<Binding>)| {
-            let home = state.home(binding.place.home).map(|it| it.name.clone());
+            let home = state.home(binding.place.home).map(|home| home.name.clone());
             (trunk.clone(), account, binding.clone(), home)
         };
         let seen = state
             .bindings()
-            .filter(|(trunk, ..)| caller.sees_trunk(trunk, state.resources()));
+            .filter(|(trunk, ..)| client.sees_trunk(trunk, state.resources()));
         seen.map(owned).collect()
     });
     let now = node.cluster().time();
@@ -292,36 +299,42 @@ fn inbound(node: &NodeHandle, caller: &Caller) -> Vec<Registration> {
 }
 
 /// Ours with carriers.
-fn outbound(node: &NodeHandle, caller: &Caller) -> Vec<Registration> {
+fn outbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
     let now = node.cluster().time();
-    let row =
-        |state: &Replicated, gateway: &Name, account: u8, it: &OutboundRegistration| Registration {
-            name: it.username.clone(),
-            direction: "out",
-            state: word(state, it, now),
-            status: it.status,
-            trunk: None,
-            gateway: Some(gateway.to_string()),
-            target: it.target.clone(),
-            account,
-            binding: None,
-            q: None,
-            contact: it.contact.clone(),
-            path: Vec::new(),
-            source: None,
-            transport: None,
-            behind_nat: false,
-            expires_s: it.is_bound(now).then(|| seconds(it.expires, now)),
-            registered_at: it.at.map(|at| at.to_rfc3339()),
-            node: it.node.0,
-            home: state.home(it.home).map(|home| home.name.to_string()),
-            user_agent: None,
-        };
+    let row = |state: &Replicated,
+               gateway: &Name,
+               account: u8,
+               registration: &OutboundRegistration| Registration {
+        name: registration.username.clone(),
+        direction: "out",
+        state: word(state, registration, now),
+        status: registration.status,
+        trunk: None,
+        gateway: Some(gateway.to_string()),
+        target: registration.target.clone(),
+        account,
+        binding: None,
+        q: None,
+        contact: registration.contact.clone(),
+        path: Vec::new(),
+        source: None,
+        transport: None,
+        behind_nat: false,
+        expires_s: registration
+            .is_bound(now)
+            .then(|| seconds(registration.expires, now)),
+        registered_at: registration.at.map(|at| at.to_rfc3339()),
+        node: registration.node.0,
+        home: state
+            .home(registration.home)
+            .map(|home| home.name.to_string()),
+        user_agent: None,
+    };
     node.cluster().read(|state| {
         let seen = state
             .enrolments()
-            .filter(|(gateway, ..)| caller.sees_gateway(gateway, state.resources()));
-        seen.map(|(gateway, account, it)| row(state, gateway, account, it))
+            .filter(|(gateway, ..)| client.sees_gateway(gateway, state.resources()));
+        seen.map(|(gateway, account, registration)| row(state, gateway, account, registration))
             .collect()
     })
 }
@@ -348,11 +361,11 @@ pub(crate) fn with(node: &NodeHandle, gateway: &Gateway) -> Value {
             "account": number,
             "name": account.username,
             "registered": known.as_ref().is_some_and(|known| node.cluster().read(|state| state.is_registered(known, now))),
-            "status": known.as_ref().and_then(|it| it.status),
-            "target": known.as_ref().and_then(|it| it.target.clone()),
-            "contact": known.as_ref().map(|it| it.contact.clone()),
-            "expires_s": known.as_ref().filter(|it| it.is_bound(now)).map(|it| seconds(it.expires, now)),
-            "node": known.as_ref().map(|it| it.node.0),
+            "status": known.as_ref().and_then(|known| known.status),
+            "target": known.as_ref().and_then(|known| known.target.clone()),
+            "contact": known.as_ref().map(|known| known.contact.clone()),
+            "expires_s": known.as_ref().filter(|known| known.is_bound(now)).map(|known| seconds(known.expires, now)),
+            "node": known.as_ref().map(|known| known.node.0),
         })
     });
     accounts.collect()
@@ -371,10 +384,10 @@ pub(crate) fn of(node: &NodeHandle, trunk: &Trunk) -> Value {
             "name": account.username,
             "registered": binding.is_some(),
             "bindings": bindings.len(),
-            "contact": binding.map(|it| it.place.contact.clone()),
-            "source": binding.map(|it| it.place.flow.remote.to_string()),
-            "expires_s": binding.map(|it| left(it, now)),
-            "node": binding.map(|it| it.node.0),
+            "contact": binding.map(|binding| binding.place.contact.clone()),
+            "source": binding.map(|binding| binding.place.flow.remote.to_string()),
+            "expires_s": binding.map(|binding| left(binding, now)),
+            "node": binding.map(|binding| binding.node.0),
         })
     });
     accounts.collect()

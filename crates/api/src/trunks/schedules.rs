@@ -29,7 +29,10 @@ pub(crate) fn of(
         trunk,
         trunk::DialPlan::new(resources, trunk).target(dialled),
     );
-    schedules.into_iter().map(|it| state(it, now)).collect()
+    schedules
+        .into_iter()
+        .map(|schedule| state(schedule, now))
+        .collect()
 }
 
 fn state(schedule: &Schedule, now: WallTime) -> ScheduleState {
@@ -37,8 +40,8 @@ fn state(schedule: &Schedule, now: WallTime) -> ScheduleState {
     ScheduleState {
         name: schedule.name.to_string(),
         is_open: opening == Opening::Open,
-        holiday: if let Opening::Holiday(it) = opening {
-            Some(it.to_string())
+        holiday: if let Opening::Holiday(holiday) = opening {
+            Some(holiday.to_string())
         } else {
             None
         },

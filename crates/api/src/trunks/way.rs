@@ -58,8 +58,8 @@ pub(crate) struct NumberLookup {
 impl NumberLookup {
     fn of(lookup: &LookedUp) -> NumberLookup {
         let result = match &lookup.result {
-            Ok(Listing::Ported(RoutingNumber::Full(it))) => {
-                format!("ported: routed and rated as {it}")
+            Ok(Listing::Ported(RoutingNumber::Full(number))) => {
+                format!("ported: routed and rated as {number}")
             }
             Ok(Listing::Ported(code)) => {
                 format!("ported: rn={code} is passed on, and the number itself is rated")
@@ -148,13 +148,13 @@ pub(crate) async fn way(
     // A plus that is not escaped arrives as a space.
     let from = query
         .from
-        .map(|it| it.replace(' ', "+"))
+        .map(|from| from.replace(' ', "+"))
         .or_else(own)
         .unwrap_or_default();
-    let unreadable = || Problem::parameter("at", format!("at: this is not {}", time::LOOKS));
-    let now = query
-        .at
-        .map_or(Ok(node.wall()), |it| time::read(&it).ok_or_else(unreadable))?;
+    let unreadable = || Problem::parameter("at", format!("at: this is not {}", time::FORMATS));
+    let now = query.at.map_or(Ok(node.wall()), |text| {
+        time::read(&text).ok_or_else(unreadable)
+    })?;
     let numbers = node.look_up_numbers(&caller, &number, &from).await;
     let portability = numbers.iter().map(NumberLookup::of).collect();
     let Some((context, plan)) = node.plan_at(&caller, &number, &from, now, &numbers) else {
@@ -252,7 +252,7 @@ fn price(
     Some(TrunkPrice {
         tariff: tariff.to_string(),
         currency: currency.to_string(),
-        amount: amount.map(|it| it.to_string()),
+        amount: amount.map(|amount| amount.to_string()),
         destination: destination.map(String::from),
     })
 }
@@ -262,17 +262,24 @@ fn targets(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) 
     let carriers = context.resources.gate().carriers(trunk, &called, routing);
     let row = |target: &Target| {
         let carried = match &target.party {
-            Party::Gateway { name } => carriers.iter().find(|it| it.gateway.name == *name),
+            Party::Gateway { name } => carriers
+                .iter()
+                .find(|carrier| carrier.gateway.name == *name),
             Party::Trunk { .. } => None,
         };
-        let gateway = Some(&target.party).filter(|it| it.trunk().is_none() && !plan.emergency);
-        let demotion = gateway.and_then(|it| context.bindings.demotion(it.name()));
+        let gateway =
+            Some(&target.party).filter(|party| party.trunk().is_none() && !plan.emergency);
+        let demotion = gateway.and_then(|gateway| context.bindings.demotion(gateway.name()));
         WayTarget {
             party: format!("{} {}", target.party.scope().kind(), target.party.name()),
             uri: target.uri.to_string(),
-            price: carried.and_then(|it| it.price).map(|it| it.to_string()),
+            price: carried
+                .and_then(|carrier| carrier.price)
+                .map(|price| price.to_string()),
             why: why(plan, target, carried, &context.resources)
-                + &demotion.map(|it| format!("; {it}")).unwrap_or_default(),
+                + &demotion
+                    .map(|demotion| format!("; {demotion}"))
+                    .unwrap_or_default(),
             is_demoted: demotion.is_some(),
             is_down: is_down(target, context),
         }
@@ -312,7 +319,7 @@ fn why(
             let times = [("during", &route.during), ("outside", &route.outside)];
             let when: Vec<_> = times
                 .iter()
-                .filter_map(|(word, it)| Some(format!(" {word} {}", it.as_ref()?)))
+                .filter_map(|(word, schedule)| Some(format!(" {word} {}", schedule.as_ref()?)))
                 .collect();
             format!(
                 "route {} is for {}{}, {order}",
@@ -349,16 +356,16 @@ fn is_down(target: &Target, context: &Context) -> bool {
     let at = SipTarget::at(target.host.clone(), target.port, target.transport);
     let named = match &target.party {
         Party::Gateway { name } => context.resources.gateways.get(name).and_then(|gateway| {
-            let is_it = |it: &&SipTarget| match gateway.outbound.proxy {
+            let is_target = |listed: &&SipTarget| match gateway.outbound.proxy {
                 Some(_) => trunk::split_uri(&target.uri)
-                    .is_some_and(|(_, _, at)| at.starts_with(&it.host.to_string())),
+                    .is_some_and(|(_, _, at)| at.starts_with(&listed.host.to_string())),
                 None => {
-                    it.host == target.host
-                        && it.port == target.port
-                        && it.transport() == target.transport
+                    listed.host == target.host
+                        && listed.port == target.port
+                        && listed.transport() == target.transport
                 }
             };
-            gateway.targets.iter().find(is_it)
+            gateway.targets.iter().find(is_target)
         }),
         Party::Trunk { .. } => None,
     };

@@ -11,7 +11,7 @@ use http_body_util::BodyExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Budget, COMMON_BODIES_BYTES, Upload, acquire};
-use crate::access::Caller;
+use crate::access::Client;
 use crate::problem::Problem;
 
 /// Reads the whole body, up to its route's limit, before the handler runs, and gives the request its [`Upload`].
@@ -23,8 +23,8 @@ pub(crate) async fn receive(
     let (mut head, body) = request.into_parts();
     let mut upload = budget.begin(
         head.extensions
-            .get::<Caller>()
-            .and_then(|it| it.tenant.as_ref()),
+            .get::<Client>()
+            .and_then(|client| client.tenant.as_ref()),
     );
     let bytes = upload.receive(body, limit).await?;
     head.extensions.insert(upload.clone());
@@ -76,13 +76,13 @@ impl Upload {
         let capacity = length.next_power_of_two().min(length_max);
         if capacity > UNCOUNTED_BYTES {
             if self.body.is_empty() {
-                let patience = if self.is_tenants() {
+                let wait_max = if self.is_tenants() {
                     TENANT_WAIT_MAX
                 } else {
                     Duration::MAX
                 };
                 let room = timeout(
-                    patience,
+                    wait_max,
                     acquire(&self.own.bodies, length_max.min(COMMON_BODIES_BYTES)),
                 )
                 .await;

@@ -82,7 +82,7 @@ impl Budget {
 impl Share {
     fn new(bodies: usize, small_files: usize) -> Arc<Share> {
         let [bodies, small_files, large_file] =
-            [bodies, small_files, 1].map(|it| Arc::new(Semaphore::new(it)));
+            [bodies, small_files, 1].map(|permits| Arc::new(Semaphore::new(permits)));
         Arc::new(Share {
             bodies,
             small_files,

@@ -53,7 +53,7 @@ async fn slow_tenants_hold_only_what_they_have_sent() {
         .map(|tenant| tokio::spawn(send(of(&budget, tenant), endless(100_000))));
     sleep(Duration::from_secs(30)).await;
     assert!(send(of(&budget, "e"), vec![0; BODY_MAX]).await.is_ok());
-    assert!(slow.iter().all(|it| !it.is_finished()));
+    assert!(slow.iter().all(|task| !task.is_finished()));
 }
 
 #[tokio::test(start_paused = true)]

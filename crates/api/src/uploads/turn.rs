@@ -90,7 +90,8 @@ impl Turn {
     /// Takes more bytes than the size of the body suggested. A small turn is exchanged for one that has them.
     pub(crate) async fn extend(self: Arc<Self>, bytes: usize) -> Result<Arc<Turn>, Problem> {
         if self.is_small && bytes > 0 {
-            let (upload, reserved) = (self.upload.clone(), self.reserved.load(Ordering::Relaxed));
+            let upload = self.upload.clone();
+            let reserved = self.reserved.load(Ordering::Relaxed);
             drop(self);
             return upload.turn(reserved + bytes).await;
         }
@@ -104,7 +105,7 @@ impl Turn {
         work: impl FnOnce(&Turn) -> T + Send + 'static,
     ) -> Result<T, Problem> {
         let turn = self.clone();
-        large::aside(move || work(&turn)).await
+        large::off_thread(move || work(&turn)).await
     }
 }
 

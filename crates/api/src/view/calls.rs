@@ -6,7 +6,7 @@ use node::NodeHandle;
 use trunk::{Name, Scope, TenantId};
 
 use super::TenantView;
-use crate::access::Caller;
+use crate::access::Client;
 use crate::problem::{Code, Problem};
 
 /// The part of a tenant in a call.
@@ -27,11 +27,11 @@ pub(crate) struct VisibleCalls {
 }
 
 impl VisibleCalls {
-    pub(crate) fn of(node: &NodeHandle, caller: &Caller) -> VisibleCalls {
+    pub(crate) fn of(node: &NodeHandle, client: &Client) -> VisibleCalls {
         let (live, owners) = node.cluster().read(|state| (state.live(), state.owners()));
         VisibleCalls {
             live,
-            view: TenantView::at(&owners, caller),
+            view: TenantView::at(&owners, client),
             owners,
         }
     }

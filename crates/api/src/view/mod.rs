@@ -11,7 +11,7 @@ use cluster::Owners;
 use node::NodeHandle;
 use trunk::{Host, Resources, SipTarget, TenantId};
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::problem::Problem;
 
 pub(crate) use calls::{Part, VisibleCalls, tenants_in};
@@ -27,13 +27,13 @@ pub(crate) struct TenantView {
 
 impl TenantView {
     /// The view for the client's tenant; `None` for the provider.
-    pub(crate) fn of(node: &NodeHandle, caller: &Caller) -> Option<TenantView> {
-        TenantView::at(&node.cluster().read(cluster::State::owners), caller)
+    pub(crate) fn of(node: &NodeHandle, client: &Client) -> Option<TenantView> {
+        TenantView::at(&node.cluster().read(cluster::State::owners), client)
     }
 
-    fn at(owners: &Owners, caller: &Caller) -> Option<TenantView> {
+    fn at(owners: &Owners, client: &Client) -> Option<TenantView> {
         Some(TenantView::new(
-            owners.resources().tenant_id(caller.tenant.as_ref()?),
+            owners.resources().tenant_id(client.tenant.as_ref()?),
             owners.clone(),
         ))
     }
@@ -128,16 +128,16 @@ impl TenantView {
 /// The tenant that a request is limited to: that of its client, or else the one that it names by a name or an id.
 pub(crate) fn asked_tenant(
     node: &NodeHandle,
-    caller: &Caller,
+    client: &Client,
     asked: Option<&str>,
 ) -> Result<Option<TenantId>, Problem> {
     let resources = node.cluster().read(|state| state.resources().clone());
-    let own = caller.tenant.as_ref().map(|name| resources.tenant_id(name));
+    let own = client.tenant.as_ref().map(|name| resources.tenant_id(name));
     let Some(asked) = asked else { return Ok(own) };
     match (own, resources.find_tenant(asked)) {
         (Some(own), asked) if asked.as_ref() != Some(&own) => Err(Problem::forbidden(format!(
             "{} is for the tenant {} alone: leave `tenant` out",
-            caller.who,
+            client.who,
             own.name()
         ))),
         (_, Some(asked)) => Ok(Some(asked)),

@@ -220,10 +220,8 @@ fn queues_of(visits: &Value, tenant: Option<&TenantId>) -> Value {
 impl TenantView {
     /// Removes the names and addresses of gateways other than the tenant's own.
     fn hide_carriers(&self, record: &mut Record) {
-        let (direction, to) = (
-            text(record, "direction").to_owned(),
-            text(record, "to").to_owned(),
-        );
+        let direction = text(record, "direction").to_owned();
+        let to = text(record, "to").to_owned();
         let gateway = text(record, "gateway");
         let is_foreign = !gateway.is_empty() && !self.has_gateway(gateway);
         let is_incoming = direction == "in";

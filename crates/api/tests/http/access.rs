@@ -87,7 +87,7 @@ fn names(answer: &Answer, key: &str) -> Vec<String> {
 const JSON: &str = "Content-Type: application/json\r\n";
 
 #[tokio::test]
-async fn each_role_does_what_it_is_for_and_no_more() {
+async fn each_role_has_only_its_permissions() {
     let bench = Bench::shared().await;
     let [read, operate, admin] = [
         bench.token("looks", "read", None).await,
@@ -133,7 +133,7 @@ async fn each_role_does_what_it_is_for_and_no_more() {
 }
 
 #[tokio::test]
-async fn a_token_that_is_wrong_withdrawn_or_over_is_told_so() {
+async fn a_wrong_revoked_or_expired_token_is_refused_with_its_cause() {
     let bench = Bench::shared().await;
     let token = bench.token("short", "read", None).await;
     assert!(token.starts_with("banyan_") && token.len() == 55);
@@ -193,7 +193,7 @@ async fn a_token_that_is_wrong_withdrawn_or_over_is_told_so() {
             "unknown field `until`",
         ),
     ];
-    for (wanted, status, says) in mistakes {
+    for (wanted, status, fragment) in mistakes {
         let answer = bench
             .ask(
                 "POST",
@@ -203,7 +203,7 @@ async fn a_token_that_is_wrong_withdrawn_or_over_is_told_so() {
             )
             .await;
         assert!(
-            answer.status == status && detail(&answer).contains(says),
+            answer.status == status && detail(&answer).contains(fragment),
             "{}",
             answer.body
         );
@@ -213,10 +213,8 @@ async fn a_token_that_is_wrong_withdrawn_or_over_is_told_so() {
 #[tokio::test]
 async fn a_tenants_token_shows_the_tenants_things_alone() {
     let bench = Bench::shared().await;
-    let (own, other) = (
-        bench.token("own", "admin", Some("house")).await,
-        bench.token("other", "admin", Some("barn")).await,
-    );
+    let own = bench.token("own", "admin", Some("house")).await;
+    let other = bench.token("other", "admin", Some("barn")).await;
     let get = async |token: &str, path: &str| bench.as_bearer(token, "GET", path, "", "").await;
     for (kind, key, mine, theirs) in [
         ("tenants", "name", vec!["house"], vec!["barn"]),
@@ -248,10 +246,8 @@ async fn a_tenants_token_shows_the_tenants_things_alone() {
         ("/v1/tenants/", "house"),
     ] {
         // Another tenant's resource gets the same response as a missing one.
-        let (answer, nothing) = (
-            get(&other, &format!("{path}{hidden}")).await,
-            get(&other, &format!("{path}nobody")).await,
-        );
+        let answer = get(&other, &format!("{path}{hidden}")).await;
+        let nothing = get(&other, &format!("{path}nobody")).await;
         assert_eq!((answer.status, nothing.status), (404, 404), "{path}");
         assert!(!detail(&answer).contains("tenant house") && !detail(&answer).contains("token"));
     }
@@ -280,7 +276,7 @@ async fn a_tenants_token_shows_the_tenants_things_alone() {
 }
 
 #[tokio::test]
-async fn a_tenant_changes_how_its_trunk_works_and_not_what_it_may_do() {
+async fn a_tenant_changes_its_trunks_settings_but_not_its_permissions() {
     let bench = Bench::shared().await;
     let own = bench.token("own", "admin", Some("house")).await;
     let put = async |path: &str, body: Value| {
@@ -302,7 +298,7 @@ async fn a_tenant_changes_how_its_trunk_works_and_not_what_it_may_do() {
         changed[key] = value;
         changed
     };
-    for (path, body, says) in [
+    for (path, body, fragment) in [
         (
             "/v1/trunks/t",
             with("tenant", json!("barn")),
@@ -346,7 +342,7 @@ async fn a_tenant_changes_how_its_trunk_works_and_not_what_it_may_do() {
     ] {
         let answer = put(path, body).await;
         assert!(
-            answer.status == 403 && detail(&answer).contains(says),
+            answer.status == 403 && detail(&answer).contains(fragment),
             "{path}: {}",
             answer.body
         );
@@ -359,7 +355,7 @@ async fn a_tenant_changes_how_its_trunk_works_and_not_what_it_may_do() {
 }
 
 #[tokio::test]
-async fn who_changed_what_can_be_read() {
+async fn changes_are_in_the_audit_log() {
     let bench = Bench::shared().await;
     let own = bench.token("own", "admin", Some("house")).await;
     let mut trunk = bench.get("/v1/trunks/t").await.json();
@@ -421,7 +417,7 @@ async fn who_changed_what_can_be_read() {
 }
 
 #[tokio::test]
-async fn the_second_of_two_editors_hears_of_the_first() {
+async fn the_second_of_two_concurrent_edits_gets_412() {
     let bench = Bench::shared().await;
     let read = bench.get("/v1/trunks/t").await;
     let tag = read
@@ -478,7 +474,7 @@ async fn the_second_of_two_editors_hears_of_the_first() {
 
 /// This holds for every kind of error, in every layer.
 #[tokio::test]
-async fn every_error_is_a_problem_document_that_says_what_to_do() {
+async fn every_error_is_a_problem_document_with_advice() {
     let bench = Bench::shared().await;
     for (method, path, status) in [
         ("GET", "/v1/trunks?fromat=toml", 400),
@@ -516,7 +512,7 @@ async fn every_error_is_a_problem_document_that_says_what_to_do() {
 
 /// A local client needs no token, but once tokens exist, an invalid one is rejected.
 #[tokio::test]
-async fn where_no_token_is_needed_one_that_is_shown_counts() {
+async fn a_token_is_checked_even_where_none_is_needed() {
     let bench = Bench::start(None, 1_000).await;
     bench.agreed().await;
     let ask = async |token: &str| {
@@ -554,7 +550,7 @@ async fn a_tenant_cannot_deliver_calls_to_a_gateway_or_the_cluster() {
 }
 
 #[tokio::test]
-async fn apply_warns_of_what_only_the_cluster_shows() {
+async fn apply_warns_of_conflicts_with_stored_resources() {
     let bench = Bench::shared().await;
     let warnings = async |file: &str| {
         bench
@@ -599,11 +595,10 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
             .await
             .expect("loopback")
     };
-    let (carrier, pbx) = (bind("127.0.0.4").await, bind("127.0.0.5").await);
-    let (from, to) = (
-        carrier.local_addr().expect("bound"),
-        pbx.local_addr().expect("bound"),
-    );
+    let carrier = bind("127.0.0.4").await;
+    let pbx = bind("127.0.0.5").await;
+    let from = carrier.local_addr().expect("bound");
+    let to = pbx.local_addr().expect("bound");
     let file = format!(
         "[[gateway]]\nname = \"wholesale\"\ntargets = [\"sip:{from}\"]\nprobe.interval = \"0s\"\n\
          [[trunk]]\nname = \"t\"\ntenant = \"house\"\ndelivery.targets = [\"sip:{to}\"]\nprobe.interval = \"0s\"\n"
@@ -631,7 +626,8 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
         .expect("the PBX is called");
     let own = async |path: &str| bench.as_bearer(&token, "GET", path, "", "").await.body;
     let check = async |path: &str| {
-        let (all, own) = (bench.get(path).await.body, own(path).await);
+        let all = bench.get(path).await.body;
+        let own = own(path).await;
         assert!(
             all.contains("687654321") && all.contains("wholesale"),
             "{path}: {all}"
@@ -640,7 +636,7 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
         assert!(
             ["687654321", "wholesale", "127.0.0.4"]
                 .iter()
-                .all(|it| !own.contains(it)),
+                .all(|hidden| !own.contains(hidden)),
             "{path}: {own}"
         );
     };
@@ -649,10 +645,10 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
         .as_str()
         .expect("an id")
         .to_owned();
-    let fields = asked.split_inclusive("\r\n").filter(|it| {
+    let fields = asked.split_inclusive("\r\n").filter(|line| {
         ["Via", "From", "To", "Call-ID", "CSeq"]
             .iter()
-            .any(|name| it.starts_with(name))
+            .any(|name| line.starts_with(name))
     });
     let busy = format!(
         "SIP/2.0 486 Busy\r\n{}Content-Length: 0\r\n\r\n",

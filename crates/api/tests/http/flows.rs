@@ -180,7 +180,7 @@ async fn a_tenant_changes_its_own_flows_and_names_only_what_is_its_own() {
 }
 
 #[tokio::test]
-async fn nobody_else_is_given_a_tenants_flow() {
+async fn a_tenants_flow_is_refused_for_other_owners() {
     let (bench, _) = bench().await;
     assert_eq!(
         edit(
@@ -236,7 +236,7 @@ async fn nobody_else_is_given_a_tenants_flow() {
 }
 
 #[tokio::test]
-async fn what_a_step_names_is_not_deleted() {
+async fn a_resource_that_a_step_names_is_not_deleted() {
     let (bench, _) = bench().await;
     let steps = json!({"steps": [{"connect": ["flow:other during office", "flow:shared"]}]});
     assert_eq!(

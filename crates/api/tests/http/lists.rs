@@ -21,7 +21,9 @@ async fn long_lists_come_in_pages_each_thing_once() {
             .status,
         200
     );
-    let (mut seen, mut after, mut pages) = (Vec::new(), String::new(), 0);
+    let mut seen = Vec::new();
+    let mut after = String::new();
+    let mut pages = 0;
     loop {
         let page = bench
             .get(&format!("/v1/tenants?limit=3&after={after}"))
@@ -31,7 +33,7 @@ async fn long_lists_come_in_pages_each_thing_once() {
             .as_array()
             .expect("a list")
             .iter()
-            .map(|it| it["name"].clone());
+            .map(|item| item["name"].clone());
         seen.extend(names);
         pages += 1;
         match page["next"].as_str() {
@@ -65,7 +67,8 @@ async fn long_lists_come_in_pages_each_thing_once() {
 
 /// Reads a stream until the text contains `end`.
 async fn read_until(stream: &mut TcpStream, end: &str) -> String {
-    let (mut text, mut buffer) = (String::new(), [0; 4096]);
+    let mut text = String::new();
+    let mut buffer = [0; 4096];
     while !text.contains(end) {
         let read = tokio::time::timeout(Duration::from_secs(20), stream.read(&mut buffer)).await;
         let length = read.expect("the end comes in time").expect("it goes on");
@@ -112,7 +115,8 @@ async fn a_gateway_that_goes_silent_is_an_event_for_its_tenant_too() {
             .expect("sent");
         stream
     };
-    let (mut own, mut other) = (open(&house, "?kinds=health").await, open(&barn, "").await);
+    let mut own = open(&house, "?kinds=health").await;
+    let mut other = open(&barn, "").await;
     let begin = read_until(&mut own, "reset").await;
     assert!(
         begin.contains("200 OK") && begin.contains("text/event-stream"),
@@ -161,12 +165,12 @@ async fn streams_beyond_the_last_place_are_refused_at_once() {
         let mut stream = TcpStream::connect(bench.at).await.expect("it listens");
         let request = format!("GET /v1/events HTTP/1.1\r\nHost: {}\r\n\r\n", bench.at);
         stream.write_all(request.as_bytes()).await.expect("sent");
-        let says = if n < 200 {
+        let fragment = if n < 200 {
             "200 OK"
         } else {
             "close some, or ask another node"
         };
-        read_until(&mut stream, says).await;
+        read_until(&mut stream, fragment).await;
         streams.push(stream);
     }
     let others: Value = bench.get("/v1/calls").await.json();

@@ -29,7 +29,7 @@ fn column(answer: &Answer, key: &str) -> String {
         .as_array()
         .expect(&answer.body)
         .iter()
-        .map(|it| it[key].to_string())
+        .map(|item| item[key].to_string())
         .collect();
     texts.join(" ").replace('"', "")
 }
@@ -94,7 +94,7 @@ async fn rates_are_read_by_page_and_changed_one_at_a_time() {
         .as_array()
         .unwrap()
         .iter()
-        .map(|it| &it["key"])
+        .map(|difference| &difference["key"])
         .collect();
     assert_eq!(keys, ["number_fee", "rates.+316", "rates.+1"]);
     assert_eq!(column(&rates("").await, "per_minute"), "0.01 0.05 0.02");

@@ -94,7 +94,7 @@ fn cookie(answer: &Answer) -> &str {
     answer
         .head
         .lines()
-        .find_map(|it| it.strip_prefix("set-cookie: "))
+        .find_map(|line| line.strip_prefix("set-cookie: "))
         .expect("a cookie")
 }
 
@@ -127,7 +127,8 @@ async fn a_cookie_is_hidden_from_scripts_and_other_sites_and_secure_under_https(
 #[tokio::test]
 async fn a_change_needs_the_csrf_token_and_the_role() {
     let bench = Bench::with_user("admin").await;
-    let (session, other) = (bench.session().await, bench.session().await);
+    let session = bench.session().await;
+    let other = bench.session().await;
     let block = async |more: &str| {
         bench
             .browser(
@@ -241,10 +242,8 @@ async fn wrong_passwords_and_unknown_names_get_the_same_response_and_are_limited
 async fn behind_a_trusted_proxy_one_clients_failures_stop_no_other_and_the_audit_log_has_its_address()
  {
     let bench = Bench::with_user("admin").await;
-    let (guesser, anna) = (
-        "X-Forwarded-For: 192.0.2.1, 203.0.113.9\r\n",
-        "Forwarded: for=192.0.2.1\r\n",
-    );
+    let guesser = "X-Forwarded-For: 192.0.2.1, 203.0.113.9\r\n";
+    let anna = "Forwarded: for=192.0.2.1\r\n";
     for number in 0..50 {
         let guess = json!({"name": format!("user{number}"), "password": "x"});
         assert_eq!(

@@ -60,7 +60,10 @@ async fn another_customers_address_is_refused_when_it_is_set_or_resolved() {
 #[tokio::test]
 async fn the_recorders_that_the_provider_requires_stay() {
     let keys = |mode: &str, hosts: &[u8]| {
-        let uris: Vec<_> = hosts.iter().map(|it| format!("sip:127.0.0.{it}")).collect();
+        let uris: Vec<_> = hosts
+            .iter()
+            .map(|host| format!("sip:127.0.0.{host}"))
+            .collect();
         format!("recording = {{ required = true, siprec_mode = '{mode}', siprec = {uris:?} }}")
     };
     let (bench, token) = bench(&format!("{TRUNK}{}", keys("all", &[5, 6]))).await;

@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 use super::closed::{self, StatementRow};
 use super::month::{Account, Month, Usage};
 use super::{calls, unknown_tenant};
-use crate::access::Caller;
+use crate::access::Client;
 use crate::billing::usage::{Calendar, Queries};
 use crate::http::{JsonBody, large};
 use crate::problem::Problem;
@@ -76,7 +76,7 @@ pub(crate) struct TenantNotClosed {
 /// POST /v1/statements.
 pub(crate) async fn close(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Extension(queries): Extension<Queries>,
     JsonBody(order): JsonBody<CloseMonth>,
 ) -> Result<Json<MonthClosed>, Problem> {
@@ -112,12 +112,14 @@ pub(crate) async fn close(
     };
     let (mut accounts, _, report): (VecDeque<Account>, _, _) =
         queries.run(&node, query, look).await?;
-    let usage = Arc::new(large::aside(move || Usage::new(report)).await?);
+    let usage = Arc::new(large::off_thread(move || Usage::new(report)).await?);
     let mut closed_tenants = Vec::new();
     while !accounts.is_empty() {
-        let (cluster, terms, usage) = (node.cluster().clone(), terms.clone(), usage.clone());
+        let cluster = node.cluster().clone();
+        let terms = terms.clone();
+        let usage = usage.clone();
         let work = move || (terms.draft(&cluster, &mut accounts, &usage), accounts);
-        let (drafts, rest) = large::aside(work).await?;
+        let (drafts, rest) = large::off_thread(work).await?;
         accounts = rest;
         closed_tenants.extend(commit(&node, drafts, &mut result).await?);
     }
@@ -136,8 +138,8 @@ pub(crate) async fn close(
         .filter(|id| resources.has_tenant(id))
         .map(subject)
         .collect();
-    caller
-        .note_all(&node, &format!("closed {}", terms.month.label()), &noted)
+    client
+        .audit_all(&node, &format!("closed {}", terms.month.label()), &noted)
         .await;
     match result.refused.first() {
         Some(refused) if order.tenant.is_some() => Err(Problem::conflict(format!(

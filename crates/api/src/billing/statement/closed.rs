@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 
 use super::document::Statement;
 use super::rounding;
-use crate::access::Caller;
+use crate::access::Client;
 use crate::billing::usage::{Calendar, Unit};
 use crate::http::{Paging, Query, large};
 use crate::problem::Problem;
@@ -94,10 +94,10 @@ impl StatementRow {
 /// GET /v1/statements.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(wanted): Query<StatementListQuery>,
 ) -> Result<Json<StatementList>, Problem> {
-    let tenant = view::asked_tenant(&node, &caller, wanted.tenant.as_deref())?;
+    let tenant = view::asked_tenant(&node, &client, wanted.tenant.as_deref())?;
     let month = wanted
         .month
         .as_deref()
@@ -108,7 +108,7 @@ pub(crate) async fn list(
         after: wanted.after,
         limit: wanted.limit,
     };
-    large::aside(move || {
+    large::off_thread(move || {
         let seen = || {
             statements
                 .iter()
@@ -148,7 +148,7 @@ pub(crate) struct StatementsDeleted {
 /// DELETE /v1/statements.
 pub(crate) async fn delete(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(wanted): Query<StatementDeletionQuery>,
 ) -> Result<Json<StatementsDeleted>, Problem> {
     let before = month_label("before", &wanted.before)?;
@@ -168,7 +168,7 @@ pub(crate) async fn delete(
     decided(node.cluster().delete_statements(before.clone()))
         .await?
         .ok_or_else(fenced)?;
-    caller
+    client
         .note(
             &node,
             "deleted",

@@ -28,17 +28,17 @@ pub(super) fn of_month<'a>(
 ) -> Vec<Fee> {
     let length = u128::from((month.end - month.start).unsigned_abs().max(1));
     let mut lines: BTreeMap<_, u64> = BTreeMap::new();
-    for it in month.take_while(|day| *day <= today).flat_map(held) {
+    for holding in month.take_while(|day| *day <= today).flat_map(held) {
         let both = [
-            (0, "trunk", it.trunks, it.trunk_fee),
-            (1, "number", it.numbers, it.number_fee),
+            (0, "trunk", holding.trunks, holding.trunk_fee),
+            (1, "number", holding.numbers, holding.number_fee),
         ];
         for (place, item, count, monthly) in both
             .into_iter()
             .filter(|(.., count, fee)| *count > 0 && fee.0 > 0)
         {
             *lines
-                .entry((place, item, &it.tariff, &it.currency, monthly))
+                .entry((place, item, &holding.tariff, &holding.currency, monthly))
                 .or_default() += count;
         }
     }
@@ -66,11 +66,10 @@ mod tests {
     use super::*;
 
     fn held(trunks: u64, trunk_fee: &str, numbers: u64) -> Vec<Holding> {
-        let (tariff, currency) = (Name::new("nl").expect("a name"), "EUR".to_owned());
-        let (trunk_fee, number_fee) = (
-            Money::parse(trunk_fee).expect("an amount"),
-            Money(1_000_000),
-        );
+        let tariff = Name::new("nl").expect("a name");
+        let currency = "EUR".to_owned();
+        let trunk_fee = Money::parse(trunk_fee).expect("an amount");
+        let number_fee = Money(1_000_000);
         vec![Holding {
             tariff,
             currency,
@@ -97,7 +96,12 @@ mod tests {
         let fees = |month, today| -> Vec<String> {
             let fees = of_month(month, today, |day| journal.holdings_on(day));
             fees.iter()
-                .map(|it| format!("{} {} x {} = {}", it.item, it.monthly, it.days, it.amount))
+                .map(|fee| {
+                    format!(
+                        "{} {} x {} = {}",
+                        fee.item, fee.monthly, fee.days, fee.amount
+                    )
+                })
                 .collect()
         };
         assert_eq!(

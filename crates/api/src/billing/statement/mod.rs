@@ -19,7 +19,7 @@ use node::NodeHandle;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::billing::usage::{Calendar, Queries};
 use crate::http::{Query, large};
 use crate::problem::Problem;
@@ -42,13 +42,13 @@ pub(crate) struct StatementQuery {
 /// GET /v1/statements/{tenant}.
 pub(crate) async fn statement(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Extension(queries): Extension<Queries>,
     Path(tenant): Path<String>,
     Query(wanted): Query<StatementQuery>,
 ) -> Result<Response, Problem> {
     let unknown = || unknown_tenant(&tenant);
-    let id = view::asked_tenant(&node, &caller, Some(&tenant))
+    let id = view::asked_tenant(&node, &client, Some(&tenant))
         .ok()
         .flatten()
         .ok_or_else(unknown)?;
@@ -68,7 +68,7 @@ pub(crate) async fn statement(
     if let Some(closed) =
         closed.filter(|closed| wanted.zone.is_none() || closed.zone == month.zone())
     {
-        return large::aside(move || closed_response(&closed, is_page)).await?;
+        return large::off_thread(move || closed_response(&closed, is_page)).await?;
     }
     let mut query = month.query();
     query.only.push((Dimension::Tenant, id.key().to_string()));

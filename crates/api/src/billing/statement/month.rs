@@ -37,11 +37,10 @@ pub(super) struct Account {
 impl Account {
     /// `None` if there is no such tenant, nor a journal of a deleted one.
     pub(super) fn of(state: &State, id: &TenantId) -> Option<Account> {
-        let (resources, journal) = (
-            state.resources().clone(),
-            state.journals().get(&id.key()).cloned(),
-        );
-        let (mut tenant, mut balance) = (None, None);
+        let resources = state.resources().clone();
+        let journal = state.journals().get(&id.key()).cloned();
+        let mut tenant = None;
+        let mut balance = None;
         if resources.has_tenant(id) {
             tenant = resources.tenants.get(id.name()).cloned();
             balance = state.balance(id.name()).cloned();
@@ -76,13 +75,13 @@ impl Account {
                 .balance
                 .payments
                 .iter()
-                .map(|it| (self.balance.currency.as_str(), it))
+                .map(|payment| (self.balance.currency.as_str(), payment))
                 .collect(),
             false => self
                 .journal
                 .payments
                 .iter()
-                .map(|(currency, it)| (currency.as_str(), it))
+                .map(|(currency, payment)| (currency.as_str(), payment))
                 .collect(),
         }
     }
@@ -90,10 +89,11 @@ impl Account {
     /// The time from which on nothing of a period is missing, if something earlier may be.
     fn complete_since(&self, times: &Range<WallTime>) -> Option<WallTime> {
         let gaps = self.gaps.iter().filter(|(start, _)| *start < times.end);
-        let of_balance = self
-            .balance
-            .complete_since()
-            .filter(|_| self.journal.payments.is_empty());
+        let of_balance = if self.journal.payments.is_empty() {
+            self.balance.complete_since()
+        } else {
+            None
+        };
         self.journal
             .complete_since
             .max(gaps.map(|(_, end)| *end).max())
@@ -152,12 +152,10 @@ impl Month {
         let first = text
             .map_or(Some(this), Calendar::month)
             .ok_or_else(|| wrong("is no month: write it as 2026-12"))?;
-        let next = first
-            .last_of_month()
-            .tomorrow()
-            .ok()
-            .filter(|_| first <= this)
-            .ok_or_else(|| wrong("has not begun"))?;
+        let next = match first.last_of_month().tomorrow() {
+            Ok(next) if first <= this => next,
+            _ => return Err(wrong("has not begun")),
+        };
         let day = |date: Date| date.duration_since(Date::constant(1970, 1, 1)).as_hours() / 24;
         let times = calendar.midnight(first)..calendar.midnight(next);
         Ok(Month {
@@ -232,22 +230,22 @@ impl Month {
         let payments = account
             .payments()
             .into_iter()
-            .filter(|(_, it)| self.times.contains(&it.at));
+            .filter(|(_, payment)| self.times.contains(&payment.at));
         let payments: Vec<(&str, &Payment)> = payments.collect();
         let complete_since = account
             .complete_since(&self.times)
             .max(all_usage.complete_since);
         let complete_since = complete_since.filter(|at| *at > self.times.start);
-        let is_balanced = tenant.is_some_and(|it| it.credit.is_some())
+        let is_balanced = tenant.is_some_and(|tenant| tenant.credit.is_some())
             && complete_since.is_none()
             && account
                 .journal
                 .balanced_since
                 .is_none_or(|since| since <= self.times.start);
-        let payment = |(currency, it): &(&str, &Payment)| StatementPayment {
-            id: it.id.clone(),
-            date: self.calendar.label(Unit::Day, it.at),
-            amount: it.amount.to_string(),
+        let payment = |(currency, payment): &(&str, &Payment)| StatementPayment {
+            id: payment.id.clone(),
+            date: self.calendar.label(Unit::Day, payment.at),
+            amount: payment.amount.to_string(),
             currency: (*currency).to_owned(),
         };
         Statement {
@@ -257,10 +255,10 @@ impl Month {
             tenant: account.id.name().to_string(),
             tenant_id: account.id.to_string(),
             display_name: tenant
-                .and_then(|it| it.display_name.as_deref())
+                .and_then(|tenant| tenant.display_name.as_deref())
                 .map(str::to_owned),
             reference: tenant
-                .and_then(|it| it.reference.as_deref())
+                .and_then(|tenant| tenant.reference.as_deref())
                 .map(str::to_owned),
             month: self.label(),
             zone: self.zone().to_owned(),
@@ -304,19 +302,22 @@ impl Month {
 
     /// The balance at both ends of the month, calculated back from the present one.
     fn balance(&self, account: &Account, rows: &[UsageRow]) -> Option<StatementBalance> {
-        let currency = Some(account.balance.currency.as_str()).filter(|it| !it.is_empty())?;
+        let currency =
+            Some(account.balance.currency.as_str()).filter(|currency| !currency.is_empty())?;
         let calls = |period| -> i128 {
-            let rows = rows
-                .iter()
-                .filter(|it| (it.period, it.currency.as_deref()) == (Some(period), Some(currency)));
-            rows.map(|it| i128::from(it.figures.amount)).sum()
+            let rows = rows.iter().filter(|row| {
+                (row.period, row.currency.as_deref()) == (Some(period), Some(currency))
+            });
+            rows.map(|row| i128::from(row.figures.amount)).sum()
         };
         let paid = |times: Range<WallTime>| -> i128 {
             let payments = account
                 .payments()
                 .into_iter()
-                .filter(|(of, it)| *of == currency && times.contains(&it.at));
-            payments.map(|(_, it)| i128::from(it.amount.0)).sum()
+                .filter(|(of, payment)| *of == currency && times.contains(&payment.at));
+            payments
+                .map(|(_, payment)| i128::from(payment.amount.0))
+                .sum()
         };
         let later = account.saved.iter().filter(|sum| {
             sum.period >= self.times.end && sum.currency.as_deref() == Some(currency)
@@ -326,7 +327,8 @@ impl Month {
             - paid(self.times.end..WallTime(i64::MAX))
             + calls(self.times.end)
             - unpaid;
-        let (paid, calls) = (paid(self.times.clone()), calls(self.times.start));
+        let paid = paid(self.times.clone());
+        let calls = calls(self.times.start);
         Some(StatementBalance {
             currency: currency.to_owned(),
             opening: amount(closing - paid + calls),
@@ -346,19 +348,14 @@ fn period(month: &Range<WallTime>, at: WallTime) -> WallTime {
     }
 }
 
-fn fee(it: Fee) -> StatementFee {
-    let (tariff, monthly, amount) = (
-        it.tariff.to_string(),
-        it.monthly.to_string(),
-        it.amount.to_string(),
-    );
+fn fee(fee: Fee) -> StatementFee {
     StatementFee {
-        item: it.item.to_owned(),
-        tariff,
-        monthly,
-        days: it.days,
-        amount,
-        currency: it.currency,
+        item: fee.item.to_owned(),
+        tariff: fee.tariff.to_string(),
+        monthly: fee.monthly.to_string(),
+        days: fee.days,
+        amount: fee.amount.to_string(),
+        currency: fee.currency,
     }
 }
 

@@ -7,10 +7,17 @@ use jiff::tz::TimeZone;
 
 use super::document::Statement;
 
-pub(super) fn render(it: &Statement) -> String {
-    let name = escaped(it.display_name.as_deref().unwrap_or(&it.tenant));
-    let (month, zone, tenant) = (escaped(&it.month), escaped(&it.zone), escaped(&it.tenant));
-    let reference = it
+pub(super) fn render(statement: &Statement) -> String {
+    let name = escaped(
+        statement
+            .display_name
+            .as_deref()
+            .unwrap_or(&statement.tenant),
+    );
+    let month = escaped(&statement.month);
+    let zone = escaped(&statement.zone);
+    let tenant = escaped(&statement.tenant);
+    let reference = statement
         .reference
         .as_deref()
         .map(|text| format!(" · Reference {}", escaped(text)))
@@ -21,7 +28,7 @@ pub(super) fn render(it: &Statement) -> String {
          <style>{STYLE}</style>\n<h1>Statement {month}</h1>\n"
     );
     if let (Some(number), Some(provider), Some(closed_at)) =
-        (it.number, &it.provider, &it.closed_at)
+        (statement.number, &statement.provider, &statement.closed_at)
     {
         let day = closed_at.split('T').next().unwrap_or_default();
         let _ = writeln!(
@@ -34,8 +41,8 @@ pub(super) fn render(it: &Statement) -> String {
         page,
         "<p><strong>{name}</strong><br>Account {tenant}{reference} · Time zone {zone}</p>"
     );
-    if it.number.is_some() {
-        for total in &it.totals {
+    if statement.number.is_some() {
+        for total in &statement.totals {
             let _ = writeln!(
                 page,
                 "<p class=\"total\">Total: {} {}</p>",
@@ -44,80 +51,85 @@ pub(super) fn render(it: &Statement) -> String {
             );
         }
     }
-    if it.provisional {
+    if statement.provisional {
         page += "<p class=\"note\">Provisional: the month is not over.</p>\n";
     }
-    if let Some(since) = &it.complete_since {
+    if let Some(since) = &statement.complete_since {
         let _ = writeln!(
             page,
             "<p class=\"note\">Incomplete: entries before {} may be missing.</p>",
             escaped(since)
         );
     }
-    page += &tables(it);
+    page += &tables(statement);
     page + "<p class=\"small\">Amounts exclude taxes. This is not a tax invoice.</p>\n</html>\n"
 }
 
-fn tables(it: &Statement) -> String {
-    let totals = it.totals.iter().map(|it| {
-        let [fees, calls, total, paid] =
-            [&it.fees, &it.calls, &it.total, &it.paid].map(|sum| money(sum, &it.currency));
-        [it.currency.clone(), fees, calls, total, paid]
+fn tables(statement: &Statement) -> String {
+    let totals = statement.totals.iter().map(|totals| {
+        let [fees, calls, total, paid] = [&totals.fees, &totals.calls, &totals.total, &totals.paid]
+            .map(|sum| money(sum, &totals.currency));
+        [totals.currency.clone(), fees, calls, total, paid]
     });
-    let fees = it.fees.iter().map(|it| {
+    let fees = statement.fees.iter().map(|fee| {
         let item = format!(
             "{}, tariff {}",
-            if it.item == "trunk" {
+            if fee.item == "trunk" {
                 "Trunks"
             } else {
                 "Numbers"
             },
-            it.tariff
+            fee.tariff
         );
         [
             item,
-            money(&it.monthly, &it.currency),
-            it.days.to_string(),
-            money(&it.amount, &it.currency),
+            money(&fee.monthly, &fee.currency),
+            fee.days.to_string(),
+            money(&fee.amount, &fee.currency),
         ]
     });
-    let usage = it.usage.iter().map(|it| {
-        let direction = match it.direction.as_str() {
+    let usage = statement.usage.iter().map(|usage| {
+        let direction = match usage.direction.as_str() {
             "in" => " (incoming)",
             "forward" => " (forwarded)",
             _ => "",
         };
-        let unrated = if it.unrated > 0 {
-            format!(", {} without a price", it.unrated)
+        let unrated = if usage.unrated > 0 {
+            format!(", {} without a price", usage.unrated)
         } else {
             String::new()
         };
-        let amount = it
+        let amount = usage
             .amount
             .as_ref()
-            .zip(it.currency.as_ref())
+            .zip(usage.currency.as_ref())
             .map(|(sum, currency)| money(sum, currency));
         [
             format!(
                 "{}{direction}{unrated}",
-                it.destination.as_deref().unwrap_or("Other")
+                usage.destination.as_deref().unwrap_or("Other")
             ),
-            it.calls.to_string(),
-            format!("{}:{:02}", it.billed_s / 60, it.billed_s % 60),
+            usage.calls.to_string(),
+            format!("{}:{:02}", usage.billed_s / 60, usage.billed_s % 60),
             amount.unwrap_or_else(|| "free".to_owned()),
         ]
     });
-    let payments = it.payments.iter().map(|it| {
+    let payments = statement.payments.iter().map(|payment| {
         [
-            it.id.clone(),
-            it.date.clone(),
-            money(&it.amount, &it.currency),
+            payment.id.clone(),
+            payment.date.clone(),
+            money(&payment.amount, &payment.currency),
         ]
     });
-    let balance = it.balance.iter().map(|it| {
-        let sums = [&it.opening, &it.paid, &it.calls, &it.closing];
-        let [opening, paid, calls, closing] = sums.map(|sum| money(sum, &it.currency));
-        [it.currency.clone(), opening, paid, calls, closing]
+    let balance = statement.balance.iter().map(|balance| {
+        let sums = [
+            &balance.opening,
+            &balance.paid,
+            &balance.calls,
+            &balance.closing,
+        ];
+        let [opening, paid, calls, closing] = sums.map(|sum| money(sum, &balance.currency));
+        [balance.currency.clone(), opening, paid, calls, closing]
     });
     let tables = [
         table(
@@ -141,11 +153,18 @@ fn tables(it: &Statement) -> String {
             ["Currency", "Opening", "Payments", "Calls", "Closing"],
             balance,
         ),
-        table("List of calls", ["Call", "Billed", "Amount"], call_rows(it)),
+        table(
+            "List of calls",
+            ["Call", "Billed", "Amount"],
+            call_rows(statement),
+        ),
     ];
-    Some(tables.concat())
-        .filter(|it| !it.is_empty())
-        .unwrap_or_else(|| "<p>No fees, calls or payments.</p>\n".to_owned())
+    let html = tables.concat();
+    if html.is_empty() {
+        "<p>No fees, calls or payments.</p>\n".to_owned()
+    } else {
+        html
+    }
 }
 
 /// The rows of the list of calls, with times in the statement's zone.

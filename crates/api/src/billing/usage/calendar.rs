@@ -29,7 +29,7 @@ impl Calendar {
     /// That of an IANA zone; UTC without one.
     pub(crate) fn of(zone: Option<&str>) -> Result<Calendar, Problem> {
         let found = zone.map_or(Ok(TimeZone::UTC), |name| TimeZone::get(name.trim()));
-        found.ok().filter(|it| it.iana_name().is_some()).map(Calendar).ok_or_else(|| {
+        found.ok().filter(|zone| zone.iana_name().is_some()).map(Calendar).ok_or_else(|| {
             let zone = trunk::clipped(zone.unwrap_or_default());
             Problem::parameter(
                 "zone",
@@ -49,9 +49,11 @@ impl Calendar {
         };
         let local = text.trim().replacen(['T', 't'], " ", 1);
         let day = month(&local).or_else(|| {
-            Date::strptime("%Y-%m-%d", &local)
-                .ok()
-                .filter(|_| local.len() == 10)
+            if local.len() == 10 {
+                Date::strptime("%Y-%m-%d", &local).ok()
+            } else {
+                None
+            }
         });
         if let Some(day) = day {
             return Ok(self.midnight(day));
@@ -60,9 +62,9 @@ impl Calendar {
         let clock = forms
             .into_iter()
             .find_map(|form| DateTime::strptime(form, &local).ok());
-        let Some(clock) = clock.filter(|it| it.year() >= 1970) else {
+        let Some(clock) = clock.filter(|clock| clock.year() >= 1970) else {
             return time::read_past(text, now)
-                .ok_or_else(|| wrong(&format!("is not {}", time::LOOKS)));
+                .ok_or_else(|| wrong(&format!("is not {}", time::FORMATS)));
         };
         let found = self.0.to_ambiguous_timestamp(clock).unambiguous();
         found.map(|at| WallTime(at.as_millisecond())).map_err(|_| {
@@ -100,7 +102,7 @@ impl Calendar {
                     .0
                     .following(timestamp(start))
                     .next()
-                    .map(|it| it.timestamp().as_millisecond());
+                    .map(|transition| transition.timestamp().as_millisecond());
                 change
                     .map(WallTime)
                     .filter(|change| *change <= at)
@@ -138,7 +140,7 @@ impl Calendar {
 fn month(text: &str) -> Option<Date> {
     Date::strptime("%Y-%m-%d", format!("{text}-01"))
         .ok()
-        .filter(|it| text.len() == 7 && it.year() >= 1970)
+        .filter(|date| text.len() == 7 && date.year() >= 1970)
 }
 
 fn timestamp(at: WallTime) -> Timestamp {
@@ -150,7 +152,8 @@ mod tests {
     use super::*;
 
     fn read(zone: &str, text: &str) -> Result<String, String> {
-        let read = Calendar::of(Some(zone)).and_then(|it| it.read("since", text, WallTime(0)));
+        let read =
+            Calendar::of(Some(zone)).and_then(|calendar| calendar.read("since", text, WallTime(0)));
         read.map(WallTime::to_rfc3339)
             .map_err(|problem| format!("{problem:?}"))
     }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::Query;
 use crate::problem::Problem;
 use crate::view::{self, TenantView};
@@ -76,16 +76,19 @@ impl Queries {
             node.cluster()
                 .read(|state| (look(state), state.cdrs_made().max(written)))
         };
-        let (query, mut seen, mut tries) = (Arc::new(query), None, 0);
+        let query = Arc::new(query);
+        let mut seen = None;
+        let mut tries = 0;
         loop {
             let permit = self
                 .0
                 .clone()
                 .acquire_owned()
                 .await
-                .map_err(|it| Problem::internal(it.to_string()))?;
+                .map_err(|error| Problem::internal(error.to_string()))?;
             let (looked, made) = seen.take().unwrap_or_else(read);
-            let (cluster, query) = (node.cluster().clone(), query.clone());
+            let cluster = node.cluster().clone();
+            let query = query.clone();
             let work = crate::http::blocking::run(move || (cluster.usage(&query, made), permit).0);
             let found = work
                 .await
@@ -96,13 +99,17 @@ impl Queries {
                 // The newest records are on their way to the disk.
                 Err(UsageError::Pending) if tries < TRIES_MAX => seen = Some((looked, made)),
                 Err(UsageError::Behind) if tries < TRIES_MAX => {}
-                Err(it @ (UsageError::Pending | UsageError::Behind)) => {
-                    return Err(Problem::unavailable(it.to_string()));
+                Err(error @ (UsageError::Pending | UsageError::Behind)) => {
+                    return Err(Problem::unavailable(error.to_string()));
                 }
-                Err(it @ (UsageError::Inexact | UsageError::TooLarge(_) | UsageError::TooFine)) => {
-                    return Err(Problem::bad(it.to_string()));
+                Err(
+                    error @ (UsageError::Inexact | UsageError::TooLarge(_) | UsageError::TooFine),
+                ) => {
+                    return Err(Problem::bad(error.to_string()));
                 }
-                Err(it @ UsageError::Disk(_)) => return Err(Problem::internal(it.to_string())),
+                Err(error @ UsageError::Disk(_)) => {
+                    return Err(Problem::internal(error.to_string()));
+                }
             }
             tokio::time::sleep(PAUSE * tries).await;
         }
@@ -112,16 +119,16 @@ impl Queries {
 /// GET /v1/usage.
 pub(crate) async fn usage(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Extension(queries): Extension<Queries>,
     Query(wanted): Query<UsageParameters>,
 ) -> Result<Json<UsageList>, Problem> {
     let calendar = Calendar::of(wanted.zone.as_deref())?;
     let (by, unit) = groups(wanted.by.as_deref().unwrap_or("tenant"))?;
     let is_by_attempt = by.contains(&Dimension::Gateway) || wanted.gateway.is_some();
-    let tenant = view::asked_tenant(&node, &caller, wanted.tenant.as_deref())?
+    let tenant = view::asked_tenant(&node, &client, wanted.tenant.as_deref())?
         .map(|id| id.key().to_string());
-    if let Some(own) = &caller.tenant
+    if let Some(own) = &client.tenant
         && is_by_attempt
     {
         return Err(Problem::forbidden(format!(
@@ -130,10 +137,11 @@ pub(crate) async fn usage(
     }
     let time = |key, text: &Option<String>| {
         text.as_deref()
-            .map(|it| calendar.read(key, it, node.wall()))
+            .map(|text| calendar.read(key, text, node.wall()))
             .transpose()
     };
-    let (since, until) = (time("since", &wanted.since)?, time("until", &wanted.until)?);
+    let since = time("since", &wanted.since)?;
+    let until = time("until", &wanted.until)?;
     if since
         .zip(until)
         .is_some_and(|(since, until)| since >= until)
@@ -149,7 +157,7 @@ pub(crate) async fn usage(
         (Dimension::Trunk, wanted.trunk),
         (Dimension::Gateway, wanted.gateway),
     ];
-    let with_cost = caller.tenant.is_none();
+    let with_cost = client.tenant.is_none();
     let query = UsageQuery {
         since,
         until,
@@ -174,7 +182,7 @@ pub(crate) async fn usage(
         calendar,
         is_by_attempt,
         with_cost,
-        view: TenantView::of(&node, &caller),
+        view: TenantView::of(&node, &client),
     };
     // A group that only has failed attempts belongs to a gateway.
     let mut rows = report.rows;
@@ -192,7 +200,8 @@ pub(crate) async fn usage(
 
 /// Reads `by`.
 fn groups(text: &str) -> Result<(Vec<Dimension>, Option<Unit>), Problem> {
-    let (mut by, mut units) = (Vec::new(), Vec::new());
+    let mut by = Vec::new();
+    let mut units = Vec::new();
     for word in text.split(',').map(str::trim) {
         match word {
             "tenant" => by.push(Dimension::Tenant),
@@ -218,7 +227,7 @@ fn groups(text: &str) -> Result<(Vec<Dimension>, Option<Unit>), Problem> {
         || by
             .iter()
             .enumerate()
-            .any(|(n, it)| by.iter().take(n).any(|before| before == it))
+            .any(|(n, group)| by.iter().take(n).any(|before| before == group))
     {
         return Err(Problem::parameter(
             "by",

@@ -95,16 +95,17 @@ impl Shape {
         };
         let has_margin = currency.is_some() && currency == cost_currency;
         let label = |unit| {
-            period
-                .filter(|_| self.unit == Some(unit))
-                .map(|at| self.calendar.label(unit, at))
+            if self.unit != Some(unit) {
+                return None;
+            }
+            Some(self.calendar.label(unit, period?))
         };
         let name = |wanted| {
             self.by
                 .iter()
                 .zip(&names)
                 .find(|(by, _)| **by == wanted)
-                .map(|(_, it)| it.clone())
+                .map(|(_, name)| name.clone())
         };
         let tenant = name(Dimension::Tenant).map(|key| TenantId::parse(&key?));
         // A call that is forwarded to another customer is billed on that one's trunk.

@@ -44,10 +44,8 @@ pub(crate) async fn page(
     })?;
     let history = tariff.history().cloned().unwrap_or_default();
     let select = move || {
-        let (after, limit) = (
-            query.after.unwrap_or(0),
-            query.limit.unwrap_or(1_000).clamp(1, PAGE_MAX),
-        );
+        let after = query.after.unwrap_or(0);
+        let limit = query.limit.unwrap_or(1_000).clamp(1, PAGE_MAX);
         let rates = history
             .ended
             .iter()
@@ -63,7 +61,7 @@ pub(crate) async fn page(
             next,
         }
     };
-    large::aside(select).await.map(Json)
+    large::off_thread(select).await.map(Json)
 }
 
 const PAGE_MAX: usize = 10_000;

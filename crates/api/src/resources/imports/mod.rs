@@ -21,12 +21,15 @@ impl Refusal {
     /// Refuses a file with bad rows, unless they are to be skipped and others are left.
     fn of_bad_rows(reading: &Reading, skips: bool) -> Result<(), Refusal> {
         let Reading { rows, bad_rows, .. } = reading;
-        let detail = match () {
-            () if *bad_rows == 0 || (skips && bad_rows < rows) => return Ok(()),
-            () if bad_rows >= rows => "no row is good, so nothing is imported".to_owned(),
-            () => format!(
+        if *bad_rows == 0 || (skips && bad_rows < rows) {
+            return Ok(());
+        }
+        let detail = if bad_rows >= rows {
+            "no row is good, so nothing is imported".to_owned()
+        } else {
+            format!(
                 "{bad_rows} of {rows} rows are bad, so nothing is imported; --skip-bad-rows imports the others"
-            ),
+            )
         };
         Err(Refusal::Content(detail, Box::new(reading.clone())))
     }

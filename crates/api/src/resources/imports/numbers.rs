@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 
 use super::progress::Progress;
 use super::{LARGE, Refusal};
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::Query;
 use crate::http::etag::Condition;
 use crate::resources::put_all;
@@ -57,14 +57,14 @@ pub(crate) struct NumberChange {
 
 pub(crate) async fn post(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(options): Query<NumberOptions>,
     Extension(upload): Extension<Upload>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
     let progress = Progress::new();
-    let work = run(node, caller, options, upload, body, progress.clone());
+    let work = run(node, client, options, upload, body, progress.clone());
     progress
         .respond(&headers, async { work.await.map(Json).into_response() })
         .await
@@ -72,7 +72,7 @@ pub(crate) async fn post(
 
 async fn run(
     node: NodeHandle,
-    caller: Caller,
+    client: Client,
     options: NumberOptions,
     upload: Upload,
     body: Bytes,
@@ -80,10 +80,8 @@ async fn run(
 ) -> Result<NumberImport, Refusal> {
     let turn = upload.turn_up_to(LARGE).await;
     progress.begin("unpacking");
-    let (resources, reporter) = (
-        node.cluster().read(|state| state.resources().clone()),
-        progress.clone(),
-    );
+    let resources = node.cluster().read(|state| state.resources().clone());
+    let reporter = progress.clone();
     let (mut report, numbers) = turn
         .run(move |turn| read(turn, &body, &options, &resources, &reporter))
         .await??;
@@ -91,7 +89,7 @@ async fn run(
         progress.begin("storing");
         let applied = put_all(
             &node,
-            &caller,
+            &client,
             ResourceSet::of(numbers),
             report.dry_run,
             &Condition::default(),
@@ -117,10 +115,8 @@ fn read(
         .unwrap_or_default();
     let keys: Vec<&str> = types.keys().map(String::as_str).collect();
     let mut file = Reading::default();
-    let (report, reserve) = (
-        |done, total| progress.rows(done, total),
-        |bytes| turn.reserve(bytes),
-    );
+    let report = |done, total| progress.rows(done, total);
+    let reserve = |bytes| turn.reserve(bytes);
     let rows = import::read_numbers(
         body,
         options,
@@ -131,7 +127,8 @@ fn read(
     );
     let rows = rows.map_err(|why| Refusal::Content(why, Box::new(file.clone())))?;
     progress.begin("comparing");
-    let (mut summary, mut changed) = (NumberChanges::default(), Vec::new());
+    let mut summary = NumberChanges::default();
+    let mut changed = Vec::new();
     for row in &rows {
         match numbers_of(row, &types, resources) {
             Ok(numbers) => changed.extend(
@@ -171,9 +168,9 @@ fn numbers_of(
         let mut value = old
             .as_ref()
             .map_or_else(|| json!({"e164": e164}), config::resource_to_json);
-        row.settings
-            .iter()
-            .for_each(|(key, text)| value[key] = typed(text, types.get(key)));
+        for (key, text) in &row.settings {
+            value[key] = typed(text, types.get(key));
+        }
         let source = Source {
             path: String::new(),
             text: json!({"number": [value]}).to_string(),
@@ -197,7 +194,11 @@ fn numbers_of(
 
 /// The value of a cell, by the JSON Schema of its setting.
 fn typed(text: &str, schema: Option<&Value>) -> Value {
-    let kind = schema.and_then(|it| it["type"].as_str().or_else(|| it["type"][0].as_str()));
+    let kind = schema.and_then(|schema| {
+        schema["type"]
+            .as_str()
+            .or_else(|| schema["type"][0].as_str())
+    });
     match (kind, serde_json::from_str::<Value>(text)) {
         _ if text.is_empty() => Value::Null,
         (Some("string"), _) => text.into(),
@@ -236,7 +237,7 @@ impl NumberChanges {
                 trunk: config::resource_to_json(number)["trunk"]
                     .as_str()
                     .map(str::to_owned),
-                keys: differences.map(|it| it.key).collect(),
+                keys: differences.map(|difference| difference.key).collect(),
             });
         }
         change != "unchanged"

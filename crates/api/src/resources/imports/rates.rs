@@ -18,7 +18,7 @@ use utoipa::ToSchema;
 
 use super::progress::Progress;
 use super::{LARGE, Refusal};
-use crate::access::Caller;
+use crate::access::Client;
 use crate::http::{Query, large};
 use crate::problem::Problem;
 use crate::resources::{fenced, refusal};
@@ -38,7 +38,7 @@ pub(crate) struct RateImport {
 
 pub(crate) async fn post(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Query(options): Query<RateOptions>,
     Extension(upload): Extension<Upload>,
     headers: HeaderMap,
@@ -50,7 +50,7 @@ pub(crate) async fn post(
     let progress = Progress::new();
     let work = run(
         node,
-        caller,
+        client,
         Arc::new(options),
         upload,
         body,
@@ -63,7 +63,7 @@ pub(crate) async fn post(
 
 async fn run(
     node: NodeHandle,
-    caller: Caller,
+    client: Client,
     options: Arc<RateOptions>,
     upload: Upload,
     body: Bytes,
@@ -104,7 +104,9 @@ async fn run(
             .replace(old.clone())
             .is_some_and(|before| before == old);
         let seen = (!is_same).then_some(resources.version);
-        let (deck, given, now) = (deck.clone(), options.clone(), node.wall());
+        let deck = deck.clone();
+        let given = options.clone();
+        let now = node.wall();
         let merged = turn
             .run(move |_| import::merge(old.as_deref(), &deck, &given, now))
             .await?;
@@ -132,18 +134,18 @@ async fn run(
                 Err(other) => return Err(Problem::conflict(other.to_string()).into()),
             }
         };
-        let applied = outcome.map_err(|error| refusal(error, &caller))?;
+        let applied = outcome.map_err(|error| refusal(error, &client))?;
         let change = applied.first().map_or(Change::Unchanged, |one| one.change);
         if change != Change::Unchanged && !options.dry_run {
-            caller
+            client
                 .note(&node, "imported", "tariff", &options.tariff, None)
                 .await;
         }
-        let (tariff, dry_run) = (options.tariff.clone(), options.dry_run);
+
         return Ok(RateImport {
-            tariff,
+            tariff: options.tariff.clone(),
             change: change.to_string(),
-            dry_run,
+            dry_run: options.dry_run,
             file: reading,
             summary,
         });
@@ -166,10 +168,8 @@ async fn read(
     progress.begin("unpacking");
     let read = move |turn: &Turn| {
         let mut reading = Reading::default();
-        let (report, reserve) = (
-            |done, total| progress.rows(done, total),
-            |bytes| turn.reserve(bytes),
-        );
+        let report = |done, total| progress.rows(done, total);
+        let reserve = |bytes| turn.reserve(bytes);
         let room = reserve(stored.as_deref().map_or(0, import::memory_to_copy));
         let target = Target {
             tariff: stored.as_deref(),

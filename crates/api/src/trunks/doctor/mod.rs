@@ -15,7 +15,7 @@ use trunk::settings::{MediaMode, Reinvite};
 use trunk::{Host, Party, Resources, SipTarget, TargetSpec, Trunk};
 use utoipa::ToSchema;
 
-use crate::access::Caller;
+use crate::access::Client;
 use crate::problem::Problem;
 use crate::trunks::pbx::Addresses;
 use crate::view::{self, TenantView};
@@ -92,20 +92,20 @@ impl Finding {
 /// GET /v1/doctor/{trunk}.
 pub(crate) async fn examine(
     State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<Diagnosis>, Problem> {
     let resources = node.cluster().read(|state| state.resources().clone());
     let trunk = resources
         .trunks
         .get(name.as_str())
-        .filter(|trunk| caller.sees(trunk.tenant.as_ref()))
+        .filter(|trunk| client.sees(trunk.tenant.as_ref()))
         .cloned();
     let trunk = trunk.ok_or_else(|| Problem::not_found(format!("no trunk is called {name}")))?;
-    let ours = Ours::of(&node, &resources, &trunk);
-    let mut findings = all_reached(
+    let ours = OwnAddresses::of(&node, &resources, &trunk);
+    let mut findings = probe_all(
         &node,
-        targets::of(&node, &resources, &caller, &trunk),
+        targets::of(&node, &resources, &client, &trunk),
         &ours,
     )
     .await;
@@ -122,9 +122,10 @@ pub(crate) async fn examine(
     }
     findings.extend(source_names(&node, &trunk).await);
     findings.extend(accounts(&node, &trunk, &ours));
-    let view = TenantView::of(&node, &caller);
+    let view = TenantView::of(&node, &client);
     findings.extend(refused(&node, &resources, &trunk, view.as_ref()).await);
-    let (records, of) = (node.clone(), trunk.clone());
+    let records = node.clone();
+    let of = trunk.clone();
     // They are read from files.
     let calls = crate::http::blocking::run(move || calls(&records, &of, view.as_ref())).await;
     findings.extend(calls.unwrap_or_default());
@@ -161,13 +162,17 @@ pub(crate) async fn examine(
 }
 
 /// Probes the targets, and names those that are not probed.
-async fn all_reached(node: &NodeHandle, targets: targets::Targets, ours: &Ours) -> Vec<Finding> {
+async fn probe_all(
+    node: &NodeHandle,
+    targets: targets::Targets,
+    ours: &OwnAddresses,
+) -> Vec<Finding> {
     let probes = targets
         .all
         .iter()
         .take(TARGETS_MAX)
         .map(async |(target, entry)| {
-            let mut findings = reached(node, target, targets.restricted.get(target), ours).await;
+            let mut findings = probe(node, target, targets.restricted.get(target), ours).await;
             for (finding, entry) in findings.iter_mut().zip(entry.iter().cycle()) {
                 finding.found += &format!(" (behind {entry})");
             }
@@ -209,11 +214,11 @@ async fn all_reached(node: &NodeHandle, targets: targets::Targets, ours: &Ours) 
 }
 
 /// Whether a target's name leads anywhere, and whether it answers there.
-async fn reached(
+async fn probe(
     node: &NodeHandle,
     target: &SipTarget,
     party: Option<&Party>,
-    ours: &Ours,
+    ours: &OwnAddresses,
 ) -> Vec<Finding> {
     let look = node.examine(target, party).await;
     if let Some(barred) = look.barred {
@@ -309,13 +314,13 @@ async fn source_names(node: &NodeHandle, trunk: &Trunk) -> Vec<Finding> {
 }
 
 /// Whether the accounts to which calls go are registered.
-fn accounts(node: &NodeHandle, trunk: &Trunk, ours: &Ours) -> Vec<Finding> {
+fn accounts(node: &NodeHandle, trunk: &Trunk, ours: &OwnAddresses) -> Vec<Finding> {
     let is_called = |account: u8| {
         trunk
             .delivery
             .targets
             .iter()
-            .any(|it| *it.plain() == TargetSpec::Account(account))
+            .any(|target| *target.plain() == TargetSpec::Account(account))
     };
     let called = trunk
         .accounts
@@ -328,7 +333,7 @@ fn accounts(node: &NodeHandle, trunk: &Trunk, ours: &Ours) -> Vec<Finding> {
             .read(|state| state.bindings_of(&trunk.name, number));
         let sources: Vec<String> = bindings
             .iter()
-            .map(|it| it.place.flow.remote.to_string())
+            .map(|binding| binding.place.flow.remote.to_string())
             .collect();
         let name = &account.username;
         match sources[..] {
@@ -337,7 +342,8 @@ fn accounts(node: &NodeHandle, trunk: &Trunk, ours: &Ours) -> Vec<Finding> {
                 Finding::new("registration", Outcome::Ok, found, "")
             }
             [] => {
-                let (domain, at) = (&node.config().domain, &ours.signalling);
+                let domain = &node.config().domain;
+                let at = &ours.signalling;
                 let advice =
                     format!("let the PBX register as {name} in the domain {domain}, at {at}");
                 Finding::new(
@@ -377,31 +383,36 @@ async fn refused(
         )
         .collect();
     let bare = |name: &str| name.trim_start_matches('+').to_owned();
-    let is_one = |said: &str| {
-        let user = said.split('@').next().unwrap_or_default();
+    let is_one = |claimed: &str| {
+        let user = claimed.split('@').next().unwrap_or_default();
         !user.is_empty() && names.iter().any(|name| bare(name) == bare(user))
     };
     let mut refusals = node.refused().await.refusals;
     refusals.sort_by_key(|(_, refusal)| std::cmp::Reverse(refusal.last_at));
-    let of_trunk = refusals.iter().map(|(_, refusal)| refusal).filter(|it| {
-        let is_its_address = trunk
-            .access
-            .networks
-            .iter()
-            .any(|network| network.contains(&it.source));
-        let has_its_name = is_one(&it.from) || (it.method == "REGISTER" && is_one(&it.number));
-        is_its_address
-            || (has_its_name && !view.is_some_and(|view| view.is_foreign_source(it.source)))
-    });
-    let finding = |it: &node::Refusal| {
+    let of_trunk = refusals
+        .iter()
+        .map(|(_, refusal)| refusal)
+        .filter(|refusal| {
+            let is_its_address = trunk
+                .access
+                .networks
+                .iter()
+                .any(|network| network.contains(&refusal.source));
+            let has_its_name =
+                is_one(&refusal.from) || (refusal.method == "REGISTER" && is_one(&refusal.number));
+            is_its_address
+                || (has_its_name
+                    && !view.is_some_and(|view| view.is_foreign_source(refusal.source)))
+        });
+    let finding = |refusal: &node::Refusal| {
         let found = format!(
             "{} is not let in ({}): {} times, last at {}",
-            it.source,
-            it.rule,
-            it.count,
-            it.last_at.to_rfc3339()
+            refusal.source,
+            refusal.rule,
+            refusal.count,
+            refusal.last_at.to_rfc3339()
         );
-        Finding::new("source", Outcome::Failed, found, it.advice.clone())
+        Finding::new("source", Outcome::Failed, found, refusal.advice.clone())
     };
     let findings: Vec<Finding> = of_trunk.take(REFUSALS_MAX).map(finding).collect();
     if findings.is_empty() {
@@ -433,11 +444,9 @@ fn calls(node: &NodeHandle, trunk: &Trunk, view: Option<&TenantView>) -> Vec<Fin
         .rfind(|record| !record["answered_at"].is_null());
     let text = |record: &Value, name: &str| record[name].as_str().unwrap_or_default().to_owned();
     let call = |record: &Value| {
-        let (from, to, at) = (
-            text(record, "from"),
-            text(record, "to"),
-            text(record, "started_at"),
-        );
+        let from = text(record, "from");
+        let to = text(record, "to");
+        let at = text(record, "started_at");
         format!("the call from {from} to {to} at {at}")
     };
     let mut findings = Vec::new();
@@ -476,7 +485,7 @@ fn calls(node: &NodeHandle, trunk: &Trunk, view: Option<&TenantView>) -> Vec<Fin
         ));
     }
     if let Some(record) = answered {
-        let finding = sound(record, &call(record));
+        let finding = check_audio(record, &call(record));
         // Audio that arrived, but damaged, has a finding of its own.
         if finding.result != Outcome::Ok || record["bad_audio"].is_null() {
             findings.push(finding);
@@ -486,7 +495,7 @@ fn calls(node: &NodeHandle, trunk: &Trunk, view: Option<&TenantView>) -> Vec<Fin
     let has = |record: &Value, event: &str| {
         record["events"]
             .as_array()
-            .is_some_and(|events| events.iter().any(|it| it == event))
+            .is_some_and(|events| events.iter().any(|recorded| recorded == event))
     };
     for side in ["caller", "callee"] {
         let hidden = records
@@ -516,7 +525,7 @@ fn targets_tried(record: &Value) -> impl DoubleEndedIterator<Item = &str> {
 }
 
 /// Whether the relay received RTP from both sides of an answered call.
-fn sound(record: &Value, call: &str) -> Finding {
+fn check_audio(record: &Value, call: &str) -> Finding {
     let ended_in_flow = targets_tried(record)
         .next_back()
         .is_some_and(|target| target.starts_with("flow:"));
@@ -524,7 +533,7 @@ fn sound(record: &Value, call: &str) -> Finding {
         record["events"].as_array().is_some_and(|events| {
             events
                 .iter()
-                .any(|it| *it == format!("no-audio-from-{side}"))
+                .any(|event| *event == format!("no-audio-from-{side}"))
         })
     };
     let advice = "open the firewall there as told below, and see `media.nat`";
@@ -557,10 +566,10 @@ fn sound(record: &Value, call: &str) -> Finding {
             "let a test call last longer",
         ),
         [None | Some(0), _] => failed("caller"),
-        [Some(caller), _] if ended_in_flow => Finding::new(
+        [Some(client), _] if ended_in_flow => Finding::new(
             "sound",
             Outcome::Ok,
-            format!("{caller} RTP packets came from the caller in {call}"),
+            format!("{client} RTP packets came from the caller in {call}"),
             "",
         ),
         [_, None | Some(0)] => failed("callee"),
@@ -573,16 +582,16 @@ fn sound(record: &Value, call: &str) -> Finding {
 }
 
 /// Our signalling and media addresses for a trunk's peers.
-struct Ours {
+struct OwnAddresses {
     signalling: String,
     /// The addresses with their ports.
     media: String,
 }
 
-impl Ours {
-    fn of(node: &NodeHandle, resources: &Resources, trunk: &Trunk) -> Ours {
+impl OwnAddresses {
+    fn of(node: &NodeHandle, resources: &Resources, trunk: &Trunk) -> OwnAddresses {
         let Addresses { signalling, media } = Addresses::of(node, resources, trunk);
-        Ours {
+        OwnAddresses {
             signalling: signalling.join(", "),
             media: media.join(", and "),
         }
@@ -590,16 +599,17 @@ impl Ours {
 
     /// The traffic that the PBX's firewall must allow.
     fn firewall(&self, trunk: &Trunk) -> Finding {
-        let Ours { signalling, media } = self;
-        let sound = match trunk.media.mode {
+        let OwnAddresses { signalling, media } = self;
+        let check_audio = match trunk.media.mode {
             MediaMode::Direct if trunk.media.reinvite != Reinvite::Failover => {
                 "sound (UDP) from any address, since it comes from the other end itself".to_owned()
             }
             _ => format!("sound from and to {media}"),
         };
         let found = "what the firewall before the PBX has to let through".to_owned();
-        let advice =
-            format!("SIP from and to {signalling}; {sound}; and it must not rewrite SIP (ALG off)");
+        let advice = format!(
+            "SIP from and to {signalling}; {check_audio}; and it must not rewrite SIP (ALG off)"
+        );
         Finding::new("firewall", Outcome::Todo, found, advice)
     }
 }

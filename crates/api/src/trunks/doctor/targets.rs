@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use node::NodeHandle;
 use trunk::{FalloutVia, Gateway, Name, Party, Resources, SipTarget, TargetSpec, Trunk};
 
-use crate::access::Caller;
+use crate::access::Client;
 
 /// The result of following a trunk's delivery entries.
 #[derive(Default)]
@@ -24,13 +24,13 @@ pub(super) struct Targets {
 pub(super) fn of(
     node: &NodeHandle,
     resources: &Resources,
-    caller: &Caller,
+    client: &Client,
     trunk: &Trunk,
 ) -> Targets {
     let mut walk = Walk {
         node,
         resources,
-        caller,
+        client,
         seen: BTreeSet::new(),
         found: Vec::new(),
         restricted: BTreeMap::new(),
@@ -43,7 +43,7 @@ pub(super) fn of(
         .destinations
         .fallout
         .iter()
-        .filter(|it| resources.number(it).is_some());
+        .filter(|number| resources.number(number).is_some());
     let mut entries: BTreeSet<TargetSpec> = trunk
         .delivery
         .targets
@@ -87,7 +87,7 @@ pub(super) fn of(
 struct Walk<'a> {
     node: &'a NodeHandle,
     resources: &'a Resources,
-    caller: &'a Caller,
+    client: &'a Client,
     seen: BTreeSet<(Name, TargetSpec)>,
     found: Vec<SipTarget>,
     restricted: BTreeMap<SipTarget, Party>,
@@ -96,7 +96,7 @@ struct Walk<'a> {
 
 impl Walk<'_> {
     fn follow(&mut self, owner: &Trunk, entry: &TargetSpec) {
-        if !self.caller.sees(owner.tenant.as_ref()) {
+        if !self.client.sees(owner.tenant.as_ref()) {
             self.is_hidden = true;
             return;
         }
@@ -106,7 +106,7 @@ impl Walk<'_> {
         }
         let resources = self.resources;
         match entry {
-            TargetSpec::Scheduled(it) => self.follow(owner, &it.target),
+            TargetSpec::Scheduled(scheduled) => self.follow(owner, &scheduled.target),
             TargetSpec::Sip(_) | TargetSpec::Srv(_) => {
                 if let Some(target) = entry.sip_target() {
                     self.add(
@@ -121,17 +121,15 @@ impl Walk<'_> {
                     .node
                     .cluster()
                     .read(|state| state.bindings_of(&owner.name, *account));
-                for target in bound.iter().filter_map(|it| it.place.asked_at()) {
+                for target in bound.iter().filter_map(|binding| binding.place.asked_at()) {
                     self.add(owner, target, true);
                 }
             }
             TargetSpec::Number(called) => self.follow_number(owner, called),
             TargetSpec::Trunk { name, .. } => {
-                resources
-                    .trunks
-                    .get(name)
-                    .into_iter()
-                    .for_each(|trunk| self.follow_all(trunk, &trunk.delivery.targets));
+                if let Some(trunk) = resources.trunks.get(name) {
+                    self.follow_all(trunk, &trunk.delivery.targets);
+                }
             }
             TargetSpec::Stream(_) | TargetSpec::Lookup(_) => {}
             TargetSpec::Flow(name) => {
@@ -153,11 +151,11 @@ impl Walk<'_> {
                 }
                 match flow.fallout.as_ref().map(|_| &flow.fallout_via) {
                     Some(FalloutVia::Trunk) => self.follow_all(owner, &owner.delivery.targets),
-                    Some(FalloutVia::Gateway(name)) => resources
-                        .gateways
-                        .get(name)
-                        .into_iter()
-                        .for_each(|it| self.add_gateway(it)),
+                    Some(FalloutVia::Gateway(name)) => {
+                        if let Some(gateway) = resources.gateways.get(name) {
+                            self.add_gateway(gateway);
+                        }
+                    }
                     None => {}
                 }
             }
@@ -178,7 +176,9 @@ impl Walk<'_> {
     }
 
     fn follow_all(&mut self, owner: &Trunk, entries: &[TargetSpec]) {
-        entries.iter().for_each(|entry| self.follow(owner, entry));
+        for entry in entries {
+            self.follow(owner, entry);
+        }
     }
 
     fn follow_number(&mut self, owner: &Trunk, called: &str) {
@@ -194,20 +194,17 @@ impl Walk<'_> {
                 }
                 self.follow_all(trunk, &trunk.delivery.failover);
             }
-            None => resources
-                .gate()
-                .carriers(
-                    owner,
-                    called,
-                    trunk::Routing::new(0, &trunk::NoBindings, self.node.wall()),
-                )
-                .iter()
-                .for_each(|it| self.add_gateway(it.gateway)),
+            None => {
+                let routing = trunk::Routing::new(0, &trunk::NoBindings, self.node.wall());
+                for carrier in resources.gate().carriers(owner, called, routing) {
+                    self.add_gateway(carrier.gateway);
+                }
+            }
         }
     }
 
     fn add_gateway(&mut self, gateway: &Gateway) {
-        if self.caller.sees(gateway.tenant.as_ref()) {
+        if self.client.sees(gateway.tenant.as_ref()) {
             self.found
                 .extend(gateway.targets.iter().map(SipTarget::peer));
         } else {
