@@ -112,7 +112,10 @@ pub(crate) mod tests {
     fn a_batch_knows_its_numbers_and_hours_and_is_one_array() {
         let batch = batch(&[(7, "02:59:59"), (9, "03:00:00")]);
         assert_eq!((batch.first, batch.last, batch.len()), (7, 9, 2));
-        let seen: Vec<_> = batch.records().map(|it| (it.number, it.hour)).collect();
+        let seen: Vec<_> = batch
+            .records()
+            .map(|record| (record.number, record.hour))
+            .collect();
         assert_eq!(
             seen,
             [

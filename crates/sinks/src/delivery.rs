@@ -11,8 +11,8 @@ pub struct Delivery {
     /// The sink has every record up to this number.
     delivered: u64,
     /// The last record reported to the cluster as delivered.
-    told: u64,
-    told_at: Instant,
+    reported: u64,
+    reported_at: Instant,
     /// The batch size in bytes; it shrinks on failure and grows on success.
     size: usize,
     /// The batch size that the sink's last 413 leaves, and until when it holds.
@@ -66,9 +66,9 @@ pub enum Output {
     /// Find out whether the sink can be reached.
     Reach,
     /// Report to the cluster that the sink has the records up to this number.
-    TellDelivered(u64),
+    ReportDelivered(u64),
     /// Report to the cluster why the sink rejects records.
-    TellFailed(String),
+    ReportFailed(String),
 }
 
 impl Delivery {
@@ -76,8 +76,8 @@ impl Delivery {
     pub fn start(now: Instant, delivered: u64) -> Delivery {
         Delivery {
             delivered,
-            told: delivered,
-            told_at: now,
+            reported: delivered,
+            reported_at: now,
             size: SIZE_MIN,
             ceiling: None,
             failures: 0,
@@ -90,32 +90,34 @@ impl Delivery {
 
     /// Stops delivering on this node; reports progress, so that a successor does not deliver it again.
     pub fn end(&mut self, now: Instant) {
-        self.tell(now);
+        self.report(now);
     }
 
     /// Marks the sink as healthy, and reports it if it was failing.
     fn recover(&mut self, now: Instant) {
         if std::mem::take(&mut self.failures) > 0 {
-            (self.told, self.told_at) = (self.delivered, now);
+            self.reported = self.delivered;
+            self.reported_at = now;
             self.outputs
-                .push_back(Output::TellDelivered(self.delivered));
+                .push_back(Output::ReportDelivered(self.delivered));
         }
     }
 
     /// Reports a failure, and waits for the back-off or for `asked`, whichever is longer.
     fn fail(&mut self, now: Instant, why: String, asked: Duration) {
-        self.tell(now);
-        self.outputs.push_back(Output::TellFailed(why));
+        self.report(now);
+        self.outputs.push_back(Output::ReportFailed(why));
         let pause = PAUSE_MIN * 2u32.saturating_pow(self.failures);
         self.failures = (self.failures + 1).min(DOUBLINGS_MAX);
         self.due = now + pause.min(PAUSE_MAX).max(asked);
     }
 
-    fn tell(&mut self, now: Instant) {
-        if self.told < self.delivered {
-            (self.told, self.told_at) = (self.delivered, now);
+    fn report(&mut self, now: Instant) {
+        if self.reported < self.delivered {
+            self.reported = self.delivered;
+            self.reported_at = now;
             self.outputs
-                .push_back(Output::TellDelivered(self.delivered));
+                .push_back(Output::ReportDelivered(self.delivered));
         }
     }
 }
@@ -125,23 +127,26 @@ impl Machine for Delivery {
     type Output = Output;
 
     fn handle(&mut self, now: Instant, input: Input) {
-        // An answer to nothing.
+        // No delivery is under way, so this result is stale.
         if !std::mem::take(&mut self.is_busy) {
             return;
         }
         match input {
             // An idle sink may have been stopped, so probe it.
             Input::Nothing
-                if self.failures > 0 || self.reached_at.is_none_or(|at| now.since(at) >= REACH) =>
+                if self.failures > 0
+                    || self
+                        .reached_at
+                        .is_none_or(|at| now.since(at) >= PROBE_INTERVAL) =>
             {
                 self.is_busy = true;
                 self.outputs.push_back(Output::Reach);
             }
-            Input::Nothing => self.due = now + LOOK,
+            Input::Nothing => self.due = now + POLL_INTERVAL,
             Input::Reached => {
                 self.reached_at = Some(now);
                 self.recover(now);
-                self.due = now + LOOK;
+                self.due = now + POLL_INTERVAL;
             }
             Input::Delivered(up_to) => {
                 self.delivered = self.delivered.max(up_to);
@@ -175,8 +180,8 @@ impl Machine for Delivery {
     }
 
     fn handle_timeout(&mut self, now: Instant) {
-        if now.since(self.told_at) >= TELL {
-            self.tell(now);
+        if now.since(self.reported_at) >= REPORT_INTERVAL {
+            self.report(now);
         }
         if !self.is_busy && now >= self.due {
             self.is_busy = true;
@@ -192,18 +197,18 @@ impl Machine for Delivery {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        let tell = (self.told < self.delivered).then(|| self.told_at + TELL);
+        let report = (self.reported < self.delivered).then(|| self.reported_at + REPORT_INTERVAL);
         let deliver = (!self.is_busy).then_some(self.due);
-        tell.into_iter().chain(deliver).min()
+        report.into_iter().chain(deliver).min()
     }
 }
 
 /// The polling interval for new records.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval at which an idle sink is probed.
-const REACH: Duration = Duration::from_secs(30);
+const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 /// The minimum interval between progress reports. A successor delivers unreported records again.
-const TELL: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a first failure. Each further one doubles it.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -242,60 +247,70 @@ mod tests {
     }
 
     #[test]
-    fn one_batch_follows_the_other_and_grows_and_the_cluster_is_told_once_a_second() {
-        let mut it = Delivery::start(at(0), 7);
-        assert_eq!(due(&mut it, at(0)), [deliver(7, 64)]);
-        assert_eq!(due(&mut it, at(500)), [], "one at a time");
+    fn batches_grow_and_progress_is_reported_once_a_second() {
+        let mut delivery = Delivery::start(at(0), 7);
+        assert_eq!(due(&mut delivery, at(0)), [deliver(7, 64)]);
+        assert_eq!(due(&mut delivery, at(500)), [], "one at a time");
         assert_eq!(
-            after(&mut it, at(600), Input::Delivered(20)),
+            after(&mut delivery, at(600), Input::Delivered(20)),
             [deliver(20, 128)]
         );
         assert_eq!(
-            after(&mut it, at(900), Input::Delivered(50)),
+            after(&mut delivery, at(900), Input::Delivered(50)),
             [deliver(50, 256)]
         );
         assert_eq!(
-            after(&mut it, at(1_000), Input::Delivered(90)),
-            [Output::TellDelivered(90), deliver(90, 512)]
+            after(&mut delivery, at(1_000), Input::Delivered(90)),
+            [Output::ReportDelivered(90), deliver(90, 512)]
         );
         assert_eq!(
-            after(&mut it, at(1_100), Input::Delivered(91)),
+            after(&mut delivery, at(1_100), Input::Delivered(91)),
             [deliver(91, 1_024)]
         );
         assert_eq!(
-            after(&mut it, at(1_200), Input::Delivered(92)),
+            after(&mut delivery, at(1_200), Input::Delivered(92)),
             [deliver(92, 1_024)]
         );
         // No more records: it polls again after 250 ms, and reports pending progress when that is due.
-        assert_eq!(after(&mut it, at(1_300), Input::Nothing), []);
-        assert_eq!(it.poll_timeout(), Some(at(1_550)));
-        assert_eq!(due(&mut it, at(1_550)), [deliver(92, 1_024)]);
-        assert_eq!(it.poll_timeout(), Some(at(2_000)));
-        assert_eq!(due(&mut it, at(2_000)), [Output::TellDelivered(92)]);
-        assert_eq!(it.poll_timeout(), None, "it waits for the delivery alone");
+        assert_eq!(after(&mut delivery, at(1_300), Input::Nothing), []);
+        assert_eq!(delivery.poll_timeout(), Some(at(1_550)));
+        assert_eq!(due(&mut delivery, at(1_550)), [deliver(92, 1_024)]);
+        assert_eq!(delivery.poll_timeout(), Some(at(2_000)));
+        assert_eq!(due(&mut delivery, at(2_000)), [Output::ReportDelivered(92)]);
+        assert_eq!(
+            delivery.poll_timeout(),
+            None,
+            "it waits for the delivery alone"
+        );
     }
 
     #[test]
-    fn what_fails_is_tried_again_in_smaller_parts_after_pauses_that_grow_to_a_minute() {
-        let mut it = Delivery::start(at(0), 0);
+    fn a_failed_batch_is_halved_and_retried_with_a_backoff_of_up_to_a_minute() {
+        let mut delivery = Delivery::start(at(0), 0);
         let mut now = at(0);
         let mut size = 64 << 10;
-        assert_eq!(due(&mut it, now), [deliver(0, 64)]);
+        assert_eq!(due(&mut delivery, now), [deliver(0, 64)]);
         for pause_s in [1, 2, 4, 8, 16, 32, 60, 60, 60] {
             let why = "refused".to_owned();
             assert_eq!(
-                after(&mut it, now, Input::Failed(why.clone())),
-                [Output::TellFailed(why)]
+                after(&mut delivery, now, Input::Failed(why.clone())),
+                [Output::ReportFailed(why)]
             );
-            assert_eq!(it.poll_timeout(), Some(now + Duration::from_secs(pause_s)));
             assert_eq!(
-                due(&mut it, now + Duration::from_millis(pause_s * 1_000 - 1)),
+                delivery.poll_timeout(),
+                Some(now + Duration::from_secs(pause_s))
+            );
+            assert_eq!(
+                due(
+                    &mut delivery,
+                    now + Duration::from_millis(pause_s * 1_000 - 1)
+                ),
                 []
             );
             now += Duration::from_secs(pause_s);
             size /= 2;
             assert_eq!(
-                due(&mut it, now),
+                due(&mut delivery, now),
                 [Output::Deliver {
                     after: 0,
                     max_bytes: size
@@ -304,111 +319,123 @@ mod tests {
         }
         // The sink recovers: that is reported at once, and the back-off is reset.
         assert_eq!(
-            after(&mut it, now, Input::Delivered(3)),
+            after(&mut delivery, now, Input::Delivered(3)),
             [
-                Output::TellDelivered(3),
+                Output::ReportDelivered(3),
                 Output::Deliver {
                     after: 3,
                     max_bytes: size * 2
                 }
             ]
         );
-        after(&mut it, now, Input::Failed(String::new()));
-        assert_eq!(it.poll_timeout(), Some(now + PAUSE_MIN));
+        after(&mut delivery, now, Input::Failed(String::new()));
+        assert_eq!(delivery.poll_timeout(), Some(now + PAUSE_MIN));
     }
 
     #[test]
-    fn a_sink_that_can_be_reached_again_is_well_without_a_record() {
-        let mut it = Delivery::start(at(0), 4);
-        due(&mut it, at(0));
-        after(&mut it, at(0), Input::Failed(String::new()));
-        assert_eq!(due(&mut it, at(1_000)), [deliver(4, 32)]);
-        assert_eq!(after(&mut it, at(1_001), Input::Nothing), [Output::Reach]);
+    fn a_successful_probe_ends_a_failure() {
+        let mut delivery = Delivery::start(at(0), 4);
+        due(&mut delivery, at(0));
+        after(&mut delivery, at(0), Input::Failed(String::new()));
+        assert_eq!(due(&mut delivery, at(1_000)), [deliver(4, 32)]);
         assert_eq!(
-            after(&mut it, at(1_001), Input::Reached),
-            [Output::TellDelivered(4)]
+            after(&mut delivery, at(1_001), Input::Nothing),
+            [Output::Reach]
         );
-        assert_eq!(due(&mut it, at(1_251)), [deliver(4, 32)]);
-        assert_eq!(after(&mut it, at(1_252), Input::Nothing), []);
+        assert_eq!(
+            after(&mut delivery, at(1_001), Input::Reached),
+            [Output::ReportDelivered(4)]
+        );
+        assert_eq!(due(&mut delivery, at(1_251)), [deliver(4, 32)]);
+        assert_eq!(after(&mut delivery, at(1_252), Input::Nothing), []);
     }
 
     #[test]
     fn a_sink_without_new_records_is_asked_at_the_start_and_every_30_seconds() {
-        let mut it = Delivery::start(at(0), 4);
-        assert_eq!(due(&mut it, at(0)), [deliver(4, 64)]);
-        assert_eq!(after(&mut it, at(0), Input::Nothing), [Output::Reach]);
-        assert_eq!(due(&mut it, at(5_000)), [], "it has not answered yet");
-        assert_eq!(after(&mut it, at(6_000), Input::Reached), []);
-        assert_eq!(due(&mut it, at(6_250)), [deliver(4, 64)]);
-        assert_eq!(after(&mut it, at(35_999), Input::Nothing), []);
-        due(&mut it, at(36_249));
-        assert_eq!(after(&mut it, at(36_249), Input::Nothing), [Output::Reach]);
+        let mut delivery = Delivery::start(at(0), 4);
+        assert_eq!(due(&mut delivery, at(0)), [deliver(4, 64)]);
+        assert_eq!(after(&mut delivery, at(0), Input::Nothing), [Output::Reach]);
+        assert_eq!(due(&mut delivery, at(5_000)), [], "it has not answered yet");
+        assert_eq!(after(&mut delivery, at(6_000), Input::Reached), []);
+        assert_eq!(due(&mut delivery, at(6_250)), [deliver(4, 64)]);
+        assert_eq!(after(&mut delivery, at(35_999), Input::Nothing), []);
+        due(&mut delivery, at(36_249));
+        assert_eq!(
+            after(&mut delivery, at(36_249), Input::Nothing),
+            [Output::Reach]
+        );
         let why = "gone".to_owned();
         assert_eq!(
-            after(&mut it, at(36_250), Input::Failed(why.clone())),
-            [Output::TellFailed(why)]
+            after(&mut delivery, at(36_250), Input::Failed(why.clone())),
+            [Output::ReportFailed(why)]
         );
         // A successful delivery counts as a probe.
-        due(&mut it, at(37_250));
-        after(&mut it, at(37_250), Input::Delivered(5));
-        assert_eq!(after(&mut it, at(67_249), Input::Nothing), []);
-        due(&mut it, at(67_499));
-        assert_eq!(after(&mut it, at(67_499), Input::Nothing), [Output::Reach]);
+        due(&mut delivery, at(37_250));
+        after(&mut delivery, at(37_250), Input::Delivered(5));
+        assert_eq!(after(&mut delivery, at(67_249), Input::Nothing), []);
+        due(&mut delivery, at(67_499));
+        assert_eq!(
+            after(&mut delivery, at(67_499), Input::Nothing),
+            [Output::Reach]
+        );
     }
 
     #[test]
-    fn what_was_delivered_is_told_before_a_failure_and_at_the_end() {
-        let mut it = Delivery::start(at(0), 0);
-        due(&mut it, at(0));
-        after(&mut it, at(1), Input::Delivered(5));
+    fn progress_is_reported_before_a_failure_and_at_the_end() {
+        let mut delivery = Delivery::start(at(0), 0);
+        due(&mut delivery, at(0));
+        after(&mut delivery, at(1), Input::Delivered(5));
         let why = "gone".to_owned();
         assert_eq!(
-            after(&mut it, at(2), Input::Failed(why.clone())),
-            [Output::TellDelivered(5), Output::TellFailed(why)]
+            after(&mut delivery, at(2), Input::Failed(why.clone())),
+            [Output::ReportDelivered(5), Output::ReportFailed(why)]
         );
-        due(&mut it, at(1_002));
-        after(&mut it, at(1_003), Input::Delivered(6));
+        due(&mut delivery, at(1_002));
+        after(&mut delivery, at(1_003), Input::Delivered(6));
         // The recovery was reported; further progress is reported after a second, or at the end.
         assert_eq!(
-            after(&mut it, at(1_004), Input::Delivered(9)),
+            after(&mut delivery, at(1_004), Input::Delivered(9)),
             [deliver(9, 256)]
         );
-        it.end(at(1_005));
-        assert_eq!(it.poll_output(), Some(Output::TellDelivered(9)));
-        it.end(at(1_006));
-        assert_eq!(it.poll_output(), None);
+        delivery.end(at(1_005));
+        assert_eq!(delivery.poll_output(), Some(Output::ReportDelivered(9)));
+        delivery.end(at(1_006));
+        assert_eq!(delivery.poll_output(), None);
     }
 
     #[test]
     fn a_pause_that_the_sink_asks_for_is_kept_and_is_never_shorter_than_the_back_off() {
-        let mut it = Delivery::start(at(0), 0);
+        let mut delivery = Delivery::start(at(0), 0);
         let busy =
             |seconds| Input::Limited("429".to_owned(), Limit::Pause(Duration::from_secs(seconds)));
-        due(&mut it, at(0));
+        due(&mut delivery, at(0));
         assert_eq!(
-            after(&mut it, at(0), busy(120)),
-            [Output::TellFailed("429".to_owned())]
+            after(&mut delivery, at(0), busy(120)),
+            [Output::ReportFailed("429".to_owned())]
         );
-        assert_eq!(due(&mut it, at(119_999)), []);
-        assert_eq!(due(&mut it, at(120_000)), [deliver(0, 64)]);
-        after(&mut it, at(120_000), busy(0));
-        assert_eq!(it.poll_timeout(), Some(at(122_000)));
+        assert_eq!(due(&mut delivery, at(119_999)), []);
+        assert_eq!(due(&mut delivery, at(120_000)), [deliver(0, 64)]);
+        after(&mut delivery, at(120_000), busy(0));
+        assert_eq!(delivery.poll_timeout(), Some(at(122_000)));
     }
 
     #[test]
     fn a_batch_that_is_too_large_is_halved_at_once_and_stays_so_for_an_hour() {
-        let mut it = Delivery::start(at(0), 0);
-        due(&mut it, at(0));
+        let mut delivery = Delivery::start(at(0), 0);
+        due(&mut delivery, at(0));
         assert_eq!(
-            after(&mut it, at(1), Input::Delivered(1)),
+            after(&mut delivery, at(1), Input::Delivered(1)),
             [deliver(1, 128)]
         );
         let too_large = Input::Limited("413".to_owned(), Limit::Size(120 << 10));
-        assert_eq!(after(&mut it, at(2), too_large), [deliver(1, 60)]);
-        assert_eq!(after(&mut it, at(3), Input::Delivered(2)), [deliver(2, 60)]);
+        assert_eq!(after(&mut delivery, at(2), too_large), [deliver(1, 60)]);
         assert_eq!(
-            after(&mut it, at(3_600_002), Input::Delivered(3)),
-            [Output::TellDelivered(3), deliver(3, 120)]
+            after(&mut delivery, at(3), Input::Delivered(2)),
+            [deliver(2, 60)]
+        );
+        assert_eq!(
+            after(&mut delivery, at(3_600_002), Input::Delivered(3)),
+            [Output::ReportDelivered(3), deliver(3, 120)]
         );
     }
 }

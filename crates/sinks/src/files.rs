@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use machine::WallTime;
 
-use crate::Door;
+use crate::BlockingSink;
 use crate::batch::{Batch, HOUR, number_of};
 
 /// The files of one sink, as one node writes them.
@@ -76,7 +76,8 @@ impl PartName {
 impl Files {
     /// Nothing is opened yet.
     pub(crate) fn new(directory: &str, sink: &str, node: u64) -> Files {
-        let (directory, sink) = (PathBuf::from(directory), sink.to_owned());
+        let directory = PathBuf::from(directory);
+        let sink = sink.to_owned();
         Files {
             directory,
             sink,
@@ -88,10 +89,12 @@ impl Files {
 
     /// Finishes this node's parts, because another node delivers now.
     pub(crate) fn leave(mut self) -> Result<(), String> {
-        let own = self.parts().map_err(|error| self.words(&error))?;
-        let mut own = own.into_iter().filter(|name| name.node == self.node);
-        own.try_for_each(|name| self.finish(&name))
-            .map_err(|error| self.words(&error))
+        let own = self.parts().map_err(|error| self.explain(&error))?;
+
+        for name in own.into_iter().filter(|name| name.node == self.node) {
+            self.finish(&name).map_err(|error| self.explain(&error))?;
+        }
+        Ok(())
     }
 
     /// Every part of this sink in the directory, oldest first.
@@ -129,13 +132,15 @@ impl Files {
             .iter()
             .rposition(|name| name.node == self.node)
             .map(|at| parts.remove(at));
-        parts.iter().try_for_each(|name| self.finish(name))?;
+        for name in &parts {
+            self.finish(name)?;
+        }
         if let Some(name) = own {
             let mut file = File::options()
                 .read(true)
                 .write(true)
                 .open(self.directory.join(name.part(&self.sink)))?;
-            let last = cut(&mut file)?.unwrap_or(0);
+            let last = truncate_partial_line(&mut file)?.unwrap_or(0);
             self.part = Some(Part {
                 name,
                 file,
@@ -153,12 +158,12 @@ impl Files {
             return self.directory.is_dir();
         };
         let there = fs::metadata(self.directory.join(part.name.part(&self.sink)));
-        let identity = |it: fs::Metadata| (it.dev(), it.ino());
+        let identity = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
         there.map(identity).is_ok_and(|there| {
             part.file
                 .metadata()
                 .map(identity)
-                .is_ok_and(|it| it == there)
+                .is_ok_and(|open| open == there)
         })
     }
 
@@ -170,7 +175,7 @@ impl Files {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             file => file?,
         };
-        if cut(&mut file)?.is_none() {
+        if truncate_partial_line(&mut file)?.is_none() {
             return fs::remove_file(path);
         }
         file.sync_all()?;
@@ -202,7 +207,7 @@ impl Files {
                 .is_none_or(|part| record.hour > part.name.hour)
             {
                 self.append(&mut lines)?;
-                self.turn(record.hour, record.number)?;
+                self.rotate(record.hour, record.number)?;
             }
             lines.extend_from_slice(record.line);
             if let Some(part) = &mut self.part {
@@ -213,7 +218,7 @@ impl Files {
     }
 
     /// Finishes the present part and begins the next.
-    fn turn(&mut self, hour: String, first: u64) -> io::Result<()> {
+    fn rotate(&mut self, hour: String, first: u64) -> io::Result<()> {
         if let Some(part) = self.part.take() {
             self.finish(&part.name)?;
         }
@@ -240,7 +245,9 @@ impl Files {
     }
 
     fn append(&mut self, lines: &mut Vec<u8>) -> io::Result<()> {
-        if let Some(part) = self.part.as_mut().filter(|_| !lines.is_empty()) {
+        if !lines.is_empty()
+            && let Some(part) = &mut self.part
+        {
             part.file.write_all(lines)?;
             part.file.sync_data()?;
             lines.clear();
@@ -248,7 +255,7 @@ impl Files {
         Ok(())
     }
 
-    fn words(&self, error: &io::Error) -> String {
+    fn explain(&self, error: &io::Error) -> String {
         let directory = self.directory.display();
         match error.kind() {
             io::ErrorKind::NotFound => {
@@ -274,17 +281,17 @@ impl Files {
     }
 }
 
-impl Door for Files {
+impl BlockingSink for Files {
     fn deliver(&mut self, batch: &Batch, _: WallTime) -> Result<(), String> {
         self.write(batch).map_err(|error| {
             // A partial line may have been written, so the next delivery must reopen.
             self.is_open = false;
-            self.words(&error)
+            self.explain(&error)
         })
     }
 
     fn rest(&mut self, now: WallTime) -> Result<(), String> {
-        self.open().map_err(|error| self.words(&error))?;
+        self.open().map_err(|error| self.explain(&error))?;
         let before = WallTime(now.0 - LATE.as_millis() as i64).to_rfc3339();
         let is_over = |part: &mut Part| {
             before
@@ -294,20 +301,20 @@ impl Door for Files {
         match self.part.take_if(is_over) {
             Some(part) => self.finish(&part.name).map_err(|error| {
                 self.is_open = false;
-                self.words(&error)
+                self.explain(&error)
             }),
             None => Ok(()),
         }
     }
 
     fn reach(&mut self) -> Result<(), String> {
-        self.open().map_err(|error| self.words(&error))
+        self.open().map_err(|error| self.explain(&error))
     }
 }
 
 /// Truncates a partial line left by a crash or a full disk, and seeks to the end; returns the number of the last
 /// record.
-fn cut(file: &mut File) -> io::Result<Option<u64>> {
+fn truncate_partial_line(file: &mut File) -> io::Result<Option<u64>> {
     let len = file.seek(SeekFrom::End(0))?;
     let mut size = TAIL;
     loop {
@@ -337,7 +344,8 @@ fn cut(file: &mut File) -> io::Result<Option<u64>> {
 
 /// Whether a file has this very record.
 fn holds(path: &Path, number: u64, record: &[u8]) -> io::Result<bool> {
-    let (mut file, mut line) = (BufReader::new(File::open(path)?), Vec::new());
+    let mut file = BufReader::new(File::open(path)?);
+    let mut line = Vec::new();
     while file.read_until(b'\n', &mut line)? > 0 {
         if number_of(&line) == Some(number) {
             return Ok(line == record);
@@ -469,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_somebody_took_away_gets_no_further_record() {
+    fn a_removed_part_gets_no_further_record() {
         let place = tempfile::tempdir().expect("a directory");
         let directory = place.path().join("records");
         let mut sink = files(&directory, 1);
@@ -527,7 +535,7 @@ mod tests {
     }
 
     #[test]
-    fn who_delivers_finishes_what_others_have_begun_and_who_does_not_its_own() {
+    fn the_deliverer_finishes_all_parts_and_other_nodes_their_own() {
         let place = tempfile::tempdir().expect("a directory");
         let directory = place.path();
         files(directory, 1)
@@ -559,7 +567,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_can_not_be_made_is_named_with_what_to_do() {
+    fn a_failure_to_create_the_directory_has_advice() {
         let place = tempfile::tempdir().expect("a directory");
         let mut sink = files(&place.path().join("a/b"), 3);
         let why = sink

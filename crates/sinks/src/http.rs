@@ -13,7 +13,7 @@ use crate::batch::Batch;
 use crate::delivery::Limit;
 use crate::retry_after::retry_after;
 use crate::tls::Trust;
-use crate::{Door, PATIENCE};
+use crate::{BlockingSink, PATIENCE};
 
 /// A webhook.
 pub(crate) struct Webhook {
@@ -105,7 +105,7 @@ impl Webhook {
     }
 }
 
-impl Door for Webhook {
+impl BlockingSink for Webhook {
     fn deliver(&mut self, batch: &Batch, now: WallTime) -> Result<(), String> {
         let agent = self.take_agent()?;
         let host = self.host().to_owned();
@@ -130,21 +130,23 @@ impl Door for Webhook {
             .headers()
             .get("location")
             .and_then(|value| value.to_str().ok());
-        if let Some(location) = location.filter(|_| status.is_redirection()) {
+        if status.is_redirection()
+            && let Some(location) = location
+        {
             return Err(format!(
                 "{host} answered {status}: write {location} into `http`"
             ));
         }
-        let mut said = Vec::new();
+        let mut excerpt = Vec::new();
         // The body is only diagnostic; if it can't be read, the status is enough.
         let _ = answer
             .body_mut()
             .as_reader()
-            .take(SAID_MAX)
-            .read_to_end(&mut said);
+            .take(EXCERPT_MAX)
+            .read_to_end(&mut excerpt);
         Err(format!(
             "{host} answered {status} {}",
-            String::from_utf8_lossy(&said)
+            String::from_utf8_lossy(&excerpt)
         ))
     }
 
@@ -159,11 +161,15 @@ impl Door for Webhook {
             request = request.header("Authorization", authorization);
         }
         let host = self.host();
-        let answer = request.config().timeout_global(Some(REACH)).build().call();
+        let answer = request
+            .config()
+            .timeout_global(Some(PROBE_TIMEOUT))
+            .build()
+            .call();
         let status = answer.map_err(|error| format!("{host}: {error}"))?.status();
         // Rejecting OPTIONS still proves reachability. These statuses come from a proxy whose backend is down.
-        let is_away = [502, 503, 504].contains(&status.as_u16());
-        if is_away {
+        let is_down = [502, 503, 504].contains(&status.as_u16());
+        if is_down {
             Err(format!("{host} answered {status}"))
         } else {
             Ok(())
@@ -187,9 +193,9 @@ fn without_user(url: &str) -> (String, Option<String>) {
 }
 
 /// The timeout of a reachability probe.
-const REACH: Duration = Duration::from_secs(10);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of bytes of a response body to show.
-const SAID_MAX: u64 = 200;
+const EXCERPT_MAX: u64 = 200;
 /// The longest body of a 2xx that is read; a longer one ends the connection.
 const BODY_MAX: u64 = 64 << 10;
 
@@ -204,7 +210,7 @@ mod tests {
 
     /// `printf '1700000000.{}' | openssl dgst -sha256 -hmac key`
     #[test]
-    fn a_signature_is_what_openssl_says() {
+    fn a_signature_matches_openssl() {
         let expected =
             "t=1700000000,v1=9d713ed406bb7076d4123f0dc2c39d2df5c654ed4b0cd56b52c8b4c940bd63ae";
         assert_eq!(
@@ -249,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_answers_is_there_but_for_one_that_stands_before_nobody() {
+    fn any_response_but_502_503_and_504_passes_the_probe() {
         for answer in [
             "204 No Content",
             "405 Method Not Allowed",

@@ -21,7 +21,7 @@ use trunk::Sasl;
 
 use crate::batch::Batch;
 use crate::tls::{Check, Trust};
-use crate::{Door, PATIENCE};
+use crate::{BlockingSink, PATIENCE};
 
 /// A topic, and the connections to its brokers.
 pub(crate) struct Topic {
@@ -29,7 +29,7 @@ pub(crate) struct Topic {
     name: String,
     tls: Option<Trust>,
     login: Option<SaslConfig>,
-    patience: Duration,
+    time_limit: Duration,
     /// When a delivery last had the partitions listed.
     listed_at: WallTime,
     /// The connections have their own runtime, and close with it.
@@ -56,7 +56,7 @@ enum Fault {
     /// An error from a broker or from the connection.
     Client(Error),
     /// The broker did not respond in time.
-    Silence,
+    Timeout,
     /// The brokers list no partition of the topic.
     NoPartitions,
     /// A single record is more than a message may be.
@@ -94,7 +94,7 @@ impl Topic {
             name: name.to_owned(),
             tls,
             login,
-            patience: PATIENCE,
+            time_limit: PATIENCE,
             listed_at: WallTime(0),
             connected: None,
         }
@@ -117,15 +117,15 @@ impl Topic {
         };
         let work = async {
             let partitions = match partitions {
-                Some(partitions) if relists => self.look_again(partitions).await?,
+                Some(partitions) if relists => self.list_again(partitions).await?,
                 Some(partitions) => partitions,
                 None => self.connect().await?,
             };
             partitions.put(&self.name, messages).await?;
             Ok(partitions)
         };
-        let limited = async { timeout(self.patience, work).await };
-        match runtime.block_on(limited).unwrap_or(Err(Fault::Silence)) {
+        let limited = async { timeout(self.time_limit, work).await };
+        match runtime.block_on(limited).unwrap_or(Err(Fault::Timeout)) {
             Ok(partitions) => {
                 self.connected = Some((partitions, runtime));
                 Ok(())
@@ -143,12 +143,12 @@ impl Topic {
 
     /// Asks one broker after the other which partitions there are.
     async fn connect(&self) -> Result<Partitions, Fault> {
-        let each = self.patience / u32::try_from(self.brokers.len() + 1).unwrap_or(u32::MAX);
-        let mut fault = Fault::Silence;
+        let each = self.time_limit / u32::try_from(self.brokers.len() + 1).unwrap_or(u32::MAX);
+        let mut fault = Fault::Timeout;
         let tls = self
             .tls
             .as_ref()
-            .map(|it| it.rustls(Check::Name).map(Arc::new))
+            .map(|trust| trust.rustls(Check::Name).map(Arc::new))
             .transpose()
             .map_err(Fault::File)?;
         for broker in &self.brokers {
@@ -185,7 +185,7 @@ impl Topic {
     }
 
     /// Lists the partitions again. If they have changed, so has the mapping of keys.
-    async fn look_again(&self, known: Partitions) -> Result<Partitions, Fault> {
+    async fn list_again(&self, known: Partitions) -> Result<Partitions, Fault> {
         let numbers = partition_numbers(&known.client, &self.name).await?;
         let is_same = known.all.iter().map(|(number, _)| number).eq(&numbers);
         if is_same {
@@ -218,11 +218,11 @@ impl Topic {
     fn explain(&self, fault: Fault) -> String {
         let name = &self.name;
         let error = match &fault {
-            Fault::Silence => {
+            Fault::Timeout => {
                 return format!(
                     "the brokers of {name} did not answer within {} s: look whether they are up, and whether \
                      this node reaches the addresses that they advertise",
-                    self.patience.as_secs()
+                    self.time_limit.as_secs()
                 );
             }
             Fault::TooLarge { number, bytes } => {
@@ -262,14 +262,14 @@ impl Topic {
     }
 }
 
-impl Door for Topic {
+impl BlockingSink for Topic {
     fn deliver(&mut self, batch: &Batch, now: WallTime) -> Result<(), String> {
         let timestamp = DateTime::from_timestamp_millis(now.0).unwrap_or_default();
-        let message = |it: crate::batch::Record<'_>| Message {
-            number: it.number,
+        let message = |record: crate::batch::Record<'_>| Message {
+            number: record.number,
             record: Record {
-                key: Some(it.id.into_bytes()),
-                value: Some(it.line.trim_ascii_end().to_vec()),
+                key: Some(record.id.into_bytes()),
+                value: Some(record.line.trim_ascii_end().to_vec()),
                 headers: BTreeMap::new(),
                 timestamp,
             },
@@ -297,7 +297,7 @@ impl Partitions {
         for message in messages {
             let key = message.record.key.as_deref().unwrap_or_default();
             parts
-                .entry(place(key, self.all.len()))
+                .entry(partition_of(key, self.all.len()))
                 .or_default()
                 .push(message.clone());
         }
@@ -329,7 +329,8 @@ async fn put(partition: &PartitionClient, messages: &[Message]) -> Result<(), Fa
                 return Err(error.into());
             }
             (Error::ServerError { .. }, [message]) => {
-                let (number, bytes) = (message.number, message.record.approximate_size());
+                let number = message.number;
+                let bytes = message.record.approximate_size();
                 return Err(Fault::TooLarge { number, bytes });
             }
             (Error::ServerError { .. }, _) => {
@@ -348,19 +349,22 @@ async fn partition_numbers(client: &Client, topic: &str) -> Result<Vec<i32>, Err
         .list_topics()
         .await?
         .into_iter()
-        .find(|it| it.name == topic);
+        .find(|listed| listed.name == topic);
     Ok(found
-        .map(|it| it.partitions.into_iter().collect())
+        .map(|listed| listed.partitions.into_iter().collect())
         .unwrap_or_default())
 }
 
 /// Why no broker was reached. The client keeps the reason in its text alone.
 fn explain_connection(error: &Error) -> String {
     let text = error.to_string();
-    let said = text.rsplit("Source: ").next().unwrap_or_default();
-    match ADVICE.iter().find(|(words, _)| said.contains(words)) {
-        Some((_, advice)) => format!("{said}: {advice}"),
-        None => said.to_owned(),
+    let reason = text.rsplit("Source: ").next().unwrap_or_default();
+    match ADVICE
+        .iter()
+        .find(|(fragment, _)| reason.contains(fragment))
+    {
+        Some((_, advice)) => format!("{reason}: {advice}"),
+        None => reason.to_owned(),
     }
 }
 
@@ -376,16 +380,16 @@ fn cause(error: &Error) -> &Error {
 
 /// The partition of a key, computed as in Kafka's own producer, so that other producers choose the same one for that
 /// key.
-fn place(key: &[u8], partitions: usize) -> usize {
+fn partition_of(key: &[u8], partitions: usize) -> usize {
     (murmur2(key) & 0x7fff_ffff) as usize % partitions.max(1)
 }
 
 /// The 32-bit MurmurHash2, with Kafka's seed.
 fn murmur2(key: &[u8]) -> u32 {
     const FACTOR: u32 = 0x5bd1_e995;
-    let (words, rest) = key.as_chunks::<4>();
+    let (chunks, rest) = key.as_chunks::<4>();
     let mut hash = 0x9747_b28c ^ key.len() as u32;
-    for word in words {
+    for word in chunks {
         let word = u32::from_le_bytes(*word).wrapping_mul(FACTOR);
         hash = hash.wrapping_mul(FACTOR) ^ (word ^ word >> 24).wrapping_mul(FACTOR);
     }

@@ -27,14 +27,14 @@ pub struct Keeper {
 
 /// A delivery under way.
 struct Task {
-    duty: Duty,
+    assignment: Assignment,
     stop: Arc<AtomicBool>,
     worker: Box<dyn Worker>,
 }
 
 /// A sink to deliver to, and its incarnation.
 #[derive(Clone, PartialEq)]
-struct Duty {
+struct Assignment {
     sink: Arc<Sink>,
     born: u64,
 }
@@ -48,19 +48,21 @@ impl Keeper {
             tasks: BTreeMap::new(),
             left: BTreeSet::new(),
         };
-        keeper.spare();
+        keeper.protect_undelivered();
         keeper
     }
 
     /// Follows the cluster state until `stop` is set.
     pub async fn run(mut self, stop: Arc<AtomicBool>) {
         while !stop.load(Ordering::Relaxed) {
-            self.look();
-            self.spare();
-            self.host.pause(LOOK).await;
+            self.reconcile();
+            self.protect_undelivered();
+            self.host.pause(POLL_INTERVAL).await;
         }
-        self.tasks.values().for_each(Task::end);
-        let end = self.host.clock().now() + GOODBYE;
+        for task in self.tasks.values() {
+            task.end();
+        }
+        let end = self.host.clock().now() + STOP_TIMEOUT;
         while self.tasks.values().any(|task| !task.worker.is_finished())
             && self.host.clock().now() < end
         {
@@ -69,32 +71,33 @@ impl Keeper {
     }
 
     /// Protects records from removal until every sink has them, whichever node delivers.
-    fn spare(&self) {
+    fn protect_undelivered(&self) {
         let cluster = self.node.cluster();
         let arrived = cluster.read(|state| {
             let sinks = state
                 .resources()
                 .sinks
                 .values()
-                .filter(|it| !it.is_for_alerts());
-            let sinks = sinks.filter_map(|it| state.sink(&it.name));
-            sinks.map(|it| it.delivered).min()
+                .filter(|sink| !sink.is_for_alerts());
+            let sinks = sinks.filter_map(|sink| state.sink(&sink.name));
+            sinks.map(|progress| progress.delivered).min()
         });
         cluster.cdrs_delivered(arrived.unwrap_or(u64::MAX));
     }
 
     /// Starts and stops deliveries to match the cluster state.
-    fn look(&mut self) {
+    fn reconcile(&mut self) {
         let cluster = self.node.cluster();
         let own = cluster.node();
-        let (duties, others) = cluster.read(|state| {
-            let (mut duties, mut others) = (BTreeMap::new(), Vec::new());
+        let (assignments, others) = cluster.read(|state| {
+            let mut assignments = BTreeMap::new();
+            let mut others = Vec::new();
             for (name, sink) in &state.resources().sinks {
                 match (state.deliverer(name), state.sink(name)) {
                     (Some(node), Some(progress)) if node == own => {
-                        duties.insert(
+                        assignments.insert(
                             name.clone(),
-                            Duty {
+                            Assignment {
                                 sink: state.version().sink_in_effect(sink),
                                 born: progress.born,
                             },
@@ -103,18 +106,19 @@ impl Keeper {
                     _ => others.push(sink.clone()),
                 }
             }
-            (duties, others)
+            (assignments, others)
         });
         // A stopping task stays listed until it has finished, so that two never deliver to one sink.
         self.tasks.retain(|_, task| !task.worker.is_finished());
-        self.tasks
-            .iter()
-            .filter(|(name, task)| duties.get(*name) != Some(&task.duty))
-            .for_each(|(_, it)| it.end());
-        for (name, duty) in duties {
+        for (name, task) in &self.tasks {
+            if assignments.get(name) != Some(&task.assignment) {
+                task.end();
+            }
+        }
+        for (name, assignment) in assignments {
             self.left.remove(&name);
             if !self.tasks.contains_key(&name) {
-                self.begin(name, duty);
+                self.begin(name, assignment);
             }
         }
         for sink in others {
@@ -122,12 +126,12 @@ impl Keeper {
         }
     }
 
-    fn begin(&mut self, name: Name, duty: Duty) {
+    fn begin(&mut self, name: Name, assignment: Assignment) {
         let stop: Arc<AtomicBool> = Arc::default();
         let work = Work {
             node: self.node.clone(),
             host: self.host.clone(),
-            duty: duty.clone(),
+            assignment: assignment.clone(),
             stop: stop.clone(),
             client: None,
             failure: None,
@@ -136,7 +140,16 @@ impl Keeper {
             .host
             .spawn(format!("sink {name}"), Box::pin(work.run()))
         {
-            Ok(worker) => drop(self.tasks.insert(name, Task { duty, stop, worker })),
+            Ok(worker) => {
+                self.tasks.insert(
+                    name,
+                    Task {
+                        assignment,
+                        stop,
+                        worker,
+                    },
+                );
+            }
             Err(error) => tracing::warn!(sink = %name, %error, "nothing is delivered: no thread"),
         }
     }
@@ -165,7 +178,7 @@ impl Task {
 struct Work {
     node: NodeHandle,
     host: Arc<dyn Host>,
-    duty: Duty,
+    assignment: Assignment,
     stop: Arc<AtomicBool>,
     client: Option<Box<dyn Client>>,
     /// The last failure that was logged.
@@ -174,11 +187,11 @@ struct Work {
 
 impl Work {
     async fn run(mut self) {
-        let name = &self.duty.sink.name;
+        let name = &self.assignment.sink.name;
         let Some(known) = self
             .node
             .cluster()
-            .read(|state| state.sink(name).map(|it| it.delivered))
+            .read(|state| state.sink(name).map(|progress| progress.delivered))
         else {
             return;
         };
@@ -199,7 +212,7 @@ impl Work {
                         }
                     }
                     Output::Reach => delivery.handle(self.now(), self.reach().await),
-                    other => self.tell(other),
+                    other => self.report(other),
                 }
             }
             let due = delivery.poll_timeout().unwrap_or_else(|| self.now());
@@ -207,7 +220,7 @@ impl Work {
         }
         delivery.end(self.now());
         while let Some(output) = delivery.poll_output() {
-            self.tell(output);
+            self.report(output);
         }
     }
 
@@ -248,7 +261,7 @@ impl Work {
             .as_mut()?
             .take_newest()
             .filter(|newest| *newest < delivered)?;
-        tracing::warn!(sink = %self.duty.sink.name, newest, delivered, "the sink has lost records: they are delivered again");
+        tracing::warn!(sink = %self.assignment.sink.name, newest, delivered, "the sink has lost records: they are delivered again");
         Some(Input::Lost(newest))
     }
 
@@ -266,12 +279,12 @@ impl Work {
         let client = match &mut self.client {
             Some(client) => client,
             None => {
-                let sink = self.node.open_sink(&self.duty.sink).ok_or(SEALED)?;
+                let sink = self.node.open_sink(&self.assignment.sink).ok_or(SEALED)?;
                 self.client.insert(self.host.open(&sink, cluster.node().0)?)
             }
         };
         let now = self.host.clock().wall();
-        let lines = if self.duty.sink.is_for_alerts() {
+        let lines = if self.assignment.sink.is_for_alerts() {
             cluster.read(|state| state.alerts_after(after, max_bytes))
         } else if cluster.read(cluster::State::cdrs_made) > after {
             cluster
@@ -293,17 +306,17 @@ impl Work {
     }
 
     /// Reports to the cluster, and logs changes.
-    fn tell(&mut self, output: Output) {
-        let sink = self.duty.sink.name.clone();
+    fn report(&mut self, output: Output) {
+        let sink = self.assignment.sink.name.clone();
         let step = match output {
             Output::Deliver { .. } | Output::Reach => return,
-            Output::TellDelivered(number) => {
+            Output::ReportDelivered(number) => {
                 if self.failure.take().is_some() {
                     tracing::info!(%sink, "the sink takes call detail records again");
                 }
                 SinkStep::Delivered(number)
             }
-            Output::TellFailed(why) => {
+            Output::ReportFailed(why) => {
                 if self.failure.as_ref() != Some(&why) {
                     tracing::warn!(%sink, why, "the sink takes no call detail records; they are kept");
                     self.failure = Some(why.clone());
@@ -316,13 +329,13 @@ impl Work {
         };
         self.node.cluster().note_sink(SinkReport {
             sink,
-            born: self.duty.born,
+            born: self.assignment.born,
             step,
         });
     }
 }
 
-/// A sink's words in one short line.
+/// A sink's error message in one short line.
 pub(crate) fn clean(why: &str) -> String {
     let words = why.split(|letter: char| letter.is_whitespace() || letter.is_control());
     let line = words
@@ -333,10 +346,10 @@ pub(crate) fn clean(why: &str) -> String {
 }
 
 const SEALED: &str = "its password was encrypted under another cluster's secret: apply the sink again, with its password";
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const STEP: Duration = Duration::from_millis(50);
 /// The time allowed for running deliveries to finish.
-const GOODBYE: Duration = Duration::from_secs(1);
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 const WHY_MAX: usize = 500;
 
 #[cfg(test)]
@@ -344,7 +357,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_of_a_sink_are_one_short_line() {
+    fn an_error_of_a_sink_is_one_short_line() {
         assert_eq!(clean("500 \r\n<b>no\u{1b}[31m</b>\n"), "500 <b>no [31m</b>");
         assert_eq!(clean(&"é".repeat(600)).chars().count(), 500);
     }

@@ -1,10 +1,10 @@
 //! Delivery of call detail records to sinks: databases, Kafka, webhooks, files; and of calls as traces to a collector of
 //! OpenTelemetry.
 //!
-//! [`delivery`] makes the decisions; a `Door` for each kind of sink carries them out, on its own thread, which never
+//! [`delivery`] makes the decisions; a `BlockingSink` for each kind of sink carries them out, on its own thread, which never
 //! blocks a call. The cluster state assigns each sink to a node (`cluster::State::deliverer`).
 //!
-//! A further kind is a variant of `trunk::Destination` and a door here.
+//! A further kind is a variant of `trunk::Destination` and a `BlockingSink` here.
 
 mod batch;
 pub mod delivery;
@@ -29,8 +29,8 @@ pub use crate::keeper::Keeper;
 pub use crate::threads::{Deliveries, Options};
 use crate::tls::Trust;
 
-/// The way into one sink. Its methods block, but never for longer than [`PATIENCE`] and some.
-trait Door: Send {
+/// The blocking client of one sink. No method blocks for much longer than [`PATIENCE`].
+trait BlockingSink: Send {
     /// Writes records to the sink; `Ok` once all of them are durable there.
     ///
     /// # Errors
@@ -63,7 +63,7 @@ trait Door: Send {
 }
 
 /// Opens a sink whose passwords are decrypted.
-fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn Door>, String> {
+fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn BlockingSink>, String> {
     let clear =
         |secret: &Option<Secret>| secret.as_ref().and_then(Secret::reveal).map(str::to_owned);
     let trust = Trust::new(sink.tls_files.clone().unwrap_or_default(), authorities);

@@ -15,7 +15,7 @@ use trunk::Sink;
 
 use crate::batch::Batch;
 use crate::delivery::Limit;
-use crate::{Client, Door, Host, Keeper, Worker};
+use crate::{BlockingSink, Client, Host, Keeper, Worker};
 
 /// The environment of deliveries.
 #[derive(Clone)]
@@ -99,7 +99,7 @@ impl Worker for JoinHandle<()> {
     }
 }
 
-struct BlockingClient(Box<dyn Door>);
+struct BlockingClient(Box<dyn BlockingSink>);
 
 impl Client for BlockingClient {
     fn deliver<'a>(

@@ -80,9 +80,8 @@ impl Trust {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
         Ok(match self.identity()? {
-            Some(it) => {
-                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(it.certified)))
-            }
+            Some(identity) => builder
+                .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity.certified))),
             None => builder.with_no_client_auth(),
         })
     }
@@ -91,7 +90,7 @@ impl Trust {
     pub(crate) fn ureq(&self) -> Result<TlsConfig, String> {
         let owned = |all: &[CertificateDer<'_>]| -> Vec<Certificate<'static>> {
             all.iter()
-                .map(|it| Certificate::from_der(it).to_owned())
+                .map(|der| Certificate::from_der(der).to_owned())
                 .collect()
         };
         let client = self.identity()?.map(|Identity { certified, key_pem }| {
@@ -122,15 +121,16 @@ impl Trust {
         let Some(path) = &self.files.certificate else {
             return Ok(None);
         };
-        let (chain, key_path) = (certificates(path)?, self.files.key.as_ref().unwrap_or(path));
+        let chain = certificates(path)?;
+        let key_path = self.files.key.as_ref().unwrap_or(path);
         let key_pem = read(key_path)?;
         let key = PrivateKeyDer::from_pem_slice(&key_pem)
             .ok()
-            .and_then(|it| ring::sign::any_supported_type(&it).ok());
+            .and_then(|key| ring::sign::any_supported_type(&key).ok());
         let key = key.ok_or_else(|| {
             format!("{key_path} has no unencrypted RSA, ECDSA or Ed25519 key in PEM form")
         })?;
-        if chain.first().and_then(|it| public_key(it).ok()) != key.public_key() {
+        if chain.first().and_then(|first| public_key(first).ok()) != key.public_key() {
             return Err(format!(
                 "the key in {key_path} does not belong to the first certificate in {path}"
             ));
@@ -197,7 +197,8 @@ impl ServerCertVerifier for Verifier {
         ) {
             // `openssl req -x509` marks a self-signed certificate as a CA. webpki has checked its dates by then.
             Err(error)
-                if is_ca_as_end_entity(&error) && self.own.iter().any(|it| it == certificate) => {}
+                if is_ca_as_end_entity(&error) && self.own.iter().any(|own| own == certificate) => {
+            }
             result => result?,
         }
         // libpq and Kafka's own client accept the common name, and private CAs rely on that.
@@ -224,8 +225,8 @@ impl ServerCertVerifier for Verifier {
             .iter()
             .filter(|(scheme, _)| *scheme == signature.scheme);
         let mut algorithms = offered.flat_map(|(_, algorithms)| *algorithms);
-        if algorithms.any(|it| {
-            key.verify_signature(*it, message, signature.signature())
+        if algorithms.any(|algorithm| {
+            key.verify_signature(*algorithm, message, signature.signature())
                 .is_ok()
         }) {
             Ok(HandshakeSignatureValid::assertion())
@@ -265,13 +266,13 @@ fn is_ca_as_end_entity(error: &Error) -> bool {
 
 /// Whether a certificate has no subjectAltName, and this common name.
 fn is_only_name(certificate: &[u8], name: &str) -> bool {
-    parse_x509_certificate(certificate).is_ok_and(|(_, it)| {
-        let common = it
+    parse_x509_certificate(certificate).is_ok_and(|(_, parsed)| {
+        let common = parsed
             .subject()
             .iter_common_name()
             .next()
-            .and_then(|it| it.as_str().ok());
-        matches!(it.subject_alternative_name(), Ok(None))
-            && common.is_some_and(|it| it.eq_ignore_ascii_case(name))
+            .and_then(|common| common.as_str().ok());
+        matches!(parsed.subject_alternative_name(), Ok(None))
+            && common.is_some_and(|common| common.eq_ignore_ascii_case(name))
     })
 }

@@ -69,7 +69,7 @@ fn each_record_is_a_message_that_others_read_and_place_alike() {
             .expect("four words");
         let number: u64 = key
             .strip_prefix("call-")
-            .and_then(|it| it.parse().ok())
+            .and_then(|number| number.parse().ok())
             .expect("a call's id");
         assert_eq!(
             value,
@@ -137,7 +137,7 @@ fn another_leader_and_a_lost_connection_are_no_failure() {
 }
 
 #[test]
-fn what_is_too_large_at_once_goes_in_parts_and_a_single_record_is_named() {
+fn an_oversized_batch_is_split_and_an_oversized_record_is_named() {
     let broker = Broker::start(|_, count| Manner::Answer(if count > 3 { TOO_LARGE } else { 0 }));
     topic(&broker.address)
         .deliver(&records(10), NOW)
@@ -154,7 +154,7 @@ fn what_is_too_large_at_once_goes_in_parts_and_a_single_record_is_named() {
 }
 
 #[test]
-fn whoever_refuses_or_hangs_is_named_with_what_to_do() {
+fn a_refusal_or_timeout_is_explained_with_advice() {
     #[track_caller]
     fn check(topic: &mut Topic, expected: &str) {
         let why = topic.deliver(&records(1), NOW).expect_err("it is refused");
@@ -167,7 +167,7 @@ fn whoever_refuses_or_hangs_is_named_with_what_to_do() {
     );
     let silent = Broker::start(|_, _| Manner::Hang);
     let mut hung = Topic {
-        patience: Duration::from_secs(1),
+        time_limit: Duration::from_secs(1),
         ..topic(&silent.address)
     };
     check(
@@ -183,7 +183,7 @@ fn whoever_refuses_or_hangs_is_named_with_what_to_do() {
          `topic`"
     );
     let nobody = TcpListener::bind("127.0.0.1:0")
-        .and_then(|it| it.local_addr())
+        .and_then(|listener| listener.local_addr())
         .expect("a free port");
     check(
         &mut topic(&nobody.to_string()),
@@ -198,7 +198,7 @@ fn whoever_refuses_or_hangs_is_named_with_what_to_do() {
 }
 
 #[test]
-fn a_user_signs_in_over_tls_to_whom_an_authority_knows() {
+fn a_user_authenticates_over_tls_to_a_trusted_broker() {
     let broker = Broker::start_secured(|_, _| Manner::Answer(0), None);
     let open = |sasl: Sasl, password: &str, authorities: &str| {
         let login = Some((sasl, "banyan".to_owned(), password.to_owned()));
@@ -295,7 +295,7 @@ fn partitions_are_listed_every_30_seconds_while_records_are_delivered() {
 struct Cluster {
     process: Child,
     /// Keeps its stderr pipe open.
-    _said: BufReader<ChildStderr>,
+    _output: BufReader<ChildStderr>,
     address: String,
 }
 
@@ -316,8 +316,8 @@ impl Cluster {
             .stderr(Stdio::piped())
             .spawn()
             .expect("install it with `apt-get install kcat`");
-        let mut said = BufReader::new(process.stderr.take().expect("it is piped"));
-        let address = said
+        let mut output = BufReader::new(process.stderr.take().expect("it is piped"));
+        let address = output
             .by_ref()
             .lines()
             .map_while(Result::ok)
@@ -327,7 +327,7 @@ impl Cluster {
             });
         Cluster {
             process,
-            _said: said,
+            _output: output,
             address: address.expect("it says where they are"),
         }
     }
@@ -428,7 +428,7 @@ impl Broker {
     /// Starts a broker that requires TLS, and this client certificate if there is one.
     fn start_secured(manners: Manners, client: Option<&rcgen::Certificate>) -> Broker {
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(client.map(|it| it.der().clone()));
+        roots.add_parsable_certificates(client.map(|certificate| certificate.der().clone()));
         let clients =
             WebPkiClientVerifier::builder_with_provider(roots.into(), default_provider().into())
                 .build();
@@ -457,7 +457,8 @@ impl Broker {
         let into = seen.clone();
         thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
-                let (seen, tls) = (into.clone(), tls.clone());
+                let seen = into.clone();
+                let tls = tls.clone();
                 // A client that goes away has its own reasons.
                 thread::spawn(move || match tls {
                     None => seen.serve(stream),
@@ -496,7 +497,9 @@ impl Seen {
             let mut request = vec![0; u32::from_be_bytes(length) as usize];
             stream.read_exact(&mut request)?;
             let mut request = Bytes(&request);
-            let (api, _version, id) = (request.short(), request.short(), request.take(4));
+            let api = request.short();
+            let _version = request.short();
+            let id = request.take(4);
             request.text();
             let answer = match api {
                 PRODUCE => match self.put(request) {
@@ -508,12 +511,13 @@ impl Seen {
                 // Offer only the requested SASL mechanism.
                 SASL_HANDSHAKE => [&[0, 0, 0, 0, 0, 1][..], request.0].concat(),
                 SASL_AUTHENTICATE => {
-                    let said = String::from_utf8_lossy(request.0.get(4..).unwrap_or_default())
-                        .into_owned();
-                    let answer = if said.contains('\0') {
-                        plain(&said)
+                    let sasl_message =
+                        String::from_utf8_lossy(request.0.get(4..).unwrap_or_default())
+                            .into_owned();
+                    let answer = if sasl_message.contains('\0') {
+                        plain(&sasl_message)
                     } else {
-                        scram_sha_256(&said, &mut scram)
+                        scram_sha_256(&sasl_message, &mut scram)
                     };
                     let error = if answer.is_some() {
                         0
@@ -598,13 +602,13 @@ impl Seen {
 }
 
 /// RFC 4616 §2: an empty authorization identity, the user, the password.
-fn plain(said: &str) -> Option<String> {
-    (said == format!("\0banyan\0{PASSWORD}")).then(String::new)
+fn plain(sasl_message: &str) -> Option<String> {
+    (sasl_message == format!("\0banyan\0{PASSWORD}")).then(String::new)
 }
 
 /// RFC 5802 §3 and §5, in two steps; `before` keeps the messages of the first.
-fn scram_sha_256(said: &str, before: &mut String) -> Option<String> {
-    if let Some(first) = said.strip_prefix("n,,n=banyan,r=") {
+fn scram_sha_256(sasl_message: &str, before: &mut String) -> Option<String> {
+    if let Some(first) = sasl_message.strip_prefix("n,,n=banyan,r=") {
         let answer = format!("r={first}server,s={},i=4096", BASE64.encode("salt"));
         *before = format!("n=banyan,r={first},{answer}");
         return Some(answer);
@@ -621,8 +625,8 @@ fn scram_sha_256(said: &str, before: &mut String) -> Option<String> {
     let sign = |key: &[u8], text: &str| {
         hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes())
     };
-    let (said, proof) = said.split_once(",p=")?;
-    let all = format!("{before},{said}");
+    let (sasl_message, proof) = sasl_message.split_once(",p=")?;
+    let all = format!("{before},{sasl_message}");
     let own = sign(&salted, "Client Key");
     let signature = sign(digest::digest(&digest::SHA256, own.as_ref()).as_ref(), &all);
     let expected: Vec<u8> = own

@@ -30,7 +30,7 @@ pub struct Collector {
     pub headers: String,
 }
 
-/// A node's trace exporter. Dropping it stops the export, which takes at most `GOODBYE`.
+/// A node's trace exporter. Dropping it stops the export, which takes at most `STOP_TIMEOUT`.
 pub struct Traces {
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
@@ -45,13 +45,13 @@ impl Traces {
         let stop: Arc<AtomicBool> = Arc::default();
         let exporter = Exporter {
             node: node.config().name.clone(),
-            agent: agent(&options.authorities, PATIENCE),
+            agent: agent(&options.authorities, REQUEST_TIMEOUT),
             url: traces_url(&collector.endpoint),
             headers: headers(&collector.headers),
             clock: options.clock,
             audience: node.ended_calls(WAITING_MAX),
             stop: stop.clone(),
-            complaint: None,
+            last_warning: None,
         };
         let thread = thread::Builder::new()
             .name("banyan-otlp".to_owned())
@@ -69,7 +69,7 @@ impl Drop for Traces {
         let Some(thread) = self.thread.take() else {
             return;
         };
-        for _ in 0..GOODBYE.as_millis() / STEP.as_millis() {
+        for _ in 0..STOP_TIMEOUT.as_millis() / STEP.as_millis() {
             if thread.is_finished() {
                 return;
             }
@@ -87,12 +87,12 @@ struct Exporter {
     audience: Audience,
     stop: Arc<AtomicBool>,
     /// The time of the last logged collector failure, and the number of calls lost by then.
-    complaint: Option<(Instant, u64)>,
+    last_warning: Option<(Instant, u64)>,
 }
 
 /// The outcome of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Fate {
+enum Outcome {
     /// Accepted, except for this many rejected spans.
     Taken(u64, String),
     /// A retryable failure.
@@ -138,20 +138,23 @@ impl Exporter {
         let count = calls.len() as u64;
         let mut pause = PAUSE_MIN;
         loop {
-            let (fate, asked) = self.post(&body);
-            match fate {
-                Fate::Taken(unwanted, why) => {
+            let (outcome, asked) = self.post(&body);
+            match outcome {
+                Outcome::Taken(rejected, why) => {
                     add(&self.audience.told.delivered, count);
-                    match unwanted {
+                    match rejected {
                         0 => self.recover(),
-                        _ => self.complain(&format!("it did not want {unwanted} spans: {why}")),
+                        _ => self
+                            .warn_of_failure(&format!("it did not want {rejected} spans: {why}")),
                     }
                     return;
                 }
-                Fate::Later(why) if !self.stop.load(Ordering::Relaxed) => self.complain(&why),
-                Fate::Never(why) | Fate::Later(why) => {
+                Outcome::Later(why) if !self.stop.load(Ordering::Relaxed) => {
+                    self.warn_of_failure(&why)
+                }
+                Outcome::Never(why) | Outcome::Later(why) => {
                     add(&self.audience.told.lost, count);
-                    self.complain(&why);
+                    self.warn_of_failure(&why);
                     return;
                 }
             }
@@ -164,34 +167,34 @@ impl Exporter {
     }
 
     /// The outcome, and the pause that the collector asks for ("OTLP/HTTP Throttling").
-    fn post(&self, body: &[u8]) -> (Fate, Option<Duration>) {
+    fn post(&self, body: &[u8]) -> (Outcome, Option<Duration>) {
         let mut request = self.agent.post(&self.url).content_type("application/json");
         for (name, value) in &self.headers {
             request = request.header(name, value);
         }
         match request.send(body) {
-            Err(error) => (Fate::Later(error.to_string()), None),
+            Err(error) => (Outcome::Later(error.to_string()), None),
             Ok(mut answer) => {
                 let status = answer.status().as_u16();
                 // The body is only diagnostic.
-                let said = answer
+                let response_body = answer
                     .body_mut()
                     .with_config()
-                    .limit(SAID_MAX)
+                    .limit(RESPONSE_MAX)
                     .read_to_string();
                 (
-                    fate(status, &said.unwrap_or_default()),
+                    outcome(status, &response_body.unwrap_or_default()),
                     retry_after(answer.headers(), self.clock.wall()),
                 )
             }
         }
     }
 
-    fn complain(&mut self, why: &str) {
+    fn warn_of_failure(&mut self, why: &str) {
         let now = self.clock.now();
         if self
-            .complaint
-            .is_some_and(|(at, _)| now.since(at) < SILENCE)
+            .last_warning
+            .is_some_and(|(at, _)| now.since(at) < WARNING_INTERVAL)
         {
             return;
         }
@@ -206,11 +209,11 @@ impl Exporter {
             host(&self.url),
             clean(why)
         );
-        self.complaint = Some((now, self.complaint.map_or(lost, |(_, lost)| lost)));
+        self.last_warning = Some((now, self.last_warning.map_or(lost, |(_, lost)| lost)));
     }
 
     fn recover(&mut self) {
-        let Some((_, before)) = self.complaint.take() else {
+        let Some((_, before)) = self.last_warning.take() else {
             return;
         };
         let lost = self.audience.told.lost.load(Ordering::Relaxed) - before;
@@ -227,11 +230,11 @@ fn add(counter: &AtomicU64, count: u64) {
 }
 
 /// "Failures" of the specification: which statuses mean that the same may be sent again; "Partial Success".
-fn fate(status: u16, said: &str) -> Fate {
-    let why = || format!("it answered {status} {said}");
+fn outcome(status: u16, response_body: &str) -> Outcome {
+    let why = || format!("it answered {status} {response_body}");
     match status {
         200..300 => {
-            let answer: serde_json::Value = serde_json::from_str(said).unwrap_or_default();
+            let answer: serde_json::Value = serde_json::from_str(response_body).unwrap_or_default();
             let partial = &answer["partialSuccess"];
             // A 64-bit number in JSON is a text; some write it as a number.
             let rejected = &partial["rejectedSpans"];
@@ -239,7 +242,7 @@ fn fate(status: u16, said: &str) -> Fate {
                 .as_str()
                 .and_then(|text| text.parse().ok())
                 .or(rejected.as_u64());
-            Fate::Taken(
+            Outcome::Taken(
                 count.unwrap_or(0),
                 partial["errorMessage"]
                     .as_str()
@@ -247,8 +250,8 @@ fn fate(status: u16, said: &str) -> Fate {
                     .to_owned(),
             )
         }
-        429 | 502 | 503 | 504 => Fate::Later(why()),
-        _ => Fate::Never(why()),
+        429 | 502 | 503 | 504 => Outcome::Later(why()),
+        _ => Outcome::Never(why()),
     }
 }
 
@@ -298,23 +301,23 @@ const BATCH_MAX: usize = 256;
 /// The time for which calls are batched.
 const GATHER: Duration = Duration::from_secs(1);
 /// The timeout of a request.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The minimum interval between log messages about a failing collector.
-const SILENCE: Duration = Duration::from_secs(600);
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 const STEP: Duration = Duration::from_millis(50);
 /// The time allowed for the final export at shutdown.
-const GOODBYE: Duration = Duration::from_secs(2);
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of bytes read from a response body.
-const SAID_MAX: u64 = 2_000;
+const RESPONSE_MAX: u64 = 2_000;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn traces_go_below_the_endpoint_unless_it_says_so_itself() {
+    fn the_traces_path_is_appended_unless_present() {
         for endpoint in [
             "http://h:4318",
             "http://h:4318/",
@@ -333,22 +336,26 @@ mod tests {
 
     /// OTLP specification, "Failures" and "Partial Success".
     #[test]
-    fn what_may_be_sent_again_waits_and_the_rest_does_not() {
+    fn only_retryable_statuses_are_retried() {
         let none = String::new;
-        for (status, said, expected) in [
-            (200, "{}", Fate::Taken(0, none())),
-            (200, "", Fate::Taken(0, none())),
+        for (status, response_body, expected) in [
+            (200, "{}", Outcome::Taken(0, none())),
+            (200, "", Outcome::Taken(0, none())),
             (
                 200,
                 r#"{"partialSuccess":{"rejectedSpans":"3","errorMessage":"too old"}}"#,
-                Fate::Taken(3, "too old".to_owned()),
+                Outcome::Taken(3, "too old".to_owned()),
             ),
-            (503, "busy", Fate::Later("it answered 503 busy".to_owned())),
-            (429, "", Fate::Later("it answered 429 ".to_owned())),
-            (400, "no", Fate::Never("it answered 400 no".to_owned())),
-            (301, "", Fate::Never("it answered 301 ".to_owned())),
+            (
+                503,
+                "busy",
+                Outcome::Later("it answered 503 busy".to_owned()),
+            ),
+            (429, "", Outcome::Later("it answered 429 ".to_owned())),
+            (400, "no", Outcome::Never("it answered 400 no".to_owned())),
+            (301, "", Outcome::Never("it answered 301 ".to_owned())),
         ] {
-            assert_eq!(fate(status, said), expected);
+            assert_eq!(outcome(status, response_body), expected);
         }
     }
 

@@ -28,13 +28,14 @@ pub(super) fn request(node: &str, calls: &[EndedCall]) -> Vec<u8> {
 
 /// The whole call, each of its attempts, and the conversation. Of a call that forwards another, those are the other's.
 fn spans(call: &EndedCall) -> Vec<Value> {
-    let (cdr, record) = (&*call.cdr, call.record.as_deref());
+    let cdr = &*call.cdr;
+    let record = call.record.as_deref();
     let mut spans = vec![whole(cdr, record)];
     if !cdr.is_forward() {
         spans.extend(
             (0..)
                 .zip(&cdr.attempts)
-                .map(|(number, it)| attempt(cdr, record, number, it)),
+                .map(|(number, tried)| attempt(cdr, record, number, tried)),
         );
         spans.extend(
             cdr.answered_at
@@ -136,11 +137,11 @@ fn whole(cdr: &Cdr, record: Option<&CallRecord>) -> Value {
 fn attempt(cdr: &Cdr, record: Option<&CallRecord>, number: usize, attempt: &CdrAttempt) -> Value {
     let is_last = number + 1 == cdr.attempts.len();
     let ended_at = attempt.ended_at.unwrap_or(cdr.ended_at);
-    let ended_at = cdr
-        .answered_at
-        .filter(|_| is_last)
-        .unwrap_or(ended_at)
-        .max(attempt.started_at);
+    let ended_at = match cdr.answered_at {
+        Some(answered_at) if is_last => answered_at,
+        _ => ended_at,
+    };
+    let ended_at = ended_at.max(attempt.started_at);
     let mut attributes = Attributes::default();
     attributes.text("sip.method", "INVITE");
     attributes.text("sip.uri.original", &attempt.target);
@@ -160,20 +161,18 @@ fn attempt(cdr: &Cdr, record: Option<&CallRecord>, number: usize, attempt: &CdrA
             Some(Host::Address(address)) => attributes.text("server.address", &address.to_string()),
             None => {}
         }
-        uri.port
-            .into_iter()
-            .for_each(|port| attributes.number("server.port", u64::from(port)));
+        if let Some(port) = uri.port {
+            attributes.number("server.port", u64::from(port));
+        }
     }
-    if let Some(Phase::Answered { confirm, .. }) =
-        record.map(|record| &record.phase).filter(|_| is_last)
-    {
+    if is_last && let Some(Phase::Answered { confirm, .. }) = record.map(|record| &record.phase) {
         attributes.text("sip.call_id", &confirm.egress.dialog.call_id);
         attributes.flow("network.peer", &confirm.egress.flow);
     }
-    let heard_at = cdr.ringing_at.or(cdr.answered_at);
+    let progress_at = cdr.ringing_at.or(cdr.answered_at);
     attributes.delay(
         attempt.started_at,
-        heard_at.filter(|at| (attempt.started_at..=ended_at).contains(at)),
+        progress_at.filter(|at| (attempt.started_at..=ended_at).contains(at)),
     );
     let status = attempt.status.unwrap_or_default();
     attributes.number("sip.code", u64::from(status));
@@ -295,11 +294,11 @@ impl Attributes {
             .push(json!({"key": key, "value": {"doubleValue": value}}));
     }
 
-    fn delay(&mut self, from: WallTime, heard_at: Option<WallTime>) {
-        let delay = heard_at.and_then(|at| u64::try_from(at.0 - from.0).ok());
-        delay
-            .into_iter()
-            .for_each(|ms| self.number("banyan.post_dial_delay_ms", ms));
+    fn delay(&mut self, from: WallTime, progress_at: Option<WallTime>) {
+        let delay = progress_at.and_then(|at| u64::try_from(at.0 - from.0).ok());
+        if let Some(ms) = delay {
+            self.number("banyan.post_dial_delay_ms", ms);
+        }
     }
 
     /// Adds a peer's address, port and transport.
@@ -357,7 +356,7 @@ mod tests {
         Cdr::refused(CallId(0x0000_0100_0000_0007), &refuse, NodeId(3))
     }
 
-    fn told(cdr: Cdr) -> Vec<Value> {
+    fn exported(cdr: Cdr) -> Vec<Value> {
         spans(&EndedCall {
             cdr: Arc::new(cdr),
             record: None,
@@ -367,13 +366,13 @@ mod tests {
     fn attribute<'a>(span: &'a Value, key: &str) -> Option<&'a Value> {
         let all = span["attributes"].as_array()?;
         all.iter()
-            .find(|it| it["key"] == key)
-            .map(|it| &it["value"])
+            .find(|attribute| attribute["key"] == key)
+            .map(|attribute| &attribute["value"])
     }
 
     /// SHA-256 of the call's id and Call-ID, and of the trace's id and the part: with Python's hashlib.
     #[test]
-    fn an_attempt_is_a_span_of_its_call_and_says_why_it_failed() {
+    fn an_attempt_is_a_child_span_with_its_failure() {
         let attempt = |target: &str, status, from, to| CdrAttempt {
             target: target.to_owned(),
             status: Some(status),
@@ -388,10 +387,12 @@ mod tests {
             attempt("sip:2:canary@192.0.2.9:5070", 503, 1_001, 1_500),
             attempt("sip:2@b.example", 486, 1_500, 2_500),
         ];
-        (cdr.ringing_at, cdr.ended_at) = (Some(WallTime(1_900)), WallTime(2_500));
-        (cdr.sip_status, cdr.hangup_by, cdr.reason) =
-            (486, HangupBy::Callee, "Busy Here".to_owned());
-        let spans = told(cdr);
+        cdr.ringing_at = Some(WallTime(1_900));
+        cdr.ended_at = WallTime(2_500);
+        cdr.sip_status = 486;
+        cdr.hangup_by = HangupBy::Callee;
+        cdr.reason = "Busy Here".to_owned();
+        let spans = exported(cdr);
         let text = |key: &str, value: &str| json!({"key": key, "value": {"stringValue": value}});
         let number = |key: &str, value: &str| json!({"key": key, "value": {"intValue": value}});
         let expected = json!({
@@ -419,8 +420,9 @@ mod tests {
         );
         assert_eq!(spans[0]["status"]["message"], "Busy Here");
         // From the INVITE of the caller, and from that to the second carrier.
-        let delay =
-            |span| attribute(span, "banyan.post_dial_delay_ms").map(|it| it["intValue"].clone());
+        let delay = |span| {
+            attribute(span, "banyan.post_dial_delay_ms").map(|value| value["intValue"].clone())
+        };
         assert_eq!(
             [&spans[0], &spans[2]].map(delay),
             [Some(json!("900")), Some(json!("400"))]
@@ -428,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_failed_is_an_error() {
+    fn only_a_failure_has_the_error_status() {
         let answered = Some(WallTime(1_200));
         for (status, by, answered_at, expected) in [
             (403, HangupBy::System, None, true),
@@ -445,7 +447,7 @@ mod tests {
                 ended_at: WallTime(1_500),
                 ..refused()
             };
-            let spans = told(cdr);
+            let spans = exported(cdr);
             assert_eq!(spans[0]["status"]["code"] == 2, expected, "{status} {by:?}");
             assert_eq!(spans.len(), if answered_at.is_some() { 2 } else { 1 });
         }
@@ -459,7 +461,8 @@ mod tests {
             linked: Some(first.id),
             ..first.clone()
         };
-        let (first, second) = (told(first), told(second));
+        let first = exported(first);
+        let second = exported(second);
         assert_eq!((first.len(), second.len()), (1, 1));
         assert_eq!(first[0]["traceId"], second[0]["traceId"]);
         assert_eq!(first[0]["spanId"], second[0]["parentSpanId"]);

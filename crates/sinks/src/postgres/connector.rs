@@ -11,8 +11,8 @@ use tokio_postgres::config::{LoadBalanceHosts, SslMode as Attempt, SslNegotiatio
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, Error};
 
+use super::error_message;
 use super::stream::Secure;
-use super::words;
 use crate::tls::{Check, Trust};
 
 /// The servers of a database, and how to connect to them.
@@ -42,7 +42,10 @@ impl Connector {
             .iter()
             .filter_map(|(key, value)| driver_parameter(key, value))
             .collect();
-        let mut config: Config = pairs.join(" ").parse().map_err(|error| words(&error))?;
+        let mut config: Config = pairs
+            .join(" ")
+            .parse()
+            .map_err(|error| error_message(&error))?;
         if let Some(password) = password {
             config.password(password);
         }
@@ -51,7 +54,7 @@ impl Connector {
         }
         let timeout = config
             .get_connect_timeout()
-            .map_or(CONNECT, |it| CONNECT.min(*it));
+            .map_or(CONNECT, |timeout| CONNECT.min(*timeout));
         config.connect_timeout(timeout);
         let check = match (mode, &files.ca) {
             // Anybody gets a certificate from a public CA, so the issuer alone would prove nothing.
@@ -87,7 +90,7 @@ impl Connector {
         if self.config.get_load_balance_hosts() == LoadBalanceHosts::Random {
             servers.sort_by_cached_key(|_| {
                 generate::<[u8; 4]>(&SystemRandom::new())
-                    .map(|it| it.expose())
+                    .map(|random| random.expose())
                     .ok()
             });
         }
@@ -135,7 +138,9 @@ impl Connector {
 async fn attempt(config: &Config, secure: &Secure) -> Result<Client, Error> {
     let (client, connection) = config.connect(secure.clone()).await?;
     // A connection ends with its client; the client's next query reports any error.
-    tokio::spawn(async move { drop(connection.await) });
+    tokio::spawn(async move {
+        let _ = connection.await;
+    });
     Ok(client)
 }
 
@@ -147,22 +152,22 @@ fn may_depend_on_tls(error: &Error) -> bool {
     ];
     let cause = error
         .source()
-        .and_then(|it| it.downcast_ref::<io::Error>())
+        .and_then(|source| source.downcast_ref::<io::Error>())
         .and_then(io::Error::get_ref);
     error.code().is_some_and(|code| refusals.contains(code))
-        || cause.is_some_and(|it| it.is::<rustls::Error>())
+        || cause.is_some_and(|cause| cause.is::<rustls::Error>())
         // The driver shows the kind of an error only in its text.
         || error.to_string().contains("TLS handshake")
 }
 
 fn explain(error: &Error) -> String {
-    let said = words(error);
-    if said.contains("UnknownIssuer") || said.contains("CaUsedAsEndEntity") {
-        format!("{said}: name the server's CA in `sslrootcert`")
-    } else if said.contains("UnsupportedCertVersion") {
-        format!("{said}: issue the server's certificate with a subjectAltName")
+    let message = error_message(error);
+    if message.contains("UnknownIssuer") || message.contains("CaUsedAsEndEntity") {
+        format!("{message}: name the server's CA in `sslrootcert`")
+    } else if message.contains("UnsupportedCertVersion") {
+        format!("{message}: issue the server's certificate with a subjectAltName")
     } else {
-        said
+        message
     }
 }
 

@@ -18,7 +18,7 @@ use tokio_postgres::{Client, Error};
 use self::connector::Connector;
 use crate::batch::Batch;
 
-use crate::{Door, PATIENCE};
+use crate::{BlockingSink, PATIENCE};
 
 /// A table, and the connection to its database.
 pub(crate) struct Table {
@@ -64,7 +64,7 @@ enum Fault {
     /// An error from the database or from the connection.
     Database(Error),
     /// The database did not respond in time.
-    Silence,
+    Timeout,
     /// This record number already exists, for another call.
     Taken(i64),
     /// The table ends with this record, and the batch does not follow it.
@@ -134,7 +134,7 @@ impl Table {
         match self
             .runtime
             .block_on(limited)
-            .unwrap_or(Err(Fault::Silence))
+            .unwrap_or(Err(Fault::Timeout))
         {
             Ok((client, gap)) => {
                 self.client = Some(client);
@@ -151,7 +151,7 @@ impl Table {
         let name = &self.name;
         let error = match fault {
             Fault::Connect(why) => return why,
-            Fault::Silence => {
+            Fault::Timeout => {
                 return format!(
                     "the database did not answer within {} s",
                     PATIENCE.as_secs()
@@ -170,21 +170,21 @@ impl Table {
             }
             Fault::Database(error) => error,
         };
-        let said = words(&error);
+        let message = error_message(&error);
         match error.code() {
             Some(code) if FOREIGN.contains(code) => format!(
-                "{name} is no table of call detail records ({said}): name another `table`, which is made if it \
+                "{name} is no table of call detail records ({message}): name another `table`, which is made if it \
                  is missing, or rename this one"
             ),
             Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => format!(
-                "{said}: grant the user SELECT and INSERT on {name}, or CREATE on its schema if it is missing"
+                "{message}: grant the user SELECT and INSERT on {name}, or CREATE on its schema if it is missing"
             ),
-            _ => said,
+            _ => message,
         }
     }
 }
 
-impl Door for Table {
+impl BlockingSink for Table {
     fn deliver(&mut self, batch: &Batch, _: WallTime) -> Result<(), String> {
         let records = without_nul(batch.to_array());
         self.with_client(Some((&records, batch)))
@@ -221,12 +221,12 @@ async fn newest(client: &Client, table: &str) -> Result<Option<u64>, Error> {
         Ok(rows) => Ok(rows
             .first()
             .and_then(|row| row.try_get::<_, i64>(0).ok())
-            .and_then(|it| it.try_into().ok())),
+            .and_then(|seq| seq.try_into().ok())),
         // The insert will report any problem with the table.
         Err(error)
             if error
                 .as_db_error()
-                .is_some_and(|it| it.code().code().starts_with("42")) =>
+                .is_some_and(|error| error.code().code().starts_with("42")) =>
         {
             Ok(None)
         }
@@ -248,7 +248,8 @@ async fn put(
             .await
     };
     let is = |done: &Result<u64, Error>, code: SqlState| {
-        done.as_ref().is_err_and(|it| it.code() == Some(&code))
+        done.as_ref()
+            .is_err_and(|error| error.code() == Some(&code))
     };
     let mut records = records.to_owned();
     let mut done = run(key, &records).await;
@@ -271,7 +272,7 @@ async fn put(
     if done.map_err(Fault::Database)? == count {
         return Ok(());
     }
-    // Some were there already: from an earlier delivery, it is to be hoped.
+    // Some rows existed already. Check that they are from an earlier delivery of the same calls.
     let others = client
         .query_typed(&others(table), &[(&records, Type::TEXT)])
         .await
@@ -285,7 +286,7 @@ async fn put(
 
 /// The text with `?` for each character that the database's encoding lacks. Only the server knows which those are.
 async fn storable(client: &Client, text: &str) -> Result<String, Error> {
-    let letters: BTreeSet<char> = text.chars().filter(|it| !it.is_ascii()).collect();
+    let letters: BTreeSet<char> = text.chars().filter(|letter| !letter.is_ascii()).collect();
     // The queries are pipelined, so they take about one round trip.
     let probes = letters.into_iter().map(async |letter| {
         match client
@@ -356,9 +357,9 @@ fn without_nul(json: Vec<u8>) -> String {
 }
 
 /// A one-sentence message for a database or connection error.
-fn words(error: &Error) -> String {
+fn error_message(error: &Error) -> String {
     match error.as_db_error() {
-        Some(said) => said.message().to_owned(),
+        Some(message) => message.message().to_owned(),
         None => {
             let source = std::error::Error::source(error).map(|why| format!(": {why}"));
             format!(
@@ -400,7 +401,7 @@ mod tests {
 
     #[test]
     fn a_name_is_quoted_as_it_is_written() {
-        let name = |table: &str| Table::new("host=h", table, None, b"").map(|it| it.name);
+        let name = |table: &str| Table::new("host=h", table, None, b"").map(|table| table.name);
         assert_eq!(name("calls"), Ok("\"calls\"".to_owned()));
         assert_eq!(
             name("Billing.a\"; DROP"),
