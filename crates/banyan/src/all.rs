@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::cli::{Format, GetArgs};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
-use crate::output::say;
+use crate::output::print_text;
 use crate::resources::{list, resource_kinds};
 
 /// `banyan get all`. Its TOML and its JSON are resource files.
@@ -34,7 +34,7 @@ fn tables(client: &Client, args: &GetArgs) -> Result {
             },
         )?;
         if has_any {
-            say(&format!("{gap}# {}", kind.name));
+            print_text(&format!("{gap}# {}", kind.name));
             list(client, args, kind)?;
             gap = "\n";
         }
@@ -48,7 +48,7 @@ fn toml(client: &Client) -> Result {
         let answer: Value = serde_json::from_slice(&answer).unwrap_or_default();
         match answer.get("toml").and_then(Value::as_str) {
             Some("") => {}
-            Some(text) => say(&format!("{text}\n")),
+            Some(text) => print_text(&format!("{text}\n")),
             None => {
                 return Err(Failure::Unreachable(format!(
                     "the list of {} broke off",
@@ -105,7 +105,7 @@ mod tests {
         for kind in trunk::Kind::ALL {
             let names = (kind.plural(), kind.word());
             assert!(
-                resource_kinds().any(|it| (it.name, it.singular) == names),
+                resource_kinds().any(|known| (known.name, known.singular) == names),
                 "KINDS lacks {kind}"
             );
         }

@@ -30,7 +30,8 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
         bytes.map_err(|error| Failure::Unreachable(format!("the answer broke off: {error}")))?;
     write(path, &bytes)
         .map_err(|error| Failure::No(format!("cannot write {}: {error}", path.display())))?;
-    let (file, bytes) = (path.display().to_string(), bytes.len());
+    let file = path.display().to_string();
+    let bytes = bytes.len();
     let mut text = format!("{file}: {bytes} bytes");
     let mut object = json!({"file": file, "bytes": bytes, "usage_since": usage_since});
     if let Some(since) = &usage_since {

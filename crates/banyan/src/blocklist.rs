@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::cli::Format;
 use crate::client::Client;
 use crate::failure::{Failure, Result};
-use crate::output::{self, Column, say};
+use crate::output::{self, Column, print_text};
 use crate::resources::{column, escape};
 
 #[derive(Debug, Subcommand)]
@@ -177,7 +177,8 @@ fn load(client: &Client, args: &LoadArgs) -> Result {
 fn show(client: &Client, args: &ShowArgs) -> Result {
     const COLUMNS: &[Column] = &[column("ENTRY", "entry")];
     let mut listing = output::Listing::new("blocklist", args.list.output, COLUMNS)?;
-    let (mut after, mut left) = (args.after.clone(), args.limit.unwrap_or(usize::MAX));
+    let mut after = args.after.clone();
+    let mut left = args.limit.unwrap_or(usize::MAX);
     while left > 0 && !listing.is_closed() {
         let limit = left.min(PAGE).to_string();
         let query = [
@@ -221,8 +222,10 @@ fn report(list: &List, answer: &Value, remark: &str) -> Result {
         return output::item("blocklist_change", answer, list.output, &[]);
     }
     let count = |key: &str| answer.get(key).and_then(Value::as_u64).unwrap_or_default();
-    let (added, removed, total) = (count("added"), count("removed"), count("total"));
-    say(&format!(
+    let added = count("added");
+    let removed = count("removed");
+    let total = count("total");
+    print_text(&format!(
         "{}: {added} added, {removed} removed, {total} in all{remark}",
         list.list
     ));

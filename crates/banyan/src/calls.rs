@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::cli::{CallCommand, Format};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
-use crate::output::{self, say};
+use crate::output::{self, print_text};
 use crate::resources::{CALLS, escape};
 
 /// `banyan calls`.
@@ -27,13 +27,13 @@ pub fn calls(client: &Client, watch: bool, format: Format) -> Result {
             // Clears the screen and goes home, as `watch` does.
             Format::Table => {
                 let count = items.len();
-                say(&format!(
+                print_text(&format!(
                     "\x1b[2J\x1b[H{count} call(s); Ctrl-C ends\n\n{}",
                     output::table(&items, CALLS)
                 ));
             }
             // One line for each list.
-            Format::Json => say(&Value::Array(items).to_string()),
+            Format::Json => print_text(&Value::Array(items).to_string()),
             Format::Csv | Format::Toml => output::list("calls", &items, format, CALLS)?,
         }
         sleep(Duration::from_secs(1));

@@ -41,7 +41,8 @@ impl Client {
             .timeout_global(Some(TIMEOUT));
         let endpoints = Endpoints::new(&cluster.endpoint);
         if endpoints.has_https() {
-            let roots = RootCerts::Specific(Arc::new(authorities(cluster.endpoint_ca.as_deref())));
+            let roots =
+                RootCerts::Specific(Arc::new(root_certificates(cluster.endpoint_ca.as_deref())));
             config = config.tls_config(TlsConfig::builder().root_certs(roots).build());
         }
 
@@ -88,10 +89,14 @@ impl Client {
     /// GET of a resource, with the tag of its present state.
     pub fn tagged(&self, path: &str) -> Result<(Value, Option<String>)> {
         let answer = self.fetch(path, None);
-        let tag = answer
-            .as_ref()
-            .ok()
-            .and_then(|it| it.headers().get("etag")?.to_str().ok().map(str::to_owned));
+        let tag = answer.as_ref().ok().and_then(|response| {
+            response
+                .headers()
+                .get("etag")?
+                .to_str()
+                .ok()
+                .map(str::to_owned)
+        });
         Ok((self.finish(answer)?, tag))
     }
 
@@ -99,12 +104,14 @@ impl Client {
     pub fn put(&self, path: &str, body: &[u8], tag: Option<&str>) -> Result {
         let answer = self.write(path, |url| {
             let request = self.agent.put(url).content_type("application/json");
-            let request = tag
-                .into_iter()
-                .fold(request, |request, tag| request.header("If-Match", tag));
+            let request = match tag {
+                Some(tag) => request.header("If-Match", tag),
+                None => request,
+            };
             self.with_token(request).send(body)
         });
-        self.finish(answer).map(drop)
+        self.finish(answer)?;
+        Ok(())
     }
 
     /// POST of a request that needs no body.
@@ -146,7 +153,7 @@ impl Client {
             )));
         }
 
-        let patience = TIMEOUT * (3 + body.len() / (64 << 10)) as u32;
+        let timeout = TIMEOUT * (3 + body.len() / (64 << 10)) as u32;
 
         let _spinner = (mib(body.len()) > 1).then(|| {
             let spinner = ProgressBar::new_spinner()
@@ -161,7 +168,7 @@ impl Client {
                 .post(url)
                 .content_type(kind)
                 .config()
-                .timeout_global(Some(patience));
+                .timeout_global(Some(timeout));
             self.with_token(request.timeout_connect(Some(TIMEOUT)).build())
                 .send(body)
         });
@@ -269,12 +276,10 @@ impl Client {
         let mut waits = 0;
         loop {
             let answer = self.endpoints.send(&self.agent, effect, &request);
-            let Some(seconds) = answer
-                .as_ref()
-                .ok()
-                .and_then(retry_after_s)
-                .filter(|_| waits < WAITS_MAX)
-            else {
+            if waits >= WAITS_MAX {
+                return answer;
+            }
+            let Some(seconds) = answer.as_ref().ok().and_then(retry_after_s) else {
                 return answer;
             };
             eprintln!(
@@ -306,7 +311,8 @@ impl Client {
             other => return self.read(other).map(|_| None),
         };
         let reader = BufReader::new(body.into_with_config().limit(u64::MAX).reader());
-        let (mut next, mut is_wanted) = (None, true);
+        let mut next = None;
+        let mut is_wanted = true;
         let page = Page {
             take,
             next: &mut next,
@@ -346,10 +352,10 @@ impl Client {
 
 /// The time that a 429 asks for, unless it is longer than a node's quota lasts.
 fn retry_after_s(answer: &ureq::http::Response<ureq::Body>) -> Option<u64> {
-    let header = answer
-        .headers()
-        .get("retry-after")
-        .filter(|_| answer.status() == 429)?;
+    if answer.status() != 429 {
+        return None;
+    }
+    let header = answer.headers().get("retry-after")?;
     header
         .to_str()
         .ok()?
@@ -361,10 +367,10 @@ fn retry_after_s(answer: &ureq::http::Response<ureq::Body>) -> Option<u64> {
 fn unreachable(misses: &[Miss]) -> Failure {
     let causes: Vec<String> = misses
         .iter()
-        .map(|it| format!("{}: {}", it.url, it.error))
+        .map(|miss| format!("{}: {}", miss.url, miss.error))
         .collect();
     let causes = causes.join("; ");
-    let advice = if misses.iter().any(|it| it.may_have_written) {
+    let advice = if misses.iter().any(|miss| miss.may_have_written) {
         "The node may have carried out the request: look before you repeat it"
     } else if causes.contains("ertificate") {
         "--endpoint-ca or BANYAN_ENDPOINT_CA names who vouches for it"
@@ -375,7 +381,7 @@ fn unreachable(misses: &[Miss]) -> Failure {
 }
 
 /// The system's CA certificates, and those in the user's file.
-fn authorities(own: Option<&Path>) -> Vec<Certificate<'static>> {
+fn root_certificates(own: Option<&Path>) -> Vec<Certificate<'static>> {
     let mut known = crate::tls::system();
     if let Some(path) = own {
         match std::fs::read(path) {
@@ -432,7 +438,9 @@ impl<'de> Visitor<'de> for Page<'_> {
                     })?;
                 }
                 "next" => *self.next = map.next_value::<Value>()?.as_u64(),
-                _ => drop(map.next_value::<IgnoredAny>()?),
+                _ => {
+                    map.next_value::<IgnoredAny>()?;
+                }
             }
         }
         Ok(())
@@ -454,7 +462,7 @@ pub fn failure(problem: &Value) -> Failure {
     refusal(
         problem["status"]
             .as_u64()
-            .and_then(|it| it.try_into().ok())
+            .and_then(|status| status.try_into().ok())
             .unwrap_or(500),
         problem,
     )
@@ -527,7 +535,11 @@ mod tests {
                 let lines = BufReader::new(&stream)
                     .lines()
                     .map_while(std::io::Result::ok);
-                lines.take_while(|line| !line.is_empty()).for_each(drop);
+                for line in lines {
+                    if line.is_empty() {
+                        break;
+                    }
+                }
                 let _ = served.send(());
                 let _ = write!(
                     stream,
@@ -553,7 +565,8 @@ mod tests {
 
     #[test]
     fn a_request_over_the_quota_is_repeated_three_times_at_most() {
-        let (wait, done) = ("429 X\r\nRetry-After: 0", "200 OK");
+        let wait = "429 X\r\nRetry-After: 0";
+        let done = "200 OK";
         assert_eq!(delete(&[wait, wait, wait, done]), (0, 0));
         assert_eq!(delete(&[wait, wait, wait, wait, done]), (1, 1));
         assert_eq!(delete(&["429 X\r\nRetry-After: 3600", done]), (1, 1));

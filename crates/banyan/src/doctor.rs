@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::cli::Format;
 use crate::client::Client;
 use crate::failure::{Failure, Result};
-use crate::output::{self, Column, say};
+use crate::output::{self, Column, print_text};
 use crate::resources::escape;
 
 const FINDINGS: &[Column] = &[
@@ -40,17 +40,17 @@ pub fn doctor(client: &Client, trunk: &str, format: Format) -> Result {
         .cloned()
         .unwrap_or_default();
     match format {
-        Format::Table => say(&findings.iter().map(told).collect::<String>()),
+        Format::Table => print_text(&findings.iter().map(format_finding).collect::<String>()),
         other => output::list("doctor", &findings, other, FINDINGS)?,
     }
     match answer.get("well").and_then(Value::as_bool) {
-        Some(false) => Err(Failure::Said(1)),
+        Some(false) => Err(Failure::Reported(1)),
         _ => Ok(()),
     }
 }
 
 /// A finding, and what to do below it.
-fn told(finding: &Value) -> String {
+fn format_finding(finding: &Value) -> String {
     let text = |name: &str| {
         let text = finding
             .get(name)
@@ -77,12 +77,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_to_do_stands_below_what_was_found() {
+    fn advice_is_printed_below_its_finding() {
         let finding = json!({"check": "options", "result": "failed", "found": "x\u{1b}[2J", "advice": "see y"});
         let lines = "failed  options       x [2J\n                      do: see y\n";
-        assert_eq!(told(&finding), lines);
+        assert_eq!(format_finding(&finding), lines);
         assert_eq!(
-            told(&json!({"check": "call", "result": "ok", "found": "z"})),
+            format_finding(&json!({"check": "call", "result": "ok", "found": "z"})),
             "ok      call          z\n"
         );
     }

@@ -84,12 +84,14 @@ fn send(
         },
     );
     let mut set = set.map_err(|problems| {
-        problems.iter().for_each(|problem| eprintln!("{problem}"));
-        Failure::Said(2)
+        for problem in &problems {
+            eprintln!("{problem}");
+        }
+        Failure::Reported(2)
     })?;
-    set.warnings
-        .iter()
-        .for_each(|warning| eprintln!("{warning}"));
+    for warning in &set.warnings {
+        eprintln!("{warning}");
+    }
     let original = [Source {
         path: path.to_owned(),
         text: original.to_owned(),

@@ -62,21 +62,26 @@ impl Endpoints {
         request: impl Fn(&str) -> Result<Response<Body>, Error>,
     ) -> Result<Response<Body>, Vec<Miss>> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut left, mut misses, mut unavailable) = (self.urls.clone(), Vec::new(), None);
+        let mut left = self.urls.clone();
+        let mut misses: Vec<Miss> = Vec::new();
+        let mut unavailable = None;
         while let Some(url) = current
             .take()
             .or_else(|| choose(agent, &mut left, &mut misses))
         {
-            left.retain(|it| *it != url);
+            left.retain(|other| *other != url);
             match request(&url) {
                 // The node is starting, or has no majority.
                 Ok(answer) if answer.status() == 503 && effect == Effect::Reads => {
                     unavailable = Some(answer)
                 }
                 Ok(answer) => {
-                    misses.iter().for_each(|it| {
-                        eprintln!("banyan: cannot reach {}: {}; using {url}", it.url, it.error)
-                    });
+                    for miss in &misses {
+                        eprintln!(
+                            "banyan: cannot reach {}: {}; using {url}",
+                            miss.url, miss.error
+                        );
+                    }
                     *current = Some(url);
                     return Ok(answer);
                 }
@@ -114,7 +119,7 @@ fn choose(agent: &Agent, left: &mut Vec<String>, misses: &mut Vec<Miss>) -> Opti
             Ok(answer) if answer.status().is_success() => return Some(url),
             Ok(_) => {}
             Err(error) => {
-                left.retain(|it| *it != url);
+                left.retain(|other| *other != url);
                 misses.push(Miss {
                     url,
                     error,
@@ -193,22 +198,24 @@ mod tests {
             Effect::Writes => agent.delete(url).call(),
         });
         answer
-            .map(|it| it.status().as_u16())
-            .map_err(|all| all.iter().map(|it| it.may_have_written).collect())
+            .map(|response| response.status().as_u16())
+            .map_err(|all| all.iter().map(|miss| miss.may_have_written).collect())
     }
 
     fn closed_port() -> String {
         format!(
             "http://{}",
             TcpListener::bind("127.0.0.1:0")
-                .and_then(|it| it.local_addr())
+                .and_then(|listener| listener.local_addr())
                 .expect("a free port")
         )
     }
 
     #[test]
     fn a_write_goes_to_the_first_node_that_is_ready_else_to_one_that_answers() {
-        let (starting, ready, later) = (node(503, 201), node(200, 202), node(200, 203));
+        let starting = node(503, 201);
+        let ready = node(200, 202);
+        let later = node(200, 203);
         let all = [closed_port(), node(0, 0).0, starting.0, ready.0, later.0];
         assert_eq!(send(&Endpoints::new(&all), Effect::Writes), Ok(202));
         assert_eq!(send(&Endpoints::new(&all[..3]), Effect::Writes), Ok(201));
@@ -224,10 +231,11 @@ mod tests {
     #[test]
     fn a_read_is_repeated_on_the_next_node_which_then_gets_the_following_requests() {
         for status in [0, 503] {
-            let (first, second) = (node(200, status), node(200, 200));
+            let first = node(200, status);
+            let second = node(200, 200);
             let endpoints = Endpoints::new(&[first.0, second.0]);
             assert_eq!(
-                [Effect::Reads, Effect::Writes].map(|it| send(&endpoints, it)),
+                [Effect::Reads, Effect::Writes].map(|effect| send(&endpoints, effect)),
                 [Ok(200), Ok(200)]
             );
             assert_eq!(first.1.try_iter().collect::<Vec<_>>(), ["GET"]);
@@ -238,7 +246,8 @@ mod tests {
     #[test]
     fn a_write_that_a_node_has_received_is_not_repeated() {
         for (status, expected) in [(0, Err(vec![true])), (503, Ok(503))] {
-            let (first, second) = (node(200, status), node(200, 200));
+            let first = node(200, status);
+            let second = node(200, 200);
             assert_eq!(
                 send(&Endpoints::new(&[first.0, second.0]), Effect::Writes),
                 expected

@@ -64,7 +64,7 @@ pub fn explain(args: &ExplainArgs) -> Result {
     if accepted {
         Ok(())
     } else {
-        Err(Failure::Said(1))
+        Err(Failure::Reported(1))
     }
 }
 
@@ -72,8 +72,10 @@ fn node_file(path: &Path) -> Result<NodeFile> {
     config::read_node(&read(path)?)
         .map(|(node, _)| node)
         .map_err(|problems| {
-            problems.iter().for_each(|problem| eprintln!("{problem}"));
-            Failure::Said(2)
+            for problem in &problems {
+                eprintln!("{problem}");
+            }
+            Failure::Reported(2)
         })
 }
 
@@ -91,9 +93,11 @@ fn resources(args: &ExplainArgs) -> Result<Option<Resources>> {
         .problems
         .iter()
         .filter(|problem| problem.severity == Severity::Error);
-    errors.for_each(|problem| eprintln!("{problem}"));
+    for problem in errors {
+        eprintln!("{problem}");
+    }
     if checked.has_errors() {
-        return Err(Failure::Said(2));
+        return Err(Failure::Reported(2));
     }
     let mut resources = Resources::default();
     resources
@@ -143,14 +147,17 @@ impl Policy<'_> {
             Transport::Tcp => trunk::Transport::Tcp,
             Transport::Tls => trunk::Transport::Tls,
         };
-        let listen = self
-            .node
-            .and_then(|node| node.sip.listen.iter().find(|it| it.transport == transport));
+        let listen = self.node.and_then(|node| {
+            node.sip
+                .listen
+                .iter()
+                .find(|listen| listen.transport == transport)
+        });
         let header = |name: &str| message.find(name.as_bytes()).and_then(text);
         let asked = RequestOrigin {
             source,
             transport,
-            local_port: listen.map_or(transport.default_port(), |it| it.address.port()),
+            local_port: listen.map_or(transport.default_port(), |listen| listen.address.port()),
             request_user: uri
                 .as_ref()
                 .and_then(|uri| text(uri.user?))
@@ -350,13 +357,13 @@ fn fields(message: &Message<'_>, out: &mut Lines) {
     ];
     for (label, name) in names {
         if name.is_list() {
-            message
-                .values(name)
-                .for_each(|value| line(out, label, &lossy(value)));
+            for value in message.values(name) {
+                line(out, label, &lossy(value));
+            }
         } else {
-            message
-                .all(name)
-                .for_each(|value| line(out, label, &lossy(value)));
+            for value in message.all(name) {
+                line(out, label, &lossy(value));
+            }
         }
     }
     line(out, "body", &format!("{} bytes", message.body().len()));
@@ -366,7 +373,7 @@ fn line(out: &mut Lines, label: &str, value: &str) {
     out.push((label.to_owned(), value.to_owned()));
 }
 
-/// Bytes as text that no terminal obeys.
+/// Bytes as text, with control characters escaped.
 fn lossy(bytes: impl AsRef<[u8]>) -> String {
     let text = String::from_utf8_lossy(bytes.as_ref()).into_owned();
     text.chars()

@@ -12,7 +12,7 @@ pub enum Failure {
     /// The cluster can't be reached: exit 3.
     Unreachable(String),
     /// The error is already printed: exit with this code.
-    Said(u8),
+    Reported(u8),
 }
 
 impl Failure {
@@ -22,7 +22,7 @@ impl Failure {
             Failure::No(_) => 1,
             Failure::Usage(_) => 2,
             Failure::Unreachable(_) => 3,
-            Failure::Said(code) => *code,
+            Failure::Reported(code) => *code,
         }
     }
 }
@@ -33,7 +33,7 @@ impl fmt::Display for Failure {
             Failure::No(text) | Failure::Usage(text) | Failure::Unreachable(text) => {
                 f.write_str(text)
             }
-            Failure::Said(_) => Ok(()),
+            Failure::Reported(_) => Ok(()),
         }
     }
 }

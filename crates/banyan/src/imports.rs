@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::cli::Format;
 use crate::client::{self, Client};
 use crate::failure::{Failure, Result};
-use crate::output::{self, Column, say};
+use crate::output::{self, Column, print_text};
 use crate::resources::{column, escape};
 
 #[derive(Debug, Subcommand)]
@@ -171,7 +171,7 @@ pub fn export_tariff(client: &Client, name: &str) -> Result {
             "this node can't export a rate deck: upgrade it, or use -o toml".to_owned(),
         ));
     }
-    say(&String::from_utf8_lossy(&bytes));
+    print_text(&String::from_utf8_lossy(&bytes));
     Ok(())
 }
 
@@ -226,13 +226,15 @@ fn import(
 fn send(client: &Client, path: &str, file: &Path) -> Result<Value> {
     let body = crate::resources::bytes(file)?;
     if body.len() > api::BODY_MAX {
-        let (size, most) = (body.len().div_ceil(1 << 20), api::BODY_MAX >> 20);
+        let size = body.len().div_ceil(1 << 20);
+        let most = api::BODY_MAX >> 20;
         return Err(Failure::Usage(format!(
             "{} has {size} MiB, and a node takes {most}: pack it as zip",
             file.display()
         )));
     }
-    let (spinner, mut last) = (ProgressBar::new_spinner(), Value::Null);
+    let spinner = ProgressBar::new_spinner();
+    let mut last = Value::Null;
     let report = client.upload_with_progress(path, &body, &mut |progress| {
         let rows = match progress["total"].as_u64() {
             Some(total @ 1..) => format!(": {} of {total} rows", progress["done"]),
@@ -261,30 +263,30 @@ fn print(report: &Value, name: &str, (columns, summary): Summary) {
             .unwrap_or_default();
         let header = file["header_line"]
             .as_u64()
-            .map_or("no headings".to_owned(), |it| {
-                format!("headings in line {it}")
+            .map_or("no headings".to_owned(), |line| {
+                format!("headings in line {line}")
             });
-        say(&format!(
+        print_text(&format!(
             "{name}: {}{sheet}, {header}",
             text(&file["format"])
         ));
-        say(&output::table(items(&file["columns"]), COLUMNS));
+        print_text(&output::table(items(&file["columns"]), COLUMNS));
     }
     let assumptions = items(&file["assumptions"]);
     if !assumptions.is_empty() {
-        say(&format!("\n{}", output::table(assumptions, ASSUMPTIONS)));
+        print_text(&format!("\n{}", output::table(assumptions, ASSUMPTIONS)));
     }
     let ignored: Vec<String> = items(&file["ignored_lines"])
         .iter()
         .map(Value::to_string)
         .collect();
     if !ignored.is_empty() {
-        say(&format!("lines without data: {}", ignored.join(", ")));
+        print_text(&format!("lines without data: {}", ignored.join(", ")));
     }
     let problems = items(&file["problems"]);
-    problems
-        .iter()
-        .for_each(|problem| eprintln!("{name}: {}", text(problem)));
+    for problem in problems {
+        eprintln!("{name}: {}", text(problem));
+    }
     let bad_rows = file["bad_rows"].as_u64().unwrap_or(0);
     if bad_rows > problems.len() as u64 {
         eprintln!("{name}: {} more bad rows", bad_rows - problems.len() as u64);
@@ -292,20 +294,22 @@ fn print(report: &Value, name: &str, (columns, summary): Summary) {
     let warnings = items(&file["warnings"])
         .iter()
         .chain(items(&report["summary"]["warnings"]));
-    warnings.for_each(|warning| eprintln!("warning: {}", text(warning)));
+    for warning in warnings {
+        eprintln!("warning: {}", text(warning));
+    }
     if report.get("summary").is_none() {
         return;
     }
     let examples = items(&report["summary"]["examples"]);
     if !examples.is_empty() {
-        say(&format!("\n{}", output::table(examples, columns)));
+        print_text(&format!("\n{}", output::table(examples, columns)));
     }
     let skipped = if bad_rows > 0 {
         format!(", {bad_rows} skipped")
     } else {
         String::new()
     };
-    say(&format!(
+    print_text(&format!(
         "\n{} rows{skipped}: {}",
         file["rows"],
         summary(report)
@@ -357,7 +361,8 @@ fn rate_summary(report: &Value) -> String {
 }
 
 fn number_summary(report: &Value) -> String {
-    let (summary, kinds) = (&report["summary"], ["new", "changed", "unchanged"]);
+    let summary = &report["summary"];
+    let kinds = ["new", "changed", "unchanged"];
     let all: u64 = kinds.iter().filter_map(|kind| summary[kind].as_u64()).sum();
     let would = if report["dry_run"] == true {
         "would be "

@@ -18,7 +18,9 @@ pub fn draw(document: &Value) -> String {
             .cloned()
             .unwrap_or_default()
     };
-    let (calls, nodes, messages) = (list("calls"), list("nodes"), list("messages"));
+    let calls = list("calls");
+    let nodes = list("nodes");
+    let messages = list("messages");
     let calls: Vec<String> = calls.iter().map(|call| text(call, "id")).collect();
     let began = messages
         .first()
@@ -58,7 +60,8 @@ pub fn draw(document: &Value) -> String {
 pub fn gaps(nodes: &[Value]) -> String {
     let mut out = String::new();
     for node in nodes {
-        let (name, state) = (text(node, "name"), text(node, "state"));
+        let name = text(node, "name");
+        let state = text(node, "state");
         match state.as_str() {
             "silent" => {
                 out += &format!("\n{name} does not answer: what it sent and received is missing\n")
@@ -137,8 +140,8 @@ fn names_of(message: &Value, nodes: &[Value]) -> [String; 3] {
 
 /// Header rows for the labels that have changed.
 fn changes(before: &[String; 3], now: &[String; 3]) -> String {
-    let [caller, node, callee] =
-        [0, 1, 2].map(|at| Some(&now[at]).filter(|it| !it.is_empty() && **it != before[at]));
+    let [caller, node, callee] = [0, 1, 2]
+        .map(|at| Some(&now[at]).filter(|label| !label.is_empty() && **label != before[at]));
     let mut row = Row::default();
     if let Some(caller) = caller {
         row = row.put(LINES[0], caller);
@@ -166,13 +169,15 @@ fn changes(before: &[String; 3], now: &[String; 3]) -> String {
 }
 
 fn arrow(message: &Value) -> String {
-    let (is_egress, is_in) = (is(message, "leg", "egress"), is(message, "direction", "in"));
+    let is_egress = is(message, "leg", "egress");
+    let is_in = is(message, "direction", "in");
     let (left, right) = if is_egress {
         (LINES[1], LINES[2])
     } else {
         (LINES[0], LINES[1])
     };
-    let (method, is_right) = (text(message, "method"), is_egress != is_in);
+    let method = text(message, "method");
+    let is_right = is_egress != is_in;
     let mut label = match message.get("status").and_then(Value::as_u64) {
         Some(status) => format!("{status} {}", text(message, "phrase")),
         None => method.clone(),
@@ -336,7 +341,7 @@ node-3 does not answer: what it sent and received is missing
     }
 
     #[test]
-    fn the_end_says_who_and_why_and_whose_audio_did_not_come() {
+    fn the_ending_has_the_side_the_reason_and_missing_audio() {
         let mut record = json!({
             "hangup_by": "caller", "answered_at": "2026-12-20T02:00:00.000Z", "duration_ms": 13_352, "sip_status": 200,
             "reason": "BYE", "events": ["latched", "one-way-audio", "no-audio-from-callee"],
@@ -350,8 +355,9 @@ node-3 does not answer: what it sent and received is missing
         assert_eq!(ending(&record), expected);
         record["answered_at"] = Value::Null;
         record["hangup_by"] = json!("system");
-        (record["sip_status"], record["events"], record["attempts"]) =
-            (json!(503), json!([]), json!([]));
+        record["sip_status"] = json!(503);
+        record["events"] = json!([]);
+        record["attempts"] = json!([]);
         record["reason"] = json!("limits.concurrent: office carries 30 calls already");
         let expected =
             "\nnot answered, 503: limits.concurrent: office carries 30 calls already (Banyan)\n";
@@ -359,7 +365,7 @@ node-3 does not answer: what it sent and received is missing
     }
 
     #[test]
-    fn what_could_not_leave_is_seen() {
+    fn an_unsent_message_is_marked() {
         let mut bye = message(0, ("egress", "out", 1), ("BYE", None, ""), None);
         bye["sent"] = json!(false);
         bye["sdp"] = json!(false);

@@ -108,7 +108,8 @@ pub fn run(command: &LoadCommand) -> Result {
     let progress = Arc::new(Progress::default());
     let report = match command.transport {
         LoadTransport::Tls => {
-            let (tls, host) = (tls(command)?, host(&command.target));
+            let tls = tls(command)?;
+            let host = host(&command.target);
             with_bar_over(&args, &progress, &|network| {
                 Arc::new(TlsNetwork::new(network, tls.clone(), host))
             })?
@@ -117,14 +118,14 @@ pub fn run(command: &LoadCommand) -> Result {
     };
     match command.output {
         LoadFormat::Json => {
-            crate::output::say(&serde_json::to_string_pretty(&report).unwrap_or_default())
+            crate::output::print_text(&serde_json::to_string_pretty(&report).unwrap_or_default())
         }
-        LoadFormat::Table => crate::output::say(&table(&report)),
+        LoadFormat::Table => crate::output::print_text(&table(&report)),
     }
     if report.is_good() {
         Ok(())
     } else {
-        Err(Failure::Said(1))
+        Err(Failure::Reported(1))
     }
 }
 
@@ -155,7 +156,8 @@ fn with_bar_over(
         while !finished.load(Ordering::Relaxed) {
             bar.set_position(progress.ended.load(Ordering::Relaxed));
             let count = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
-            let (placed, answered) = (count(&progress.placed), count(&progress.answered));
+            let placed = count(&progress.placed);
+            let answered = count(&progress.answered);
             bar.set_message(format!(
                 "{placed} placed, {answered} answered, {} failed",
                 count(&progress.failed)
@@ -228,11 +230,9 @@ fn tls(command: &LoadCommand) -> Result<Tls> {
         let why = "--transport tls needs --certificate and --key: the node calls back";
         return Err(Failure::Usage(why.to_owned()));
     };
-    let (certificate, key, ca) = (
-        Some(certificate.clone()),
-        Some(key.clone()),
-        command.ca.clone(),
-    );
+    let certificate = Some(certificate.clone());
+    let key = Some(key.clone());
+    let ca = command.ca.clone();
     let files = crate::tls::load(&TlsSection {
         certificate,
         key,
@@ -240,8 +240,8 @@ fn tls(command: &LoadCommand) -> Result<Tls> {
         ..TlsSection::default()
     });
     let tls = files.and_then(|files| Ok(Tls::new(&files, Arc::new(SystemClock::start()))?));
-    // The files are no node's here.
-    tls.map_err(|mistake| Failure::Usage(mistake.words.replace("sip.tls.", "--")))
+    // Here the files come from flags, not from a node file.
+    tls.map_err(|mistake| Failure::Usage(mistake.message.replace("sip.tls.", "--")))
 }
 
 /// The host of `host:port`.
@@ -331,8 +331,8 @@ mod tests {
         load: LoadCommand,
     }
 
-    fn parse(words: &str) -> LoadCommand {
-        let line = format!("load --target 127.0.0.1:5060 --listen 127.0.0.1:5080 {words}");
+    fn parse(flags: &str) -> LoadCommand {
+        let line = format!("load --target 127.0.0.1:5060 --listen 127.0.0.1:5080 {flags}");
         <Line as clap::Parser>::try_parse_from(line.split_whitespace())
             .expect("known flags")
             .load
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn an_account_has_both_its_words_and_a_call_no_negative_length() {
+    fn a_username_needs_a_password_and_hold_is_not_negative() {
         let args = arguments(&parse("--username a --password b --register")).expect("valid");
         assert_eq!(
             args.account,

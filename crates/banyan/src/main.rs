@@ -124,13 +124,13 @@ fn run(cli: Cli) -> Result {
         } => backup::backup(&client(), &file, records.as_deref(), report),
         Command::Restore { file, report } => backup::restore(&client(), &file, report),
         Command::Config(ConfigCommand::Init) => {
-            output::say(config::NODE_TEMPLATE);
+            output::print_text(config::NODE_TEMPLATE);
             Ok(())
         }
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "banyan", &mut script);
-            output::say(&String::from_utf8_lossy(&script));
+            output::print_text(&String::from_utf8_lossy(&script));
             Ok(())
         }
         Command::Manual { folder } => clap_mangen::generate_to(Cli::command(), folder)

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::cli::{DRAIN_S, Format, NodeCommand};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
-use crate::output::{self, Column, say};
+use crate::output::{self, Column, print_text};
 use crate::repair;
 use crate::report::Report;
 use crate::resources::{column, escape};
@@ -48,7 +48,7 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
             if *drains {
                 let (text, _) = drain(client, node, DRAIN_S)?;
                 if !report.is_json() {
-                    say(&text);
+                    print_text(&text);
                 }
             }
             client.delete(&path(node, if *force { "?force=true" } else { "" }))?;
@@ -83,26 +83,26 @@ fn status(client: &Client, format: Format) -> Result {
         .unwrap_or_default();
     match format {
         Format::Table => {
-            say(&headline(&status));
-            say(&format!("\n{}", output::table(&nodes, COLUMNS)));
+            print_text(&headline(&status));
+            print_text(&format!("\n{}", output::table(&nodes, COLUMNS)));
             print_problems(&nodes);
-            say(&format!("\n{}", kernel_path(&status)));
-            if nodes.iter().any(is_seated) {
-                say(&format!("\n{}", output::table(&nodes, SEATS)));
+            print_text(&format!("\n{}", kernel_path(&status)));
+            if nodes.iter().any(has_placement) {
+                print_text(&format!("\n{}", output::table(&nodes, PLACEMENT)));
             }
             if let Some(shards) = status
                 .get("shards")
                 .and_then(Value::as_array)
-                .filter(|it| !it.is_empty())
+                .filter(|shards| !shards.is_empty())
             {
-                say(&format!("\n{}", output::table(shards, SHARDS)));
+                print_text(&format!("\n{}", output::table(shards, SHARDS)));
             }
             if let Some(moves) = status
                 .get("moves")
                 .and_then(Value::as_array)
-                .filter(|it| !it.is_empty())
+                .filter(|moves| !moves.is_empty())
             {
-                say(&format!(
+                print_text(&format!(
                     "\n{} home(s) still to move, one at a time:\n{}",
                     moves.len(),
                     output::table(moves, MOVES)
@@ -122,7 +122,7 @@ fn status(client: &Client, format: Format) -> Result {
     if status.get("quorum").and_then(Value::as_bool) == Some(true) {
         Ok(())
     } else {
-        Err(Failure::Said(1))
+        Err(Failure::Reported(1))
     }
 }
 
@@ -139,7 +139,7 @@ fn print_problems(nodes: &[Value]) {
         }
     }
     if !lines.is_empty() {
-        say(&lines);
+        print_text(&lines);
     }
 }
 
@@ -149,13 +149,14 @@ fn print_keys(rows: &[Value]) {
         .iter()
         .any(|row| row.get("secondary_secret").is_some_and(Value::is_string))
     {
-        say(&format!("\n{}", output::table(rows, SECRETS)));
+        print_text(&format!("\n{}", output::table(rows, SECRETS)));
     }
 }
 
 /// What the kernel of the node that was asked does for media.
 fn kernel_path(status: &Value) -> String {
-    let (node, rules) = (&status["node"], &status["kernel_rules"]);
+    let node = &status["node"];
+    let rules = &status["kernel_rules"];
     match status["kernel_off"].as_str() {
         Some(why) if rules.is_null() => {
             format!("media of node {node}: relayed by the process, because {why}")
@@ -172,7 +173,7 @@ fn kernel_path(status: &Value) -> String {
 }
 
 /// Whether a node has a zone, or a weight above 1.
-fn is_seated(node: &Value) -> bool {
+fn has_placement(node: &Value) -> bool {
     node.get("zone").is_some_and(Value::is_string)
         || node.get("weight").and_then(Value::as_u64) > Some(1)
 }
@@ -196,7 +197,7 @@ fn headline(status: &Value) -> String {
     let warning = status
         .get("warning")
         .and_then(Value::as_str)
-        .map(|it| format!("\nwarning: {it}"))
+        .map(|warning| format!("\nwarning: {warning}"))
         .unwrap_or_default();
     format!(
         "{message}\n{leader}; {} home(s), {} call(s){warning}",
@@ -242,7 +243,8 @@ fn drain(client: &Client, node: &str, timeout_s: u64) -> Result<(String, Value)>
     let count = |row: &Value, name: &str| row.get(name).and_then(Value::as_u64).unwrap_or(0);
     let mut polls = 0;
     loop {
-        let (homes, calls) = (count(&row, "floating_homes"), count(&row, "calls"));
+        let homes = count(&row, "floating_homes");
+        let calls = count(&row, "calls");
         let is_empty = homes == 0 && calls == 0;
         if is_empty && count(&row, "shards") == 0 {
             return Ok((format!("node {node} is drained"), row));
@@ -302,7 +304,7 @@ const COLUMNS: &[Column] = &[
     column("ADDRESS", "cluster_address"),
 ];
 
-const SEATS: &[Column] = &[
+const PLACEMENT: &[Column] = &[
     column("ID", "id"),
     column("ZONE", "zone"),
     column("ROLE", "role"),
@@ -336,7 +338,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_headline_says_who_leads_or_that_nobody_does() {
+    fn the_headline_names_the_leader_if_there_is_one() {
         let mut status = json!({
             "message": "all voters answer", "leader": 2, "term": 7, "homes": 6, "calls": 41, "quorum": true,
         });
@@ -352,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_resolved_and_what_is_no_address_is_not() {
+    fn only_a_valid_address_is_resolved() {
         assert_eq!(resolve("127.0.0.1:7000"), Some("127.0.0.1:7000".to_owned()));
         assert_eq!(resolve("127.0.0.1"), None);
     }

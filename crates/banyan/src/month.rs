@@ -110,8 +110,10 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
     let style = ProgressStyle::with_template("closing {bar:30} {pos} of {len} tenants")
         .expect("a valid template");
     let progress = ProgressBar::no_length().with_style(style);
-    let (mut items, mut refused) = (Vec::new(), Vec::new());
-    let (mut already_closed, mut unrated) = (0, 0);
+    let mut items = Vec::new();
+    let mut refused = Vec::new();
+    let mut already_closed = 0;
+    let mut unrated = 0;
     loop {
         let answer = client
             .post_repeatable("/v1/statements", &order)

@@ -26,24 +26,28 @@ pub fn configure(config: &mut NodeConfig, file: &NodeFile) -> Result {
         };
         config.home_networks.insert(home.name.clone(), network);
     }
-    for it in &file.interfaces {
-        let bound = it.media.or(it.ips().next());
+    for interface in &file.interfaces {
+        let bound = interface.media.or(interface.ips().next());
         config.interfaces.push(InterfaceConfig {
-            name: Some(it.name.clone()),
-            home: it.home.clone(),
-            listen: it
+            name: Some(interface.name.clone()),
+            home: interface.home.clone(),
+            listen: interface
                 .listen
                 .iter()
                 .map(|listen| (listen.transport, listen.address))
                 .collect(),
-            advertise: it.advertised.host.as_ref().map(ToString::to_string),
-            tls_name: it.advertised.tls_name.as_ref().map(ToString::to_string),
-            media: it.media,
+            advertise: interface.advertised.host.as_ref().map(ToString::to_string),
+            tls_name: interface
+                .advertised
+                .tls_name
+                .as_ref()
+                .map(ToString::to_string),
+            media: interface.media,
             media_advertise: bound
-                .map(|bound| media_address(&it.advertised, bound))
+                .map(|bound| media_address(&interface.advertised, bound))
                 .transpose()?
                 .flatten(),
-            local_networks: it.advertised.local_networks.clone(),
+            local_networks: interface.advertised.local_networks.clone(),
         });
     }
     Ok(())
@@ -59,7 +63,7 @@ fn media_address(advertised: &Advertised, bound: IpAddr) -> Result<Option<IpAddr
         .to_socket_addrs()
         .into_iter()
         .flatten()
-        .map(|it| it.ip());
+        .map(|address| address.ip());
     let family = if bound.is_ipv4() { "IPv4" } else { "IPv6" };
     let missing = || {
         Failure::No(format!(
@@ -67,7 +71,7 @@ fn media_address(advertised: &Advertised, bound: IpAddr) -> Result<Option<IpAddr
         ))
     };
     found
-        .find(|it| it.is_ipv4() == bound.is_ipv4())
+        .find(|ip| ip.is_ipv4() == bound.is_ipv4())
         .map(Some)
         .ok_or_else(missing)
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cli::GetArgs;
 use crate::client::Client;
 use crate::failure::{Failure, Result};
-use crate::output::say;
+use crate::output::print_text;
 use crate::report::Report;
 use crate::resources::{escape, kind_of};
 
@@ -81,7 +81,9 @@ pub fn delete(
     warn(&answer);
     let deleted: Vec<&str> = texts(&answer, "deleted").collect();
     if *dry_run && !report.is_json() {
-        deleted.iter().for_each(|number| say(number));
+        for number in &deleted {
+            print_text(number);
+        }
     }
     let would = if *dry_run { "would be " } else { "" };
     report.print(
@@ -93,7 +95,9 @@ pub fn delete(
 
 /// Prints the warnings of a deletion.
 pub fn warn(answer: &Value) {
-    texts(answer, "warnings").for_each(|warning| eprintln!("warning: {warning}"));
+    for warning in texts(answer, "warnings") {
+        eprintln!("warning: {warning}");
+    }
 }
 
 /// The query parameters for the filters of `get numbers`.

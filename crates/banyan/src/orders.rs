@@ -35,7 +35,7 @@ pub fn start(
     };
     let options = Options {
         clock,
-        agent: node::world::agent(&authorities, PATIENCE),
+        agent: node::world::agent(&authorities, HTTP_TIMEOUT),
         wanted: wanted(section),
         contact: section.contact.clone(),
         external: tls::external_account(section),
@@ -45,7 +45,7 @@ pub fn start(
             .map_or(Proof::Http(section.listen), |path| {
                 Proof::Dns(records(path))
             }),
-        put: Box::new(move |chain, key| certificates.give(chain, key)),
+        put: Box::new(move |chain, key| certificates.install(chain, key)),
     };
     let started = acme::Certificates::start(node.clone(), options);
     started
@@ -67,12 +67,12 @@ fn wanted(section: &AcmeSection) -> Wanted {
 }
 
 fn records(path: PathBuf) -> Hook {
-    Arc::new(move |verb, name, value| hook::run(&path, &[verb, name, value], DNS_PATIENCE))
+    Arc::new(move |verb, name, value| hook::run(&path, &[verb, name, value], DNS_HOOK_TIMEOUT))
 }
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
 /// A new record can take this long to propagate between name servers.
-const DNS_PATIENCE: Duration = Duration::from_secs(300);
+const DNS_HOOK_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[cfg(test)]
 mod tests {

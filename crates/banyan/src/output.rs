@@ -29,7 +29,7 @@ pub fn list(name: &str, items: &[Value], format: Format, columns: &[Column]) -> 
             ));
         }
     };
-    say(&text);
+    print_text(&text);
     Ok(())
 }
 
@@ -45,12 +45,15 @@ pub fn item(name: &str, item: &Value, format: Format, columns: &[Column]) -> Res
             ));
         }
     };
-    say(&text);
+    print_text(&text);
     Ok(())
 }
 
+// For `plan`.
+pub use self::print_text as say;
+
 /// Prints text.
-pub fn say(text: &str) {
+pub fn print_text(text: &str) {
     let mut out = io::stdout().lock();
     // A reader that went away has seen enough.
     let _ = out.write_all(text.as_bytes()).and_then(|()| {
@@ -224,7 +227,7 @@ impl<'a> Listing<'a> {
         let width = |column: &Column| {
             self.first
                 .iter()
-                .map(|it| cell(it, column).chars().count())
+                .map(|item| cell(item, column).chars().count())
                 .fold(column.title.len(), usize::max)
         };
         self.widths = self.columns.iter().map(width).collect();

@@ -105,7 +105,8 @@ fn converted(file: &Path) -> Result<Vec<u8>> {
     let unusable = |why: String| Failure::Usage(format!("{}: {why}", file.display()));
     let bytes = fs::read(file).map_err(|error| unusable(error.to_string()))?;
     let samples = media::read_wave(&bytes).map_err(|error| unusable(error.to_string()))?;
-    let (seconds, max) = (samples.len().div_ceil(8_000), cluster::Prompts::ONE_S_MAX);
+    let seconds = samples.len().div_ceil(8_000);
+    let max = cluster::Prompts::ONE_S_MAX;
     if seconds > max {
         return Err(unusable(format!(
             "it lasts {seconds} s, and one prompt may last {max} s: shorten it"
@@ -116,10 +117,10 @@ fn converted(file: &Path) -> Result<Vec<u8>> {
 
 fn path(name: Option<&str>, tenant: Option<&str>) -> String {
     let name = name
-        .map(|it| format!("/{}", escape(it)))
+        .map(|name| format!("/{}", escape(name)))
         .unwrap_or_default();
     let query = tenant
-        .map(|it| format!("?tenant={}", escape(it)))
+        .map(|tenant| format!("?tenant={}", escape(tenant)))
         .unwrap_or_default();
     format!("/v1/prompts{name}{query}")
 }

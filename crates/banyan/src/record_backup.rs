@@ -127,8 +127,12 @@ pub fn restore(args: &RestoreArgs) -> Result {
         let mut line = Vec::new();
         // A last line without its end is from a backup that was interrupted.
         while read_line(&mut reader, &mut line).map_err(source)? {
-            let number = RecordFiles::number(&line)
-                .filter(|_| serde_json::from_slice::<serde::de::IgnoredAny>(&line).is_ok());
+            let is_json = serde_json::from_slice::<serde::de::IgnoredAny>(&line).is_ok();
+            let number = if is_json {
+                RecordFiles::number(&line)
+            } else {
+                None
+            };
             let number = number.filter(|number| *number > writer.last).ok_or_else(|| {
                 Failure::Usage(format!(
                     "{}: the line after seq {} is damaged: delete it, empty {}, and repeat the command",

@@ -56,22 +56,24 @@ pub fn each(client: &Client, args: &GetArgs, take: &mut dyn FnMut(Value) -> bool
     } else {
         args.after.or(Some(0))
     };
-    let mut course = Course {
+    let mut cursor = Cursor {
         after: from,
         left: args.limit,
         waits: 0,
     };
     let mut is_wanted = true;
-    while course.left != Some(0) && is_wanted {
+    while cursor.left != Some(0) && is_wanted {
         let limit = if is_newest {
-            course.left
+            cursor.left
         } else {
-            Some(course.left.map_or(PAGE, |left| left.min(PAGE)))
+            Some(cursor.left.map_or(PAGE, |left| left.min(PAGE)))
         };
-        let path = format!("/v1/cdrs{}", query(args, course.after, limit));
-        let (mut count, mut last) = (0, None);
+        let path = format!("/v1/cdrs{}", query(args, cursor.after, limit));
+        let mut count = 0;
+        let mut last = None;
         let next = client.each(&path, &mut |item| {
-            (count, last) = (count + 1, item.get("seq").and_then(Value::as_u64));
+            count += 1;
+            last = item.get("seq").and_then(Value::as_u64);
             is_wanted = take(item);
             is_wanted
         });
@@ -80,7 +82,7 @@ pub fn each(client: &Client, args: &GetArgs, take: &mut dyn FnMut(Value) -> bool
             Err(Failure::Unreachable(_)) if count > 0 && !is_newest => last,
             next => next?,
         };
-        if is_newest || !course.go_on(next, count)? {
+        if is_newest || !cursor.advance(next, count)? {
             break;
         }
     }
@@ -88,19 +90,20 @@ pub fn each(client: &Client, args: &GetArgs, take: &mut dyn FnMut(Value) -> bool
 }
 
 /// The paging state of a list.
-struct Course {
+struct Cursor {
     after: Option<u64>,
     left: Option<usize>,
     waits: u32,
 }
 
-impl Course {
+impl Cursor {
     /// Whether there is another page.
-    fn go_on(&mut self, next: Option<u64>, count: usize) -> Result<bool> {
+    fn advance(&mut self, next: Option<u64>, count: usize) -> Result<bool> {
         let Some(next) = next else { return Ok(false) };
         self.left = self.left.map(|left| left.saturating_sub(count));
         if count > 0 || self.after != Some(next) {
-            (self.after, self.waits) = (Some(next), 0);
+            self.after = Some(next);
+            self.waits = 0;
             return Ok(true);
         }
         if self.waits == WAITS_MAX {
@@ -126,10 +129,8 @@ fn query(args: &GetArgs, after: Option<u64>, limit: Option<usize>) -> String {
         call_id,
         ..
     } = args;
-    let (after, limit) = (
-        after.map(|seq| seq.to_string()),
-        limit.map(|limit| limit.to_string()),
-    );
+    let after = after.map(|seq| seq.to_string());
+    let limit = limit.map(|limit| limit.to_string());
     let bad_audio = args.bad_audio.then(|| "true".to_owned());
     let all = [
         ("after", &after),

@@ -22,17 +22,15 @@ pub fn with_kernel(relay: SocketRelay, file: &NodeFile, config: &NodeConfig) -> 
     let home = config.own_home().ok();
     let own: BTreeSet<IpAddr> = home
         .iter()
-        .flat_map(|it| &it.interfaces)
-        .map(|it| it.media)
+        .flat_map(|home| &home.interfaces)
+        .map(|interface| interface.media)
         .collect();
     let is_loopback = own
         .iter()
-        .chain(config.floating.iter().map(|it| &it.address))
+        .chain(config.floating.iter().map(|home| &home.address))
         .all(IpAddr::is_loopback);
-    let (id, mode) = (
-        FilterId::of((file.media.address, file.media.ports.first).into()),
-        file.media.kernel,
-    );
+    let id = FilterId::of((file.media.address, file.media.ports.first).into());
+    let mode = file.media.kernel;
     let forwarder = match mode {
         KernelPath::Off => Err("media.kernel is \"off\"".to_owned()),
         KernelPath::Auto if is_loopback => {

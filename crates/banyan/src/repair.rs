@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::failure::{Failure, Result};
 use crate::keys::cluster_keys;
-use crate::output::say;
+use crate::output::print_text;
 use crate::report::Report;
 use crate::server::{links, load, world};
 
@@ -37,7 +37,7 @@ pub fn alone(file: &Path, is_sure: bool, report: Report) -> Result {
             ));
         }
         if !report.is_json() {
-            say(&at_risk);
+            print_text(&at_risk);
         }
         repair.go_on_alone().await.map_err(refused)?;
         report.print(

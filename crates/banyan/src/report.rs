@@ -3,7 +3,7 @@
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 
-use crate::output::say;
+use crate::output::print_text;
 
 /// The `-o` option of such a command.
 #[derive(Debug, Clone, Copy, Args)]
@@ -30,9 +30,9 @@ impl Report {
     /// Prints the result in the chosen form.
     pub fn print(self, text: &str, object: &Value) {
         if self.is_json() {
-            say(&format!("{object:#}"))
+            print_text(&format!("{object:#}"))
         } else {
-            say(text)
+            print_text(text)
         }
     }
 }
@@ -54,18 +54,18 @@ mod tests {
     /// The visible commands without subcommands that don't take `-o json`.
     fn without_json(command: &Command, path: &str) -> Vec<String> {
         if command.has_subcommands() {
-            let visible = command.get_subcommands().filter(|it| !it.is_hide_set());
+            let visible = command.get_subcommands().filter(|sub| !sub.is_hide_set());
             return visible
-                .flat_map(|it| without_json(it, &format!("{path} {}", it.get_name())))
+                .flat_map(|sub| without_json(sub, &format!("{path} {}", sub.get_name())))
                 .collect();
         }
         let output = command
             .get_arguments()
-            .find(|it| it.get_short() == Some('o'));
-        let has_json = output.is_some_and(|it| {
-            it.get_possible_values()
+            .find(|arg| arg.get_short() == Some('o'));
+        let has_json = output.is_some_and(|arg| {
+            arg.get_possible_values()
                 .iter()
-                .any(|it| it.get_name() == "json")
+                .any(|value| value.get_name() == "json")
         });
         if has_json {
             Vec::new()

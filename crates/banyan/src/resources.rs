@@ -13,10 +13,10 @@ use crate::cli::{ApplyArgs, Format, GetArgs};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::keys::CertificateFile;
-use crate::output::{self, Column, say};
+use crate::output::{self, Column, print_text};
 use crate::records::records;
 use crate::report::Report;
-use crate::server::{MEDIA_REST, vouchers};
+use crate::server::{MEDIA_REST, stir_authorities};
 
 /// `banyan check`.
 pub fn check(files: &[PathBuf], report: Report) -> Result {
@@ -46,7 +46,7 @@ pub fn check(files: &[PathBuf], report: Report) -> Result {
     if report.is_json() {
         report.print("", &checked_json(&checked));
         return if checked.has_errors() {
-            Err(Failure::Said(2))
+            Err(Failure::Reported(2))
         } else {
             Ok(())
         };
@@ -54,19 +54,17 @@ pub fn check(files: &[PathBuf], report: Report) -> Result {
     for problem in &checked.problems {
         match problem.severity {
             Severity::Error => eprintln!("{problem}"),
-            Severity::Warning => say(&problem.to_string()),
+            Severity::Warning => print_text(&problem.to_string()),
         }
     }
     if checked.has_errors() {
-        return Err(Failure::Said(2));
+        return Err(Failure::Reported(2));
     }
-    checked
-        .node
-        .iter()
-        .flat_map(capacities)
-        .for_each(|line| say(&line));
+    for line in checked.node.iter().flat_map(capacities) {
+        print_text(&line);
+    }
     let nodes = usize::from(checked.node.is_some());
-    say(&format!(
+    print_text(&format!(
         "ok: {nodes} node file(s), {} resource(s)",
         checked.resources.len()
     ));
@@ -74,15 +72,15 @@ pub fn check(files: &[PathBuf], report: Report) -> Result {
 }
 
 fn checked_json(checked: &config::Checked) -> Value {
-    let problem = |it: &Problem| {
-        let severity = if it.severity == Severity::Error {
+    let problem = |problem: &Problem| {
+        let severity = if problem.severity == Severity::Error {
             "error"
         } else {
             "warning"
         };
         json!({
-            "file": it.path, "line": it.line, "column": it.column, "severity": severity, "message": it.message,
-            "hint": it.hint,
+            "file": problem.path, "line": problem.line, "column": problem.column, "severity": severity, "message": problem.message,
+            "hint": problem.hint,
         })
     };
     json!({
@@ -127,7 +125,7 @@ fn certificates(source: &Source) -> Vec<Problem> {
     match node.sip.tls.as_ref().map(crate::tls::check) {
         Some(Ok(sip)) => files.extend(sip),
         Some(Err(mistake)) => {
-            let found = config::problem_at(source, &["sip", "tls", mistake.key], mistake.words);
+            let found = config::problem_at(source, &["sip", "tls", mistake.key], mistake.message);
             problems.extend(found.map(|problem| Problem {
                 severity: Severity::Error,
                 ..problem
@@ -186,7 +184,7 @@ fn prompts(sources: &[Source], folder: &Path) -> Vec<Problem> {
 /// Checks the STIR CAs that a node file names.
 fn authorities(source: &Source) -> Option<Problem> {
     let (node, _) = config::read_node(source).ok()?;
-    let (key, why) = vouchers(&node).err()?;
+    let (key, why) = stir_authorities(&node).err()?;
     config::problem_at(source, &["sip", "stir", key], why)
 }
 
@@ -214,15 +212,17 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
         },
     );
     let set = set.map_err(|problems| {
-        problems.iter().for_each(|problem| eprintln!("{problem}"));
-        Failure::Said(2)
+        for problem in &problems {
+            eprintln!("{problem}");
+        }
+        Failure::Reported(2)
     })?;
     if set.resources.is_empty() {
         return Err(nothing_in(&sources));
     }
-    set.warnings
-        .iter()
-        .for_each(|warning| eprintln!("{warning}"));
+    for warning in &set.warnings {
+        eprintln!("{warning}");
+    }
     let body = set.to_wire_json();
     let path = if args.dry_run {
         "/v1/apply?dry_run=true"
@@ -254,7 +254,7 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
     match args.output {
         Format::Table => {
             for result in &results {
-                say(&summary(result, args.dry_run));
+                print_text(&summary(result, args.dry_run));
             }
             Ok(())
         }
@@ -276,7 +276,7 @@ pub fn locate(set: &config::ResourceSet, failure: Failure) -> Failure {
     for problem in &problems {
         eprintln!("{problem}");
     }
-    Failure::Said(2)
+    Failure::Reported(2)
 }
 
 fn summary(result: &Value, dry_run: bool) -> String {
@@ -329,8 +329,8 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
     if kind.name == "recordings" {
         return crate::recording::list(client, args);
     }
-    if let Some(option) =
-        filter(args, kind.name).filter(|_| kind.name != "cdrs" || args.name.is_some())
+    if (kind.name != "cdrs" || args.name.is_some())
+        && let Some(option) = filter(args, kind.name)
     {
         return Err(Failure::Usage(format!("{option} is for lists of cdrs")));
     }
@@ -426,7 +426,7 @@ pub fn list(client: &Client, args: &GetArgs, kind: &Kind) -> Result {
 
 fn print_toml(client: &Client, kind: &Kind, name: Option<&str>, filters: &[String]) -> Result {
     if kind.name == "profiles" {
-        say(&config::profiles_to_toml());
+        print_text(&config::profiles_to_toml());
         return Ok(());
     }
     if !kind.is_resource {
@@ -438,8 +438,8 @@ fn print_toml(client: &Client, kind: &Kind, name: Option<&str>, filters: &[Strin
         Some(name) => format!("/v1/{}/{}?format=toml", kind.name, escape(name)),
         None => filters
             .iter()
-            .fold(format!("/v1/{}?format=toml", kind.name), |path, it| {
-                path + "&" + it
+            .fold(format!("/v1/{}?format=toml", kind.name), |path, filter| {
+                path + "&" + filter
             }),
     };
     let answer = match name {
@@ -453,7 +453,7 @@ fn print_toml(client: &Client, kind: &Kind, name: Option<&str>, filters: &[Strin
         .and_then(Value::as_str)
     {
         Some(text) => {
-            say(text);
+            print_text(text);
             Ok(())
         }
         None => Err(Failure::No(format!(
@@ -578,7 +578,7 @@ fn filter(args: &GetArgs, kind: &str) -> Option<&'static str> {
     let pages = kind != "audit";
     let is_list = args.name.is_none()
         && args.output != Format::Toml
-        && kind_of(kind).is_ok_and(|it| it.is_resource);
+        && kind_of(kind).is_ok_and(|found| found.is_resource);
     let mut all = texts.chain([
         ("--bad-audio", args.bad_audio),
         ("--after", pages && after.is_some()),
@@ -596,7 +596,7 @@ pub fn read(path: &Path) -> Result<Source> {
     };
     let is_table = |ending: &str| {
         path.extension()
-            .is_some_and(|it| it.eq_ignore_ascii_case(ending))
+            .is_some_and(|extension| extension.eq_ignore_ascii_case(ending))
     };
     if ["csv", "xlsx", "zip"].into_iter().any(is_table) {
         return Err(Failure::Usage(format!(

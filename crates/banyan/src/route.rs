@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::cli::Format;
 use crate::client::Client;
 use crate::failure::{Failure, Result};
-use crate::output::{self, Column, say};
+use crate::output::{self, Column, print_text};
 use crate::resources::{column, escape};
 
 const TARGETS: &[Column] = &[
@@ -45,12 +45,10 @@ pub fn route(
         .unwrap_or_default();
     match format {
         Format::Table => {
-            say(&summary(&answer));
-            answer["schedules"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .for_each(|it| say(&schedule(it)));
+            print_text(&summary(&answer));
+            for state in answer["schedules"].as_array().into_iter().flatten() {
+                print_text(&schedule(state));
+            }
             for lookup in answer
                 .get("portability")
                 .and_then(Value::as_array)
@@ -58,7 +56,7 @@ pub fn route(
                 .flatten()
             {
                 let text = |key| lookup.get(key).and_then(Value::as_str).unwrap_or_default();
-                say(&format!("{}: {}", text("number"), text("result")));
+                print_text(&format!("{}: {}", text("number"), text("result")));
             }
             if !targets.is_empty() {
                 output::list("route", &targets, format, TARGETS)?;
@@ -70,7 +68,7 @@ pub fn route(
     if answer.get("refused").is_some_and(Value::is_null) {
         Ok(())
     } else {
-        Err(Failure::Said(1))
+        Err(Failure::Reported(1))
     }
 }
 
@@ -92,13 +90,13 @@ fn summary(answer: &Value) -> String {
         text("/price/currency"),
     ) {
         (Some(tariff), Some(amount), Some(currency)) => {
-            let name = text("/price/destination").filter(|it| {
+            let name = text("/price/destination").filter(|name| {
                 !called
                     .trim_start_matches('+')
-                    .starts_with(it.trim_start_matches('+'))
+                    .starts_with(name.trim_start_matches('+'))
             });
             let name = name
-                .map(|it| format!(" ({})", it.replace(char::is_control, " ")))
+                .map(|name| format!(" ({})", name.replace(char::is_control, " ")))
                 .unwrap_or_default();
             format!("{called}: {amount} {currency} for three minutes, by tariff {tariff}{name}")
         }
@@ -130,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_line_says_what_the_call_costs_or_why_it_is_refused() {
+    fn the_first_line_has_the_price_or_the_rejection() {
         let with = |refused: Value, price: Value| {
             summary(&json!({"called": "+31\u{1b}1", "refused": refused, "price": price}))
         };

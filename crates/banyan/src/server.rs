@@ -32,17 +32,17 @@ use crate::resources::read;
 use crate::systemd;
 use crate::tls::Certificates;
 
-/// A port pair rests so long between two calls that the last packets of the first have died.
+/// How long a port pair stays unused between two calls, so that late packets miss the second.
 pub const MEDIA_REST: Duration = Duration::from_secs(2);
 /// Descriptors beyond those of media and streams: log, HTTP, SIP.
 const SPARE_FILES: u64 = 1_024;
 /// The time allowed for closing the links to other nodes at shutdown.
-const GOODBYE: Duration = Duration::from_millis(500);
-/// Fewer connections than this serve nobody.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
+/// The lowest limit on connections, however few files may be open.
 const CONNECTIONS_MIN: usize = 256;
 /// The main thread keeps no more than so many threads of calls busy.
 const CALL_THREADS_MAX: usize = 8;
-/// More relay threads than this have never paid.
+/// More relay threads have not improved throughput.
 const RELAY_THREADS_MAX: usize = 8;
 
 /// Runs `banyan server`.
@@ -70,13 +70,13 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let mut config = settings(file, certificates.as_ref());
     crate::networks::configure(&mut config, file)?;
     config.prompts = Some(file.prompts());
-    config.authorities = vouchers(file)
+    config.authorities = stir_authorities(file)
         .map_err(|(_, why)| Failure::No(why))?
         .map(Arc::new);
-    let https = certificates
-        .as_ref()
-        .filter(|_| file.http.tls)
-        .map(Certificates::https);
+    let https = match &certificates {
+        Some(certificates) if file.http.tls => Some(certificates.https()),
+        _ => None,
+    };
     let mut signals = Signals::new(certificates.clone())?;
     let key = cluster_keys(file)?;
     config.cluster = cluster(file, key.as_ref())?;
@@ -91,17 +91,17 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     if let Some(cluster) = &file.cluster {
         guard::await_predecessor(cluster.listen).await;
     }
-    let (listen, per_minute) = (file.http.listen, file.http.rate_per_minute);
+
     let trusted_proxies = file.http.trusted_proxies.clone();
     let options = api::Options {
-        listen,
+        listen: file.http.listen,
         token,
-        per_minute,
+        per_minute: file.http.rate_per_minute,
         trusted_proxies,
         https,
         clock: clock.clone(),
     };
-    // Every port first: a process that can't have them all leaves no trace in the log.
+    // Bind every port first, so that a process that fails to do so writes nothing to the Raft log.
     let http = api::bind(options).map_err(|error| Failure::No(error.to_string()))?;
     config.sound = sound(file, clock.clone());
     crate::recordings::configure(file, &mut config)?;
@@ -117,10 +117,10 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     }
     let web = world.documents.clone();
     // While the node waits for the others, the API reports that.
-    let seat = Arc::new(OnceLock::new());
+    let started_node = Arc::new(OnceLock::new());
     let http = http
         .with_start_status(config.waiting.clone())
-        .serve(seat.clone())
+        .serve(started_node.clone())
         .map_err(|error| Failure::No(error.to_string()))?;
     let node = tokio::select! {
         biased;
@@ -132,7 +132,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     };
     signals.orders = crate::orders::start(&node, file, certificates.as_ref(), clock.clone())?;
     monitor.start(node.clone(), web).await;
-    let _ = seat.set(node.clone());
+    let _ = started_node.set(node.clone());
     watch(&node, file);
     crate::recordings::start(&node, clock.clone())?;
     let options = sinks::Options {
@@ -142,15 +142,15 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let traces = traces(&node, file, &options);
     let records = records(&node, file, options)?;
     if let (Some(keeper), Some(key)) = (keeper.clone(), key.as_ref()) {
-        tokio::spawn(keeper.outlive(node.clone(), key.primary.guards()));
+        tokio::spawn(keeper.follow_members(node.clone(), key.primary.guards()));
         let accepted = key.accepted().map(ClusterKey::guards).collect();
         if let Some(listener) = notices {
-            tokio::spawn(guard::hear(listener, accepted, node.clone()));
+            tokio::spawn(guard::receive_notices(listener, accepted, node.clone()));
         }
     }
     announce(&node, file, http.local());
     systemd::ready();
-    let watchdog = tokio::spawn(systemd::live());
+    let watchdog = tokio::spawn(systemd::feed_watchdog());
     let result = serve(&node, &mut signals, drain).await;
     crate::recordings::finish(&node).await;
     // Stop HTTP first, so that no request reaches a stopped node.
@@ -169,7 +169,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
 async fn close(links: Option<Arc<Quic>>, keeper: Option<Arc<Keeper>>) {
     if let Some(links) = links {
         // Close the links so that the other nodes learn of the stop. Any that miss it detect it by timeout.
-        let _ = tokio::time::timeout(GOODBYE, links.close()).await;
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, links.close()).await;
     }
     if let Some(keeper) = keeper {
         keeper.close().await;
@@ -213,11 +213,11 @@ fn watch(node: &NodeHandle, file: &NodeFile) {
     if let Err(error) = node::world::interfaces::watch(node, of_homes.collect()) {
         tracing::warn!(%error, "the links of the network interfaces can't be watched");
     }
-    tell_collector(node);
+    start_hep(node);
     keep_traces(node, file);
 }
 
-fn tell_collector(node: &NodeHandle) {
+fn start_hep(node: &NodeHandle) {
     let Some(to) = &node.config().collector else {
         return;
     };
@@ -228,7 +228,8 @@ fn tell_collector(node: &NodeHandle) {
 
 /// Begins to write the SIP messages of chosen trunks to the disk.
 fn keep_traces(node: &NodeHandle, file: &NodeFile) {
-    let (days, bytes) = (file.trace.disk_days, u64::from(file.trace.disk_mib) << 20);
+    let days = file.trace.disk_days;
+    let bytes = u64::from(file.trace.disk_mib) << 20;
     let limits = Limits {
         bytes,
         age: (days > 0).then(|| Duration::from_secs(u64::from(days) * 86_400)),
@@ -350,7 +351,9 @@ impl Signals {
     }
 
     fn reload(&self) {
-        self.orders.iter().for_each(acme::Certificates::skip_backoff);
+        if let Some(orders) = &self.orders {
+            orders.skip_backoff();
+        }
         match &self.certificates {
             Some(certificates) => certificates.reload(),
             None => tracing::info!(
@@ -364,12 +367,16 @@ impl Signals {
 pub fn load(path: &Path) -> Result<NodeFile> {
     match config::read_node(&read(path)?) {
         Ok((file, warnings)) => {
-            warnings.iter().for_each(|warning| eprintln!("{warning}"));
+            for warning in &warnings {
+                eprintln!("{warning}");
+            }
             Ok(file)
         }
         Err(problems) => {
-            problems.iter().for_each(|problem| eprintln!("{problem}"));
-            Err(Failure::Said(2))
+            for problem in &problems {
+                eprintln!("{problem}");
+            }
+            Err(Failure::Reported(2))
         }
     }
 }
@@ -418,7 +425,7 @@ fn settings(file: &NodeFile, certificates: Option<&Certificates>) -> NodeConfig 
         .sip
         .listen
         .iter()
-        .map(|it| (it.transport, it.address))
+        .map(|listen| (listen.transport, listen.address))
         .collect();
     let mut config = NodeConfig::new(call::NodeId(file.node.id), file.node.name.as_str(), listen);
     config.region.clone_from(&file.node.region);
@@ -550,7 +557,8 @@ fn cluster(file: &NodeFile, key: Option<&ClusterKeys>) -> Result<Option<ClusterC
     };
     let peers: Vec<env::Peer> = cluster.peers.iter().map(find).collect::<Result<_>>()?;
     if peers.is_empty() {
-        let (node, at) = (file.node.id, cluster.listen);
+        let node = file.node.id;
+        let at = cluster.listen;
         tracing::info!(
             "cluster.peers is empty: unless this node is a member already, it waits for \
              `banyan node join {node}@{at}`, asked of any member"
@@ -575,7 +583,7 @@ fn cluster(file: &NodeFile, key: Option<&ClusterKeys>) -> Result<Option<ClusterC
 ///
 /// # Errors
 /// A file can't be read or used: its key in `[sip.stir]`, and a message.
-pub fn vouchers(
+pub fn stir_authorities(
     file: &NodeFile,
 ) -> std::result::Result<Option<passport::Authorities>, (&'static str, String)> {
     let Some(stir) = &file.sip.stir else {
@@ -721,7 +729,7 @@ pub fn world(
     let relay = SocketRelay::start_keeping(
         threads,
         clock.clone(),
-        config.and_then(|it| it.sound.clone()),
+        config.and_then(|config| config.sound.clone()),
     )
     .map_err(|error| Failure::No(format!("cannot start the media relay: {error}")))?;
     let floating: BTreeSet<IpAddr> = places(file).into_keys().collect();
@@ -729,7 +737,8 @@ pub fn world(
         .with_floating(floating.clone())
         .with_prompts(file.prompts());
     let relay = relay.with_traffic_class(file.media.dscp.traffic_class());
-    let (authorities, allowed) = (crate::tls::system(), &file.media.tenant_networks);
+    let authorities = crate::tls::system();
+    let allowed = &file.media.tenant_networks;
     let servers = Arc::new(SystemResolve::by(file.sip.dns.clone()));
     let resolver = Resolver::new(
         servers,
@@ -741,10 +750,10 @@ pub fn world(
         &authorities,
         allowed.clone(),
         Arc::new(resolver.clone()),
-        config.and_then(|it| it.recordings.clone()),
+        config.and_then(|config| config.recordings.clone()),
     )
     .map_err(|error| Failure::No(format!("cannot start the thread for streams: {error}")))?;
-    let budget = Some(file.media.transcoded_calls as usize).filter(|it| *it > 0);
+    let budget = Some(file.media.transcoded_calls as usize).filter(|calls| *calls > 0);
     let relay = relay
         .with_services(Arc::new(services))
         .with_codec_budget(budget);
@@ -785,10 +794,11 @@ mod tests {
     }
 
     #[test]
-    fn records_are_kept_as_long_as_the_file_says() {
+    fn retention_follows_the_node_file() {
         let kept = |keep_days, max_gib| {
             let mut file = NodeFile::new(1);
-            (file.records.keep_days, file.records.max_gib) = (keep_days, max_gib);
+            file.records.keep_days = keep_days;
+            file.records.max_gib = max_gib;
             retention(&file)
         };
         let day = Duration::from_secs(86_400);

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::cli::Format;
 use crate::client::Client;
 use crate::failure::Result;
-use crate::output::{self, say};
+use crate::output::{self, print_text};
 use crate::resources::escape;
 
 #[derive(Debug, Args)]
@@ -66,6 +66,6 @@ fn order(
     if *output != Format::Table {
         return output::item("suspend", &answer, *output, &[]);
     }
-    say(&format!("{kind} {name} {done}"));
+    print_text(&format!("{kind} {name} {done}"));
     Ok(())
 }

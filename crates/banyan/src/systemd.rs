@@ -7,30 +7,30 @@ use sd_notify::NotifyState;
 
 /// The node has joined its cluster and receives SIP.
 pub(crate) fn ready() {
-    say(NotifyState::Ready);
+    notify(NotifyState::Ready);
 }
 
 /// It stops, which may take as long as its calls.
 pub(crate) fn stopping() {
-    say(NotifyState::Stopping);
+    notify(NotifyState::Stopping);
 }
 
 /// Sends the watchdog ping twice per interval. It runs on the signalling thread, so a hang there stops the pings.
-pub(crate) async fn live() {
+pub(crate) async fn feed_watchdog() {
     let Some(every) = sd_notify::watchdog_enabled().map(|interval| interval / 2) else {
         return;
     };
     loop {
-        say(NotifyState::Watchdog);
-        tokio::time::sleep(every.max(LEAST)).await;
+        notify(NotifyState::Watchdog);
+        tokio::time::sleep(every.max(INTERVAL_MIN)).await;
     }
 }
 
-fn say(state: NotifyState<'_>) {
+fn notify(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "the service manager can't be told");
     }
 }
 
 /// The shortest ping interval, regardless of the unit's setting.
-const LEAST: Duration = Duration::from_millis(50);
+const INTERVAL_MIN: Duration = Duration::from_millis(50);

@@ -42,14 +42,16 @@ impl Certificates {
         let Some(files) = &file.sip.tls else {
             return Ok(None);
         };
-        files
+        for key in files
             .key
             .iter()
-            .chain(files.clients.iter().map(|it| &it.key))
-            .for_each(|key| warn_of_readers(key));
-        let own = own(files).map_err(|mistake| Failure::No(mistake.words))?;
+            .chain(files.clients.iter().map(|client| &client.key))
+        {
+            warn_if_world_readable(key);
+        }
+        let own = own(files).map_err(|mistake| Failure::No(mistake.message))?;
         let given = files.acme.as_ref().map(|_| own.clone());
-        let read = with(files, own).map_err(|mistake| Failure::No(mistake.words))?;
+        let read = with(files, own).map_err(|mistake| Failure::No(mistake.message))?;
         let tls = Tls::new(&read, clock).map_err(|error| Failure::No(error.to_string()))?;
         let https = api::Https::new(&read.certificate, &read.key);
         let https = https.map_err(|error| Failure::No(format!("sip.tls: {error}")))?;
@@ -98,8 +100,8 @@ impl Certificates {
                     "SIGHUP: the files of [sip.tls] were read again and count for new connections; those that stand go on"
                 );
             }
-            Err(Mistake { words, .. }) => {
-                tracing::error!("SIGHUP: {words}; what was read before stays in use");
+            Err(FileError { message, .. }) => {
+                tracing::error!("SIGHUP: {message}; what was read before stays in use");
             }
         }
     }
@@ -110,19 +112,19 @@ impl Certificates {
     ///
     /// # Errors
     /// It can't be used; then nothing changes.
-    pub fn give(&self, chain: &str, key: &str) -> std::result::Result<(), String> {
+    pub fn install(&self, chain: &str, key: &str) -> std::result::Result<(), String> {
         let own = Own {
             certificate: chain.into(),
             key: key.into(),
             is_interim: false,
         };
-        let read = with(&self.files, own.clone()).map_err(|mistake| mistake.words)?;
-        self.replace(&read).map_err(|mistake| mistake.words)?;
+        let read = with(&self.files, own.clone()).map_err(|mistake| mistake.message)?;
+        self.replace(&read).map_err(|mistake| mistake.message)?;
         *self.given.lock().unwrap_or_else(PoisonError::into_inner) = Some(own);
         Ok(())
     }
 
-    fn replace(&self, read: &TlsFiles) -> std::result::Result<(), Mistake> {
+    fn replace(&self, read: &TlsFiles) -> std::result::Result<(), FileError> {
         self.tls.replace(read)?;
         *self.in_use.lock().unwrap_or_else(PoisonError::into_inner) =
             CertificateFile::of_sip(read, self.files.acme.is_some());
@@ -134,18 +136,18 @@ impl Certificates {
 }
 
 /// A file that can't be used.
-pub struct Mistake {
+pub struct FileError {
     /// The key that names it.
     pub key: &'static str,
     /// The error message.
-    pub words: String,
+    pub message: String,
 }
 
-impl From<TlsError> for Mistake {
-    fn from(error: TlsError) -> Mistake {
-        Mistake {
+impl From<TlsError> for FileError {
+    fn from(error: TlsError) -> FileError {
+        FileError {
             key: error.key(),
-            words: error.to_string(),
+            message: error.to_string(),
         }
     }
 }
@@ -154,11 +156,14 @@ impl From<TlsError> for Mistake {
 ///
 /// # Errors
 /// The first file that can't be used.
-pub fn check(files: &TlsSection) -> std::result::Result<Vec<CertificateFile>, Mistake> {
+pub fn check(files: &TlsSection) -> std::result::Result<Vec<CertificateFile>, FileError> {
     let external = files.acme.as_ref().and_then(external_account);
     external
-        .map_or(Ok(()), |it| it.check())
-        .map_err(|words| Mistake { key: "acme", words })?;
+        .map_or(Ok(()), |account| account.check())
+        .map_err(|message| FileError {
+            key: "acme",
+            message,
+        })?;
     let read = load(files)?;
     Tls::new(&read, Arc::new(SystemClock::start()))?;
     Ok(CertificateFile::of_sip(&read, files.acme.is_some()))
@@ -197,17 +202,17 @@ pub fn external_account(section: &AcmeSection) -> Option<acme::ExternalAccount> 
 ///
 /// # Errors
 /// Which one can't be read, and why.
-pub fn load(files: &TlsSection) -> std::result::Result<TlsFiles, Mistake> {
+pub fn load(files: &TlsSection) -> std::result::Result<TlsFiles, FileError> {
     with(files, own(files)?)
 }
 
 /// The node's own certificate: from its files, or a temporary one until the CA has issued another.
-fn own(files: &TlsSection) -> std::result::Result<Own, Mistake> {
+fn own(files: &TlsSection) -> std::result::Result<Own, FileError> {
     if let Some(acme) = &files.acme {
         let made = acme::interim(&acme.names);
-        let (certificate, key) = made.map_err(|error| Mistake {
+        let (certificate, key) = made.map_err(|error| FileError {
             key: "acme",
-            words: format!("sip.tls.acme.names: {error}"),
+            message: format!("sip.tls.acme.names: {error}"),
         })?;
         return Ok(Own {
             certificate: certificate.into(),
@@ -223,7 +228,7 @@ fn own(files: &TlsSection) -> std::result::Result<Own, Mistake> {
     })
 }
 
-fn with(files: &TlsSection, own: Own) -> std::result::Result<TlsFiles, Mistake> {
+fn with(files: &TlsSection, own: Own) -> std::result::Result<TlsFiles, FileError> {
     let ca = files
         .ca
         .as_deref()
@@ -236,9 +241,9 @@ fn with(files: &TlsSection, own: Own) -> std::result::Result<TlsFiles, Mistake> 
             bytes("client", &client.key)?,
         );
         if client.name.is_empty() || clients.insert(client.name.clone(), pair).is_some() {
-            return Err(Mistake {
+            return Err(FileError {
                 key: "client",
-                words: "each [[sip.tls.client]] needs a name of its own".to_owned(),
+                message: "each [[sip.tls.client]] needs a name of its own".to_owned(),
             });
         }
     }
@@ -278,14 +283,14 @@ const SYSTEM: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-fn bytes(key: &'static str, path: &Path) -> std::result::Result<Vec<u8>, Mistake> {
-    fs::read(path).map_err(|error| Mistake {
+fn bytes(key: &'static str, path: &Path) -> std::result::Result<Vec<u8>, FileError> {
+    fs::read(path).map_err(|error| FileError {
         key,
-        words: format!("sip.tls.{key} {}: {error}", path.display()),
+        message: format!("sip.tls.{key} {}: {error}", path.display()),
     })
 }
 
-fn warn_of_readers(key: &Path) {
+fn warn_if_world_readable(key: &Path) {
     let mode = fs::metadata(key)
         .map(|meta| meta.permissions().mode())
         .unwrap_or_default();

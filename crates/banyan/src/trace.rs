@@ -9,7 +9,7 @@ use crate::cli::{TraceArgs, TraceFormat};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::ladder;
-use crate::output::{Column, say, table};
+use crate::output::{Column, print_text, table};
 use crate::resources::escape;
 
 /// Runs `banyan trace`.
@@ -33,18 +33,18 @@ pub fn trace(client: &Client, args: &TraceArgs) -> Result {
             )));
         }
         let download = client.download(&format!("{path}?format=pcapng{query}"));
-        let bytes = download.map_err(|it| {
+        let bytes = download.map_err(|failure| {
             if args.sound {
-                it
+                failure
             } else {
-                explained(client, args, it)
+                explained(client, args, failure)
             }
         })?;
         return write(args, &bytes);
     }
     let document = client
         .get(&path)
-        .map_err(|it| explained(client, args, it))?;
+        .map_err(|failure| explained(client, args, failure))?;
     let text = match args.output {
         TraceFormat::Json => serde_json::to_string_pretty(&document).unwrap_or_default() + "\n",
         TraceFormat::Ladder | TraceFormat::Pcap => {
@@ -64,7 +64,7 @@ pub fn trace(client: &Client, args: &TraceArgs) -> Result {
     if args.file.is_some() {
         return write(args, text.as_bytes());
     }
-    say(&text);
+    print_text(&text);
     Ok(())
 }
 
@@ -74,7 +74,7 @@ fn names_a_call(document: &Value, name: &str) -> bool {
         message
             .get(member)
             .and_then(Value::as_str)
-            .is_some_and(|it| it.eq_ignore_ascii_case(name))
+            .is_some_and(|value| value.eq_ignore_ascii_case(name))
     };
     let mut messages = document
         .get("messages")
@@ -179,7 +179,8 @@ fn explained(client: &Client, args: &TraceArgs, failure: Failure) -> Failure {
             .unwrap_or_default()
             .to_owned()
     };
-    let (ended, reason) = (member("ended_at"), member("reason"));
+    let ended = member("ended_at");
+    let reason = member("reason");
     let status = record
         .get("sip_status")
         .and_then(Value::as_u64)

@@ -116,18 +116,18 @@ pub fn usage(client: &Client, args: &UsageArgs) -> Result {
         query(given.into_iter().chain([("by", &by), ("zone", zone)]))
     ))?;
     let items = answer["items"].as_array().map_or(&[][..], Vec::as_slice);
-    let is_by = |group: &str| args.by.iter().any(|it| it.trim() == group);
-    let is_shown = |it: &Column| match it.path {
+    let is_by = |group: &str| args.by.iter().any(|by| by.trim() == group);
+    let is_shown = |column: &Column| match column.path {
         "attempts" => is_by("gateway") || gateway.is_some(),
         "cost" | "margin" => items.iter().any(|item| !item["cost"].is_null()),
         "cost_currency" => items
             .iter()
-            .any(|item| !item["cost"].is_null() && item[it.path] != item["currency"]),
+            .any(|item| !item["cost"].is_null() && item[column.path] != item["currency"]),
         _ => true,
     };
     let columns: Vec<Column> = GROUPS
         .into_iter()
-        .filter(|it| is_by(it.path))
+        .filter(|column| is_by(column.path))
         .chain(FIGURES.into_iter().filter(is_shown))
         .collect();
     output::list("usage", items, args.output, &columns)?;
@@ -167,7 +167,7 @@ pub fn statement(client: &Client, args: &StatementArgs) -> Result {
         query(given.into_iter())
     );
     if format.is_some() {
-        output::say(&String::from_utf8_lossy(&client.download(&path)?));
+        output::print_text(&String::from_utf8_lossy(&client.download(&path)?));
         return Ok(());
     }
     let answer = client.get(&path)?;

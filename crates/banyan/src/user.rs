@@ -111,7 +111,8 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
             rights,
             report,
         } => {
-            let (role, password) = (role.map(Role::word), read_password(*password_stdin)?);
+            let role = role.map(Role::word);
+            let password = read_password(*password_stdin)?;
             let body =
                 json!({"role": role, "password": password, "reset_password": reset_password});
             print(
@@ -136,7 +137,7 @@ fn read_password(is_wanted: bool) -> Result<Option<String>> {
 fn print(report: Report, change: &str, user: &Value) {
     let password = user["password"]
         .as_str()
-        .map(|it| format!("\npassword, shown once: {it}"));
+        .map(|password| format!("\npassword, shown once: {password}"));
     let name = user["name"].as_str().unwrap_or_default();
     report.print(
         &format!("user/{name} {change}{}", password.unwrap_or_default()),

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn good_means_placed_answered_recorded_and_heard() {
+    fn a_good_run_has_every_call_answered_with_a_cdr_and_audio() {
         let alone = command(1, false);
         assert!(Figures::new(&alone, &report(), 10, None).is_good());
         assert!(!Figures::new(&alone, &report(), 9, None).is_good());

@@ -74,7 +74,8 @@ pub(super) fn in_the_middle(
 fn busiest(answer: &Value) -> Option<(u64, String, u64)> {
     let mut held = std::collections::BTreeMap::new();
     for call in answer.get("items")?.as_array()? {
-        let (node, home) = (call.get("node")?.as_u64(), call.get("home")?.as_str());
+        let node = call.get("node")?.as_u64();
+        let home = call.get("home")?.as_str();
         if let (Some(node), Some(home)) = (node, home) {
             *held.entry((node, home)).or_insert(0) += 1;
         }

@@ -18,7 +18,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::load::{LoadFormat, with_bar};
-use crate::output::say;
+use crate::output::print_text;
 use figures::{Figures, NEXT_STEPS, table};
 use kill::Killed;
 use nodes::Nodes;
@@ -73,8 +73,8 @@ pub fn run(command: &DemoCommand) -> Result {
     check(command)?;
     let stage = Stage::build(command)?;
     let nodes = Arc::new(Nodes::start(&stage)?);
-    end_when_told(nodes.clone(), stage.path(""));
-    let mut figures = match act(command, &stage, &nodes) {
+    stop_on_signal(nodes.clone(), stage.path(""));
+    let mut figures = match run_calls(command, &stage, &nodes) {
         Ok(figures) => figures,
         Err(failure) => {
             let tails = stage.log_tails();
@@ -93,17 +93,17 @@ pub fn run(command: &DemoCommand) -> Result {
         );
         match command.output {
             LoadFormat::Json => eprintln!("{hints}"),
-            LoadFormat::Table => say(&(table(&figures) + &hints)),
+            LoadFormat::Table => print_text(&(table(&figures) + &hints)),
         }
         await_interrupt();
     }
     figures.node_ended_well = Some(nodes.stop());
     match command.output {
-        LoadFormat::Json => say(&serde_json::to_string_pretty(&figures).unwrap_or_default()),
+        LoadFormat::Json => print_text(&serde_json::to_string_pretty(&figures).unwrap_or_default()),
         LoadFormat::Table if command.keep => {}
         LoadFormat::Table => {
-            say(&table(&figures));
-            say(NEXT_STEPS);
+            print_text(&table(&figures));
+            print_text(NEXT_STEPS);
         }
     }
     if figures.is_good() {
@@ -139,17 +139,17 @@ fn check(command: &DemoCommand) -> Result {
 }
 
 /// Waits for the nodes, applies the sample file, places the calls, kills a node if asked, counts the records.
-fn act(command: &DemoCommand, stage: &Stage, nodes: &Nodes) -> Result<Figures> {
+fn run_calls(command: &DemoCommand, stage: &Stage, nodes: &Nodes) -> Result<Figures> {
     nodes.await_ready(stage)?;
-    let seat = stage.first();
-    seat.client().post(
+    let demo_node = stage.first();
+    demo_node.client().post(
         "/v1/apply",
         "application/toml",
         stage.resources().as_bytes(),
     )?;
     stage.await_target()?;
-    match stage.seats().len() {
-        1 => eprintln!("A node is up at {}. {}", seat.http, stage.hints(None)),
+    match stage.demo_nodes().len() {
+        1 => eprintln!("A node is up at {}. {}", demo_node.http, stage.hints(None)),
         count => eprintln!("{count} nodes are up. {}", stage.hints(None)),
     }
     let args = stage.load(command);
@@ -158,14 +158,16 @@ fn act(command: &DemoCommand, stage: &Stage, nodes: &Nodes) -> Result<Figures> {
     let (report, killed) = std::thread::scope(|scope| {
         let killer = command.kills().then(|| {
             let middle = Duration::from_secs_f64(command.seconds / 2.0);
-            let (progress, over) = (&progress, &over);
+            let progress = &progress;
+            let over = &over;
             scope.spawn(move || kill::in_the_middle(stage, nodes, middle, progress, over))
         });
         let report = with_bar(&args, &progress);
         over.store(true, Ordering::Relaxed);
         (report, killed_by(killer))
     });
-    let (report, killed) = (report?, killed?);
+    let report = report?;
+    let killed = killed?;
     let survivor = stage.survivor(killed.as_ref()).client();
     let cdrs = count_cdrs(&survivor, report.placed)?;
     Ok(Figures::new(command, &report, cdrs, killed))
@@ -201,24 +203,22 @@ fn count_cdrs(client: &Client, expected: u64) -> Result<u64> {
 }
 
 /// SIGTERM and SIGHUP end the nodes too, and leave no files behind.
-fn end_when_told(nodes: Arc<Nodes>, directory: PathBuf) {
+fn stop_on_signal(nodes: Arc<Nodes>, directory: PathBuf) {
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();
         let Ok(runtime) = runtime else { return };
-        let told = runtime.block_on(async {
-            let (mut term, mut hup) = (
-                signal(SignalKind::terminate())?,
-                signal(SignalKind::hangup())?,
-            );
+        let signalled = runtime.block_on(async {
+            let mut term = signal(SignalKind::terminate())?;
+            let mut hup = signal(SignalKind::hangup())?;
             tokio::select! {
                 _ = term.recv() => {}
                 _ = hup.recv() => {}
             }
             std::io::Result::Ok(())
         });
-        if told.is_ok() {
+        if signalled.is_ok() {
             nodes.kill_all();
             // Ignore errors: any leftovers are in the system's temporary directory.
             let _ = std::fs::remove_dir_all(directory);
@@ -293,14 +293,14 @@ mod tests {
     }
 
     #[test]
-    fn without_a_word_one_of_three_nodes_is_killed() {
+    fn by_default_one_of_three_nodes_is_killed() {
         let silent = DemoCommand {
             nodes: None,
             ..command(1, false)
         };
         assert_eq!((silent.nodes(), silent.kills()), (3, true));
-        let told = command(3, false);
-        assert_eq!((told.nodes(), told.kills()), (3, false));
+        let explicit = command(3, false);
+        assert_eq!((explicit.nodes(), explicit.kills()), (3, false));
     }
 
     pub(super) fn command(nodes: u32, kill_node: bool) -> DemoCommand {

@@ -18,7 +18,7 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    /// Starts one for each seat.
+    /// Starts one for each node of the stage.
     ///
     /// # Errors
     /// The system gives no process.
@@ -36,18 +36,18 @@ impl Nodes {
     pub(super) fn start_missing(&self, stage: &Stage) -> Result {
         let refused = |error: std::io::Error| Failure::No(format!("cannot start a node: {error}"));
         let binary = std::env::current_exe().map_err(refused)?;
-        for seat in stage
-            .seats()
+        for demo_node in stage
+            .demo_nodes()
             .iter()
-            .filter(|it| self.with(|all| all.iter().all(|(id, _)| *id != it.node)))
+            .filter(|demo_node| self.with(|all| all.iter().all(|(id, _)| *id != demo_node.node)))
         {
             let log = File::options()
                 .create(true)
                 .append(true)
-                .open(&seat.log)
+                .open(&demo_node.log)
                 .map_err(refused)?;
-            let child = server(&binary, &seat.file, log).map_err(refused)?;
-            self.with(|running| running.push((seat.node, child)));
+            let child = server(&binary, &demo_node.file, log).map_err(refused)?;
+            self.with(|running| running.push((demo_node.node, child)));
         }
         Ok(())
     }
@@ -57,8 +57,8 @@ impl Nodes {
     /// # Errors
     /// One ended, or takes too long.
     pub(super) fn await_ready(&self, stage: &Stage) -> Result {
-        for seat in stage.seats() {
-            let client = seat.client();
+        for demo_node in stage.demo_nodes() {
+            let client = demo_node.client();
             let mut polls = 0;
             while client.get("/readyz").is_err() {
                 if let Some((node, status)) = self.with(|running| {
@@ -74,7 +74,7 @@ impl Nodes {
                 if polls > READY_POLLS {
                     return Err(Failure::No(format!(
                         "node {} was not ready within 30 seconds",
-                        seat.node
+                        demo_node.node
                     )));
                 }
                 std::thread::sleep(POLL);
@@ -117,11 +117,11 @@ impl Nodes {
                 let _ = kill_process(pid, Signal::TERM);
             }
         }
-        let mut well = true;
+        let mut is_clean = true;
         for (_, child) in &mut children {
-            well &= ends_well(child);
+            is_clean &= exits_cleanly(child);
         }
-        well
+        is_clean
     }
 
     fn with<R>(&self, act: impl FnOnce(&mut Vec<(u64, Child)>) -> R) -> R {
@@ -135,7 +135,7 @@ impl Drop for Nodes {
     }
 }
 
-fn ends_well(child: &mut Child) -> bool {
+fn exits_cleanly(child: &mut Child) -> bool {
     for _ in 0..STOP_POLLS {
         if let Ok(Some(status)) = child.try_wait() {
             return status.success();

@@ -66,16 +66,18 @@ impl Sample {
         let address = |last| {
             stage
                 .free_address(last)
-                .map_err(|it| Failure::No(format!("no port is free: {it}")))
+                .map_err(|error| Failure::No(format!("no port is free: {error}")))
         };
         let own = LoadArgs {
             rate: 0.1,
             calls: ENDLESS,
             ..own
         };
-        let (mut resources, mut loads) = (include_str!("sample.toml").to_owned(), vec![own]);
+        let mut resources = include_str!("sample.toml").to_owned();
+        let mut loads = vec![own];
         for (n, customer) in (1..).zip(&CUSTOMERS) {
-            let (pbx, carrier) = (address(FIRST_PBX + n)?, address(FIRST_CARRIER + n)?);
+            let pbx = address(FIRST_PBX + n)?;
+            let carrier = address(FIRST_CARRIER + n)?;
             resources = resources
                 .replace(&format!("{{pbx-{n}}}"), &pbx.to_string())
                 .replace(&format!("{{pbx-ip-{n}}}"), &pbx.ip().to_string())
@@ -85,7 +87,8 @@ impl Sample {
                 ..customer.load(stage.home(n), pbx, carrier)
             });
         }
-        let (callers, agents) = (address(QUEUE_CARRIER)?, address(QUEUE_PBX)?);
+        let callers = address(QUEUE_CARRIER)?;
+        let agents = address(QUEUE_PBX)?;
         resources = resources
             .replace("{callers}", &callers.to_string())
             .replace("{agents}", &agents.to_string());

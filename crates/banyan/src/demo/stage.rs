@@ -24,7 +24,7 @@ pub(super) const DETECT: Duration = Duration::from_secs(1);
 /// The directory, the addresses and the files.
 pub(super) struct Stage {
     directory: TempDir,
-    seats: Vec<DemoNode>,
+    demo_nodes: Vec<DemoNode>,
     /// The floating homes; a node alone has none.
     homes: Vec<SocketAddr>,
     /// The caller plays a carrier, the callee a customer's PBX; each at a loopback address of its own.
@@ -74,10 +74,10 @@ impl Stage {
         let last_port = media_last(command.calls);
         let free = |ip: IpAddr| free(ip, last_port);
         let local = IpAddr::from(Ipv4Addr::LOCALHOST);
-        let mut seats = Vec::new();
+        let mut demo_nodes = Vec::new();
         for number in 1..=count {
             let ip = if count == 1 { local } else { loopback(number) };
-            seats.push(DemoNode {
+            demo_nodes.push(DemoNode {
                 node: number.into(),
                 http: free(local)?,
                 file: directory.path().join(format!("node-{number}.toml")),
@@ -91,13 +91,13 @@ impl Stage {
         let stage = Stage {
             homes: homes.collect::<io::Result<_>>()?,
             directory,
-            seats,
+            demo_nodes,
             carrier: free(loopback(CARRIER))?,
             pbx: free(loopback(PBX))?,
             calls: command.calls,
         };
-        for seat in &stage.seats {
-            fs::write(&seat.file, stage.node_file(seat))?;
+        for demo_node in &stage.demo_nodes {
+            fs::write(&demo_node.file, stage.node_file(demo_node))?;
         }
         fs::write(stage.path("resources.toml"), stage.resources())?;
         if !stage.homes.is_empty() {
@@ -106,22 +106,24 @@ impl Stage {
         Ok(stage)
     }
 
-    /// The nodes' places.
-    pub(super) fn seats(&self) -> &[DemoNode] {
-        &self.seats
+    /// The nodes' files and addresses.
+    pub(super) fn demo_nodes(&self) -> &[DemoNode] {
+        &self.demo_nodes
     }
 
-    /// The first node's place.
+    /// The first node.
     pub(super) fn first(&self) -> &DemoNode {
-        self.seats.first().expect("a stage has one seat at least")
+        self.demo_nodes
+            .first()
+            .expect("a stage has at least one node")
     }
 
     /// A node that lives.
     pub(super) fn survivor(&self, killed: Option<&Killed>) -> &DemoNode {
         let dead = killed.map(|killed| killed.node);
-        self.seats
+        self.demo_nodes
             .iter()
-            .find(|seat| Some(seat.node) != dead)
+            .find(|demo_node| Some(demo_node.node) != dead)
             .unwrap_or_else(|| self.first())
     }
 
@@ -134,11 +136,12 @@ impl Stage {
         format!("{MEDIA_FIRST}-{}", media_last(self.calls))
     }
 
-    fn node_file(&self, seat: &DemoNode) -> String {
+    fn node_file(&self, demo_node: &DemoNode) -> String {
         let DemoNode {
             node, http, sip, ..
-        } = seat;
-        let (ip, ports) = (sip.ip(), self.media_ports());
+        } = demo_node;
+        let ip = sip.ip();
+        let ports = self.media_ports();
         let data = toml::Value::String(self.path(&format!("data-{node}")).display().to_string());
         let mut text = format!(
             "[node]\nid = {node}\nname = \"demo-{node}\"\ndata_dir = {data}\n\n[sip]\nlisten = [\"udp://{sip}\", \
@@ -149,17 +152,20 @@ impl Stage {
             return text;
         }
         let peers = self
-            .seats
+            .demo_nodes
             .iter()
-            .map(|seat| format!("\"{}@{}\"", seat.node, seat.cluster));
-        let (peers, detect) = (peers.collect::<Vec<_>>().join(", "), DETECT.as_millis());
+            .map(|demo_node| format!("\"{}@{}\"", demo_node.node, demo_node.cluster));
+        let peers = peers.collect::<Vec<_>>().join(", ");
+        let detect = DETECT.as_millis();
         let key = toml::Value::String(self.path("cluster.key").display().to_string());
         text += &format!(
             "\n[cluster]\nlisten = \"{}\"\npeers = [{peers}]\nsecret_file = {key}\ndetect = \"{detect}ms\"\n",
-            seat.cluster
+            demo_node.cluster
         );
         for (index, home) in self.homes.iter().enumerate() {
-            let (name, ip, port) = (home_name(index), home.ip(), home.port());
+            let name = home_name(index);
+            let ip = home.ip();
+            let port = home.port();
             text += &format!(
                 "\n[[home]]\nname = \"{name}\"\naddress = \"{ip}/32\"\nsip = [\"udp:{port}\", \
                  \"tcp:{port}\"]\nmedia_ports = \"{ports}\"\n"
@@ -170,9 +176,12 @@ impl Stage {
 
     /// The sample: a carrier hands us calls to a number, whose trunk delivers them to a PBX.
     pub(super) fn resources(&self) -> String {
-        let (carrier, pbx, ports) = (self.carrier, self.pbx, self.media_ports());
-        let (carrier_ip, pbx_ip, concurrent) =
-            (carrier.ip(), pbx.ip(), self.calls.saturating_mul(2));
+        let carrier = self.carrier;
+        let pbx = self.pbx;
+        let ports = self.media_ports();
+        let carrier_ip = carrier.ip();
+        let pbx_ip = pbx.ip();
+        let concurrent = self.calls.saturating_mul(2);
         format!(
             "[[tenant]]\nname = \"demo\"\n\n[[gateway]]\nname = \"demo-carrier\"\ntargets = [\"sip:{carrier}\"]\nnetworks = \
              [\"{carrier_ip}/32\"]\nconcurrent = {concurrent}\n\n[[trunk]]\nname = \"demo-pbx\"\ntenant = \"demo\"\nprofile = \
@@ -211,8 +220,8 @@ impl Stage {
     pub(super) fn await_target(&self) -> Result {
         let wanted = format!("udp://{}", self.target());
         for _ in 0..TARGET_POLLS {
-            for seat in &self.seats {
-                let homes = seat.client().get("/v1/homes")?;
+            for demo_node in &self.demo_nodes {
+                let homes = demo_node.client().get("/v1/homes")?;
                 let homes = homes
                     .get("items")
                     .and_then(|items| items.as_array())
@@ -254,23 +263,23 @@ impl Stage {
     pub(super) fn hints(&self, killed: Option<&Killed>) -> String {
         // The node that holds the calls' home is the one that may be killed.
         let at_risk = killed.map(|killed| killed.node).or_else(|| self.holder());
-        let mut seats: Vec<&DemoNode> = self.seats.iter().collect();
-        seats.sort_by_key(|seat| Some(seat.node) == at_risk);
-        let urls: Vec<String> = seats
+        let mut demo_nodes: Vec<&DemoNode> = self.demo_nodes.iter().collect();
+        demo_nodes.sort_by_key(|demo_node| Some(demo_node.node) == at_risk);
+        let urls: Vec<String> = demo_nodes
             .iter()
-            .map(|seat| format!("http://{}", seat.http))
+            .map(|demo_node| format!("http://{}", demo_node.http))
             .collect();
         let mut text = format!(
             "Look at it from another terminal:\n  export BANYAN_ENDPOINT={}\n  banyan calls --watch\n  banyan get cdrs\n  \
              banyan describe trunk demo-pbx",
             urls.join(","),
         );
-        if self.seats.len() > 1 {
+        if self.demo_nodes.len() > 1 {
             text += "\n  banyan get homes\nThe nodes:";
-            for seat in &self.seats {
+            for demo_node in &self.demo_nodes {
                 text += &format!(
                     "\n  node {}: http://{} sip:{}",
-                    seat.node, seat.http, seat.sip
+                    demo_node.node, demo_node.http, demo_node.sip
                 );
             }
             text += &format!("\nCalls go to the floating home sip:{}", self.target());
@@ -297,16 +306,20 @@ impl Stage {
 
     /// The last lines of every node's log.
     pub(super) fn log_tails(&self) -> String {
-        let tail = |seat: &DemoNode| {
-            let text = fs::read_to_string(&seat.log).unwrap_or_default();
+        let tail = |demo_node: &DemoNode| {
+            let text = fs::read_to_string(&demo_node.log).unwrap_or_default();
             let lines: Vec<&str> = text.lines().collect();
             let last = lines
                 .get(lines.len().saturating_sub(LOG_LINES)..)
                 .unwrap_or_default()
                 .join("\n");
-            format!("The log of node {} ends:\n{last}", seat.node)
+            format!("The log of node {} ends:\n{last}", demo_node.node)
         };
-        self.seats.iter().map(tail).collect::<Vec<_>>().join("\n")
+        self.demo_nodes
+            .iter()
+            .map(tail)
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 
     /// Keeps the directory for debugging.
@@ -366,10 +379,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_nodes_file_is_valid_and_says_who_is_who() {
+    fn every_node_file_is_valid_and_names_the_peers() {
         let stage = Stage::build(&command(3, true)).expect("loopback has room");
-        for (seat, node) in stage.seats.iter().zip(1..) {
-            let text = fs::read_to_string(&seat.file).expect("just written");
+        for (demo_node, node) in stage.demo_nodes.iter().zip(1..) {
+            let text = fs::read_to_string(&demo_node.file).expect("just written");
             let source = config::Source {
                 path: "node.toml".to_owned(),
                 text,

@@ -25,8 +25,8 @@ pub(super) fn announce(interface: Interface, address: IpAddr) -> io::Result<()> 
             // Others are taken for forgeries from beyond the link (§7.1.2).
             socket.set_multicast_hops_v6(255)?;
             socket.bind(&SocketAddrV6::new(address, 0, 0, 0).into())?;
-            let everybody = SocketAddrV6::new(ALL_NODES, 0, 0, interface.index);
-            socket.send_to(&advertisement(hardware, address), &everybody.into())?;
+            let all_nodes = SocketAddrV6::new(ALL_NODES, 0, 0, interface.index);
+            socket.send_to(&advertisement(hardware, address), &all_nodes.into())?;
         }
     }
     Ok(())
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn an_advertisement_overrides_what_neighbours_knew() {
+    fn an_advertisement_has_the_override_flag() {
         let message = advertisement(HARDWARE, Ipv6Addr::LOCALHOST);
         assert_eq!((message.len(), message[0], message[4]), (32, 136, 0x20));
         assert_eq!(message[24..], [2, 1, 2, 0, 0, 0, 0, 7]);

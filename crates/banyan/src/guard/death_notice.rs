@@ -19,36 +19,38 @@ use crate::failure::{Failure, Result};
 
 /// Sends the notice to all peers, retrying until a deadline.
 #[allow(clippy::disallowed_methods)] // a guard lives in real time
-pub(super) fn tell(life: &Life) {
-    let deadline = Instant::now() + TELL_MAX;
-    let told = life.peers.iter().map(|peer| {
-        let (peer, notices) = (*peer, life.notices.clone());
+pub(super) fn send_to_peers(life: &Life) {
+    let deadline = Instant::now() + SEND_MAX;
+    let senders = life.peers.iter().map(|peer| {
+        let peer = *peer;
+        let notices = life.notices.clone();
         thread::spawn(move || {
             while !try_forms(peer, &notices) && Instant::now() < deadline {
-                thread::sleep(TELL_AGAIN);
+                thread::sleep(RETRY_INTERVAL);
             }
         })
     });
     // Peers that were not reached detect the failure by timeout.
-    told.collect::<Vec<_>>()
-        .into_iter()
-        .for_each(|thread| drop(thread.join()));
+    let senders: Vec<_> = senders.collect();
+    for sender in senders {
+        let _ = sender.join();
+    }
 }
 
 /// Sends each form of the notice until the peer acknowledges one. Returns whether it has.
 fn try_forms(peer: SocketAddr, notices: &[Vec<u8>]) -> bool {
     for notice in notices {
-        if tell_one(peer, notice).is_ok() {
+        if send_notice(peer, notice).is_ok() {
             return true;
         }
     }
     false
 }
 
-fn tell_one(peer: SocketAddr, notice: &[u8]) -> io::Result<()> {
-    let mut stream = TcpStream::connect_timeout(&peer, PATIENCE)?;
+fn send_notice(peer: SocketAddr, notice: &[u8]) -> io::Result<()> {
+    let mut stream = TcpStream::connect_timeout(&peer, IO_TIMEOUT)?;
     stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
     stream.write_all(notice)?;
     stream.read_exact(&mut [0; 1])
 }
@@ -63,22 +65,27 @@ pub(crate) async fn bind(at: SocketAddr) -> Result<TcpListener> {
 }
 
 /// Receives notices from the guards of other nodes. Never returns.
-pub(crate) async fn hear(listener: TcpListener, keys: Arc<[[u8; 32]]>, node: NodeHandle) {
-    let guests = Arc::new(Semaphore::new(GUESTS_MAX));
+pub(crate) async fn receive_notices(
+    listener: TcpListener,
+    keys: Arc<[[u8; 32]]>,
+    node: NodeHandle,
+) {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        let Ok(guest) = guests.clone().acquire_owned().await else {
+        let Ok(permit) = permits.clone().acquire_owned().await else {
             return;
         };
         let Ok((mut stream, _)) = listener.accept().await else {
-            // Out of descriptors, most likely: that passes.
-            tokio::time::sleep(TELL_AGAIN).await;
+            // Most likely out of file descriptors, which is temporary.
+            tokio::time::sleep(RETRY_INTERVAL).await;
             continue;
         };
-        let (node, keys) = (node.clone(), keys.clone());
+        let node = node.clone();
+        let keys = keys.clone();
         tokio::spawn(async move {
-            let _guest = guest;
+            let _permit = permit;
             let mut sealed = [0; DeathNotice::LEN];
-            let read = tokio::time::timeout(PATIENCE, stream.read_exact(&mut sealed)).await;
+            let read = tokio::time::timeout(IO_TIMEOUT, stream.read_exact(&mut sealed)).await;
             if !matches!(read, Ok(Ok(_))) {
                 return;
             }
@@ -117,11 +124,11 @@ fn receive(node: &NodeHandle, notice: DeathNotice) -> NoticeSubject {
     subject
 }
 
-const TELL_MAX: Duration = Duration::from_secs(5);
-const TELL_AGAIN: Duration = Duration::from_millis(50);
-const PATIENCE: Duration = Duration::from_millis(500);
+const SEND_MAX: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+const IO_TIMEOUT: Duration = Duration::from_millis(500);
 /// The maximum number of concurrent connections. An idle one holds its place only briefly.
-const GUESTS_MAX: usize = 32;
+const CONNECTIONS_MAX: usize = 32;
 
 #[cfg(test)]
 mod tests {
@@ -138,19 +145,19 @@ mod tests {
             peers: [peer].into(),
         };
         let hearer = thread::spawn(move || {
-            let mut heard = Vec::new();
+            let mut received = Vec::new();
             for answer in [false, false, false, true] {
                 let (mut stream, _) = listener.accept().expect("it comes");
                 let mut sealed = [0; DeathNotice::LEN];
                 stream.read_exact(&mut sealed).expect("it speaks");
-                heard.push(sealed[0]);
+                received.push(sealed[0]);
                 if answer {
                     stream.write_all(&[1]).expect("it listens");
                 }
             }
-            heard
+            received
         });
-        tell(&life);
+        send_to_peers(&life);
         assert_eq!(hearer.join().expect("no panic"), [1, 2, 1, 2]);
     }
 }

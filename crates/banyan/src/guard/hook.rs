@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
 /// Runs the hook with these arguments and waits for it.
-pub fn run(path: &Path, words: &[&str], patience: Duration) -> io::Result<()> {
-    run_unless(path, words, patience, || false)
+pub fn run(path: &Path, args: &[&str], timeout: Duration) -> io::Result<()> {
+    run_unless(path, args, timeout, || false)
 }
 
 /// The same, but stops the hook once `is_cancelled`. The error is then of the kind `Interrupted`.
@@ -20,14 +20,14 @@ pub fn run(path: &Path, words: &[&str], patience: Duration) -> io::Result<()> {
 /// Processes that a hook leaves behind are stopped with it, unless it has ended by itself.
 pub(super) fn run_unless(
     path: &Path,
-    words: &[&str],
-    patience: Duration,
+    args: &[&str],
+    timeout: Duration,
     is_cancelled: impl Fn() -> bool,
 ) -> io::Result<()> {
-    let command = format!("{} {}", path.display(), words.join(" "));
+    let command = format!("{} {}", path.display(), args.join(" "));
     let mut child = Command::new(path)
-        .args(words)
-        .env("BANYAN_HOOK_TIMEOUT", patience.as_secs().to_string())
+        .args(args)
+        .env("BANYAN_HOOK_TIMEOUT", timeout.as_secs().to_string())
         .env("BANYAN_PID", std::process::id().to_string())
         .process_group(0)
         .stdin(Stdio::null())
@@ -39,7 +39,7 @@ pub(super) fn run_unless(
         .stderr
         .take()
         .and_then(|pipe| Output::follow(pipe, command.clone()).ok());
-    let what = if wait(patience, || has_ended(&child) || is_cancelled()) && has_ended(&child) {
+    let what = if wait(timeout, || has_ended(&child) || is_cancelled()) && has_ended(&child) {
         match child.wait()? {
             status if status.success() => return Ok(()),
             status => status.to_string(),
@@ -52,7 +52,7 @@ pub(super) fn run_unless(
                 format!("{command}: cancelled"),
             ));
         }
-        format!("not done after {patience:?}")
+        format!("not done after {timeout:?}")
     };
     let last = output
         .and_then(Output::last_line)
@@ -72,12 +72,14 @@ impl Output {
         let last = Arc::<Mutex<Option<String>>>::default();
         let shared = last.clone();
         let read = move || {
-            let (mut pipe, mut bytes, mut count) = (BufReader::new(pipe), Vec::new(), 0_usize);
+            let mut pipe = BufReader::new(pipe);
+            let mut bytes = Vec::new();
+            let mut count = 0_usize;
             while pipe
                 .by_ref()
                 .take(LINE_BYTES_MAX)
                 .read_until(b'\n', &mut bytes)
-                .is_ok_and(|it| it > 0)
+                .is_ok_and(|length| length > 0)
             {
                 let line = String::from_utf8_lossy(&bytes)
                     .replace(char::is_control, " ")
@@ -121,7 +123,8 @@ fn stop(child: &mut Child) -> io::Result<()> {
     let _ = kill_process_group(group, Signal::KILL);
     // It may have left its group.
     child.kill()?;
-    child.wait().map(drop)
+    child.wait()?;
+    Ok(())
 }
 
 /// Whether the child has ended. It is not reaped.
@@ -135,10 +138,10 @@ fn has_ended(child: &Child) -> bool {
 
 /// Polls a condition; false if it is not met in time.
 #[allow(clippy::disallowed_methods)] // a process of the system lives in real time
-pub(super) fn wait(patience: Duration, is_met: impl Fn() -> bool) -> bool {
+pub(super) fn wait(timeout: Duration, is_met: impl Fn() -> bool) -> bool {
     let began = Instant::now();
     while !is_met() {
-        if began.elapsed() >= patience {
+        if began.elapsed() >= timeout {
             return false;
         }
         thread::sleep(POLL);
@@ -161,18 +164,19 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn a_hook_is_told_what_to_do_with_which_address() {
+    fn a_hook_gets_the_action_and_the_address() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (hook, log) = (dir.path().join("hook"), dir.path().join("log"));
+        let hook = dir.path().join("hook");
+        let log = dir.path().join("log");
         let script = format!(
             "#!/bin/sh\necho \"$@\" >> {}\n[ \"$1\" = add ]\n",
             log.display()
         );
         fs::write(&hook, script).expect("written");
         fs::set_permissions(&hook, fs::Permissions::from_mode(0o755)).expect("executable");
-        let patience = Duration::from_secs(10);
-        run(&hook, &["add", "192.0.2.1"], patience).expect("it says yes");
-        let error = run(&hook, &["del", "192.0.2.1"], patience).expect_err("it says no");
+        let timeout = Duration::from_secs(10);
+        run(&hook, &["add", "192.0.2.1"], timeout).expect("it says yes");
+        let error = run(&hook, &["del", "192.0.2.1"], timeout).expect_err("it says no");
         assert!(
             error.to_string().contains("del 192.0.2.1: exit status: 1"),
             "{error}"
@@ -181,6 +185,6 @@ mod tests {
             fs::read_to_string(&log).expect("it ran"),
             "add 192.0.2.1\ndel 192.0.2.1\n"
         );
-        assert!(run(&dir.path().join("none"), &["add", "192.0.2.1"], patience).is_err());
+        assert!(run(&dir.path().join("none"), &["add", "192.0.2.1"], timeout).is_err());
     }
 }

@@ -85,10 +85,10 @@ impl Keeper {
         if !keeper.has_interfaces() {
             return Ok(keeper);
         }
-        let (tell, told) = oneshot::channel();
-        keeper.lock().waiting.push((0, tell));
+        let (sender, receiver) = oneshot::channel();
+        keeper.lock().waiting.push((0, sender));
         keeper.spawn()?;
-        let report = tokio::time::timeout(PATIENCE, told)
+        let report = tokio::time::timeout(REPORT_TIMEOUT, receiver)
             .await
             .map_err(|_| io::ErrorKind::TimedOut)?;
         let report = report.map_err(|_| io::Error::other("the guard ended at once"))?;
@@ -115,11 +115,11 @@ impl Keeper {
         !self.places.is_empty()
     }
 
-    /// Starts a guard if there is none, at most once in `SPAWN_AGAIN`. Returns whether it tried.
+    /// Starts a guard if there is none, at most once in `RESPAWN_INTERVAL`. Returns whether it tried.
     fn respawn(&self) -> bool {
         let now = self.clock.now();
         let mut state = self.lock();
-        if state.pipe.is_some() || state.guard > 0 && now.since(state.began) < SPAWN_AGAIN {
+        if state.pipe.is_some() || state.guard > 0 && now.since(state.began) < RESPAWN_INTERVAL {
             return false;
         }
         state.began = now;
@@ -131,20 +131,20 @@ impl Keeper {
     }
 
     /// Sends the guard the node's incarnation, and the peers to notify when it ends.
-    fn live(&self, life: Life) {
+    fn set_life(&self, life: Life) {
         // A guard that keeps addresses is started again with their next renewal.
         if self.sends_notices && !self.has_interfaces() && self.lock().guard < STARTS_MAX {
             self.respawn();
         }
         let mut state = self.lock();
         if state.life.as_ref() != Some(&life) {
-            state.tell(&Order::Live(life.clone()));
+            state.send_order(&Order::Live(life.clone()));
             state.life = Some(life);
         }
     }
 
     /// Updates the guard whenever the incarnation or the peers change. Never returns.
-    pub(crate) async fn outlive(self: Arc<Keeper>, node: NodeHandle, key: [u8; 32]) {
+    pub(crate) async fn follow_members(self: Arc<Keeper>, node: NodeHandle, key: [u8; 32]) {
         loop {
             let cluster = node.cluster();
             let own = cluster.node();
@@ -157,19 +157,21 @@ impl Keeper {
                 .filter(|notice| notice.incarnation == cluster.booted().incarnation);
             let notices: Vec<_> = notices.map(|notice| notice.seal(&key).to_vec()).collect();
             if !notices.is_empty() {
-                self.live(Life {
+                self.set_life(Life {
                     notices,
                     peers: others.filter_map(|member| member.at).collect(),
                 });
             }
-            tokio::time::sleep(MEMBERS_AGAIN).await;
+            tokio::time::sleep(MEMBERS_INTERVAL).await;
         }
     }
 
     /// Ends the hooks before the server exits: cancels each `add`, and waits a while for each `del`.
     pub(crate) async fn close(self: Arc<Keeper>) {
-        self.runners().for_each(Runner::close);
-        let wait = move || hook::wait(LAST_HOOKS, || !self.runners().any(Runner::is_busy));
+        for runner in self.runners() {
+            runner.close();
+        }
+        let wait = move || hook::wait(HOOKS_WAIT_MAX, || !self.runners().any(Runner::is_busy));
         let _ = tokio::task::spawn_blocking(wait).await;
     }
 
@@ -178,9 +180,10 @@ impl Keeper {
     }
 
     fn run_hook(&self, address: IpAddr, action: HookAction) -> BoxFuture<'static, io::Result<()>> {
-        self.runners
-            .get(&address)
-            .map_or_else(|| Box::pin(async { Ok(()) }) as _, |it| it.run(action))
+        self.runners.get(&address).map_or_else(
+            || Box::pin(async { Ok(()) }) as _,
+            |runner| runner.run(action),
+        )
     }
 
     fn interface(&self, address: IpAddr) -> Option<&str> {
@@ -202,12 +205,12 @@ impl Keeper {
             .stdout(Stdio::piped())
             .spawn()?;
         let pipe = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
-        // A guard that stands still must not stop its server.
+        // A guard that stalls must not block its server.
         rustix::io::ioctl_fionbio(&pipe, true)?;
         let interfaces = self
             .places
             .keys()
-            .filter_map(|it| Some((*it, self.interface(*it)?.to_owned())));
+            .filter_map(|address| Some((*address, self.interface(*address)?.to_owned())));
         let mut holder = None;
         if self.has_interfaces() {
             match super::sockets::hold(
@@ -224,15 +227,16 @@ impl Keeper {
         state.socket_holder = holder;
         state.pipe = Some(pipe);
         state.began = self.clock.now();
-        state.tell(&Order::Interfaces(interfaces.collect()));
+        state.send_order(&Order::Interfaces(interfaces.collect()));
         if let Some(life) = state.life.clone() {
-            state.tell(&Order::Live(life));
+            state.send_order(&Order::Live(life));
         }
-        let (ear, guard) = (self.state.clone(), state.guard);
+        let shared = self.state.clone();
+        let guard = state.guard;
         drop(state);
         thread::Builder::new()
             .name("guard".to_owned())
-            .spawn(move || listen(child, &ear, guard))?;
+            .spawn(move || read_reports(child, &shared, guard))?;
         Ok(())
     }
 
@@ -245,12 +249,13 @@ impl Keeper {
         let until_ns = left
             .filter(|left| !left.is_zero())
             .map_or(0, |left| (guards_now + left).as_nanos());
-        let (number, addresses) = (state.number, state.wanted.clone());
+        let number = state.number;
+        let addresses = state.wanted.clone();
         let Keeping {
             limit: keep_for,
             repeats,
         } = state.keeping;
-        state.tell(&Order::Hold(Hold {
+        state.send_order(&Order::Hold(Hold {
             number,
             until_ns,
             addresses,
@@ -264,10 +269,10 @@ impl Keeper {
     fn hold_and_wait(&self) -> impl Future<Output = io::Result<Report>> + use<> {
         let mut state = self.lock();
         let number = self.hold(&mut state);
-        let (tell, told) = oneshot::channel();
-        state.waiting.push((number, tell));
+        let (sender, receiver) = oneshot::channel();
+        state.waiting.push((number, sender));
         async move {
-            let report = tokio::time::timeout(PATIENCE, told)
+            let report = tokio::time::timeout(REPORT_TIMEOUT, receiver)
                 .await
                 .map_err(|_| io::ErrorKind::TimedOut)?;
             report.map_err(|_| io::Error::other("the guard has ended"))
@@ -286,7 +291,8 @@ impl Addresses for Keeper {
             Some(Place::Hook(_)) => self.run_hook(address, HookAction::Add),
             Some(Place::Interface(_)) => {
                 self.lock().wanted.insert(address);
-                let (report, state) = (self.hold_and_wait(), self.state.clone());
+                let report = self.hold_and_wait();
+                let state = self.state.clone();
                 Box::pin(async move {
                     let refused = report
                         .await
@@ -309,7 +315,9 @@ impl Addresses for Keeper {
             Some(Place::Hook(_)) => {
                 let done = self.run_hook(address, HookAction::Del);
                 // The runner logs a failure.
-                Box::pin(async move { drop(done.await) })
+                Box::pin(async move {
+                    let _ = done.await;
+                })
             }
             Some(Place::Interface(_)) => {
                 self.lock().wanted.remove(&address);
@@ -352,7 +360,7 @@ impl Addresses for Keeper {
 
 impl State {
     /// Writes a line. A pipe takes less than a page whole or not at all.
-    fn tell(&mut self, order: &Order) {
+    fn send_order(&mut self, order: &Order) {
         let (Some(pipe), Ok(mut line)) = (&mut self.pipe, serde_json::to_vec(order)) else {
             return;
         };
@@ -367,7 +375,7 @@ impl State {
 }
 
 /// Reads a guard's reports until it exits.
-fn listen(mut child: Child, state: &Mutex<State>, guard: u64) {
+fn read_reports(mut child: Child, state: &Mutex<State>, guard: u64) {
     let lines = child
         .stdout
         .take()
@@ -387,8 +395,9 @@ fn listen(mut child: Child, state: &Mutex<State>, guard: u64) {
             .partition(|(number, _)| *number <= report.number);
         state.waiting = rest;
         // The receiver may have stopped waiting.
-        done.into_iter()
-            .for_each(|(_, tell)| drop(tell.send(report.clone())));
+        for (_, sender) in done {
+            let _ = sender.send(report.clone());
+        }
     }
     let status = child.wait();
     tracing::error!(?status, "the guard has ended");
@@ -408,10 +417,10 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 /// A guard that only sends notices is given up after this many starts.
 const STARTS_MAX: u64 = 10;
 /// The timeout for a guard's report.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time for which a server that stops waits for its hooks.
-const LAST_HOOKS: Duration = Duration::from_secs(10);
+const HOOKS_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The interval at which the member list is polled.
-const MEMBERS_AGAIN: Duration = Duration::from_secs(1);
+const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before a guard that exited is restarted.
-const SPAWN_AGAIN: Duration = Duration::from_secs(1);
+const RESPAWN_INTERVAL: Duration = Duration::from_secs(1);

@@ -35,7 +35,7 @@ use netlink::{Interface, Netlink};
 use protocol::{Life, Order, Report};
 use watch::Watch;
 
-pub(crate) use death_notice::{bind, hear};
+pub(crate) use death_notice::{bind, receive_notices};
 pub(crate) use keeper::{Keeper, Place};
 pub(crate) use runner::Program;
 pub(crate) use sockets::await_predecessor;
@@ -52,7 +52,7 @@ pub fn guard() -> Result {
         .build()
         .map_err(refused)?;
     let inside = runtime.enter();
-    let deaf = [
+    let ignored_signals = [
         SignalKind::terminate(),
         SignalKind::interrupt(),
         SignalKind::hangup(),
@@ -63,9 +63,9 @@ pub fn guard() -> Result {
     let result = guard.serve();
     guard.perform(|fence, now| fence.hold(now, Default::default(), now));
     if let Some(life) = &guard.life {
-        death_notice::tell(life);
+        death_notice::send_to_peers(life);
     }
-    drop(deaf);
+    drop(ignored_signals);
     result.map_err(refused)
 }
 
@@ -96,7 +96,8 @@ impl Guard {
     /// Follows orders until the pipe ends.
     fn serve(&mut self) -> io::Result<()> {
         let stdin = io::stdin();
-        let (mut line, mut buffer) = (Vec::new(), vec![0; 16 << 10]);
+        let mut line = Vec::new();
+        let mut buffer = vec![0; 16 << 10];
         loop {
             let left = self.fence.timeout().map(|at| timespec(at.since(now())));
             let mut polled = vec![PollFd::new(&stdin, PollFlags::IN)];
@@ -110,7 +111,9 @@ impl Guard {
                 Err(rustix::io::Errno::INTR) => continue,
                 Err(error) => return Err(error.into()),
             }
-            let has_orders = polled.first().is_some_and(|it| !it.revents().is_empty());
+            let has_orders = polled
+                .first()
+                .is_some_and(|stdin| !stdin.revents().is_empty());
             // First, so that a guard that was stalled renews no address that another machine has announced.
             self.receive_announcements();
             if has_orders {
@@ -229,10 +232,8 @@ impl Guard {
 
     /// Adds or renews an address. If it is to be kept, announcements of it are received from before it is added.
     fn put(&mut self, interface: Interface, address: IpAddr) -> io::Result<()> {
-        if let Some(name) = self
-            .interfaces
-            .get(&address)
-            .filter(|_| self.fence.needs_watch())
+        if let Some(name) = self.interfaces.get(&address)
+            && self.fence.needs_watch()
         {
             let is_watched = self.watch.start(name, interface, address).unwrap_or_else(|error| {
                 eprintln!(
@@ -274,7 +275,8 @@ impl Guard {
 /// The clock that the server and its guard share; it goes on while the machine sleeps.
 fn now() -> Instant {
     let now = clock_gettime(ClockId::Boottime);
-    let (seconds, nanos) = (now.tv_sec.unsigned_abs(), now.tv_nsec.unsigned_abs());
+    let seconds = now.tv_sec.unsigned_abs();
+    let nanos = now.tv_nsec.unsigned_abs();
     Instant::from_nanos(seconds.saturating_mul(NANOS).saturating_add(nanos))
 }
 

@@ -33,7 +33,7 @@ impl Netlink {
         let answer = answer.first().ok_or(io::ErrorKind::NotFound)?;
         let index = answer
             .get(4..8)
-            .and_then(|it| <[u8; 4]>::try_from(it).ok())
+            .and_then(|bytes| <[u8; 4]>::try_from(bytes).ok())
             .map(u32::from_ne_bytes);
         let hardware = attributes(answer.get(LINK_HEAD..).unwrap_or_default())
             .find(|(kind, _)| *kind == IFLA_ADDRESS)
@@ -58,8 +58,8 @@ impl Netlink {
         }
         attribute(&mut body, IFA_CACHEINFO, &lifetime);
         self.0
-            .ask(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE, &body)
-            .map(drop)
+            .ask(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE, &body)?;
+        Ok(())
     }
 
     /// Takes an address off an interface; one that is not there counts as taken off.

@@ -115,7 +115,7 @@ impl Runner {
                 result
             };
             // The receiver may have stopped waiting.
-            drop(sender.send(result));
+            let _ = sender.send(result);
         }
     }
 
@@ -128,11 +128,12 @@ impl Runner {
 
     fn begin(&self, action: HookAction) {
         let mut queue = self.lock();
-        let failures = queue.state.as_ref().map_or(0, |it| it.failures);
-        let error = queue
-            .add_error
-            .clone()
-            .filter(|_| action == HookAction::Add);
+        let failures = queue.state.as_ref().map_or(0, |state| state.failures);
+        let error = if action == HookAction::Add {
+            queue.add_error.clone()
+        } else {
+            None
+        };
         queue.state = Some(HookState {
             home: self.program.home.clone(),
             address: self.address,
@@ -153,16 +154,21 @@ impl Runner {
         let took = self.clock.now().since(state.began);
         state.took = Some(took);
         match result {
-            Ok(()) => (state.phase, state.error) = (HookPhase::Done, None),
+            Ok(()) => {
+                state.phase = HookPhase::Done;
+                state.error = None;
+            }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {
                 state.phase = HookPhase::Cancelled
             }
             Err(error) => {
-                (state.phase, state.error) = (HookPhase::Failed, Some(error.to_string()));
+                state.phase = HookPhase::Failed;
+                state.error = Some(error.to_string());
                 state.failures += 1;
             }
         }
-        let (address, action) = (self.address, state.action.word());
+        let address = self.address;
+        let action = state.action.word();
         if state.action == HookAction::Add {
             queue.add_error = state.error.clone();
         }
@@ -209,7 +215,8 @@ mod tests {
     impl Bench {
         fn new(script: &str) -> Bench {
             let dir = tempfile::tempdir().expect("a directory");
-            let (path, at) = (dir.path().join("hook"), dir.path().display());
+            let path = dir.path().join("hook");
+            let at = dir.path().display();
             fs::write(
                 &path,
                 format!("#!/bin/sh\ncd {at}\necho \"$@\" >> log\n{script}\n"),
@@ -250,7 +257,7 @@ mod tests {
                 "/proc/{}/stat",
                 self.read("child").trim().parse::<u32>().expect("an id")
             );
-            let runs = || fs::read_to_string(&stat).is_ok_and(|it| !it.contains(") Z "));
+            let runs = || fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z "));
             assert!(
                 hook::wait(Duration::from_secs(10), || !runs()),
                 "the hook's child still runs"
@@ -302,7 +309,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_hook_is_stopped_at_its_time_limit_which_it_is_told() {
+    async fn a_hook_gets_its_time_limit_and_is_stopped_at_it() {
         let bench = Bench::new(&format!(
             "echo \"limit $BANYAN_HOOK_TIMEOUT\" >&2; {STUBBORN}"
         ));
@@ -334,7 +341,7 @@ mod tests {
         );
         assert_eq!(bench.read("log"), "add 192.0.2.1\ncleaned\n");
         assert_eq!(
-            runner.state().map(|it| (it.phase, it.failures)),
+            runner.state().map(|state| (state.phase, state.failures)),
             Some((HookPhase::Cancelled, 0))
         );
     }
@@ -347,9 +354,14 @@ mod tests {
         );
         let runner = bench.runner(1, LONG);
         let seen = || {
-            runner
-                .state()
-                .map(|it| (it.phase, it.failures, it.error, it.took.is_some()))
+            runner.state().map(|state| {
+                (
+                    state.phase,
+                    state.failures,
+                    state.error,
+                    state.took.is_some(),
+                )
+            })
         };
         assert_eq!(seen(), None);
         runner.run(HookAction::Add).await.expect_err("it fails");

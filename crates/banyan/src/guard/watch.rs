@@ -55,7 +55,8 @@ impl Watch {
 
     /// The addresses that other machines have announced since the last call, each with the interface's name.
     pub(super) fn receive(&self) -> BTreeSet<(String, IpAddr)> {
-        let (mut announced, mut frame) = (BTreeSet::new(), [0; HEAD]);
+        let mut announced = BTreeSet::new();
+        let mut frame = [0; HEAD];
         for ((name, _), (interface, socket)) in &self.sockets {
             for _ in 0..BURST {
                 // Nothing waits, or the interface went down, which is reported once.
@@ -139,10 +140,8 @@ mod tests {
     fn an_advertisement_from_the_link_announces_its_target() {
         let target = std::net::Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 9);
         let frame = |hops: u8, kind: u8| {
-            let (head, icmp) = (
-                [0x86, 0xdd, 0x60, 0, 0, 0, 0, 24, 58, hops],
-                [kind, 0, 0, 0, 0x20, 0, 0, 0],
-            );
+            let head = [0x86, 0xdd, 0x60, 0, 0, 0, 0, 24, 58, hops];
+            let icmp = [kind, 0, 0, 0, 0x20, 0, 0, 0];
             [
                 &[0x33, 0x33, 0, 0, 0, 1][..],
                 &SENDER,

@@ -70,7 +70,8 @@ impl Monitor {
         warnings.extend(self.passwords.report(node, &mut report).await);
         let mut is_due = false;
         if let Some(keys) = &self.keys {
-            let (own, reports) = (secret::fingerprints(keys), node.key_reports());
+            let own = secret::fingerprints(keys);
+            let reports = node.key_reports();
             let mismatches = secret::mismatches(&own, &reports);
             report.mismatches = mismatches.len();
             warnings.extend(

@@ -57,9 +57,9 @@ impl Passwords {
                 Some(Err(_)) | None => {}
             }
         }
-        let (notes, shared) = node.cluster().read(cluster::State::certificate);
+        let (revision, shared) = node.cluster().read(cluster::State::certificate);
         if let Some(shared) = acme::reencrypted(node, &shared) {
-            node.cluster().share_certificate(notes, &shared).await;
+            node.cluster().share_certificate(revision, &shared).await;
         }
     }
 

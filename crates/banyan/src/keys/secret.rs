@@ -157,10 +157,8 @@ mod tests {
 
     #[test]
     fn only_a_departure_from_the_procedure_gives_a_warning() {
-        let (old, plain) = (
-            ClusterKey::parse(b"old").unwrap(),
-            ClusterKey::parse(b"plain").unwrap(),
-        );
+        let old = ClusterKey::parse(b"old").unwrap();
+        let plain = ClusterKey::parse(b"plain").unwrap();
         let new = ClusterKey::parse(old.successor(&[1; 32]).as_bytes()).unwrap();
         let rounds = [
             keys(&old, None),

@@ -27,7 +27,8 @@ pub fn rate(client: &Client, args: &RateArgs) -> Result {
         {
             return true;
         }
-        let (recorded, now) = (recorded(&record), tariffs.charge(&record));
+        let recorded = recorded(&record);
+        let now = tariffs.charge(&record);
         totals.add(&recorded, &now);
         if recorded.text() != now.text() {
             differing.push(difference(&record, &recorded, &now));
@@ -220,7 +221,8 @@ fn text_of<'v>(value: &'v Value, name: &str) -> Option<&'v str> {
 
 /// An amount in millionths that may be more than one call can cost.
 fn sum(millionths: u128) -> String {
-    let (units, rest) = (millionths / 1_000_000, (millionths % 1_000_000) as u64);
+    let units = millionths / 1_000_000;
+    let rest = (millionths % 1_000_000) as u64;
     let decimals = Money(rest).to_string();
     format!("{units}{}", decimals.strip_prefix('0').unwrap_or_default())
 }

@@ -168,7 +168,7 @@ fn parse(sources: &[Source], stored: &BTreeMap<String, Tariff>) -> Result<Vec<Ta
             for problem in &problems {
                 eprintln!("{problem}");
             }
-            return Err(Failure::Said(2));
+            return Err(Failure::Reported(2));
         }
     };
     let has_rates = |resource: &Resource| matches!(resource, Resource::Tariff(tariff) if !tariff.rates.is_empty());
