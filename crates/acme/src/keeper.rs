@@ -178,13 +178,13 @@ impl Keeper {
         }
         match TcpListener::bind(at).await {
             Ok(listener) => {
-                tracing::info!("authorities are answered at http://{at}");
+                tracing::info!("serving ACME challenges at http://{at}");
                 tokio::spawn(answers::serve(listener, self.thumbprint.clone()));
                 self.listener_state = ListenerState::Yes;
             }
             Err(error) if self.listener_state == ListenerState::No => {
                 let advice =
-                    "no authority is answered here; free the port, or set sip.tls.acme.hook";
+                    "cannot serve ACME challenges; free the port, or set sip.tls.acme.hook";
                 tracing::warn!(%error, "sip.tls.acme.listen {at}: {advice}");
                 self.listener_state = ListenerState::Refused;
             }
@@ -207,10 +207,10 @@ impl Keeper {
             Ok(()) => tracing::info!(
                 names = shared.of.names.join(", "),
                 ends = shared.ends.to_rfc3339(),
-                "a certificate from the authority counts for new connections; those that stand go on"
+                "installed a certificate from the CA; open connections keep the old one"
             ),
             Err(error) => {
-                tracing::error!(error, "the certificate from the authority can't be used")
+                tracing::error!(error, "cannot install the certificate from the CA")
             }
         }
     }
@@ -276,7 +276,10 @@ impl Keeper {
             Ok(suggestion) => suggestion,
             Err(why) => {
                 self.next_renewal_poll = now + RENEWAL_POLL_BACKOFF;
-                return tracing::info!(why, "no renewal information; the time of renewal stays");
+                return tracing::info!(
+                    why,
+                    "no renewal information; the renewal time is unchanged"
+                );
             }
         };
         self.next_renewal_poll = now + suggestion.again;
@@ -307,7 +310,7 @@ impl Keeper {
         tracing::info!(
             names,
             directory = shared.asked.directory,
-            "a certificate is ordered"
+            "ordering a certificate"
         );
         let issued = match self.account(&mut revision, &mut shared).await {
             Ok(account) => {
@@ -333,7 +336,7 @@ impl Keeper {
                 let first = CertificateDer::from_pem_slice(chain.as_bytes())
                     .map_err(|error| error.to_string())?;
                 let ends = transport::certificate_ends(&first)
-                    .ok_or("nobody can read when the certificate ends")?;
+                    .ok_or("the certificate's expiry date cannot be read")?;
                 shared.take(now, chain, self.node.seal(OWNER, KEY, &key), ends)
             });
         if let Err(why) = taken {
@@ -343,7 +346,7 @@ impl Keeper {
                 names,
                 why,
                 next,
-                "no certificate was given; SIGHUP tries again at once"
+                "the certificate order failed; SIGHUP tries again at once"
             );
         }
         self.share(revision, &shared).await;

@@ -71,7 +71,7 @@ async fn finish(
         }
     }
     if order.poll_ready(&POLL_POLICY).await? == OrderStatus::Invalid {
-        return Err("the authority has refused the order".to_owned().into());
+        return Err("the CA refused the order".to_owned().into());
     }
     let key = Zeroizing::new(order.finalize().await?);
     let chain = order.poll_certificate(&POLL_POLICY).await?;
@@ -91,7 +91,7 @@ async fn prove<'a>(
     let name = authorization.identifier().to_string();
     let challenge = authorization.challenge(kind);
     let mut challenge =
-        challenge.ok_or_else(|| format!("the authority does not offer {word} for {name}"))?;
+        challenge.ok_or_else(|| format!("the CA does not offer {word} for {name}"))?;
     if let Proof::Dns(hook) = proof {
         let record = (
             format!("_acme-challenge.{}", name.trim_start_matches("*.")),
@@ -113,7 +113,7 @@ async fn challenge_error(order: &mut Order) -> Option<String> {
             .iter()
             .find_map(|challenge| challenge.error.as_ref())
         {
-            let detail = problem.detail.as_deref().unwrap_or("it does not say why");
+            let detail = problem.detail.as_deref().unwrap_or("the CA gave no reason");
             return Some(format!("{}: {detail}", state.identifier()));
         }
     }
@@ -165,7 +165,7 @@ impl From<Error> for Refusal {
                     is_unknown,
                 }
             }
-            Error::Timeout(_) => "the authority has not decided within a minute"
+            Error::Timeout(_) => "the CA did not complete the order within a minute"
                 .to_owned()
                 .into(),
             other => other.to_string().into(),

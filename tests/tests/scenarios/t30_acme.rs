@@ -197,7 +197,7 @@ fn t30_the_certificates_key_survives_a_replacement_of_the_secret() {
     });
     restart_with(node, "\"new.key\"");
     wait::until("the certificate is in use again", || has_certificate(node));
-    assert_eq!(node.log().matches("a certificate is ordered").count(), 1);
+    assert_eq!(node.log().matches("ordering a certificate").count(), 1);
 }
 
 /// A name that does not resolve: the reason is reported, calls are still accepted, and once DNS is fixed, SIGHUP
@@ -235,7 +235,7 @@ fn t30_a_failed_order_reports_its_cause_and_succeeds_once_that_is_fixed() {
     assert_eq!(node.metric("banyan_certificate_interim"), Some(1.0));
     assert_eq!(node.metric("banyan_certificate_end_seconds"), None);
     assert!(
-        node.log().contains("no certificate was given"),
+        node.log().contains("the certificate order failed"),
         "{}",
         node.log_tail()
     );
