@@ -436,7 +436,7 @@ async fn fl6_ex35_fr39_fl27_the_doctor_reports_the_faults_of_a_trunk() {
         &well,
         "name",
         "ok",
-        &format!("pbx.test leads to 127.0.0.2:{port}"),
+        &format!("pbx.test resolves to 127.0.0.2:{port}"),
     );
     one(&well, "options", "ok", "answers OPTIONS with 200");
     one(&well, "call", "ok", "was answered");
@@ -456,14 +456,14 @@ async fn fl6_ex35_fr39_fl27_the_doctor_reports_the_faults_of_a_trunk() {
         "failed",
         &format!("sip:{silent} does not answer OPTIONS"),
     );
-    one(&ill, "name", "failed", "gone.test leads nowhere");
+    one(&ill, "name", "failed", "gone.test does not resolve");
     one(
         &ill,
         "source",
         "failed",
-        "127.0.0.7 is not let in (unknown_source)",
+        "127.0.0.7 was refused (unknown_source)",
     );
-    one(&ill, "sound", "failed", "no sound from the callee");
+    one(&ill, "sound", "failed", "no audio from the callee");
     one(
         &ill,
         "address",
@@ -482,7 +482,7 @@ async fn fl6_ex35_fr39_fl27_the_doctor_reports_the_faults_of_a_trunk() {
         &bench.get("/v1/doctor/direct").await.json(),
         "firewall",
         "todo",
-        "sound (UDP) from any address",
+        "RTP (UDP) from any address",
     );
     assert_eq!(bench.get("/v1/doctor/nobody").await.status, 404);
 }

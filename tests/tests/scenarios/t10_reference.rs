@@ -102,8 +102,8 @@ fn list_errors(document: &Value, page: &mut String) {
         "\n## Errors\n\nErrors are `application/problem+json` (RFC 9457). `detail` says what to do, and its words may change. \
          `error_code` is for programs: a code keeps its meaning, and a later release may add codes. `fields` has the `path` and \
          `detail` of each wrong field or query parameter, where the error has one.\n\n\
-         ```json\n{\"type\": \"about:blank\", \"title\": \"bad request\", \"status\": 400, \"detail\": \"0 is no id of a node\",\n \
-         \"error_code\": \"invalid_field\", \"fields\": [{\"path\": \"id\", \"detail\": \"0 is no id of a node\"}]}\n```\n\n\
+         ```json\n{\"type\": \"about:blank\", \"title\": \"bad request\", \"status\": 400, \"detail\": \"a node id must be greater than 0\",\n \
+         \"error_code\": \"invalid_field\", \"fields\": [{\"path\": \"id\", \"detail\": \"a node id must be greater than 0\"}]}\n```\n\n\
          | `error_code` | status | meaning |\n| --- | --- | --- |\n",
     );
     let codes = &document["components"]["schemas"]["ProblemDocument"]["properties"]["error_code"]["x-extensible-enum"];

@@ -42,7 +42,7 @@ fn t20_a_token_counts_on_all_nodes_until_it_is_revoked_on_one() {
             .status
             .success()
     );
-    assert!(output_of(&ask(1, &["get", "trunks"])).contains("no such token is known"));
+    assert!(output_of(&ask(1, &["get", "trunks"])).contains("unknown or revoked token"));
     let audit = trio.node(2).get("audit", &[]);
     let last: Vec<&Value> = audit
         .iter()
@@ -94,7 +94,7 @@ fn t20_an_editor_overwrites_no_concurrent_change() {
     ));
     assert!(
         !late.status.success()
-            && output_of(&late).contains("somebody has changed the trunk office since"),
+            && output_of(&late).contains("the trunk office has changed since"),
         "{}",
         output_of(&late)
     );

@@ -146,7 +146,7 @@ fn t20_every_node_shows_the_hook_of_every_home() {
 
     fs::remove_file(dir.path().join("slow")).expect("removed");
     shows("exit status: 3: no permission");
-    let failed = "not ready: the hook of 1 address(es) has failed: `banyan get homes` says why\n";
+    let failed = "not ready: the hook of 1 address(es) has failed: see `banyan get homes`\n";
     wait::until("it is not ready", || {
         readiness(next) == Some((503, failed.to_owned()))
     });

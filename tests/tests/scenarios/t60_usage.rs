@@ -190,7 +190,7 @@ fn assert_tenant_token_is_confined(node: &Node) {
         "usage --tenant cafe",
     ] {
         assert!(
-            run(node, &format!("{command} {token}")).contains("for the tenant shop alone"),
+            run(node, &format!("{command} {token}")).contains("limited to the tenant shop"),
             "{command}"
         );
     }

@@ -103,7 +103,7 @@ impl Guard {
         if let Some(token) = known {
             if let Some(end) = token.ends_at.filter(|end| *end <= node.wall()) {
                 return Err(Problem::unauthorized(format!(
-                    "the token {} ended at {}: ask for another one (`banyan token create`)",
+                    "the token {} expired at {}: create a new one (`banyan token create`)",
                     token.name,
                     end.to_rfc3339()
                 )));
@@ -128,9 +128,7 @@ impl Guard {
         if self.token.is_some() || is_ours || (given.is_some() && are_there_any) {
             return Err(Problem::unauthorized(match given {
                 None => "send Authorization: Bearer TOKEN",
-                Some(_) => {
-                    "no such token is known; it may have been withdrawn: ask for another one (`banyan token create`)"
-                }
+                Some(_) => "unknown or revoked token: create a new one (`banyan token create`)",
             }));
         }
         // Without a token we listen on loopback only. A web page must not reach the API through a local browser.
@@ -138,7 +136,7 @@ impl Guard {
             Ok((client(LOCAL, Credential::Local), None))
         } else {
             Err(Problem::forbidden(
-                "ask by address or as localhost, from no other site's page",
+                "without a token, Host must be an IP address or localhost, and Origin must match it",
             ))
         }
     }

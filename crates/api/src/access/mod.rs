@@ -62,19 +62,19 @@ impl Client {
                 "the provider's staff".into()
             };
             return Err(Problem::forbidden(format!(
-                "the user {who} may not do this: it takes {needed}"
+                "the user {who} may not do this: it requires {needed}"
             )));
         }
         if *own < role {
             return Err(Problem::forbidden(format!(
-                "the token {who} has the role {}, and this takes {}: ask with another token (`banyan token create`)",
+                "the token {who} has the role {}, and this requires {}: use another token (`banyan token create`)",
                 own.word(),
                 role.word()
             )));
         }
         match &self.tenant {
             Some(tenant) if reach == Reach::Cluster => Err(Problem::forbidden(format!(
-                "the token {who} is for the tenant {tenant} alone, and this is about the whole cluster: ask with a token \
+                "the token {who} is limited to the tenant {tenant}, and this concerns the whole cluster: use a token \
                  that has no tenant"
             ))),
             _ => Ok(()),
@@ -184,7 +184,7 @@ impl Client {
             .find(|difference| !TENANT_EDITABLE_KEYS.contains(&difference.key.as_str()))
         {
             return Some(format!(
-                "{what}: `{}` is changed with a token that has no tenant; a tenant's changes {}",
+                "{what}: `{}` can only be changed with a token that has no tenant; a tenant's token may change {}",
                 other.key,
                 TENANT_EDITABLE_KEYS.join(", ")
             ));
@@ -308,7 +308,7 @@ impl Client {
             tracing::warn!(
                 who = self.who,
                 what,
-                "a change is not on the list of changes: no majority answers"
+                "a change is missing from the audit log: the cluster has no quorum"
             );
         }
     }

@@ -85,7 +85,7 @@ pub(crate) fn require(node: &NodeHandle, client: &Client, right: Right) -> Resul
     };
     let flag = key(right).replace('_', "-");
     Err(Problem::forbidden(format!(
-        "this takes a right of its own: ask the operator for `banyan {kind} set {} --{flag}`",
+        "this requires a separate right: ask the operator for `banyan {kind} set {} --{flag}`",
         client.who
     )))
 }
@@ -135,7 +135,7 @@ impl RightsChange {
             }
             if !has_it && !own.has(right) {
                 return Err(Problem::forbidden(format!(
-                    "`{}`: only who has this right can grant it; the token of http.token_file has it",
+                    "`{}`: only a user or token with this right can grant it; the token of http.token_file has it",
                     key(right)
                 )));
             }

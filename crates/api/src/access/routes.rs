@@ -17,7 +17,7 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::patch("/v1/tokens/{name}", Cluster(Admin), tokens::change)
             .named("change_token", "sets a token's rights"),
         Route::delete("/v1/tokens/{name}", Cluster(Admin), tokens::withdraw)
-            .named("revoke_token", "lets a token count no more"),
+            .named("revoke_token", "revokes a token"),
         Route::get("/v1/audit", Own(Admin), audit::list)
             .named("list_changes", "who changed what through the API"),
     ]

@@ -119,7 +119,7 @@ pub(crate) async fn create(
 ) -> Result<Json<MadeToken>, Problem> {
     if !node.cluster().read(|state| state.version().has_tokens()) {
         return Err(Problem::upgrade_needed(
-            "a node runs an older program, which knows no tokens: upgrade all nodes first",
+            "a node runs an older program, which does not support tokens: upgrade all nodes first",
         ));
     }
     let secret = generate_secret(&node);
@@ -256,7 +256,7 @@ fn read(wanted: &NewToken, now: WallTime, digest: [u8; 32]) -> Result<Token, Pro
         return Err(Problem::field(
             "expires",
             format!(
-                "`expires`: {} is over already; write a later time, or a time span as 90d",
+                "`expires`: {} is in the past; write a later time, or a time span such as 90d",
                 trunk::clipped(wanted.expires.as_deref().unwrap_or_default())
             ),
         ));
@@ -282,7 +282,7 @@ pub(crate) fn role(text: &str) -> Result<Role, Problem> {
         Problem::field(
             "role",
             format!(
-                "`{}` is no role: {}",
+                "`{}` is not a role; choose one of {}",
                 trunk::clipped(text),
                 words.join(", ")
             ),
@@ -299,7 +299,7 @@ fn parse_expiry(text: &str, now: WallTime) -> Result<WallTime, Problem> {
         Problem::field(
             "expires",
             format!(
-                "`expires`: `{}` is neither a time span as 90d nor {}",
+                "`expires`: `{}` is neither a time span such as 90d nor {}",
                 trunk::clipped(text),
                 time::FORMATS
             ),
@@ -343,7 +343,7 @@ mod tests {
         assert!(
             read_of("read", Some("2026-01-31"))
                 .unwrap_err()
-                .contains("is over already")
+                .contains("is in the past")
         );
         assert!(
             read_of("read", Some("soon"))
@@ -358,7 +358,7 @@ mod tests {
         assert!(
             read_of("root", None)
                 .unwrap_err()
-                .contains("`root` is no role: read, operate, admin")
+                .contains("`root` is not a role; choose one of read, operate, admin")
         );
     }
 }

@@ -137,7 +137,7 @@ pub(crate) async fn pay(
     let (currency, payment) = read(&paid, &node)?;
     if !node.cluster().read(|state| state.version().has_balances()) {
         return Err(Problem::upgrade_needed(
-            "a node runs an older program, which knows no balances: upgrade all nodes first",
+            "a node runs an older program, which does not support balances: upgrade all nodes first",
         ));
     }
     let what = format!("paid {} {currency} as {}", payment.amount, payment.id);
@@ -177,7 +177,7 @@ fn read(paid: &Paid, node: &NodeHandle) -> Result<(String, Payment), Problem> {
             Problem::field(
                 "amount",
                 format!(
-                    "`{}` is no amount: write it as 50 or 12.50, or -12.50 to take it back",
+                    "`{}` is not an amount: write it as 50 or 12.50, or -12.50 to take it back",
                     trunk::clipped(&paid.amount)
                 ),
             )
@@ -187,7 +187,7 @@ fn read(paid: &Paid, node: &NodeHandle) -> Result<(String, Payment), Problem> {
         return Err(Problem::field(
             "currency",
             format!(
-                "`{}` is no currency: ISO 4217, such as EUR",
+                "`{}` is not a currency: write an ISO 4217 code, such as EUR",
                 trunk::clipped(&currency)
             ),
         ));

@@ -234,7 +234,7 @@ fn completed(body: &str, tariff: &Tariff) -> Result<String, Problem> {
     let given: BTreeMap<String, IgnoredAny> = serde_json::from_str(body).map_err(|error| {
         Problem::new(
             Code::MalformedBody,
-            format!("the body is no JSON object: {error}"),
+            format!("the body is not a JSON object: {error}"),
         )
     })?;
     let mut text = body

@@ -97,7 +97,7 @@ pub(crate) async fn calls(
         id.map_err(|_| {
             Problem::parameter(
                 "after",
-                format!("after: `{}` is no id of a call", trunk::clipped(text)),
+                format!("after: `{}` is not a call id", trunk::clipped(text)),
             )
         })
     });

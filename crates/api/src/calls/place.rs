@@ -47,7 +47,7 @@ pub(crate) async fn place(
         .ok_or_else(|| {
             Problem::new(
                 Code::IdempotencyKeyMissing,
-                "send the header Idempotency-Key, with a text of its own for each call",
+                "send the header Idempotency-Key, with a unique value for each call",
             )
         })?
         .into_owned();

@@ -191,7 +191,7 @@ impl QueueReportQuery {
             time::read_past(text, now).ok_or_else(|| {
                 let text = trunk::clipped(text);
                 let message = format!(
-                    "{name}: `{text}` is not {}, or a time span back from now as 8h",
+                    "{name}: `{text}` is not {}, or a time span back from now such as 8h",
                     time::FORMATS
                 );
                 Problem::parameter(name, message)

@@ -68,7 +68,7 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::get("/v1/trace/{id}", Own(Read), trace::trace)
             .named(
                 "get_trace",
-                "what was said on the wire in a call, by its id, a SIP Call-ID or a number",
+                "the SIP messages of a call, by its id, a SIP Call-ID or a number",
             )
             .gives(Content::json::<trace::Trace>()),
     ]

@@ -59,7 +59,7 @@ pub(crate) async fn trace(
     if with_audio && !is_capture {
         return Err(Problem::parameter(
             "sound",
-            "sound is in captures alone: add format=pcapng",
+            "audio is only available in a capture: add format=pcapng",
         ));
     }
     if with_audio {
@@ -94,7 +94,7 @@ pub(crate) async fn trace(
         tracing::info!(
             call = id,
             packets = packets.len(),
-            "somebody has asked for the sound of a call"
+            "the audio of a call was downloaded"
         );
         client
             .note(&node, "heard", "call", &id, client.tenant.as_ref())
@@ -353,10 +353,10 @@ fn explain_no_audio(id: &str, sound: &BTreeMap<NodeId, TraceReply>) -> String {
         .any(|trace_reply| matches!(trace_reply, TraceReply::Kept(..)))
     {
         return format!(
-            "no sound of the call {id} is kept: it had none, or later calls needed the room"
+            "no audio of the call {id} is kept: it had none, or later calls have overwritten it"
         );
     }
-    "no node keeps the sound of calls: set `sound_bytes` in [trace] of the node files, before the call"
+    "no node keeps the audio of calls: set `sound_bytes` in [trace] of the node files, before the call"
         .to_owned()
 }
 

@@ -231,7 +231,7 @@ fn leaving(call: LiveCall<'_>, leg: Option<Leg>) -> Result<(Side, Party), Proble
     };
     if call.answered_at().is_none() || is_busy {
         return Err(Problem::conflict(
-            "the call is ringing, in a flow or being transferred; try again when two parties talk",
+            "the call is ringing, in a flow or being transferred; try again once two parties are connected",
         ));
     }
     let side = match leg {

@@ -190,7 +190,7 @@ impl Listing {
             .next_lines(self.search, &self.view, ",", CHUNK_PAUSE)
             .await
             .inspect_err(|why| {
-                tracing::error!(%why, "a list of call detail records broke off");
+                tracing::error!(%why, "aborted a list of call detail records");
             })?;
         self.is_over = lines.is_none();
         let next = if self.is_newest { None } else { search.next() };
@@ -228,7 +228,7 @@ impl Turns {
             };
             let (back, found): (_, Result<_, ProjectionError>) = crate::http::blocking::run(step)
                 .await
-                .map_err(|_| "the search was given up; the log says why".to_owned())?;
+                .map_err(|_| "the search failed; see the node's log".to_owned())?;
             let lines = found.map_err(|error| error.to_string())?;
             search = back;
             if lines.as_ref().is_none_or(|lines| !lines.is_empty()) {
@@ -272,7 +272,7 @@ fn read(query: &[(String, String)], now: WallTime) -> Result<CdrFilter, Problem>
         let moment = || {
             time::read_past(value, now).map(Some).ok_or_else(|| {
                 wrong(&format!(
-                    "{}, or a time span back from now as 1h",
+                    "{}, or a time span back from now such as 1h",
                     time::FORMATS
                 ))
             })

@@ -87,7 +87,7 @@ impl Condition {
         if self.r#match.as_deref().is_some_and(|list| !has(list)) {
             return Err(Problem::changed(match there {
                 Some(_) => format!(
-                    "somebody has changed the {kind} {name} since you read it: read it again, make your change in that, and \
+                    "the {kind} {name} has changed since you read it: read it again, repeat your change, and \
                      send it with the new ETag"
                 ),
                 None => {

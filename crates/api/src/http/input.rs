@@ -91,6 +91,6 @@ fn at_field(code: Code, path: &serde_path_to_error::Path, message: &str) -> Prob
     Problem::new(code, format!("`{field}`: {why}{ADVICE}")).with_field(field, why)
 }
 
-const ADVICE: &str = "; /openapi.json says what this route takes";
+const ADVICE: &str = "; /openapi.json describes this route's input";
 /// A message may quote an unknown name of any length.
 const MESSAGE_CHARS_MAX: usize = 400;

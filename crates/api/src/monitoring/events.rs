@@ -702,7 +702,7 @@ pub(crate) async fn stream(
     let kinds = kinds(wanted.kinds.as_deref())?;
     let place = events.permits.clone().try_acquire_owned().map_err(|_| {
         Problem::unavailable(format!(
-            "{STREAMS_MAX} event streams of this node are open, and there can be no more: close some, or ask another node"
+            "{STREAMS_MAX} event streams of this node are open, which is the limit: close some, or ask another node"
         ))
     })?;
     events.start_feed(&node);

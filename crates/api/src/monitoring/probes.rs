@@ -25,7 +25,7 @@ pub(super) async fn ready(State(node): State<NodeHandle>) -> Response {
             return format!("ready; {running} address(es) still move here\n").into_response();
         }
         (_, failed) => {
-            format!("the hook of {failed} address(es) has failed: `banyan get homes` says why")
+            format!("the hook of {failed} address(es) has failed: see `banyan get homes`")
         }
     };
     (

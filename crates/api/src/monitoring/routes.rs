@@ -31,7 +31,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .ignores_unknown_parameters()
             .gives(Content::File("text/plain")),
         Route::get("/livez", Probe, probes::alive)
-            .named("is_alive", "whether the process lives; no token needed"),
+            .named("is_alive", "whether the process is alive; no token needed"),
         Route::get("/readyz", Probe, probes::ready)
             .named("is_ready", "whether new calls are taken; no token needed"),
         Route::get("/openapi.json", Own(Read), openapi::document)
@@ -42,4 +42,4 @@ pub(crate) fn routes() -> Vec<Route> {
 }
 
 const EVENTS: &str = "what happens to calls, registrations, targets and alerts, as server-sent events; `Last-Event-ID` \
-                      goes on where a lost connection ended";
+                      resumes after a lost connection";

@@ -149,7 +149,7 @@ fn read(body: &[u8], upload: &Upload) -> Result<Restore, Problem> {
             "restoring this backup needs more than the {} MiB of memory that this node has free: give it more",
             free >> 20
         )),
-        _ => Problem::bad(format!("this is no backup that can be restored: {error}")),
+        _ => Problem::bad(format!("cannot restore this backup: {error}")),
     })
 }
 

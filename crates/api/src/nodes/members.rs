@@ -240,7 +240,7 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
             voters / 2 + 1
         )
     } else if !is_alive {
-        format!("node {own} was held dead and asks to count again")
+        format!("node {own} was evicted and is rejoining")
     } else if seen < voters {
         format!("{seen} of {voters} voters answer")
     } else {
@@ -471,7 +471,7 @@ pub(crate) async fn join(
     JsonBody(wanted): JsonBody<Join>,
 ) -> Result<Json<MemberChange>, Problem> {
     if wanted.id == 0 {
-        return Err(Problem::field("id", "0 is no id of a node"));
+        return Err(Problem::field("id", "a node id must be greater than 0"));
     }
     let id = NodeId(wanted.id);
     let votes = node.join(id, wanted.address).await.map_err(problem)?;

@@ -75,7 +75,7 @@ fn stream(
                 .await
                 .map_err(|problem| format!("{problem:?}"))?;
             piece.map_err(|error| {
-                tracing::error!(%error, "a backup of the records broke off");
+                tracing::error!(%error, "aborted a backup of the records");
                 error.to_string()
             })
         }

@@ -13,12 +13,12 @@ pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::get("/v1/status", Cluster(Read), members::status).named(
             "get_status",
-            "whether the cluster decides, who leads, how each node is",
+            "the quorum, the leader and the state of each node",
         ),
         Route::get("/v1/nodes", Cluster(Read), members::nodes).named("list_nodes", "the nodes"),
         Route::post("/v1/nodes", Cluster(Admin), members::join).named(
             "join_node",
-            r#"lets a node in: {"id": 4, "address": "IP:PORT"}"#,
+            r#"adds a node: {"id": 4, "address": "IP:PORT"}"#,
         ),
         Route::get("/v1/nodes/{name}", Cluster(Read), members::node_by_name)
             .named("get_node", "one node"),
@@ -34,7 +34,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .named("get_home", "one home"),
         Route::get("/v1/certificates", Cluster(Read), certificates::list).named(
             "list_certificates",
-            "the nodes' certificates: until when, and why the next one is not there",
+            "the nodes' certificates: their expiry, and why a renewal has failed",
         ),
         Route::get(
             "/v1/certificates/{name}",
@@ -45,7 +45,7 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::get("/v1/backup", Cluster(Admin), backup::backup)
             .named(
                 "backup",
-                "what outlives the cluster, as a file for `restore`",
+                "the cluster's durable state, as a file for `restore`",
             )
             .gives(Content::File("application/octet-stream")),
         Route::get("/v1/backup/records", Cluster(Admin), record_backup::records)

@@ -90,7 +90,7 @@ async fn one_at_a_time<T: Send + 'static>(
     static RUNNING: Semaphore = Semaphore::const_new(1);
     let place = WAITING
         .try_acquire()
-        .map_err(|_| Problem::unavailable("too many sign in at once: try again"))?;
+        .map_err(|_| Problem::unavailable("too many concurrent sign-ins: try again"))?;
     let turn = RUNNING.acquire().await;
     // The permits outlast a client that disconnects.
     large::off_thread(move || (work(), place, turn).0).await

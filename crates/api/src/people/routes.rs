@@ -14,7 +14,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .body_max(SIGN_IN_MAX)
             .gives(Content::json::<sessions::Identity>()),
         Route::get("/v1/session", Own(Read), sessions::get)
-            .named("get_session", "who asks, with which role"),
+            .named("get_session", "the client's name and role"),
         Route::delete("/v1/session", Anybody, sessions::sign_out)
             .named("sign_out", "ends the session")
             .body_max(SIGN_IN_MAX),

@@ -108,7 +108,7 @@ impl Attempts {
         let free = self.waiting.free(passwords::WAITING_MAX);
         if source.is_some_and(|source| !self.waiting.allows(&source, 1, free)) {
             return Err(Problem::unavailable(
-                "too many sign in at once from this address: try again",
+                "too many concurrent sign-ins from this address: try again",
             ));
         }
         Ok(self.waiting.hold(source, 1))
@@ -233,7 +233,7 @@ pub(crate) async fn change_password(
     attempts
         .verify(&node, given, client.from)
         .await?
-        .ok_or_else(|| Problem::field("current", "current: it is wrong"))?;
+        .ok_or_else(|| Problem::field("current", "current: wrong password"))?;
     let password = passwords::hash(&node, &client.who, change.password).await?;
     commit(
         &node,

@@ -367,7 +367,10 @@ pub(crate) async fn explain(request: Request, next: Next) -> Response {
     if status.is_server_error() {
         return Problem::internal(text).into_response();
     }
-    Problem::bad(format!("{text}; /openapi.json says what this route takes")).into_response()
+    Problem::bad(format!(
+        "{text}; /openapi.json describes this route's input"
+    ))
+    .into_response()
 }
 
 const TEXT_MAX: usize = 4 << 10;

@@ -151,7 +151,7 @@ async fn page(
             Problem::parameter(
                 key,
                 format!(
-                    "`{key}` must be {}, or a time span back from now as 7d",
+                    "`{key}` must be {}, or a time span back from now such as 7d",
                     time::FORMATS
                 ),
             )

@@ -64,7 +64,7 @@ impl Storage {
 pub(super) fn unavailable(error: io::Error) -> Problem {
     tracing::warn!(%error, "a request to the storage of recordings has failed; see [recording] in the node file");
     Problem::unavailable(format!(
-        "the storage of recordings can't be used ({}); the node's log says why",
+        "the storage of recordings can't be used ({}); see the node's log",
         error.kind()
     ))
 }

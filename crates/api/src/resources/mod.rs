@@ -285,7 +285,7 @@ fn wrap(turn: &Turn, kind: Kind, body: String) -> Result<String, Problem> {
         Err(error) => {
             return Err(Problem::new(
                 Code::MalformedBody,
-                format!("the body is no JSON: {error}"),
+                format!("the body is not JSON: {error}"),
             ));
         }
     };
@@ -748,20 +748,19 @@ pub(crate) async fn decided<T>(order: impl Future<Output = T>) -> Result<T, Prob
 pub(crate) fn undecided() -> Problem {
     Problem::new(
         Code::Undecided,
-        "no majority of the voters can be reached, so nothing is decided; the order stands and counts if one \
-         comes back",
+        "no majority of the voters can be reached, so nothing is decided; the request may still take effect when a majority is back",
     )
 }
 
 pub(crate) fn fenced() -> Problem {
     Problem::unavailable(
-        "another process runs as this node, or it is no part of the cluster any more",
+        "another process runs as this node, or this node was removed from the cluster",
     )
 }
 
 pub(crate) fn busy() -> Problem {
     Problem::unavailable(
-        "others change resources all the time, and nothing of this was done: try again",
+        "concurrent changes of resources keep interfering, and nothing was changed: try again",
     )
 }
 

@@ -144,7 +144,7 @@ fn select(
     found.dedup();
     if found.len() > DELETED_MAX {
         return Err(Problem::conflict(format!(
-            "more than {DELETED_MAX} numbers match, and one request deletes no more: delete them prefix by prefix"
+            "more than {DELETED_MAX} numbers match, which is the limit of one request: delete them prefix by prefix"
         )));
     }
     Ok(found)
@@ -224,7 +224,7 @@ pub(crate) fn international_prefix(written: &str) -> Result<String, Problem> {
     {
         let written = trunk::clipped(written);
         return Err(Problem::bad(format!(
-            "`{written}` begins no international number: write it as +3120"
+            "`{written}` is not the start of an international number: write it as +3120"
         ))
         .at("prefix"));
     }

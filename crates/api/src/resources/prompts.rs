@@ -177,7 +177,7 @@ impl PromptQuery {
             .or_else(|| client.tenant.clone());
         if !client.sees(tenant.as_ref()) {
             return Err(Problem::forbidden(
-                "a tenant's token reaches only the prompts of that tenant",
+                "a tenant's token can access only the prompts of that tenant",
             ));
         }
         Ok(tenant)

@@ -154,7 +154,7 @@ pub(crate) fn private(node: &NodeHandle, host: Option<&Host>) -> Option<String> 
         .ip()
         .filter(|ip| !trunk::may_reach(*ip, &node.config().tenant_networks))?;
     Some(format!(
-        "{address} is no public address; the operator can allow it in media.tenant_networks"
+        "{address} is not a public address; the operator can allow it in media.tenant_networks"
     ))
 }
 

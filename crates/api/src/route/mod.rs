@@ -122,7 +122,7 @@ impl Route {
     }
 
     fn with_idempotency_key(mut self, is_required: bool) -> Route {
-        let description = "a text of its own for each order: a repetition has no second effect, and another body gets 409";
+        let description = "a unique value for each order: a retry has no second effect, and another body gets 409";
         self.handler = self.handler.route_layer(from_fn(idempotency::read));
         self.header(Header {
             name: "Idempotency-Key",

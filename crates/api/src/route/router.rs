@@ -122,7 +122,7 @@ fn unknown_parameter(name: &str, known: &[&str]) -> Problem {
 async fn unknown() -> Problem {
     Problem::new(
         Code::UnknownRoute,
-        "there is nothing here; /openapi.json lists what there is",
+        "no route has this path; /openapi.json lists the routes",
     )
 }
 

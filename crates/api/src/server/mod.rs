@@ -188,7 +188,7 @@ impl Bound {
             runtime.block_on(async move {
                 let listener = match tokio::net::TcpListener::from_std(listener) {
                     Ok(listener) => listener,
-                    Err(error) => return tracing::error!(%error, "HTTP is not served"),
+                    Err(error) => return tracing::error!(%error, "cannot serve HTTP"),
                 };
                 let app = until_ready(node, guard, waiting);
                 tokio::select! {
@@ -252,7 +252,7 @@ fn starting(path: &str, waits: &str) -> Response {
 }
 
 /// The usual reasons why a node with a log is slow to start.
-const STARTING: &str = "the node starts; it waits until a majority of the cluster's voters is there, or until it is let in";
+const STARTING: &str = "the node is starting; it waits for a majority of the cluster's voters, or for `banyan node join`";
 
 fn app(node: NodeHandle, guard: Arc<Guard>, budget: uploads::Budget) -> Router {
     route::router(&node, guard, budget)

@@ -43,7 +43,7 @@ pub(crate) fn routes() -> Vec<Route> {
         ),
         Route::get("/v1/refused", Cluster(Read), refusals::list).named(
             "list_refused",
-            "who is not let in, by which rule, how often, and what to do",
+            "which sources are refused, by which rule, how often, and what to do",
         ),
         Route::get("/v1/refused/{source}", Cluster(Read), refusals::by_source)
             .named("get_refused", "the last refusal of one address"),

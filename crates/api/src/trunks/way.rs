@@ -305,7 +305,7 @@ fn why(
     match carried {
         _ if plan.emergency && is_named => "[emergency] names it".to_owned(),
         _ if plan.emergency => "an emergency call, by the routes".to_owned(),
-        _ if target.is_failover => "for when those before it fail".to_owned(),
+        _ if target.is_failover => "failover for the targets before it".to_owned(),
         Some(Carried {
             route: Some(route),
             prefix,

@@ -47,7 +47,7 @@ impl VisibleCalls {
         let found = CallId::from_hex(id.as_bytes()).and_then(|id| self.live.get(id));
         found.filter(|call| self.has(*call)).ok_or_else(|| {
             Problem::not_found(format!(
-                "no call has the id {id}; `banyan calls` lists those that are up"
+                "no call has the id {id}; `banyan calls` lists the live calls"
             ))
         })
     }

@@ -136,7 +136,7 @@ pub(crate) fn asked_tenant(
     let Some(asked) = asked else { return Ok(own) };
     match (own, resources.find_tenant(asked)) {
         (Some(own), asked) if asked.as_ref() != Some(&own) => Err(Problem::forbidden(format!(
-            "{} is for the tenant {} alone: leave `tenant` out",
+            "{} is limited to the tenant {}: leave `tenant` out",
             client.who,
             own.name()
         ))),

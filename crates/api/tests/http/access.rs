@@ -123,7 +123,7 @@ async fn each_role_has_only_its_permissions() {
             );
             if !allowed {
                 assert!(
-                    detail(&answer).contains("ask with another token"),
+                    detail(&answer).contains("use another token"),
                     "{}",
                     answer.body
                 );
@@ -156,7 +156,7 @@ async fn a_wrong_revoked_or_expired_token_is_refused_with_its_cause() {
     for wrong in [&token[..], "guess", &token[..54]] {
         let answer = ask(wrong).await;
         assert_eq!(answer.status, 401);
-        assert!(detail(&answer).contains("no such token is known"));
+        assert!(detail(&answer).contains("unknown or revoked token"));
     }
     let brief = json!({"name": "brief", "role": "read", "expires": "50ms"}).to_string();
     let brief = bench
@@ -166,7 +166,7 @@ async fn a_wrong_revoked_or_expired_token_is_refused_with_its_cause() {
     tokio::time::sleep(std::time::Duration::from_millis(60)).await;
     let over = ask(brief["secret"].as_str().expect("a secret")).await;
     assert!(
-        over.status == 401 && detail(&over).contains("the token brief ended at "),
+        over.status == 401 && detail(&over).contains("the token brief expired at "),
         "{}",
         over.body
     );
@@ -302,17 +302,17 @@ async fn a_tenant_changes_its_trunks_settings_but_not_its_permissions() {
         (
             "/v1/trunks/t",
             with("tenant", json!("barn")),
-            "`tenant` is changed with a token that has no tenant",
+            "`tenant` can only be changed with a token that has no tenant",
         ),
         (
             "/v1/trunks/t",
             with("limits", json!({"concurrent": 99})),
-            "`limits.concurrent` is changed with",
+            "`limits.concurrent` can only be changed with",
         ),
         (
             "/v1/trunks/t",
             with("caller_ids", json!(["+31207654321"])),
-            "`caller_ids` is changed with",
+            "`caller_ids` can only be changed with",
         ),
         (
             "/v1/trunks/t",
@@ -337,7 +337,7 @@ async fn a_tenant_changes_its_trunks_settings_but_not_its_permissions() {
         (
             "/v1/tenants/house",
             json!({"name": "house", "credit": "1000"}),
-            "`credit` is changed with",
+            "`credit` can only be changed with",
         ),
     ] {
         let answer = put(path, body).await;
@@ -443,10 +443,7 @@ async fn the_second_of_two_concurrent_edits_gets_412() {
     let first = put(10, &seen).await;
     let second = put(20, &seen).await;
     assert_eq!((first.status, second.status), (200, 412), "{}", second.body);
-    assert!(
-        detail(&second)
-            .contains("somebody has changed the trunk t since you read it: read it again")
-    );
+    assert!(detail(&second).contains("the trunk t has changed since you read it: read it again"));
     assert_eq!(
         bench.get("/v1/trunks/t").await.json()["limits"]["concurrent"],
         10

@@ -243,7 +243,7 @@ fn month_label(parameter: &str, text: &str) -> Result<String, Problem> {
         Problem::parameter(
             parameter,
             format!(
-                "{parameter}: `{}` is no month: write it as 2026-12",
+                "{parameter}: `{}` is not a month: write it as 2026-12",
                 trunk::clipped(text)
             ),
         )

@@ -151,7 +151,7 @@ impl Month {
         };
         let first = text
             .map_or(Some(this), Calendar::month)
-            .ok_or_else(|| wrong("is no month: write it as 2026-12"))?;
+            .ok_or_else(|| wrong("is not a month: write it as 2026-12"))?;
         let next = match first.last_of_month().tomorrow() {
             Ok(next) if first <= this => next,
             _ => return Err(wrong("has not begun")),

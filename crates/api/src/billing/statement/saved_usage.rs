@@ -47,7 +47,7 @@ pub(crate) async fn for_backup(
             Err(problem) => {
                 tracing::warn!(
                     ?problem,
-                    "a backup gets no usage since {}",
+                    "the backup omits the usage since {}",
                     since.to_rfc3339()
                 );
                 if !problem.is_bad_request() {

@@ -33,7 +33,7 @@ impl Calendar {
             let zone = trunk::clipped(zone.unwrap_or_default());
             Problem::parameter(
                 "zone",
-                format!("zone: `{zone}` is no time zone; write an IANA name such as Europe/Amsterdam"),
+                format!("zone: `{zone}` is not a time zone; write an IANA name such as Europe/Amsterdam"),
             )
         })
     }

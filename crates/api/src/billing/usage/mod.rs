@@ -92,7 +92,7 @@ impl Queries {
             let work = crate::http::blocking::run(move || (cluster.usage(&query, made), permit).0);
             let found = work
                 .await
-                .map_err(|_| Problem::internal("the query was given up; the log says why"))?;
+                .map_err(|_| Problem::internal("the query failed; see the node's log"))?;
             tries += 1;
             match found {
                 Ok(report) => return Ok((looked, made, report)),
@@ -132,7 +132,7 @@ pub(crate) async fn usage(
         && is_by_attempt
     {
         return Err(Problem::forbidden(format!(
-            "this token is for the tenant {own} alone: leave out gateways"
+            "this token is limited to the tenant {own}: leave out gateways"
         )));
     }
     let time = |key, text: &Option<String>| {

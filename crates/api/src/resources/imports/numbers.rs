@@ -179,7 +179,7 @@ fn numbers_of(
             Ok(mut set) => set
                 .resources
                 .pop()
-                .ok_or_else(|| format!("{e164} is no number"))?,
+                .ok_or_else(|| format!("{e164} is not a number"))?,
             Err(problems) => {
                 return Err(problems.iter().map(message).collect::<Vec<_>>().join("; "));
             }

@@ -151,7 +151,7 @@ async fn run(
         });
     }
     Err(Problem::unavailable(
-        "others keep changing this tariff, and nothing was imported: try again",
+        "concurrent changes of this tariff keep interfering, and nothing was imported: try again",
     )
     .into())
 }

@@ -235,25 +235,26 @@ async fn probe(
         let hosts: Vec<String> = look.hosts.iter().map(ToString::to_string).collect();
         findings.push(match &hosts[..] {
             [] => {
-                let advice = "correct the name in `delivery`, or let DNS have an address for it";
+                let advice = "correct the name in `delivery`, or give it an address in DNS";
                 Finding::new(
                     "name",
                     Outcome::Failed,
-                    format!("{name} leads nowhere"),
+                    format!("{name} does not resolve"),
                     advice,
                 )
             }
             hosts => Finding::new(
                 "name",
                 Outcome::Ok,
-                format!("{name} leads to {}", hosts.join(", ")),
+                format!("{name} resolves to {}", hosts.join(", ")),
                 "",
             ),
         });
     }
     findings.push(match look.status {
         _ if look.hosts.is_empty() => {
-            let found = format!("{target} can't be asked: this node has no way there");
+            let found =
+                format!("{target} can't be probed: this node has no address or transport for it");
             Finding::new(
                 "options",
                 Outcome::Failed,
@@ -269,7 +270,7 @@ async fn probe(
         ),
         None => {
             let advice = format!(
-                "see whether the PBX runs and listens there; its firewall must let SIP in from {}",
+                "check that the PBX runs and listens there; its firewall must allow SIP from {}",
                 ours.signalling
             );
             Finding::new(
@@ -406,7 +407,7 @@ async fn refused(
         });
     let finding = |refusal: &node::Refusal| {
         let found = format!(
-            "{} is not let in ({}): {} times, last at {}",
+            "{} was refused ({}): {} times, last at {}",
             refusal.source,
             refusal.rule,
             refusal.count,
@@ -416,7 +417,7 @@ async fn refused(
     };
     let findings: Vec<Finding> = of_trunk.take(REFUSALS_MAX).map(finding).collect();
     if findings.is_empty() {
-        let found = "nobody who looks like this trunk was refused lately".to_owned();
+        let found = "no source that matches this trunk was refused recently".to_owned();
         return vec![Finding::new("source", Outcome::Ok, found, "")];
     }
     findings
@@ -431,7 +432,8 @@ fn calls(node: &NodeHandle, trunk: &Trunk, view: Option<&TenantView>) -> Vec<Fin
     };
     let records = view::latest_records(node, filter, view);
     let Some(last) = records.last() else {
-        let advice = "place a call to one of its numbers and one from it, then look again";
+        let advice =
+            "place a call to one of its numbers and one from it, then run this check again";
         return vec![Finding::new(
             "call",
             Outcome::Unknown,
@@ -503,8 +505,7 @@ fn calls(node: &NodeHandle, trunk: &Trunk, view: Option<&TenantView>) -> Vec<Fin
             .rfind(|record| has(record, &format!("private-address-from-{side}")));
         if let Some(record) = hidden {
             let found = format!("the {side} named a private address in {}", call(record));
-            let advice = "tell that device its public address, or switch off its SIP helper (ALG); it was served \
-                          where it was heard";
+            let advice = "configure that device's public address, or switch off its SIP ALG; the node used the source address of its packets instead";
             findings.push(Finding::new("address", Outcome::Failed, found, advice));
         }
     }
@@ -536,12 +537,12 @@ fn check_audio(record: &Value, call: &str) -> Finding {
                 .any(|event| *event == format!("no-audio-from-{side}"))
         })
     };
-    let advice = "open the firewall there as told below, and see `media.nat`";
+    let advice = "open the firewall there as described below, and check `media.nat`";
     let failed = |side: &str| {
         Finding::new(
             "sound",
             Outcome::Failed,
-            format!("no sound from the {side} in {call}"),
+            format!("no audio from the {side} in {call}"),
             advice,
         )
     };
@@ -562,7 +563,7 @@ fn check_audio(record: &Value, call: &str) -> Finding {
         [None | Some(0), None | Some(0)] => Finding::new(
             "sound",
             Outcome::Unknown,
-            format!("no sound at all in {call}"),
+            format!("no audio at all in {call}"),
             "let a test call last longer",
         ),
         [None | Some(0), _] => failed("caller"),
@@ -575,7 +576,7 @@ fn check_audio(record: &Value, call: &str) -> Finding {
         [_, None | Some(0)] => failed("callee"),
         [Some(caller), Some(callee)] => {
             let found =
-                format!("both sides were heard in {call}: {caller} and {callee} RTP packets");
+                format!("both sides sent audio in {call}: {caller} and {callee} RTP packets");
             Finding::new("sound", Outcome::Ok, found, "")
         }
     }
@@ -602,11 +603,11 @@ impl OwnAddresses {
         let OwnAddresses { signalling, media } = self;
         let check_audio = match trunk.media.mode {
             MediaMode::Direct if trunk.media.reinvite != Reinvite::Failover => {
-                "sound (UDP) from any address, since it comes from the other end itself".to_owned()
+                "RTP (UDP) from any address, since it comes from the other end itself".to_owned()
             }
-            _ => format!("sound from and to {media}"),
+            _ => format!("RTP from and to {media}"),
         };
-        let found = "what the firewall before the PBX has to let through".to_owned();
+        let found = "what the PBX's firewall must allow".to_owned();
         let advice = format!(
             "SIP from and to {signalling}; {check_audio}; and it must not rewrite SIP (ALG off)"
         );
