@@ -260,7 +260,7 @@ impl Files {
         match error.kind() {
             io::ErrorKind::NotFound => {
                 format!(
-                    "{directory}: {error}; make the directory above it on node {}",
+                    "{directory}: {error}; create its parent directory on node {}",
                     self.node
                 )
             }
@@ -272,7 +272,7 @@ impl Files {
             }
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
                 format!(
-                    "{directory}: {error}; make room on node {}: records wait until then",
+                    "{directory}: {error}; free disk space on node {}: records wait until then",
                     self.node
                 )
             }
@@ -574,7 +574,7 @@ mod tests {
             .deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0))
             .expect_err("there is no a");
         assert!(
-            why.contains("/a/b: ") && why.ends_with("make the directory above it on node 3"),
+            why.contains("/a/b: ") && why.ends_with("create its parent directory on node 3"),
             "{why}"
         );
     }

@@ -220,7 +220,7 @@ impl Topic {
         let error = match &fault {
             Fault::Timeout => {
                 return format!(
-                    "the brokers of {name} did not answer within {} s: look whether they are up, and whether \
+                    "the brokers of {name} did not answer within {} s: check that they are up, and that \
                      this node reaches the addresses that they advertise",
                     self.time_limit.as_secs()
                 );
@@ -233,7 +233,7 @@ impl Topic {
             }
             Fault::NoPartitions => {
                 return format!(
-                    "the brokers list no partition of {name}: if the topic is new, that passes"
+                    "the brokers list no partition of {name}: for a new topic this is temporary"
                 );
             }
             Fault::System(error) => return error.to_string(),
@@ -244,9 +244,7 @@ impl Topic {
             return explain_connection(error);
         };
         let advice = match protocol_error {
-            ProtocolError::UnknownTopicOrPartition => {
-                "make the topic, or write the name of one into `topic`"
-            }
+            ProtocolError::UnknownTopicOrPartition => "create the topic, or correct `topic`",
             ProtocolError::TopicAuthorizationFailed | ProtocolError::ClusterAuthorizationFailed => {
                 "grant the user Describe and Write on the topic"
             }
@@ -256,7 +254,7 @@ impl Topic {
             ProtocolError::LeaderNotAvailable | ProtocolError::NotLeaderOrFollower => {
                 "a partition has no leader now; if that lasts, start the brokers that are down"
             }
-            _ => "the brokers' logs say more",
+            _ => "see the brokers' logs",
         };
         format!("the broker answered {protocol_error} for {name}: {advice}")
     }
@@ -410,7 +408,7 @@ const ADVICE: [(&str, &str); 9] = [
     ),
     (
         "received fatal alert",
-        "look whether the broker wants a `certificate`, and trusts its CA",
+        "check whether the broker requires a `certificate`, and trusts its CA",
     ),
     (
         "SaslAuthenticationFailed",
@@ -424,10 +422,10 @@ const ADVICE: [(&str, &str); 9] = [
         "unsupported sasl mechanism",
         "the broker does not know this `sasl`; write another",
     ),
-    ("eof", "look whether its port wants `tls`, and a `user`"),
+    ("eof", "check whether its port requires `tls`, and a `user`"),
     (
         "reset by peer",
-        "look whether its port wants `tls`, and a `user`",
+        "check whether its port requires `tls`, and a `user`",
     ),
     (
         "invalid peer certificate",
@@ -435,7 +433,7 @@ const ADVICE: [(&str, &str); 9] = [
     ),
     (
         "error connecting",
-        "look whether it is up, and whether this node reaches it there",
+        "check that it is up, and that this node can reach it",
     ),
 ];
 /// The errors with which brokers reject an oversized request.

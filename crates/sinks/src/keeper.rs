@@ -150,7 +150,9 @@ impl Keeper {
                     },
                 );
             }
-            Err(error) => tracing::warn!(sink = %name, %error, "nothing is delivered: no thread"),
+            Err(error) => {
+                tracing::warn!(sink = %name, %error, "cannot start the sink's thread, so nothing is delivered")
+            }
         }
     }
 
@@ -161,7 +163,7 @@ impl Keeper {
         if let Destination::Files { directory } = &sink.to {
             let files = Files::new(directory, &sink.name, self.node.cluster().node().0);
             if let Err(why) = files.leave() {
-                tracing::warn!(sink = %sink.name, why, "a file that was begun here can't be finished");
+                tracing::warn!(sink = %sink.name, why, "cannot finish a .part file of this node");
             }
         }
     }

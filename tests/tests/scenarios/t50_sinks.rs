@@ -31,7 +31,7 @@ fn t50_a_foreign_table_is_left_alone_and_blocks_the_sink_until_it_is_gone() {
     database.query("CREATE TABLE calls (seq bigint PRIMARY KEY, what text NOT NULL)");
     sink(&database.connection());
     calls(&node, 5);
-    await_error(&node, "is no table of call detail records");
+    await_error(&node, "is not a table of call detail records");
     assert_eq!(database.query("SELECT count(*) FROM calls"), ["0"]);
     database.query("ALTER TABLE calls RENAME TO mine");
     await_delivered(&node, 5);
@@ -147,7 +147,7 @@ fn t50_files_on_a_full_disk_go_on_when_there_is_room_and_have_each_record_once()
     // Room for some of the next records, and for a part of one.
     small_disk::fill_folder(&node, "records", 64 << 10);
     calls(&node, 150);
-    await_error(&node, "make room on node 1");
+    await_error(&node, "free disk space on node 1");
     let made = node.settle(170).len() as u64;
     small_disk::empty_folder(&node, "records");
     await_delivered(&node, made);

@@ -172,22 +172,21 @@ fn a_refusal_or_timeout_is_explained_with_advice() {
     };
     check(
         &mut hung,
-        "the brokers of calls did not answer within 1 s: look whether they are up",
+        "the brokers of calls did not answer within 1 s: check that they are up",
     );
     let mut other = topic(&few.address);
     "other".clone_into(&mut other.name);
     let why = other.reach().expect_err("there is none");
     assert_eq!(
         why,
-        "the broker answered UnknownTopicOrPartition for other: make the topic, or write the name of one into \
-         `topic`"
+        "the broker answered UnknownTopicOrPartition for other: create the topic, or correct `topic`"
     );
     let nobody = TcpListener::bind("127.0.0.1:0")
         .and_then(|listener| listener.local_addr())
         .expect("a free port");
     check(
         &mut topic(&nobody.to_string()),
-        "Connection refused (os error 111): look whether it is up",
+        "Connection refused (os error 111): check that it is up",
     );
     // An unreachable broker causes only a short delay.
     let well = Broker::start(|_, _| Manner::Answer(0));
@@ -228,7 +227,7 @@ fn a_user_authenticates_over_tls_to_a_trusted_broker() {
     );
     let why = topic(&broker.address).reach().expect_err("it wants TLS");
     assert!(
-        why.ends_with("look whether its port wants `tls`, and a `user`"),
+        why.ends_with("check whether its port requires `tls`, and a `user`"),
         "{why}"
     );
 }

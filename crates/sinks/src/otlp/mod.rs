@@ -144,8 +144,7 @@ impl Exporter {
                     add(&self.audience.told.delivered, count);
                     match rejected {
                         0 => self.recover(),
-                        _ => self
-                            .warn_of_failure(&format!("it did not want {rejected} spans: {why}")),
+                        _ => self.warn_of_failure(&format!("it rejected {rejected} spans: {why}")),
                     }
                     return;
                 }
@@ -205,7 +204,7 @@ impl Exporter {
             ""
         };
         tracing::warn!(
-            "trace.otlp {}: {}{hint}. Calls go on; up to {WAITING_MAX} that end wait for it, further ones are not told",
+            "trace.otlp {}: {}{hint}. Calls are not affected; the traces of up to {WAITING_MAX} are queued, further ones are dropped",
             host(&self.url),
             clean(why)
         );

@@ -173,7 +173,7 @@ impl Table {
         let message = error_message(&error);
         match error.code() {
             Some(code) if FOREIGN.contains(code) => format!(
-                "{name} is no table of call detail records ({message}): name another `table`, which is made if it \
+                "{name} is not a table of call detail records ({message}): name another `table`, which is made if it \
                  is missing, or rename this one"
             ),
             Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => format!(
