@@ -51,7 +51,7 @@ fn toml(client: &Client) -> Result {
             Some(text) => print_text(&format!("{text}\n")),
             None => {
                 return Err(Failure::Unreachable(format!(
-                    "the list of {} broke off",
+                    "the list of {} is incomplete: the connection was lost",
                     kind.name
                 )));
             }

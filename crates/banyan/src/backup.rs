@@ -26,8 +26,8 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
         .with_config()
         .limit(u64::MAX)
         .read_to_vec();
-    let bytes =
-        bytes.map_err(|error| Failure::Unreachable(format!("the answer broke off: {error}")))?;
+    let bytes = bytes
+        .map_err(|error| Failure::Unreachable(format!("the response is incomplete: {error}")))?;
     write(path, &bytes)
         .map_err(|error| Failure::No(format!("cannot write {}: {error}", path.display())))?;
     let file = path.display().to_string();
@@ -52,7 +52,7 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
     if usage_since.is_none() {
         eprintln!(
             "warning: the file has no usage, so the statements of open months would have no calls after a restore. A \
-             node runs an older program, or this node is still fetching records; its log says so"
+             node runs an older program, or this node is still fetching records; see its log"
         );
     }
     eprintln!(

@@ -89,7 +89,7 @@ pub struct LoadArgs {
 pub struct ShowArgs {
     #[command(flatten)]
     list: List,
-    /// Entries that begin so
+    /// Entries with this prefix
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<String>,
     /// The entries that match this number
@@ -98,7 +98,7 @@ pub struct ShowArgs {
     /// Entries that follow this one
     #[arg(long, value_name = "ENTRY")]
     after: Option<String>,
-    /// At most so many
+    /// The maximum number of entries
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
 }

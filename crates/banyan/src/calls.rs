@@ -83,6 +83,6 @@ pub fn call(client: &Client, command: &CallCommand) -> Result {
 
 fn gone(id: &str) -> Failure {
     Failure::No(format!(
-        "no call has the id {id}; `banyan calls` lists those that live, `banyan get cdrs` those that ended"
+        "no call has the id {id}; `banyan calls` lists live calls, `banyan get cdrs` ended ones"
     ))
 }

@@ -38,7 +38,7 @@ pub struct ClusterArgs {
         value_name = "URL"
     )]
     pub endpoint: Vec<String>,
-    /// The token that the cluster demands
+    /// The API token
     #[arg(
         long,
         global = true,
@@ -107,8 +107,7 @@ pub enum Command {
     },
     /// Change a resource in your editor (VISUAL, EDITOR)
     #[command(
-        after_help = "Example:\n  banyan edit trunk easycall-ams\n\nWhat somebody else changed meanwhile is not \
-        overwritten: you hear of it, and your text is kept."
+        after_help = "Example:\n  banyan edit trunk easycall-ams\n\nA concurrent change is not overwritten: the edit is refused, and your text is kept."
     )]
     Edit {
         /// trunk, number, gateway, tenant, flow, tariff, region, sink or route
@@ -197,7 +196,7 @@ pub enum Command {
         ended\n  banyan trace 0000010000000001\n  banyan trace 0000010000000001 -o pcap --file call.pcapng\n  banyan trace 0000010000000001 --sound \
         --file call.pcapng\n\nThe id is that of `calls` and `get cdrs`, \
         or the Call-ID of either leg. A number shows its calls, also those \
-        that were not let in. Passwords, keys and typed digits are masked."
+        that were refused. Passwords, keys and typed digits are masked."
     )]
     Trace(TraceArgs),
     /// Show how a SIP message is parsed, and which response it would get
@@ -209,20 +208,19 @@ pub enum Command {
     Explain(ExplainArgs),
     /// Place calls and answer those that come back
     Load(LoadCommand),
-    /// Start a node here, place calls with audio through it, and print what came of them
+    /// Start a node here, place calls with audio through it, and print the results
     Demo(DemoCommand),
     /// Show, add, drain and remove the cluster's members
     #[command(
         subcommand,
         after_help = "Examples:\n  banyan node status\n  banyan node join 4@192.0.2.4:7000\n  banyan node drain 2\n  \
-        banyan node resume 2\n  banyan node remove 2\n\nAny node takes the order (--endpoint). Exit codes: 0 done, \
+        banyan node resume 2\n  banyan node remove 2\n\nAny node accepts the command (--endpoint). Exit codes: 0 done, \
         1 no, 2 bad usage, 3 not reachable or no quorum."
     )]
     Node(NodeCommand),
-    /// Write what outlives a cluster into a file: resources, balances, statements, recent usage, registrations
+    /// Write the cluster's durable state to a file: resources, balances, statements, recent usage, registrations
     #[command(
-        after_help = "Example:\n  banyan backup banyan-2026-11-30.backup --records records/\n\nThe file holds what passwords are \
-        checked against: keep it as you keep cluster.secret_file, and keep that too."
+        after_help = "Example:\n  banyan backup banyan-2026-11-30.backup --records records/\n\nThe file holds password hashes: protect it like cluster.secret_file, and back that up too."
     )]
     Backup {
         /// The file to write
@@ -274,7 +272,7 @@ pub enum Command {
     /// Add money to the balance of a tenant, or take some back
     #[command(
         after_help = "Examples:\n  banyan pay easycall 50 EUR --id INV-2026-17\n  banyan pay easycall -12.50 EUR --id \
-        refund-3\n\nThe same id counts once: a command whose answer did not come may be given again. The last 100 payments of a \
+        refund-3\n\nThe same id counts once: a command that got no response may be repeated. The last 100 payments of a \
         tenant are remembered."
     )]
     Pay(PayArgs),
@@ -299,8 +297,7 @@ pub enum Command {
     Month(crate::month::MonthCommand),
     /// Check a trunk for common faults, and suggest fixes
     #[command(
-        after_help = "Example:\n  banyan doctor easycall-ams\n\nIt looks up the names of its targets, asks them by OPTIONS, \
-        and reads who was refused and how its last calls went. Exit 1 if anything failed."
+        after_help = "Example:\n  banyan doctor easycall-ams\n\nIt looks up the names of its targets, probes them with OPTIONS, and checks refused sources and its last calls. Exit 1 if anything failed."
     )]
     Doctor {
         /// The trunk
@@ -311,7 +308,7 @@ pub enum Command {
     },
     /// Show the route that a call from a trunk to a number would take now, with prices and reasons
     #[command(
-        after_help = "Example:\n  banyan route easycall-ams +49301234567\n\nTargets stand in the order in which they are tried. \
+        after_help = "Example:\n  banyan route easycall-ams +49301234567\n\nTargets are listed in the order in which they are tried. \
         CHARGES is what the carrier asks for three minutes. Exit 1 if the call would be refused."
     )]
     Route {
@@ -376,7 +373,7 @@ pub struct GetArgs {
     /// CDRs of calls that ended before this time; recordings of the days that begin before it
     #[arg(long, value_name = "TIME")]
     pub until: Option<String>,
-    /// At most so many. Of CDRs the first after --after or --since, else the newest
+    /// The maximum number of items. Of CDRs the first after --after or --since, else the newest
     #[arg(long, value_name = "N")]
     pub limit: Option<usize>,
     /// CDRs or numbers of this trunk
@@ -385,7 +382,7 @@ pub struct GetArgs {
     /// CDRs, numbers or recordings of this tenant
     #[arg(long, value_name = "NAME")]
     pub tenant: Option<String>,
-    /// Numbers that begin so, and blocks that have such a number
+    /// Numbers with this prefix, and blocks that have such a number
     #[arg(long, value_name = "PREFIX")]
     pub prefix: Option<String>,
     /// Numbers without a trunk
@@ -394,7 +391,7 @@ pub struct GetArgs {
     /// CDRs of calls from this gateway, or with any attempt at it
     #[arg(long, value_name = "NAME")]
     pub gateway: Option<String>,
-    /// CDRs of calls from or to this number, in any usual spelling, or to numbers that begin so (+31612*)
+    /// CDRs of calls from or to this number, in any usual spelling, or to numbers with this prefix (+31612*)
     #[arg(long, value_name = "NUMBER")]
     pub number: Option<String>,
     /// CDRs with this final SIP status, or class of them (486, 4xx)
@@ -425,7 +422,7 @@ pub struct RateArgs {
     /// Price every call by this tariff
     #[arg(long, value_name = "NAME")]
     pub tariff: Option<String>,
-    /// Resource files whose tariffs count instead of the cluster's of the same names
+    /// Resource files whose tariffs replace the cluster's of the same names
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Output format
@@ -504,10 +501,10 @@ pub enum TokenCommand {
         /// Its role
         #[arg(long, value_enum, default_value_t = Role::Read)]
         role: Role,
-        /// It shows and changes the things of this tenant alone
+        /// Limit it to this tenant
         #[arg(long, value_name = "NAME")]
         tenant: Option<String>,
-        /// When it ends: a time, or a time span as 90d; left out: when it is revoked
+        /// When it expires: a time, or a time span such as 90d; left out: when it is revoked
         #[arg(long, value_name = "TIME")]
         expires: Option<String>,
         #[command(flatten)]
@@ -548,11 +545,11 @@ pub enum TokenCommand {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Role {
-    /// Look at everything but secrets
+    /// Read everything but secrets
     Read,
-    /// And end calls, drain nodes, take payments
+    /// Also end calls, drain nodes, take payments
     Operate,
-    /// And change what is there
+    /// Also change resources, tokens and users
     Admin,
 }
 
@@ -587,7 +584,7 @@ pub enum NodeCommand {
     /// Add a node: its process must run, with the cluster's secret_file and no peers
     #[command(
         after_help = "Example:\n  banyan server --config node-4.toml &   # [cluster] listen, secret_file, no peers\n  \
-        banyan node join 4@192.0.2.4:7000\n\nIt learns the log, then votes if fewer than five nodes do, and takes its \
+        banyan node join 4@192.0.2.4:7000\n\nIt fetches the log, becomes a voter if there are fewer than five, and takes its \
         share of the homes."
     )]
     Join {
@@ -657,7 +654,7 @@ pub enum NodeCommand {
     /// Fetch the state anew from the other nodes, while this node's server is stopped
     #[command(
         after_help = "Example:\n  systemctl stop banyan && banyan node rebuild --config /etc/banyan/node.toml &&\n    systemctl \
-        start banyan\n\nFor a node that says that its state is not what the others have. Its old files are kept."
+        start banyan\n\nFor a node that reports that its state differs from the others'. Its old files are kept."
     )]
     Rebuild {
         /// The node file
@@ -672,7 +669,7 @@ pub enum NodeCommand {
         this node before the others, and run `banyan restore`."
     )]
     RestoreRecords(crate::record_backup::RestoreArgs),
-    /// Go on with this node alone, after the disks of most nodes are lost; its server is stopped
+    /// Continue with this node alone, after the disks of most nodes are lost; its server is stopped
     #[command(
         after_help = "Example:\n  banyan node alone --config /etc/banyan/node.toml          # what may be lost\n  banyan node \
         alone --config /etc/banyan/node.toml --yes    # do it\n\nRefused while a majority of the voters answers."
@@ -681,7 +678,7 @@ pub enum NodeCommand {
         /// The node file
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
-        /// Do it, whatever may be lost
+        /// Proceed, and accept the loss of data
         #[arg(long)]
         yes: bool,
         #[command(flatten)]

@@ -283,7 +283,7 @@ impl Client {
                 return answer;
             };
             eprintln!(
-                "banyan: this token has used its requests of the minute (http.rate_per_minute); waiting {seconds} s"
+                "banyan: this token has reached its rate limit (http.rate_per_minute); waiting {seconds} s"
             );
             std::thread::sleep(Duration::from_secs(seconds));
             waits += 1;
@@ -320,7 +320,7 @@ impl Client {
         };
         match page.deserialize(&mut serde_json::Deserializer::from_reader(reader)) {
             Err(error) if is_wanted => Err(Failure::Unreachable(format!(
-                "the answer broke off: {error}"
+                "the response is incomplete: {error}"
             ))),
             _ => Ok(next),
         }
@@ -335,15 +335,16 @@ impl Client {
             .with_config()
             .limit(ANSWER_MAX)
             .read_to_vec();
-        let bytes = bytes
-            .map_err(|error| Failure::Unreachable(format!("the answer broke off: {error}")))?;
+        let bytes = bytes.map_err(|error| {
+            Failure::Unreachable(format!("the response is incomplete: {error}"))
+        })?;
         if answer.status().is_success() {
             return Ok(bytes);
         }
         let body: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
         match status {
             401 if self.token.is_none() => Err(Failure::No(
-                "the cluster wants a token: --token or BANYAN_TOKEN".to_owned(),
+                "the cluster requires a token: set --token or BANYAN_TOKEN".to_owned(),
             )),
             _ => Err(refusal(status, &body)),
         }
@@ -371,11 +372,11 @@ fn unreachable(misses: &[Miss]) -> Failure {
         .collect();
     let causes = causes.join("; ");
     let advice = if misses.iter().any(|miss| miss.may_have_written) {
-        "The node may have carried out the request: look before you repeat it"
+        "The node may have carried out the request: check before you repeat it"
     } else if causes.contains("ertificate") {
-        "--endpoint-ca or BANYAN_ENDPOINT_CA names who vouches for it"
+        "Name the CA of its certificate with --endpoint-ca or BANYAN_ENDPOINT_CA"
     } else {
-        "Is the server running? --endpoint or BANYAN_ENDPOINT says where"
+        "Is the server running? Set its address with --endpoint or BANYAN_ENDPOINT"
     };
     Failure::Unreachable(format!("cannot reach {causes}. {advice}"))
 }

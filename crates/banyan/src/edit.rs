@@ -25,8 +25,11 @@ pub fn edit(client: &Client, kind: &str, name: &str, report: Report) -> Result {
         .get("toml")
         .and_then(Value::as_str)
         .unwrap_or_default();
-    let refused =
-        |error: std::io::Error| Failure::No(format!("no file can be made for the editor: {error}"));
+    let refused = |error: std::io::Error| {
+        Failure::No(format!(
+            "cannot create a temporary file for the editor: {error}"
+        ))
+    };
     // Readable by the owner only: passwords may be typed into it.
     let mut file = tempfile::Builder::new()
         .prefix("banyan-")
@@ -120,7 +123,7 @@ fn open(path: &Path) -> Result {
         .status()
         .map_err(|error| {
             Failure::Usage(format!(
-                "the editor `{wanted}` can't be started: {error}; EDITOR says which"
+                "the editor `{wanted}` can't be started: {error}; set VISUAL or EDITOR"
             ))
         })?;
     if ended.success() {

@@ -64,13 +64,13 @@ pub struct LoadCommand {
     /// Output format
     #[arg(short, long, value_enum, default_value_t = LoadFormat::Table)]
     pub output: LoadFormat,
-    /// The account of a trunk that wants a name and a password
+    /// The account of a trunk that requires digest authentication
     #[arg(long, value_name = "NAME", requires = "password")]
     pub username: Option<String>,
     /// Its password
     #[arg(long, value_name = "PASSWORD", requires = "username")]
     pub password: Option<String>,
-    /// Register the account first, so that calls to it come to us. Over UDP alone
+    /// Register the account first, so that calls to it come to us. Only over UDP
     #[arg(long, requires = "username")]
     pub register: bool,
 }
@@ -175,7 +175,7 @@ fn with_bar_over(
             listening(args)
         )),
         LoadError::Unregistered(_) => Failure::No(format!(
-            "{error}; look at --target, --username and --password"
+            "{error}; check --target, --username and --password"
         )),
         other => Failure::Usage(other.to_string()),
     })

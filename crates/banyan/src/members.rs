@@ -192,7 +192,7 @@ fn headline(status: &Value) -> String {
         .unwrap_or_default();
     let leader = match status.get("leader").and_then(Value::as_u64) {
         Some(leader) => format!("node {leader} leads in term {}", text("term")),
-        None => "nobody leads".to_owned(),
+        None => "no leader".to_owned(),
     };
     let warning = status
         .get("warning")
@@ -221,7 +221,7 @@ fn join(client: &Client, node: &str, report: Report) -> Result {
     let role = if votes {
         " and votes"
     } else {
-        "; it learns and does not vote"
+        " as a learner, which does not vote"
     };
     report.print(&format!("node {id} joined{role}"), &joined);
     Ok(())
@@ -349,7 +349,7 @@ mod tests {
         status["leader"] = Value::Null;
         assert_eq!(
             headline(&status),
-            "all voters answer\nnobody leads; 6 home(s), 41 call(s)"
+            "all voters answer\nno leader; 6 home(s), 41 call(s)"
         );
     }
 

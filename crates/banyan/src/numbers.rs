@@ -22,7 +22,7 @@ pub struct ManyNumbers {
     /// All numbers of this tenant
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
-    /// All numbers that begin so
+    /// All numbers with this prefix
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<String>,
     /// All numbers without a trunk

@@ -16,7 +16,7 @@ pub fn pay(client: &Client, args: &PayArgs) -> Result {
     output::item("balances", &balance, args.output, &[])?;
     if balance.get("credit").is_some_and(Value::is_null) {
         eprintln!(
-            "{} has no `credit` in its resource: its calls are not limited by money, and nothing is taken for them",
+            "{} has no `credit` in its resource: its calls are not limited by its balance, and are not deducted from it",
             args.tenant
         );
     }

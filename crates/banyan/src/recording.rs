@@ -173,7 +173,7 @@ fn download(client: &Client, path: &str, target: &Path, report: Report) -> Resul
     // The rename would replace a device such as /dev/null.
     if target.metadata().is_ok_and(|metadata| !metadata.is_file()) {
         return Err(Failure::Usage(format!(
-            "{} is no regular file: name the file to write",
+            "{} is not a regular file: name the file to write",
             target.display()
         )));
     }
@@ -190,7 +190,7 @@ fn download(client: &Client, path: &str, target: &Path, report: Report) -> Resul
     let mut body = HashingReader::new(response.into_body().into_reader());
     let bytes = io::copy(&mut body, &mut file).map_err(|error| {
         Failure::No(format!(
-            "the download broke off, and no file is written: {error}"
+            "the download was interrupted, and no file was written: {error}"
         ))
     })?;
     file.persist(target)

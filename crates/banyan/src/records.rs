@@ -30,12 +30,12 @@ pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {
         output::list("cdrs", &items, args.output, columns)?;
         if let (true, Some(number)) = (items.is_empty(), &args.number) {
             eprintln!(
-                "No call of {number} ended then. One that still runs, or was not let in, has no record: \
-                 `banyan trace {number}` shows it. A `*` at the end finds the numbers that begin so."
+                "No call of {number} ended in that period. One that is still live, or was refused, has no record: \
+                 `banyan trace {number}` shows it. A `*` at the end finds the numbers with that prefix."
             );
         }
         if let Some(next) = next {
-            eprintln!("There are more: --after {next} goes on, -o csv and -o json print all.");
+            eprintln!("There are more: --after {next} continues, -o csv and -o json print all.");
         }
         return Ok(());
     }
@@ -109,7 +109,7 @@ impl Cursor {
         if self.waits == WAITS_MAX {
             return Err(Failure::Unreachable(format!(
                 "this node still fetches the records that follow {next} from the others, and one of those does not answer: \
-                 ask another node (--endpoint), or go on later with --after {next}"
+                 ask another node (--endpoint), or continue later with --after {next}"
             )));
         }
         self.waits += 1;

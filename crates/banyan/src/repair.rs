@@ -59,7 +59,8 @@ fn with_disk(file: &Path, work: impl AsyncFnOnce(Repair) -> Result) -> Result {
         let world = world(&file, Arc::new(SystemClock::start()), None)?;
         let links = links(&file, key)?.ok_or_else(|| {
             Failure::Usage(
-                "the node file has no [cluster]: a node that is alone has nobody to ask".to_owned(),
+                "the node file has no [cluster]: this command needs a member of a cluster"
+                    .to_owned(),
             )
         })?;
         let seams = Seams {

@@ -361,7 +361,7 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
             .into_iter()
             .flatten()
         {
-            eprintln!("node {node} does not answer: what it knows is not in this list");
+            eprintln!("node {node} does not answer: its entries are missing from this list");
         }
         let items = items
             .get("items")
@@ -469,7 +469,7 @@ pub fn describe(client: &Client, kind: &str, name: &str, report: Report) -> Resu
     let kind = kind_of(kind)?;
     if !["trunks", "gateways", "numbers", "sinks", "tenants"].contains(&kind.name) {
         return Err(Failure::Usage(
-            "describe knows trunk, gateway, number, sink and tenant".to_owned(),
+            "describe supports trunk, gateway, number, sink and tenant".to_owned(),
         ));
     }
     match client.find(&format!("/v1/{}/{}?describe=true", kind.name, escape(name)))? {
@@ -484,7 +484,7 @@ pub fn describe(client: &Client, kind: &str, name: &str, report: Report) -> Resu
             &[],
         ),
         None => Err(Failure::No(format!(
-            "{name} is not there; `banyan get {}` lists what is",
+            "{name} does not exist; `banyan get {}` lists those that do",
             kind.name
         ))),
     }

@@ -101,7 +101,7 @@ fn summary(answer: &Value) -> String {
             format!("{called}: {amount} {currency} for three minutes, by tariff {tariff}{name}")
         }
         (Some(tariff), ..) => format!("{called}: tariff {tariff} has no rate for it"),
-        _ => format!("{called}: costs nothing, for want of a tariff"),
+        _ => format!("{called}: costs nothing, because the trunk has no tariff"),
     }
 }
 
@@ -149,7 +149,7 @@ mod tests {
         );
         assert_eq!(
             with(Value::Null, Value::Null),
-            "+31 1: costs nothing, for want of a tariff"
+            "+31 1: costs nothing, because the trunk has no tariff"
         );
     }
 }

@@ -188,7 +188,7 @@ fn announce(node: &NodeHandle, file: &NodeFile, http: SocketAddr) {
 /// Starts monitoring system resources and capturing SIP messages.
 fn watch(node: &NodeHandle, file: &NodeFile) {
     if let Err(error) = node::world::machine::watch(node, &file.node.data_dir) {
-        tracing::warn!(%error, "nobody looks at what the machine has left");
+        tracing::warn!(%error, "cannot monitor free memory, disk space and open files");
     }
     let id = file.node.id;
     let mut places = places(file);
@@ -222,7 +222,7 @@ fn start_hep(node: &NodeHandle) {
         return;
     };
     if let Err(error) = node::world::collector::tell(node, to) {
-        tracing::warn!(%error, "trace.hep {to}: it is told of no SIP message");
+        tracing::warn!(%error, "trace.hep {to}: cannot send SIP messages to the collector");
     }
 }
 
@@ -238,7 +238,7 @@ fn keep_traces(node: &NodeHandle, file: &NodeFile) {
         return;
     }
     if let Err(error) = archive::keep(node, file.node.data_dir.join("traces"), limits) {
-        tracing::warn!(%error, "no SIP message is written to the disk");
+        tracing::warn!(%error, "cannot write SIP traces to the disk");
     }
 }
 
@@ -249,7 +249,7 @@ fn traces(node: &NodeHandle, file: &NodeFile, options: &sinks::Options) -> Optio
     match Traces::start(node, &Collector { endpoint, headers }, options.clone()) {
         Ok(traces) => Some(traces),
         Err(error) => {
-            tracing::warn!(%error, "trace.otlp: it gets no traces");
+            tracing::warn!(%error, "trace.otlp: cannot start the export of traces");
             None
         }
     }
@@ -327,7 +327,8 @@ struct Signals {
 impl Signals {
     fn new(certificates: Option<Certificates>) -> Result<Signals> {
         let listen = |kind| {
-            signal(kind).map_err(|error| Failure::No(format!("cannot hear signals: {error}")))
+            signal(kind)
+                .map_err(|error| Failure::No(format!("cannot install signal handlers: {error}")))
         };
         Ok(Signals {
             terminate: listen(SignalKind::terminate())?,
@@ -357,7 +358,7 @@ impl Signals {
         match &self.certificates {
             Some(certificates) => certificates.reload(),
             None => tracing::info!(
-                "SIGHUP: there is no [sip.tls], and nothing else is read again; resources come by `banyan apply`"
+                "SIGHUP: there is no [sip.tls], and nothing else is reloaded; change resources with `banyan apply`"
             ),
         }
     }
@@ -515,7 +516,7 @@ async fn keeper(file: &NodeFile, clock: Arc<SystemClock>) -> Result<Option<Arc<K
     let keeper = Keeper::start(places, sends_notices, clock).await;
     keeper
         .map(Some)
-        .map_err(|error| Failure::No(format!("the homes' addresses can't be kept: {error}")))
+        .map_err(|error| Failure::No(format!("cannot manage the homes' virtual IPs: {error}")))
 }
 
 /// Binds the port for the death notices of other nodes, if this one has a guard.
@@ -533,7 +534,7 @@ async fn notice_listener(
         Err(error) => {
             tracing::warn!(
                 ?error,
-                "the death of another node is detected only by its silence"
+                "the failure of another node is detected only by timeout"
             );
             Ok(None)
         }
@@ -561,7 +562,7 @@ fn cluster(file: &NodeFile, key: Option<&ClusterKeys>) -> Result<Option<ClusterC
         let at = cluster.listen;
         tracing::info!(
             "cluster.peers is empty: unless this node is a member already, it waits for \
-             `banyan node join {node}@{at}`, asked of any member"
+             `banyan node join {node}@{at}`, sent to any member"
         );
     }
     let keeps = cluster.on_quorum_loss != OnQuorumLoss::Mute;
@@ -680,7 +681,7 @@ fn check_files(config: &mut NodeConfig) {
                 now,
                 wanted,
                 connections,
-                "open files are limited: `ulimit -n` or LimitNOFILE"
+                "the open file limit reduces the number of connections: raise `ulimit -n` or LimitNOFILE"
             );
         }
         Err(error) => tracing::warn!(%error, "the limit on open files can't be read"),

@@ -28,7 +28,7 @@ pub(crate) async fn feed_watchdog() {
 
 fn notify(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
-        tracing::warn!(%error, "the service manager can't be told");
+        tracing::warn!(%error, "cannot notify the service manager");
     }
 }
 

@@ -97,7 +97,7 @@ impl Certificates {
         match own.and_then(|own| self.replace(&with(&self.files, own)?)) {
             Ok(()) => {
                 tracing::info!(
-                    "SIGHUP: the files of [sip.tls] were read again and count for new connections; those that stand go on"
+                    "SIGHUP: the files of [sip.tls] were reloaded for new connections; open connections keep the old ones"
                 );
             }
             Err(FileError { message, .. }) => {

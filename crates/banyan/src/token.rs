@@ -29,7 +29,7 @@ pub fn token(client: &Client, command: &TokenCommand) -> Result {
             )?;
             output::item("tokens", &made, *output, &[])?;
             if *output == Format::Table {
-                eprintln!("The secret is not shown again: --token and BANYAN_TOKEN take it.");
+                eprintln!("The secret is not shown again: pass it as --token or BANYAN_TOKEN.");
             }
             Ok(())
         }
@@ -57,7 +57,7 @@ pub fn token(client: &Client, command: &TokenCommand) -> Result {
         TokenCommand::Revoke { name, report } => {
             client.delete(&format!("/v1/tokens/{}", escape(name)))?;
             report.print(
-                &format!("token {name} counts no more"),
+                &format!("token {name} revoked"),
                 &json!({"name": name, "change": "revoked"}),
             );
             Ok(())

@@ -29,7 +29,7 @@ pub fn trace(client: &Client, args: &TraceArgs) -> Result {
         if args.file.is_none() && io::stdout().is_terminal() {
             let id = &args.id;
             return Err(Failure::Usage(format!(
-                "a capture is nothing for a terminal: `banyan trace {id} {option} --file call.pcapng`"
+                "a capture is binary, so write it to a file: `banyan trace {id} {option} --file call.pcapng`"
             )));
         }
         let download = client.download(&format!("{path}?format=pcapng{query}"));

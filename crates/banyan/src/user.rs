@@ -24,7 +24,7 @@ pub enum UserCommand {
         /// The user's role
         #[arg(long, value_enum, default_value_t = Role::Read)]
         role: Role,
-        /// The user sees and changes the things of this tenant alone
+        /// Limit the user to this tenant
         #[arg(long, value_name = "NAME")]
         tenant: Option<String>,
         /// Read the password from standard input instead

@@ -82,7 +82,7 @@ fn t10_an_account_registers_calls_and_is_called() {
     assert!(code == Some(1) && words.contains("\"480\": 5"), "{words}");
     let (code, words) = load("wrong", &["--register"]);
     assert!(
-        code == Some(1) && words.contains("look at --target, --username and --password"),
+        code == Some(1) && words.contains("check --target, --username and --password"),
         "{words}"
     );
 }

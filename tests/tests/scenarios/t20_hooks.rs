@@ -35,7 +35,7 @@ fn t20_slow_hooks_run_side_by_side_within_their_time_limits() {
     node.write_node_file(&(node.default_node_file() + &homes));
     node.spawn();
     wait::until("the hook with the short limit is stopped", || {
-        node.log().contains("not done after 1s")
+        node.log().contains("timed out after 1s")
     });
     let pids = |hook: &str| {
         fs::read_to_string(node.dir().join(format!("{hook}.pids"))).unwrap_or_default()

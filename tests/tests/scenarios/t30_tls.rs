@@ -61,7 +61,7 @@ fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replac
     wait::until("the call is up", || {
         node.metric("banyan_calls_answered_total") == Some(1.0)
     });
-    reload(&node, &second, &own, "were read again");
+    reload(&node, &second, &own, "were reloaded");
     let now = shown(&authority, "127.0.0.1:5061");
     assert!(
         now.contains("CN = second") && now.contains("Verify return code: 0"),
@@ -221,7 +221,7 @@ fn t30_the_api_is_served_over_https_with_the_nodes_certificate() {
     assert_eq!(node.banyan(["node", "status"]).status.code(), Some(3));
 
     assert!(shown(&authority, &node.http().to_string()).contains("CN = first"));
-    reload(&node, &second, &own, "were read again");
+    reload(&node, &second, &own, "were reloaded");
     assert!(shown(&authority, &node.http().to_string()).contains("CN = second"));
     assert!(node.stop().success());
 }

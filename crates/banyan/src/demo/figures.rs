@@ -92,7 +92,10 @@ pub(super) fn table(figures: &Figures) -> String {
     if let Some(detect) = figures.detect_ms {
         row(
             "nodes",
-            format!("{}; one is held dead after {detect} ms", figures.nodes),
+            format!(
+                "{}; a node is declared dead after {detect} ms",
+                figures.nodes
+            ),
         );
     }
     if let Some(Killed {

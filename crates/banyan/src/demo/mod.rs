@@ -123,7 +123,7 @@ fn check(command: &DemoCommand) -> Result {
     }
     if command.kills() && command.nodes() < 3 {
         return usage(
-            "--kill-node needs --nodes 3 or more: two of three can still decide, one of two can't",
+            "--kill-node needs --nodes 3 or more: two of three nodes are a majority, one of two is not",
         );
     }
     if command.calls == 0 || command.calls > CALLS_MAX {
@@ -179,9 +179,11 @@ fn killed_by(killer: Option<Killer<'_>>) -> Result<Option<Killed>> {
     let Some(killer) = killer else {
         return Ok(None);
     };
-    killer
-        .join()
-        .unwrap_or_else(|_| Err(Failure::No("nobody was there to kill a node".to_owned())))
+    killer.join().unwrap_or_else(|_| {
+        Err(Failure::No(
+            "the thread that kills a node has panicked".to_owned(),
+        ))
+    })
 }
 
 /// A record is written when its call's end is committed: waits until there are as many as calls.

@@ -61,7 +61,11 @@ fn send_notice(peer: SocketAddr, notice: &[u8]) -> io::Result<()> {
 /// It is in use.
 pub(crate) async fn bind(at: SocketAddr) -> Result<TcpListener> {
     let listener = TcpListener::bind(at).await;
-    listener.map_err(|error| Failure::No(format!("cannot hear guards on tcp://{at}: {error}")))
+    listener.map_err(|error| {
+        Failure::No(format!(
+            "cannot listen for the guards of other nodes on tcp://{at}: {error}"
+        ))
+    })
 }
 
 /// Receives notices from the guards of other nodes. Never returns.
@@ -116,9 +120,9 @@ fn receive(node: &NodeHandle, notice: DeathNotice) -> NoticeSubject {
         return subject;
     }
     if is_alive {
-        tracing::warn!(node = %dead, incarnation = incarnation.0, "its guard says that its process has ended");
+        tracing::warn!(node = %dead, incarnation = incarnation.0, "the node's guard reports that its process has ended");
     } else {
-        tracing::info!(node = %dead, incarnation = incarnation.0, "its process has ended, as it had said");
+        tracing::info!(node = %dead, incarnation = incarnation.0, "the node's process has ended after a planned stop");
     }
     node.cluster().died(dead, incarnation);
     subject

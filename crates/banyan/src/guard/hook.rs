@@ -52,7 +52,7 @@ pub(super) fn run_unless(
                 format!("{command}: cancelled"),
             ));
         }
-        format!("not done after {timeout:?}")
+        format!("timed out after {timeout:?}")
     };
     let last = output
         .and_then(Output::last_line)

@@ -125,7 +125,7 @@ impl Keeper {
         state.began = now;
         drop(state);
         if let Err(error) = self.spawn() {
-            tracing::error!(%error, "no guard can be started");
+            tracing::error!(%error, "cannot start the guard process");
         }
         true
     }
@@ -366,7 +366,7 @@ impl State {
         };
         line.push(b'\n');
         if let Err(error) = pipe.write_all(&line) {
-            tracing::error!(%error, "the guard does not listen");
+            tracing::error!(%error, "cannot write to the guard process");
             self.pipe = None;
             self.socket_holder = None;
             self.kept.clear();

@@ -321,7 +321,7 @@ mod tests {
         assert!(
             error
                 .to_string()
-                .ends_with("hook add 192.0.2.1: not done after 2s: limit 2"),
+                .ends_with("hook add 192.0.2.1: timed out after 2s: limit 2"),
             "{error}"
         );
         bench.await_childs_end();
