@@ -8,14 +8,14 @@ groups:
         expr: banyan_states_differing > 0
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}: nodes of the cluster have different states"
+          summary: "{{ $labels.instance }}: the replicated state differs between nodes: run `banyan node rebuild` on the node that logs it"
       - alert: BanyanNodeIsDown
         # Any target that has been a node within the last week, whatever its job is called.
         expr: up == 0 and on (job, instance) last_over_time(banyan_leader[7d])
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}: the node does not answer"
+          summary: "{{ $labels.instance }}: the node does not answer scrapes: check its process and its network"
       - alert: BanyanClusterLacksNodes
         # The view of the other nodes: it needs no target for the dead one, and also shows one that is cut off from them.
         expr: max by (job) (banyan_nodes_down) > 0
@@ -27,24 +27,24 @@ groups:
         expr: banyan_shards_without_majority > 0
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}: most nodes of a shard are down, and their calls wait for them"
+          summary: "{{ $labels.instance }}: a shard has no quorum, so its calls can't be taken over: start its nodes"
       - alert: BanyanAddressDoesNotMove
         expr: banyan_hook_failing{action="add"} > 0
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}: the hook of home {{ $labels.home }} fails: `banyan get homes` says why"
+          summary: "{{ $labels.instance }}: the hook of home {{ $labels.home }} fails: see `banyan get homes`"
       - alert: BanyanHookFailed
         # Also a `del`, and an `add` whose retry has succeeded.
         expr: increase(banyan_hook_failures_total[10m]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: a run of the hook of home {{ $labels.home }} has failed: the log says why"
+          summary: "{{ $labels.instance }}: a run of the hook of home {{ $labels.home }} has failed: see the log"
       - alert: BanyanLacks
         expr: banyan_supply_level >= 2
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}: no new calls, for lack of {{ $labels.of }}"
+          summary: "{{ $labels.instance }}: rejects new calls, out of {{ $labels.of }}: free some, or raise its limit"
       - alert: BanyanOverloaded
         expr: rate(banyan_invites_shed_total{reason=~"busy|late|backlog|calls|setup"}[2m]) > 0
         for: 3m
@@ -56,19 +56,19 @@ groups:
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: little is left of {{ $labels.of }}"
+          summary: "{{ $labels.instance }}: low on {{ $labels.of }}: free some, or raise its limit"
       - alert: BanyanDiskFillsUp
         expr: predict_linear(banyan_supply_free{of="disk"}[6h], 4 * 86400) < 0
         for: 1h
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: the disk is full within four days"
+          summary: "{{ $labels.instance }}: the disk will be full within four days: free space, or keep fewer records"
       - alert: BanyanDiskIsSlow
         expr: histogram_quantile(0.99, rate(banyan_log_sync_seconds_bucket[5m])) > 0.1
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: one write to the log in a hundred takes longer than 0.1 s"
+          summary: "{{ $labels.instance }}: the 99th percentile of Raft log writes is above 0.1 s: use a faster disk"
       - alert: BanyanDetectIsTooShort
         expr: banyan_detect_needed_milliseconds > 0
         for: 1m
@@ -79,7 +79,7 @@ groups:
         expr: increase(banyan_stood_still_total[10m]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: the process did not run for seconds"
+          summary: "{{ $labels.instance }}: the process stalled for seconds: check for swapping or a paused VM"
       - alert: BanyanNodeCannotCarryCalls
         expr: banyan_health{of=~"interface|reachability"} == 2
         labels: { severity: page }
@@ -95,7 +95,7 @@ groups:
         expr: increase(banyan_clock_jumps_total[10m]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: the machine's clock was set by seconds"
+          summary: "{{ $labels.instance }}: the system clock jumped by seconds: check its time servers"
       - alert: BanyanClocksDiffer
         expr: banyan_clocks_differ == 1
         for: 5m
@@ -140,7 +140,7 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: nine tenths of media.transcoded_calls are in use"
+          summary: "{{ $labels.instance }}: 90 % of media.transcoded_calls are in use: raise it, or add a node"
       - alert: BanyanTranscodingRefusesCalls
         expr: increase(banyan_refused_calls_total{reason="media.transcoded_calls"}[10m]) > 0
         labels: { severity: page }
@@ -151,7 +151,7 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}: no majority of the nodes can be reached"
+          summary: "{{ $labels.instance }}: no quorum, a majority of the nodes is unreachable; see banyan node status"
       - alert: BanyanGatewayFails
         # By attempt, so also where another gateway completes the calls.
         expr: |
@@ -160,7 +160,7 @@ groups:
           and sum by (gateway) (increase(banyan_gateway_attempts_total[10m])) > 20
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.gateway }}: it has failed three in ten attempts of the last ten minutes"
+          summary: "{{ $labels.gateway }}: over 30 % of its attempts failed in the last ten minutes"
       - alert: BanyanGatewayAnswersLittle
         # Also finds a carrier that hides its failures behind 404, 480 or ringing.
         expr: |
@@ -191,13 +191,13 @@ groups:
           and sum by (gateway) (increase(banyan_gateway_rtp_mos_count[30m])) > 20
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.gateway }}: its callers are hard to understand (opinion score below 3.6)"
+          summary: "{{ $labels.gateway }}: its audio is poor (MOS below 3.6)"
       - alert: BanyanLimitIsNear
         expr: max by (trunk, gateway) (banyan_limit_used{limit="concurrent"} / banyan_limit) >= 0.9
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.trunk }}{{ $labels.gateway }}: nine tenths of its concurrent calls are in use"
+          summary: "{{ $labels.trunk }}{{ $labels.gateway }}: 90 % of its limit on concurrent calls is in use"
       - alert: BanyanCertificateEnds
         # A short-lived certificate is overdue with a sixth of its lifetime left.
         expr: >-
@@ -205,7 +205,7 @@ groups:
           unless banyan_certificate_end_seconds - time() > (banyan_certificate_end_seconds - banyan_certificate_start_seconds) / 6
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}: its certificate ends within a week: `banyan get certificates`"
+          summary: "{{ $labels.instance }}: its certificate expires within a week: see `banyan get certificates`"
       - alert: BanyanCertificateIsInterim
         expr: banyan_certificate_interim == 1
         for: 15m
@@ -216,7 +216,7 @@ groups:
         expr: banyan_client_certificate_end_seconds - time() < 7 * 86400
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: the client certificate {{ $labels.name }} ends within a week"
+          summary: "{{ $labels.instance }}: the client certificate {{ $labels.name }} expires within a week"
       - alert: BanyanClusterCertificateExpires
         expr: banyan_certificate_expiry_seconds{setting=~"cluster.+"} - time() < 30 * 86400
         labels: { severity: page }
@@ -248,7 +248,7 @@ groups:
         for: 1h
         labels: { severity: ticket }
         annotations:
-          summary: "the authority gives no certificate: `banyan get certificates` says why"
+          summary: "ordering a certificate from the CA fails: see `banyan get certificates`"
       - alert: BanyanSinkIsBehind
         # A record of ten minutes ago still waits. Some always do while calls end, since progress is committed once a second.
         expr: banyan_sink_delivered_seq < banyan_sink_delivered_seq offset 10m + banyan_sink_behind offset 10m
@@ -266,7 +266,7 @@ groups:
         expr: max by (flow) (banyan_flow_broken) == 1
         labels: { severity: ticket }
         annotations:
-          summary: "callers of flow {{ $labels.flow }} meet a step with a mistake: the console marks it"
+          summary: "callers of flow {{ $labels.flow }} reach an invalid step: the console marks it"
       - alert: BanyanTenantSpendsUnusually
         expr: max by (tenant) (banyan_tenant_alert{alert="unusual-spending"}) == 1
         labels: { severity: page }

@@ -25,7 +25,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, gateway: bad }
             exp_annotations:
-              summary: "bad: it has failed three in ten attempts of the last ten minutes"
+              summary: "bad: over 30 % of its attempts failed in the last ten minutes"
       - eval_time: 20m
         alertname: BanyanGatewayAnswersLittle
         exp_alerts:
@@ -55,13 +55,13 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: one, home: a, action: add }
             exp_annotations:
-              summary: "one: the hook of home a fails: `banyan get homes` says why"
+              summary: "one: the hook of home a fails: see `banyan get homes`"
       - eval_time: 3m
         alertname: BanyanHookFailed
         exp_alerts:
           - exp_labels: { severity: ticket, instance: one, home: b }
             exp_annotations:
-              summary: "one: a run of the hook of home b has failed: the log says why"
+              summary: "one: a run of the hook of home b has failed: see the log"
       - { eval_time: 20m, alertname: BanyanHookFailed, exp_alerts: [] }
 
   # A score of 3.0 and one of 4.2, for two calls a minute each.
@@ -77,7 +77,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, gateway: hoarse }
             exp_annotations:
-              summary: "hoarse: its callers are hard to understand (opinion score below 3.6)"
+              summary: "hoarse: its audio is poor (MOS below 3.6)"
 
   # 27 of 30 concurrent calls for more than five minutes; a full minute's rate is no reason.
   - interval: 1m
@@ -93,7 +93,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, trunk: office }
             exp_annotations:
-              summary: "office: nine tenths of its concurrent calls are in use"
+              summary: "office: 90 % of its limit on concurrent calls is in use"
 
   # A certificate for six hours, an interim one, and a client certificate for seven days and ten minutes.
   - interval: 1m
@@ -110,7 +110,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a }
             exp_annotations:
-              summary: "a: its certificate ends within a week: `banyan get certificates`"
+              summary: "a: its certificate expires within a week: see `banyan get certificates`"
       - eval_time: 16m
         alertname: BanyanCertificateIsInterim
         exp_alerts:
@@ -123,7 +123,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a, name: carrier }
             exp_annotations:
-              summary: "a: the client certificate carrier ends within a week"
+              summary: "a: the client certificate carrier expires within a week"
 
   # The cluster's CA is valid for 30 days and ten minutes, and a CA of SIP clients for seven days and ten minutes.
   - interval: 1m
@@ -179,14 +179,14 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a }
             exp_annotations:
-              summary: "a: its certificate ends within a week: `banyan get certificates`"
+              summary: "a: its certificate expires within a week: see `banyan get certificates`"
       - { eval_time: 80m, alertname: BanyanCertificateIsNotRenewed, exp_alerts: [] }
       - eval_time: 82m
         alertname: BanyanCertificateIsNotRenewed
         exp_alerts:
           - exp_labels: { severity: ticket }
             exp_annotations:
-              summary: "the authority gives no certificate: `banyan get certificates` says why"
+              summary: "ordering a certificate from the CA fails: see `banyan get certificates`"
 
   - interval: 1m
     input_series:
@@ -199,19 +199,19 @@ tests:
         alertname: BanyanStatesDiffer
         exp_alerts:
           - exp_labels: { severity: page, instance: a }
-            exp_annotations: { summary: "a: nodes of the cluster have different states" }
+            exp_annotations: { summary: "a: the replicated state differs between nodes: run `banyan node rebuild` on the node that logs it" }
       - { eval_time: 2m, alertname: BanyanLacks, exp_alerts: [] }
       - eval_time: 3m
         alertname: BanyanLacks
         exp_alerts:
           - exp_labels: { severity: page, instance: a, of: disk }
-            exp_annotations: { summary: "a: no new calls, for lack of disk" }
+            exp_annotations: { summary: "a: rejects new calls, out of disk: free some, or raise its limit" }
       - { eval_time: 2m, alertname: BanyanIsSilent, exp_alerts: [] }
       - eval_time: 3m
         alertname: BanyanIsSilent
         exp_alerts:
           - exp_labels: { severity: page, instance: a }
-            exp_annotations: { summary: "a: no majority of the nodes can be reached" }
+            exp_annotations: { summary: "a: no quorum, a majority of the nodes is unreachable; see banyan node status" }
 
   # Node b stops after five minutes; the exporter that is down was never a node.
   - interval: 1m
@@ -227,7 +227,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: sbc, instance: b }
             exp_annotations:
-              summary: "b: the node does not answer"
+              summary: "b: the node does not answer scrapes: check its process and its network"
 
   # 1,200 calls a minute: `well` is always a second behind, `stuck` takes nothing.
   - interval: 1m
@@ -309,7 +309,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, flow: menu }
             exp_annotations:
-              summary: "callers of flow menu meet a step with a mistake: the console marks it"
+              summary: "callers of flow menu reach an invalid step: the console marks it"
 
   # Neither a short burst nor a drain is an overload.
   - interval: 30s
@@ -406,7 +406,7 @@ tests:
         alertname: BanyanTranscodingLimitIsNear
         exp_alerts:
           - exp_labels: { severity: ticket, instance: one }
-            exp_annotations: { summary: "one: nine tenths of media.transcoded_calls are in use" }
+            exp_annotations: { summary: "one: 90 % of media.transcoded_calls are in use: raise it, or add a node" }
       - { eval_time: 9m, alertname: BanyanTranscodingRefusesCalls, exp_alerts: [] }
       - eval_time: 10m
         alertname: BanyanTranscodingRefusesCalls
