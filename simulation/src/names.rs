@@ -141,7 +141,7 @@ impl Resolve for Asking {
             if !after.is_zero() {
                 tokio::time::sleep(after).await;
             }
-            Answer::Said(records, TTL)
+            Answer::Resolved(records, TTL)
         })
     }
 }

@@ -545,7 +545,7 @@ impl Wire {
     }
 
     /// Starts a packet fault under this id, or with `None` ends it.
-    pub fn set_weather(&self, id: usize, fault: Option<PacketFault>) {
+    pub fn set_packet_fault(&self, id: usize, fault: Option<PacketFault>) {
         lock(&self.packet_faults).set(id, fault);
     }
 

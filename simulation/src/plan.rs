@@ -591,7 +591,7 @@ impl Plan {
         // Convert passwords to the form in which a node stores them.
         let seal = auth::Seal::new(&SECRET);
         let mut all: Vec<Resource> = all
-            .map(|resource| resource.with_passwords_kept(DOMAIN, &seal))
+            .map(|resource| resource.with_passwords_protected(DOMAIN, &seal))
             .collect();
         if self.old {
             // The older program can store only the older values of newer settings.

@@ -9,8 +9,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use env::{
-    Attachment, Clock as _, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId,
-    RelaySide, RelayUsage, Spawn as _, Speech, SrtpMark,
+    Attachment, Clock as _, Exempt, Playback, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId,
+    RelaySide, RelayUsage, Spawn as _, SrtpMark,
 };
 use machine::Instant;
 use media::{Component, Prompt, RelaySession};
@@ -147,12 +147,17 @@ impl MemoryRelay {
     }
 
     /// Starts a playback. Its audio is loaded at once.
-    fn play(&self, id: RelayId, speech: Option<Speech>, load: impl FnOnce(&str) -> Option<Prompt>) {
-        let audio = speech
+    fn play(
+        &self,
+        id: RelayId,
+        playback: Option<Playback>,
+        load: impl FnOnce(&str) -> Option<Prompt>,
+    ) {
+        let audio = playback
             .as_ref()
-            .and_then(|speech| Some((speech.number, load(speech.file()?))));
+            .and_then(|playback| Some((playback.number, load(playback.file()?))));
         self.change(id, |session, now| {
-            session.speak(now, speech);
+            session.set_playback(now, playback);
             if let Some((number, prompt)) = audio {
                 session.load(number, prompt);
             }
@@ -188,12 +193,12 @@ impl Relay for MemoryRelay {
         self.change(id, |session, _| session.recorded(side, mark));
     }
 
-    fn speak(&self, id: RelayId, speech: Option<Speech>) {
-        self.play(id, speech, |name| self.services.prompt(name));
+    fn set_playback(&self, id: RelayId, playback: Option<Playback>) {
+        self.play(id, playback, |name| self.services.prompt(name));
     }
 
-    fn speak_uploaded(&self, id: RelayId, speech: Speech, audio: env::UploadedAudio) {
-        self.play(id, Some(speech), |_| Some(decode_prompt(&audio)));
+    fn set_uploaded_playback(&self, id: RelayId, playback: Playback, audio: env::UploadedAudio) {
+        self.play(id, Some(playback), |_| Some(decode_prompt(&audio)));
     }
 
     fn press(&self, id: RelayId, side: RelaySide, digit: char, ms: u16) {

@@ -84,7 +84,7 @@ impl Cluster {
 
     /// Maintains CDR files: sums them into rollups, removes expired ones and builds one missing index. The files of the
     /// audit log get the same retention. Returns whether more work may be pending. Blocks: call it repeatedly, on a thread that may block.
-    pub fn tend_cdrs(&self, retention: Retention) -> bool {
+    pub fn maintain_cdrs(&self, retention: Retention) -> bool {
         let projection = &self.shared.projection;
         let is_summing = self.maintain_rollups();
         let now = self.shared.seams.clock.wall();

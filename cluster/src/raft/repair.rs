@@ -279,7 +279,7 @@ impl Repair {
     ///
     /// # Errors
     /// A majority is there, or the disk can't be written.
-    pub async fn go_on_alone(self) -> Result<(), RepairError> {
+    pub async fn continue_alone(self) -> Result<(), RepairError> {
         self.what_may_be_lost()?;
         let own = self
             .label

@@ -113,7 +113,7 @@ fn a_busy_tenant_displaces_no_entry_at_any_node_also_at_one_that_was_away() {
         for node in nodes.all() {
             assert_eq!(all(node), (1..=8_003).collect::<Vec<_>>());
             for is_indexed in [false, true] {
-                while is_indexed && node.tend_cdrs(Retention::default()) {
+                while is_indexed && node.maintain_cdrs(Retention::default()) {
                     pause(10).await;
                 }
                 assert_eq!(listed(node, Some("cafe"), None, 100), [1, 2, 8_003]);
@@ -242,10 +242,10 @@ fn retention_removes_the_files_of_old_entries() {
             age: Some(Duration::from_secs(days * 86_400)),
             bytes: None,
         };
-        node.tend_cdrs(aged(36_500));
+        node.maintain_cdrs(aged(36_500));
         assert_eq!(all(node).len(), 1_500);
         // The entries are from 1970.
-        node.tend_cdrs(aged(1));
+        node.maintain_cdrs(aged(1));
         pause(100).await;
         let left = all(node);
         assert!(
@@ -265,7 +265,7 @@ fn retention_removes_a_few_old_entries_too() {
         pause(600).await;
         assert_eq!(all(node), [1, 2, 3]);
         for _ in 0..4 {
-            node.tend_cdrs(Retention {
+            node.maintain_cdrs(Retention {
                 age: Some(Duration::from_secs(86_400)),
                 bytes: None,
             });

@@ -72,7 +72,7 @@ async fn maintain(nodes: &Nodes, retention: Retention) {
     for _ in 0..4 {
         pause(1_000).await;
         for cluster in nodes.all() {
-            cluster.tend_cdrs(retention);
+            cluster.maintain_cdrs(retention);
         }
     }
 }

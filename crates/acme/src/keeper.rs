@@ -88,7 +88,7 @@ impl Certificates {
         let (_, shared) = keeper.shared();
         keeper.put(&shared);
         let work = move || {
-            node::world::step_behind_calls();
+            node::world::lower_thread_priority();
             runtime.block_on(async {
                 tokio::select! {
                     biased;

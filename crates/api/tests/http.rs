@@ -67,7 +67,7 @@ impl Resolve for Zone {
             addresses,
             ..Records::default()
         };
-        Box::pin(async move { trunk::Answer::Said(records, Duration::from_secs(60)) })
+        Box::pin(async move { trunk::Answer::Resolved(records, Duration::from_secs(60)) })
     }
 }
 

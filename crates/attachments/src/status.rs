@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The state at the last [`crate::Recordings::tend`].
+/// The state at the last [`crate::Recordings::maintain`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     /// Why the last probe of the storage has failed.

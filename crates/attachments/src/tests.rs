@@ -175,11 +175,11 @@ impl Node {
         std::mem::take(&mut lock(&frames))
     }
 
-    fn tend(&mut self) {
-        self.now += Recordings::TEND_INTERVAL;
+    fn maintain(&mut self) {
+        self.now += Recordings::MAINTENANCE_INTERVAL;
         self.write_spool();
         self.recordings
-            .tend(self.now, &self.membership, &|_| self.has_call_ended);
+            .maintain(self.now, &self.membership, &|_| self.has_call_ended);
         assert_eq!(
             self.write_spool(),
             [],
@@ -188,7 +188,7 @@ impl Node {
     }
 
     fn step(&mut self) {
-        self.tend();
+        self.maintain();
         for lane in Lane::ALL {
             while let Some(job) = self.recordings.poll_job(self.now, lane) {
                 let result = self.recordings.execute(&job);
@@ -521,7 +521,7 @@ fn a_storage_that_hangs_takes_a_fixed_number_of_jobs_and_is_reported() {
                 samples: vec![1; 16],
             });
         }
-        node.tend();
+        node.maintain();
         for lane in Lane::ALL {
             hanging.extend(std::iter::from_fn(|| {
                 node.recordings.poll_job(node.now, lane)

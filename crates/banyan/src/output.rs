@@ -49,9 +49,6 @@ pub fn item(name: &str, item: &Value, format: Format, columns: &[Column]) -> Res
     Ok(())
 }
 
-// For `plan`.
-pub use self::print_text as say;
-
 /// Prints text.
 pub fn print_text(text: &str) {
     let mut out = io::stdout().lock();

@@ -31,7 +31,7 @@ const BITS_PER_LEG: u64 = (160 + 12 + 8 + 20 + 18) * 8 * 50;
 pub fn plan(args: &PlanArgs) -> Result {
     let plan = Plan::of(channels(&args.expected), args.cores).with(args);
     match args.output {
-        Format::Table => output::say(&plan.table()),
+        Format::Table => output::print_text(&plan.table()),
         format => output::item("plan", &plan.json(&args.expected), format, &[])?,
     }
     Ok(())

@@ -90,7 +90,7 @@ fn spawn_threads(
         &recordings,
         &clock,
         node.spool_link(),
-        node::world::step_behind_calls,
+        node::world::lower_thread_priority,
     )?;
     let retention = {
         let node = node.clone();
@@ -127,16 +127,16 @@ pub async fn finish(node: &NodeHandle) {
 
 fn watch(node: &NodeHandle, recordings: &Recordings, clock: &dyn Clock) {
     loop {
-        recordings.tend(clock.now(), &node.recording_membership(), &|id| {
+        recordings.maintain(clock.now(), &node.recording_membership(), &|id| {
             node.has_call_ended(id)
         });
         node.set_recording_problems(recordings.status().problems());
-        std::thread::sleep(Recordings::TEND_INTERVAL);
+        std::thread::sleep(Recordings::MAINTENANCE_INTERVAL);
     }
 }
 
 fn expire(node: &NodeHandle, recordings: &Recordings) {
-    node::world::step_behind_calls();
+    node::world::lower_thread_priority();
     loop {
         std::thread::sleep(TURN);
         if let Some(now) = node.clocks().reached() {

@@ -39,7 +39,7 @@ pub fn alone(file: &Path, is_sure: bool, report: Report) -> Result {
         if !report.is_json() {
             print_text(&at_risk);
         }
-        repair.go_on_alone().await.map_err(refused)?;
+        repair.continue_alone().await.map_err(refused)?;
         report.print(
             "Done. Start the server, then `banyan node join` others under ids that were never used.",
             &result(true),

@@ -16,7 +16,7 @@ mod transfer;
 mod wire;
 
 pub use base::io::{
-    Arrival, Event, Input, Output, Proof, Question, RelayChange, Remains, TakePorts,
+    Arrival, CachedResponse, Event, Input, Output, Proof, Question, RelayChange, TakePorts,
 };
 pub use base::io::{Findings, HostFailure};
 pub use base::order::Target as TransferTarget;
@@ -29,7 +29,7 @@ pub use setup::verification::{Claim, Inquiry};
 pub use transfer::{has_valid_replaces, replaced_call, takes_replaces};
 pub use wire::context::{Context, Secret};
 pub use wire::interface::Interface;
-pub use wire::next_hop::Heard;
+pub use wire::next_hop::PeerSource;
 pub use wire::number_query;
 pub use wire::placing::Placing;
 pub use wire::ports::{Ranges, STREAMS_MAX};

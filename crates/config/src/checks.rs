@@ -245,7 +245,8 @@ fn check_stored_name(
     owner: Option<&&Trunk>,
     problems: &mut Problems<'_>,
 ) {
-    if let Some((trunk, kind)) = owner.and_then(|trunk| Some((trunk, number.refuses_name(trunk)?)))
+    if let Some((trunk, kind)) =
+        owner.and_then(|trunk| Some((trunk, number.stored_name_conflict(trunk)?)))
     {
         let hint = format!(
             "leave cnam out; trunk `{}` shows only stored names",

@@ -51,8 +51,8 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
         }
         let count = counts.entry((prefix, rate.incoming)).or_default();
         *count += 1;
-        if *count == Rates::OF_A_PREFIX_MAX + 1 {
-            let message = format!("{prefix} has more than {} rates", Rates::OF_A_PREFIX_MAX);
+        if *count == Rates::PER_PREFIX_MAX + 1 {
+            let message = format!("{prefix} has more than {} rates", Rates::PER_PREFIX_MAX);
             problems.error(
                 item.file,
                 &span,

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::playback::Law;
 use crate::relay::{RelayRemote, RelaySide};
-use crate::speech::Law;
 use crate::srtp::SrtpKey;
 
 /// A consumer of a stream's audio.

@@ -1,7 +1,7 @@
 //! The audio formats of a stream's two sides, for the work that needs samples: transcoding, playback and attachments.
 
+use crate::playback::Law;
 use crate::relay::RelaySide;
-use crate::speech::Law;
 
 /// A codec that the relay can decode and encode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

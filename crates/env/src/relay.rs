@@ -13,7 +13,7 @@ use machine::Instant;
 
 use crate::attachment::{Attachment, AttachmentEvent};
 use crate::audio::Audio;
-use crate::speech::{Law, Speech, UploadedAudio};
+use crate::playback::{Law, Playback, UploadedAudio};
 use crate::srtp::{SideKeys, SrtpMark};
 
 /// Names one relayed media stream; the node chooses it (a call and the index of its `m=` line).
@@ -110,7 +110,7 @@ pub enum DigitsAs {
         /// Whether tones that break the limits of ITU-T Q.24 count, too.
         relaxed: bool,
     },
-    /// Out of band, as SIP INFO: through `Relay::press` and `RelayEvent::Typed`.
+    /// Out of band, as SIP INFO: through `Relay::press` and `RelayEvent::InfoDigit`.
     Info,
 }
 
@@ -168,7 +168,7 @@ pub enum RelayEvent {
         side: RelaySide,
     },
     /// A silent side sends media again.
-    Heard {
+    Resumed {
         /// Which stream.
         id: RelayId,
         /// The side that sends again.
@@ -193,16 +193,16 @@ pub enum RelayEvent {
         mark: SrtpMark,
     },
     /// The playback of a prompt has finished.
-    Said {
+    PlaybackFinished {
         /// On which stream.
         id: RelayId,
-        /// The playback's [`Speech::number`].
+        /// The playback's [`Playback::number`].
         number: u32,
         /// Whether the prompt had any audio.
         heard: bool,
     },
     /// A DTMF digit was received that the other side needs as SIP INFO.
-    Typed {
+    InfoDigit {
         /// On which stream.
         id: RelayId,
         /// The side that sent the digit.
@@ -221,7 +221,7 @@ pub enum RelayEvent {
         /// The event.
         event: AttachmentEvent,
     },
-    /// During a playback, a DTMF digit was received from the side that is played to ([`Speech::to`]).
+    /// During a playback, a DTMF digit was received from the side that is played to ([`Playback::to`]).
     Digit {
         /// On which stream.
         id: RelayId,
@@ -305,13 +305,13 @@ pub trait Relay: Send + Sync + 'static {
     fn figures(&self, id: RelayId) -> Option<RelayFigures>;
     /// Confirms that the checkpoint requested by `RelayEvent::Mark` is committed. An unknown id is ignored.
     fn recorded(&self, id: RelayId, side: RelaySide, mark: SrtpMark);
-    /// Plays audio to the side [`Speech::to`] and reports that side's DTMF, until the next call of this method; `None`
+    /// Plays audio to the side [`Playback::to`] and reports that side's DTMF, until the next call of this method; `None`
     /// stops the playback. Meanwhile the other side's RTP is not forwarded to that side. An unknown id is ignored. The
     /// default plays nothing, so it supports no IVR.
-    fn speak(&self, _id: RelayId, _speech: Option<Speech>) {}
-    /// As [`Relay::speak`] for a prompt, with this audio in place of the file.
-    fn speak_uploaded(&self, id: RelayId, speech: Speech, _audio: UploadedAudio) {
-        self.speak(id, Some(speech));
+    fn set_playback(&self, _id: RelayId, _playback: Option<Playback>) {}
+    /// As [`Relay::set_playback`] for a prompt, with this audio in place of the file.
+    fn set_uploaded_playback(&self, id: RelayId, playback: Playback, _audio: UploadedAudio) {
+        self.set_playback(id, Some(playback));
     }
     /// Passes a DTMF digit of `ms` milliseconds, received from a side by SIP INFO, to the other side in that side's
     /// DTMF method. Ignored on a stream without DTMF conversion.

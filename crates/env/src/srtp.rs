@@ -130,7 +130,7 @@ pub enum SrtpCount {
     /// Half-rounds of the sequence number (2¹⁵ packets) of this source, as we send it.
     Sent(u32),
     /// Half-rounds of this source, as we receive it.
-    Heard(u32),
+    Received(u32),
     /// Blocks of 2¹⁶ SRTCP indices that we have used.
     Control,
 }

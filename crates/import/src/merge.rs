@@ -502,11 +502,11 @@ impl<'a> Merger<'a> {
         for (incoming, prefix) in self.listed.keys() {
             let excess = rates
                 .of_prefix(prefix, *incoming)
-                .nth(Rates::OF_A_PREFIX_MAX);
+                .nth(Rates::PER_PREFIX_MAX);
             if excess.is_some() {
                 return Err(format!(
                     "{prefix} would have more than {} rates",
-                    Rates::OF_A_PREFIX_MAX
+                    Rates::PER_PREFIX_MAX
                 ));
             }
         }

@@ -6,8 +6,8 @@ mod processing;
 use std::net::SocketAddr;
 
 use env::{
-    AttachmentEvent, Audio, RelayEntry, RelayEvent, RelayFigures, RelayId, RelayRemote, RelaySide,
-    SideConfig, Speech, SrtpMark, Tap,
+    AttachmentEvent, Audio, Playback, RelayEntry, RelayEvent, RelayFigures, RelayId, RelayRemote,
+    RelaySide, SideConfig, SrtpMark, Tap,
 };
 use machine::Instant;
 
@@ -147,12 +147,13 @@ impl RelaySession {
 
     /// Starts or changes the playback; `None` stops it. During a playback, the side that is played to receives no RTP from
     /// the other side, and its DTMF is reported.
-    pub fn speak(&mut self, now: Instant, speech: Option<Speech>) {
-        match (speech, self.router.player_mut(PLAYER)) {
-            (Some(speech), Some(player)) => player.change(now, speech),
-            (Some(speech), None) => self
-                .router
-                .put(PLAYER, Endpoint::Player(Box::new(Player::new(now, speech)))),
+    pub fn set_playback(&mut self, now: Instant, playback: Option<Playback>) {
+        match (playback, self.router.player_mut(PLAYER)) {
+            (Some(playback), Some(player)) => player.change(now, playback),
+            (Some(playback), None) => self.router.put(
+                PLAYER,
+                Endpoint::Player(Box::new(Player::new(now, playback))),
+            ),
             (None, Some(player)) => player.stop(),
             (None, None) => {}
         }
@@ -232,16 +233,16 @@ impl RelaySession {
         Some(match event {
             Event::Latched(remote) => RelayEvent::Latched { id, side, remote },
             Event::Silent => RelayEvent::Silent { id, side },
-            Event::Resumed => RelayEvent::Heard { id, side },
+            Event::Resumed => RelayEvent::Resumed { id, side },
             Event::Forged(packets) => RelayEvent::Forged { id, side, packets },
             Event::Mark(mark) => RelayEvent::Mark { id, side, mark },
-            Event::Info { digit, ms } => RelayEvent::Typed {
+            Event::Info { digit, ms } => RelayEvent::InfoDigit {
                 id,
                 side,
                 digit,
                 ms,
             },
-            Event::Finished { number, had_audio } => RelayEvent::Said {
+            Event::Finished { number, had_audio } => RelayEvent::PlaybackFinished {
                 id,
                 number,
                 heard: had_audio,

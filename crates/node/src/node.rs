@@ -263,11 +263,11 @@ impl NodeHandle {
 
     /// Converts resources to the form in which the cluster stores them, which keeps only as much of each password as is
     /// needed.
-    pub fn with_passwords_kept(&self, set: Vec<Resource>) -> Vec<Resource> {
+    pub fn with_passwords_protected(&self, set: Vec<Resource>) -> Vec<Resource> {
         let realm = &self.parts.site.config.domain;
         let seal = &self.parts.seal;
         set.into_iter()
-            .map(|resource| resource.with_passwords_kept(realm, seal))
+            .map(|resource| resource.with_passwords_protected(realm, seal))
             .collect()
     }
 

@@ -18,7 +18,7 @@ impl Mark {
     pub fn of(side: Side, stream: u8, mark: SrtpMark) -> Mark {
         let count = match mark.count {
             SrtpCount::Sent(ssrc) => Count::Sent(ssrc),
-            SrtpCount::Heard(ssrc) => Count::Heard(ssrc),
+            SrtpCount::Received(ssrc) => Count::Heard(ssrc),
             SrtpCount::Control => Count::Control,
         };
         Mark {
@@ -34,7 +34,7 @@ impl From<Mark> for SrtpMark {
     fn from(mark: Mark) -> SrtpMark {
         let count = match mark.count {
             Count::Sent(ssrc) => SrtpCount::Sent(ssrc),
-            Count::Heard(ssrc) => SrtpCount::Heard(ssrc),
+            Count::Heard(ssrc) => SrtpCount::Received(ssrc),
             Count::Control => SrtpCount::Control,
         };
         SrtpMark {

@@ -70,7 +70,7 @@ impl Host for Threads {
 
     fn spawn(&self, name: String, work: BoxFuture<'static, ()>) -> io::Result<Box<dyn Worker>> {
         let thread = thread::Builder::new().name(name).spawn(move || {
-            node::world::step_behind_calls();
+            node::world::lower_thread_priority();
             complete(work);
         })?;
         Ok(Box::new(thread))

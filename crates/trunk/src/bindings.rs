@@ -60,7 +60,7 @@ pub trait Bindings: Debug + Send + Sync {
     }
 
     /// Whether a TCP connection to an address may succeed: false if one has just failed.
-    fn takes_tcp(&self, _address: SocketAddr) -> bool {
+    fn may_connect_by_tcp(&self, _address: SocketAddr) -> bool {
         true
     }
 
@@ -206,7 +206,7 @@ pub trait Bindings: Debug + Send + Sync {
     }
 
     /// While an absent node may still have the home's address (`keep-floating`): how long it keeps one at most.
-    fn kept_elsewhere_for(&self) -> Option<std::time::Duration> {
+    fn floating_retention(&self) -> Option<std::time::Duration> {
         None
     }
 

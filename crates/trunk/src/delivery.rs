@@ -562,7 +562,7 @@ impl InFlow<'_> {
 
     /// The targets to which a flow hands the call back: exactly the fallout user (FL20), at the trunk's own targets
     /// (FL21) or through a gateway (FL22).
-    pub fn given_back(&self, resources: &Resources, flow: &Flow) -> Vec<Target> {
+    pub fn fallout_targets(&self, resources: &Resources, flow: &Flow) -> Vec<Target> {
         let Some(user) = &flow.fallout else {
             return Vec::new();
         };
@@ -705,19 +705,19 @@ mod tests {
             routing: Routing::new(7, &Modern, machine::WallTime(0)),
         };
         let resources = resources();
-        let by_trunk = call.given_back(&resources, &reception(FalloutVia::Trunk));
+        let by_trunk = call.fallout_targets(&resources, &reception(FalloutVia::Trunk));
         assert_eq!(
             uris(&by_trunk),
             ["sip:MainQueue@127.0.0.2:5080"],
             "and not to the flow again"
         );
         let by_gateway =
-            call.given_back(&resources, &reception(FalloutVia::Gateway(name("carrier"))));
+            call.fallout_targets(&resources, &reception(FalloutVia::Gateway(name("carrier"))));
         assert_eq!(uris(&by_gateway), ["sip:MainQueue@192.0.2.1"]);
         assert!(matches!(by_gateway[0].party, Party::Gateway { .. }));
         let mut none = reception(FalloutVia::Trunk);
         none.fallout = None;
-        assert!(call.given_back(&resources, &none).is_empty());
+        assert!(call.fallout_targets(&resources, &none).is_empty());
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::locate::{Question, Records};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// Records, or a negative response, with the TTL.
-    Said(Records, Duration),
+    Resolved(Records, Duration),
     /// No server answered, or none could.
     Failed,
 }
@@ -81,7 +81,7 @@ impl Names {
     /// Caches the result of a query and returns the records to use.
     pub fn insert(&mut self, now: Instant, question: &Question, answer: Answer) -> Records {
         let known = match answer {
-            Answer::Said(records, ttl) => Known {
+            Answer::Resolved(records, ttl) => Known {
                 records: Some(records),
                 until: now + ttl.clamp(TTL_MIN, TTL_MAX),
                 used_at: now,
@@ -165,7 +165,7 @@ mod tests {
     }
 
     fn response(last: u8, seconds: u64) -> Answer {
-        Answer::Said(records(last), Duration::from_secs(seconds))
+        Answer::Resolved(records(last), Duration::from_secs(seconds))
     }
 
     #[test]
@@ -182,7 +182,7 @@ mod tests {
         names.insert(
             at(0),
             &b,
-            Answer::Said(Records::default(), Duration::from_secs(5)),
+            Answer::Resolved(Records::default(), Duration::from_secs(5)),
         );
         assert_eq!(
             names.look(at(4_000), &b),

@@ -30,7 +30,7 @@ pub enum Input {
     /// No response, or the request could not be sent.
     Silent,
     /// This node may not send now. The result does not count for or against the target.
-    Unsaid,
+    NotSent,
 }
 
 /// An action for the prober's owner.
@@ -108,8 +108,8 @@ impl Machine for Prober {
             (true, Input::Answered(status)) => self.record_result(status),
             (true, Input::Silent) => self.record_result(408),
             // No probe was sent, or none is pending.
-            (true, Input::Unsaid) | (false, Input::Answered(_) | Input::Silent | Input::Unsaid) => {
-            }
+            (true, Input::NotSent)
+            | (false, Input::Answered(_) | Input::Silent | Input::NotSent) => {}
         }
         self.is_pending = false;
         if std::mem::take(&mut self.is_hurried) && matches!(input, Input::Answered(_)) {
@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn an_unsent_probe_does_not_count() {
         let mut prober = start(probe(1, 1), false);
-        assert_eq!(round(&mut prober, Input::Unsaid), []);
+        assert_eq!(round(&mut prober, Input::NotSent), []);
         assert_eq!(round(&mut prober, Input::Silent), [Output::Down(408)]);
         // A late response is ignored.
         prober.handle(Instant::ZERO, OK);

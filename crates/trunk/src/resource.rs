@@ -145,7 +145,7 @@ impl Resource {
     }
 
     /// Protects its passwords for storage: a trunk's are hashed with `realm`, a gateway's and a sink's are encrypted.
-    pub fn with_passwords_kept(mut self, realm: &str, seal: &auth::Seal) -> Resource {
+    pub fn with_passwords_protected(mut self, realm: &str, seal: &auth::Seal) -> Resource {
         match &mut self {
             Resource::Trunk(trunk) => {
                 for account in &mut trunk.accounts {
@@ -644,7 +644,7 @@ impl Number {
     }
 
     /// Why it can't have the stored name that it has: its trunk shows stored names, and its kind has none.
-    pub fn refuses_name(&self, trunk: &Trunk) -> Option<&'static str> {
+    pub fn stored_name_conflict(&self, trunk: &Trunk) -> Option<&'static str> {
         if self.cnam.is_none() || trunk.identity.display_name != DisplayName::Cnam {
             return None;
         }

@@ -457,22 +457,22 @@ impl<'a> Site<'a> {
         match fault.kind {
             Kind::Loss | Kind::Duplication | Kind::Reordering | Kind::Corruption => {
                 let packet_fault = PacketFault::Chance(fault.kind, fault.amount.unsigned_abs());
-                self.world.wire.set_weather(place, Some(packet_fault));
+                self.world.wire.set_packet_fault(place, Some(packet_fault));
             }
             Kind::Delay => {
                 let packet_fault =
                     PacketFault::Late(Duration::from_micros(fault.amount.unsigned_abs()));
-                self.world.wire.set_weather(place, Some(packet_fault));
+                self.world.wire.set_packet_fault(place, Some(packet_fault));
             }
             Kind::Mtu => self
                 .world
                 .wire
-                .set_weather(place, Some(PacketFault::Mtu(fault.amount as usize))),
+                .set_packet_fault(place, Some(PacketFault::Mtu(fault.amount as usize))),
             Kind::PeerCut => {
                 let Who::Peer(peer) = fault.who else { return };
                 self.world
                     .wire
-                    .set_weather(place, Some(PacketFault::Cut(self.peer(peer))));
+                    .set_packet_fault(place, Some(PacketFault::Cut(self.peer(peer))));
             }
             Kind::DnsEmpty | Kind::DnsFlip | Kind::DnsNxdomain => {
                 self.world
@@ -517,7 +517,7 @@ impl<'a> Site<'a> {
             | Kind::Corruption
             | Kind::Delay
             | Kind::Mtu
-            | Kind::PeerCut => self.world.wire.set_weather(place, None),
+            | Kind::PeerCut => self.world.wire.set_packet_fault(place, None),
             Kind::Crash
             | Kind::CrashAtSync
             | Kind::CrashOfTwo

@@ -199,10 +199,10 @@ pub(super) fn start_tending(condition: Condition, spawn: &VirtualSpawn, node: No
     let clock = spawn.clock.clone();
     let watcher = async move {
         loop {
-            recordings.tend(clock.now(), &node.recording_membership(), &|id| {
+            recordings.maintain(clock.now(), &node.recording_membership(), &|id| {
                 node.has_call_ended(id)
             });
-            tokio::time::sleep(Recordings::TEND_INTERVAL).await;
+            tokio::time::sleep(Recordings::MAINTENANCE_INTERVAL).await;
         }
     };
     spawn.spawn("recordings", Box::pin(watcher));

@@ -141,7 +141,7 @@ impl Ladder {
 
     fn apply(&self) {
         let node = self.most_current_node();
-        let set = node.with_passwords_kept(self.resources.borrow().read().resources);
+        let set = node.with_passwords_protected(self.resources.borrow().read().resources);
         self.runtime
             .block_on(node.cluster().put(set))
             .expect("a majority")
@@ -309,9 +309,9 @@ impl Ladder {
     /// Lets time pass, in which the network loses every datagram from and to an address.
     pub fn lose_datagrams_of(&self, peer: &str, time: Duration) {
         let cut = simulation::PacketFault::Cut(address(peer).ip());
-        self.with(|stage| stage.world.wire.set_weather(0, Some(cut)));
+        self.with(|stage| stage.world.wire.set_packet_fault(0, Some(cut)));
         self.wait(time);
-        self.with(|stage| stage.world.wire.set_weather(0, None));
+        self.with(|stage| stage.world.wire.set_packet_fault(0, None));
     }
 
     /// From now on the home's hook takes this long.

@@ -148,7 +148,7 @@ impl Resolve for Outside {
         let answer = if state.is_dns_down {
             Answer::Failed
         } else {
-            Answer::Said(found, Duration::from_secs(2))
+            Answer::Resolved(found, Duration::from_secs(2))
         };
         let delay = state.dns_delay;
         Box::pin(async move {

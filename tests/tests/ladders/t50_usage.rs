@@ -73,7 +73,7 @@ fn usage_equals_the_records_to_the_last_digit_whichever_node_dies() {
         });
         for node in 1..=3 {
             let _ = ladder.at(node, |running| {
-                running.cluster().tend_cdrs(Retention::default())
+                running.cluster().maintain_cdrs(Retention::default())
             });
         }
         let dies = (round % tests::length(2, 10) == 1).then(|| ladder.holder());

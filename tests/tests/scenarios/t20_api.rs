@@ -93,8 +93,7 @@ fn t20_an_editor_overwrites_no_concurrent_change() {
         file.display()
     ));
     assert!(
-        !late.status.success()
-            && output_of(&late).contains("the trunk office has changed since"),
+        !late.status.success() && output_of(&late).contains("the trunk office has changed since"),
         "{}",
         output_of(&late)
     );

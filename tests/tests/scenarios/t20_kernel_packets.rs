@@ -461,7 +461,7 @@ mod timed {
                     side: env::RelaySide::Ingress,
                     ..
                 } => Some(("silent", 0)),
-                RelayEvent::Heard { .. } => Some(("resumed", 0)),
+                RelayEvent::Resumed { .. } => Some(("resumed", 0)),
                 RelayEvent::Latched { remote, .. } => Some(("latched", remote.rtp.port())),
                 _ => None,
             }));

@@ -227,7 +227,7 @@ impl Relay {
         );
         let typed = self.session.poll_event();
         assert!(
-            !matches!(typed, Some(RelayEvent::Typed { .. })),
+            !matches!(typed, Some(RelayEvent::InfoDigit { .. })),
             "{typed:?}"
         );
         buffer[header.len()..length].to_vec()

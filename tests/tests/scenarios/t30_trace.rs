@@ -383,8 +383,7 @@ fn t30_a_disk_that_fills_up_loses_traces_and_no_call() {
     call(&node);
     assert!(node.settle(1)[0].answered());
     wait::until("the log says so", || {
-        node.log()
-            .contains("trace files can't be written")
+        node.log().contains("trace files can't be written")
     });
     assert!(node.metric("banyan_trace_messages_lost_total") > Some(0.0));
     small_disk::empty(&node);
@@ -396,9 +395,7 @@ fn t30_a_disk_that_fills_up_loses_traces_and_no_call() {
         node.log().contains("trace files are written again")
     });
     assert_eq!(
-        node.log()
-            .matches("trace files can't be written")
-            .count(),
+        node.log().matches("trace files can't be written").count(),
         1
     );
 }

@@ -191,10 +191,10 @@ impl Client {
         }
         let undoes_recording = match (old, new) {
             (Resource::Trunk(old), Resource::Trunk(new)) => {
-                old.recording.is_undone_by(&new.recording)
+                old.recording.is_weakened_by(&new.recording)
             }
             (Resource::Gateway(old), Resource::Gateway(new)) => {
-                old.recording.is_undone_by(&new.recording)
+                old.recording.is_weakened_by(&new.recording)
             }
             _ => false,
         };

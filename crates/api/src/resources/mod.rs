@@ -417,7 +417,7 @@ pub(crate) async fn put_all(
     dry_run: bool,
     condition: &Condition,
 ) -> Result<Json<Applications>, Problem> {
-    set.resources = node.with_passwords_kept(set.resources);
+    set.resources = node.with_passwords_protected(set.resources);
     node.cluster().version_agreed().await;
     let given = set.resources.len();
     // A second try finds the set cleaned already.
@@ -670,7 +670,7 @@ fn refused_names(set: &[Resource], resources: &Resources) -> Vec<String> {
                 .as_ref()
                 .is_some_and(|trunk| !in_set.contains(trunk)) =>
         {
-            let kind = number.refuses_name(resources.trunk_of(number)?)?;
+            let kind = number.stored_name_conflict(resources.trunk_of(number)?)?;
             Some(format!(
                 "number {}: no name can be stored for {kind}; leave cnam out",
                 number.e164

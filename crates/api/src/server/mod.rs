@@ -184,7 +184,7 @@ impl Bound {
             .map_err(ServeError::Thread)?;
         let (stop, stopped) = oneshot::channel::<()>();
         let work = move || {
-            node::world::step_behind_calls();
+            node::world::lower_thread_priority();
             runtime.block_on(async move {
                 let listener = match tokio::net::TcpListener::from_std(listener) {
                     Ok(listener) => listener,

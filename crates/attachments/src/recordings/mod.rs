@@ -56,7 +56,7 @@ struct Queues {
     failed_uploads: u64,
     /// The recordings in which the last probe has found parts.
     unassembled: Vec<String>,
-    /// [`Membership::replicating`] at the last `tend`, until the spool's thread has taken it.
+    /// [`Membership::replicating`] at the last `maintain`, until the spool's thread has taken it.
     members: Option<Vec<u64>>,
     /// [`Status::copy_bytes`], as that thread has last counted them.
     copy_bytes: u64,
@@ -93,8 +93,8 @@ pub struct Membership {
 }
 
 impl Recordings {
-    /// The interval between calls of [`Recordings::tend`].
-    pub const TEND_INTERVAL: Duration = Duration::from_millis(500);
+    /// The interval between calls of [`Recordings::maintain`].
+    pub const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 
     /// Continues with what an earlier process has left in the spool.
     ///
@@ -152,7 +152,7 @@ impl Recordings {
         &self.playback
     }
 
-    /// The state at the last [`Recordings::tend`].
+    /// The state at the last [`Recordings::maintain`].
     pub fn status(&self) -> Status {
         lock(&self.status).clone()
     }
@@ -174,7 +174,12 @@ impl Recordings {
 
     /// Checks the deadlines, queues the jobs that are due, and tells calls of delays. It waits for no disk and no storage.
     /// `has_ended` tells whether the call with an id is known to be over.
-    pub fn tend(&self, now: Instant, membership: &Membership, has_ended: &dyn Fn(&str) -> bool) {
+    pub fn maintain(
+        &self,
+        now: Instant,
+        membership: &Membership,
+        has_ended: &dyn Fn(&str) -> bool,
+    ) {
         let mut queues = lock(&self.queues);
         let Queues {
             backlog,

@@ -278,7 +278,7 @@ impl Replication {
         }
     }
 
-    /// Does what is due at each [`crate::Recordings::tend`]. `members` are the other nodes that take part.
+    /// Does what is due at each [`crate::Recordings::maintain`]. `members` are the other nodes that take part.
     pub fn tick(
         &mut self,
         now: Instant,

@@ -103,11 +103,11 @@ impl Cluster {
     }
 
     fn step(&mut self) {
-        self.now += Recordings::TEND_INTERVAL;
+        self.now += Recordings::MAINTENANCE_INTERVAL;
         for node in self.nodes.values_mut() {
             node.now = self.now;
             node.recordings
-                .tend(self.now, &node.membership, &|_| self.has_call_ended);
+                .maintain(self.now, &node.membership, &|_| self.has_call_ended);
         }
         for _ in 0..3 {
             self.exchange_frames();

@@ -19,7 +19,7 @@ use crate::base::credentials::DigestState;
 use crate::base::sides::Sides;
 use crate::wire::allowed::Allowed;
 use crate::wire::context::{Context, Secret, settings};
-use crate::wire::next_hop::Heard;
+use crate::wire::next_hop::PeerSource;
 use crate::wire::ports::{Ranges, ranges};
 use crate::wire::route;
 use crate::wire::route::{Branch, Tag};
@@ -702,8 +702,8 @@ impl Identity {
     }
 
     /// The source of a side's messages, with the NAT setting of its party.
-    pub fn source(&self, side: Side, flow: Flow) -> Heard {
-        Heard::with(self.settings(side), flow)
+    pub fn source(&self, side: Side, flow: Flow) -> PeerSource {
+        PeerSource::with(self.settings(side), flow)
     }
 
     /// Whether to send an INVITE over TCP to avoid UDP fragmentation (RFC 3261 §18.1.1). Never for a target that names
@@ -719,7 +719,7 @@ impl Identity {
             && target.registered.is_none()
             && !resources.names_udp(target)
             && self.context.address(Transport::Tcp, flow.remote).is_some()
-            && bindings.takes_tcp(flow.remote)
+            && bindings.may_connect_by_tcp(flow.remote)
     }
 
     /// The media that both parties allow in an offer to a side. `is_anchored`: media goes through our relay.

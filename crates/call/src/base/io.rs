@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{Attachment, AttachmentEvent, RelayEntry, Speech};
+use env::{Attachment, AttachmentEvent, Playback, RelayEntry};
 use machine::{Instant, WallTime};
 use passport::{Attestation, Verstat};
 use record::{CallCommand, Flow, LegQuality, Mark, Outcome, Ports, Side};
@@ -134,11 +134,11 @@ pub enum Input {
     /// The relay asks that this be recorded.
     Mark(Mark),
     /// A playback finished: its number, and whether there was any audio to play.
-    Said(u32, bool),
+    PlaybackFinished(u32, bool),
     /// DTMF received from the caller during IVR playback.
     Digit(char),
     /// The peer of a side sent a digit of so many milliseconds, which the far side wants by INFO.
-    Typed(Side, char, u16),
+    InfoDigit(Side, char, u16),
     /// SRTP packets that claimed to be a peer's failed authentication.
     Forged,
     /// The relay's statistics, requested by `RelayChange::Remove`.
@@ -185,7 +185,7 @@ pub enum Output {
     /// Report an event for logs and metrics.
     Event(Event),
     /// The call is over: drop it. These cached messages answer later retransmissions.
-    Ended(Vec<Remains>),
+    Ended(Vec<CachedResponse>),
 }
 
 /// The POST of a `lookup:` target.
@@ -207,7 +207,7 @@ pub struct Question {
 
 /// A final response, or the ACK to one, cached for retransmissions after the call is gone (timers D, J, K).
 #[derive(Clone, Debug)]
-pub struct Remains {
+pub struct CachedResponse {
     /// `route::transaction_key` of the retransmitted message.
     pub key: u64,
     /// The flow to send it on.
@@ -228,7 +228,7 @@ pub enum RelayChange {
     /// A mark that the relay asked for is recorded.
     Recorded(Mark),
     /// Play audio on a stream and listen for DTMF until the next such command; `None` stops.
-    Speak(u8, Option<Box<Speech>>),
+    PlayAudio(u8, Option<Box<Playback>>),
     /// The peer of this side sent a digit by INFO, with its duration in milliseconds: send it to the far side on this
     /// stream.
     Press(u8, Side, char, u16),
@@ -240,7 +240,7 @@ pub enum RelayChange {
     Pause(u8, bool, Box<[u16]>),
     /// Report when each peer has last sent media, as `Input::Counted`.
     Count,
-    /// Report when the last packet arrived, as `Input::LastPacket`; or call `Call::heard_again` if that is not known.
+    /// Report when the last packet arrived, as `Input::LastPacket`; or call `Call::resume_after_stall` if that is not known.
     LastPacket,
     /// Remove all entries, free the ports, and report the quality as `Input::Quality`, at once.
     Remove,
@@ -262,7 +262,7 @@ pub enum Event {
     /// A peer broke the protocol.
     PeerError(&'static str),
     /// A host sent 503 with Retry-After: send it no requests for this many seconds.
-    Rests(SocketAddr, u32),
+    RetryAfterReceived(SocketAddr, u32),
     /// A carrier's host has failed an INVITE, so it may have lost our registration.
     HostFailed(SocketAddr, HostFailure),
     /// The host of a redirect's Contact has not responded to an INVITE.

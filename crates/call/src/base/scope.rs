@@ -13,7 +13,7 @@ use record::{CallCommand, CdrEvent, Change, End, Flow, Mark, Side};
 use sip::OwnedMessage;
 
 use crate::base::identity::Identity;
-use crate::base::io::{Event, Output, RelayChange, Remains};
+use crate::base::io::{CachedResponse, Event, Output, RelayChange};
 use crate::wire::reject::Answer;
 use crate::wire::route;
 
@@ -129,7 +129,7 @@ pub(crate) struct Scope {
     /// Events for the CDR.
     events: Vec<String>,
     /// Responses for retransmissions that arrive when the call is gone.
-    remains: Vec<Remains>,
+    remains: Vec<CachedResponse>,
     /// The position in the call's pseudo-random sequence.
     drawn: u64,
 }
@@ -362,7 +362,7 @@ impl Scope {
     /// Keeps a response for retransmissions of `message` that arrive when the call is gone.
     pub fn remain(&mut self, message: &sip::Message<'_>, flow: Flow, bytes: Bytes) {
         if let Some(key) = route::transaction_key(self.secret(), message) {
-            self.remains.push(Remains { key, flow, bytes });
+            self.remains.push(CachedResponse { key, flow, bytes });
         }
     }
 
@@ -415,7 +415,7 @@ impl Scope {
     }
 
     /// Gives the last output of the call.
-    pub fn finish(&mut self, mut remains: Vec<Remains>) {
+    pub fn finish(&mut self, mut remains: Vec<CachedResponse>) {
         self.stage = Stage::Gone;
         remains.append(&mut self.remains);
         self.output(Output::Ended(remains));

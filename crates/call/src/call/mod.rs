@@ -272,13 +272,13 @@ impl Call {
             Input::Mark(mark) => Media::record_mark(cx, mark),
             Input::Forged => cx.note(CdrEvent::SrtpForged), // Packets with a wrong tag: the call stays.
             Input::Quality { ingress, egress } => self.measured(ingress, egress),
-            Input::Said(number, was_found) => self.played(number, was_found),
-            Input::Typed(side, digit, ms) if dialogs.dialog(side.other()).is_none() => {
+            Input::PlaybackFinished(number, was_found) => self.played(number, was_found),
+            Input::InfoDigit(side, digit, ms) if dialogs.dialog(side.other()).is_none() => {
                 if let Some(mut ringing) = self.ringing() {
                     ringing.send_digit(side.other(), None, digit, ms);
                 }
             }
-            Input::Typed(side, digit, ms) => dialogs.send_digit(cx, side.other(), digit, ms),
+            Input::InfoDigit(side, digit, ms) => dialogs.send_digit(cx, side.other(), digit, ms),
             Input::Digit(digit) => self.run(|runner| runner.receive(IvrEvent::Digit(digit))),
             Input::Control(order) => self.control(&order),
             Input::Routed(attempt, body) => {
@@ -298,7 +298,7 @@ impl Call {
     /// Extends the attempt's timers after this node could neither send nor receive for a while. A callee that answered
     /// meanwhile retransmits its 2xx within T2 (RFC 3261 §13.3.1.4), so no other target is tried before then.
     /// `media.timeout` starts again.
-    pub fn heard_again(&mut self, now: Instant) {
+    pub fn resume_after_stall(&mut self, now: Instant) {
         self.media.interrupt_timeout(&mut self.cx, now);
         if let Some(dialer) = &mut self.dialer {
             dialer.postpone_timers(now + self.cx.times().t2 + self.cx.times().t1);

@@ -208,7 +208,8 @@ impl Call {
             200..300 => self.answered(message, flow),
             _ => {
                 if let (503, Ok(Some(seconds))) = (status, message.view().retry_after()) {
-                    self.cx.report(Event::Rests(flow.remote, seconds));
+                    self.cx
+                        .report(Event::RetryAfterReceived(flow.remote, seconds));
                 }
                 self.attempt_failed(status, Some(Box::new(message)));
             }

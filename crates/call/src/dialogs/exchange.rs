@@ -12,7 +12,7 @@ use transaction::{
 };
 
 use crate::base::identity::Identity;
-use crate::base::io::Remains;
+use crate::base::io::CachedResponse;
 use crate::base::scope::Scope;
 use crate::dialogs::invite::refusal_ack;
 use crate::wire::route::Branch;
@@ -722,7 +722,7 @@ impl Exchanges {
     }
 
     /// At the end of the call, gives the responses to cache for retransmitted requests.
-    pub fn remains(&self, identity: &Identity) -> Vec<Remains> {
+    pub fn remains(&self, identity: &Identity) -> Vec<CachedResponse> {
         let remains = |Asked {
                            side,
                            request,
@@ -732,7 +732,7 @@ impl Exchanges {
                            ..
                        }: &Asked| {
             let flow = identity.response_flow(*side, &request.view(), *flow);
-            Some(Remains {
+            Some(CachedResponse {
                 key: *key,
                 flow,
                 bytes: last.as_ref()?.1.clone(),

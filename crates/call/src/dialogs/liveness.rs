@@ -66,7 +66,7 @@ impl Liveness {
     fn may_go_on_elsewhere(&self, cx: &Scope) -> bool {
         let Some((restored, limit)) = self
             .restored
-            .zip(cx.context().bindings.kept_elsewhere_for())
+            .zip(cx.context().bindings.floating_retention())
         else {
             return false;
         };

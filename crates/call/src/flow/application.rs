@@ -239,7 +239,7 @@ impl Application {
             wait.is_silent = true;
         }
         if let Some((stream, _)) = self.playback {
-            cx.relay(RelayChange::Speak(stream, None));
+            cx.relay(RelayChange::PlayAudio(stream, None));
         }
     }
 }
@@ -373,8 +373,11 @@ impl Runner<'_> {
             Act::Fallout => {
                 let flow = self.cx.resources().flows.get(&self.app.ivr.state.flow);
                 return self.dial(
-                    flow.map(|flow| self.in_flow(false).given_back(self.cx.resources(), flow))
-                        .unwrap_or_default(),
+                    flow.map(|flow| {
+                        self.in_flow(false)
+                            .fallout_targets(self.cx.resources(), flow)
+                    })
+                    .unwrap_or_default(),
                     None,
                 );
             }
@@ -641,7 +644,7 @@ impl Runner<'_> {
         {
             self.app.playback = Some((stream, number));
             self.cx
-                .relay(RelayChange::Speak(stream, Some(Box::new(playback))));
+                .relay(RelayChange::PlayAudio(stream, Some(Box::new(playback))));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::media::transcoding::audio_of;
 use env::AudioCodec;
-use env::{Law, Sound, Speech};
+use env::{Law, Playback, Sound};
 use record::Side;
 use sdp::Session;
 
@@ -17,7 +17,7 @@ pub(crate) fn to(
     side: Side,
     (number, sound): (u32, Sound),
     source: &[u8],
-) -> Option<(u8, Speech)> {
+) -> Option<(u8, Playback)> {
     let crate::media::Described { ours, theirs, .. } = media.described(side)?;
     let ours = Session::parse(ours).ok()?;
     let theirs = Session::parse(theirs).ok()?;
@@ -30,7 +30,7 @@ pub(crate) fn to(
     let is_theirs = |name: &str| theirs.codecs().any(|codec| codec.is(name));
     let id = identity.id().0.to_be_bytes();
     let epoch = identity.context().epoch.0.to_be_bytes();
-    let playback = Speech {
+    let playback = Playback {
         number,
         to: side.into(),
         law: ours

@@ -485,7 +485,7 @@ impl Serving<'_> {
         let (stream, playback) =
             playback::to(self.cx, self.media, playing.to, (number, sound), b"order")?;
         self.cx
-            .relay(RelayChange::Speak(stream, Some(Box::new(playback))));
+            .relay(RelayChange::PlayAudio(stream, Some(Box::new(playback))));
         Some(())
     }
 
@@ -499,7 +499,8 @@ impl Serving<'_> {
             .is_some()
         {
             if !is_in_menu {
-                self.cx.relay(RelayChange::Speak(self.state.stream, None));
+                self.cx
+                    .relay(RelayChange::PlayAudio(self.state.stream, None));
             }
             self.state.is_changed = true;
             if !was_found {

@@ -338,7 +338,7 @@ impl Recorder {
                 // The INVITE is too large for UDP, unless that is asked for or is all there is (RFC 3261 §18.1.1).
                 let by_size = (target.transport.is_none()
                     && !target.secure
-                    && cx.context().bindings.takes_tcp(address))
+                    && cx.context().bindings.may_connect_by_tcp(address))
                 .then_some(Transport::Tcp);
                 State::Inviting(
                     by_size

@@ -12,7 +12,7 @@ use crate::base::identity::Identity;
 use crate::base::scope::Scope;
 use crate::dialogs::exchange::Response;
 use crate::dialogs::invite::ClientInvite;
-use crate::wire::next_hop::Heard;
+use crate::wire::next_hop::PeerSource;
 use crate::wire::route::{self, Branch, Tag};
 
 /// Writes the messages of one recorder's dialog.
@@ -119,7 +119,7 @@ impl<'a> Requests<'a> {
         };
         // A tenant's recorder gets every request at the address that has been checked.
         let flow = named.map_or(session.flow, |uri| {
-            Heard::of(context, None, session.flow).request(context, &uri, None)
+            PeerSource::of(context, None, session.flow).request(context, &uri, None)
         });
         let via = self
             .identity
@@ -195,7 +195,7 @@ impl<'a> Requests<'a> {
             None => writer.end(),
         }
         (
-            Heard::of(self.identity.context(), None, flow).answer(request),
+            PeerSource::of(self.identity.context(), None, flow).answer(request),
             out.into(),
         )
     }

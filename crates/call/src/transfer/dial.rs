@@ -387,7 +387,7 @@ impl Transferring<'_> {
         if let Some((stream, playback)) = playback
             && self.media.holds_ports()
         {
-            let change = RelayChange::Speak(stream, number.map(|_| Box::new(playback)));
+            let change = RelayChange::PlayAudio(stream, number.map(|_| Box::new(playback)));
             self.cx.relay(change);
         }
     }

@@ -1,5 +1,5 @@
 //! The next hop of every message of a dialog: requests follow Route and Contact (RFC 3261 §12.2.1.1, §8.1.2), responses
-//! their Via (§18.2.2, RFC 3581 §4). [`Heard::is_behind_nat`] and [`Heard::has_connection`] are the only exceptions.
+//! their Via (§18.2.2, RFC 3581 §4). [`PeerSource::is_behind_nat`] and [`PeerSource::has_connection`] are the only exceptions.
 
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -18,25 +18,25 @@ use crate::wire::sdp_lines::c_address;
 
 /// The observed source of a peer's messages, and its NAT setting.
 #[derive(Clone, Copy, Debug)]
-pub struct Heard {
+pub struct PeerSource {
     /// The flow that carried its last message.
     pub flow: Flow,
     /// Whether the addresses that it signals are trusted (`media.nat`).
     pub nat: Nat,
 }
 
-impl Heard {
+impl PeerSource {
     /// Pairs a party's NAT setting with `flow`, which carried its last message.
-    pub(crate) fn of(context: &Context, party: Option<&Party>, flow: Flow) -> Heard {
-        Heard::with(
+    pub(crate) fn of(context: &Context, party: Option<&Party>, flow: Flow) -> PeerSource {
+        PeerSource::with(
             party.and_then(|party| settings(&context.resources, party)),
             flow,
         )
     }
 
-    /// As [`Heard::of`], with the party's settings.
-    pub(crate) fn with(settings: Option<&trunk::Settings>, flow: Flow) -> Heard {
-        Heard {
+    /// As [`PeerSource::of`], with the party's settings.
+    pub(crate) fn with(settings: Option<&trunk::Settings>, flow: Flow) -> PeerSource {
+        PeerSource {
             flow,
             nat: settings.map_or(Nat::Auto, |settings| settings.media.nat),
         }
@@ -146,7 +146,7 @@ impl Heard {
             contact().map(|at| at.ip()),
             description(message).and_then(c_address),
         ];
-        let by_itself = Heard {
+        let by_itself = PeerSource {
             nat: Nat::Auto,
             ..self
         };
@@ -159,7 +159,7 @@ impl Heard {
     }
 
     /// Exception: a dialog stays on the connection that carries it. Once that is gone, the peer is dialled at its
-    /// listening address ([`Heard::dialled`]).
+    /// listening address ([`PeerSource::dialled`]).
     fn has_connection(self) -> bool {
         self.flow.transport != Transport::Udp && self.flow.connection != 0
     }
@@ -413,7 +413,7 @@ mod tests {
             remote,
             connection: 7,
         };
-        Heard {
+        PeerSource {
             flow,
             nat: Nat::Auto,
         }

@@ -344,7 +344,7 @@ fn fr36_a_6xx_ends_the_search_and_retry_after_is_relayed() {
         );
         assert_eq!(
             w.events
-                .contains(&Event::Rests(CALLEE.parse().unwrap(), 30)),
+                .contains(&Event::RetryAfterReceived(CALLEE.parse().unwrap(), 30)),
             rests
         );
     }

@@ -313,7 +313,7 @@ fn a_digit_for_a_side_that_takes_info_is_sent_so_one_after_the_other() {
         })
     );
     for digit in ['1', '#'] {
-        w.input(Input::Typed(Ingress, digit, 120));
+        w.input(Input::InfoDigit(Ingress, digit, 120));
     }
     let first = w.expect(CALLEE, "INFO");
     assert_eq!(first.body(), "Signal=1\r\nDuration=120\r\n");
@@ -328,7 +328,7 @@ fn a_digit_for_a_side_that_takes_info_is_sent_so_one_after_the_other() {
         &response(&second, "415 Unsupported Media Type", "", "", ""),
     );
     w.expect_silence();
-    w.input(Input::Typed(Egress, '2', 120));
+    w.input(Input::InfoDigit(Egress, '2', 120));
     w.expect(CALLER, "INFO");
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use call::{HangupBy, Input};
-use env::{Law, OpusParameters, Sound, Speech};
+use env::{Law, OpusParameters, Playback, Sound};
 use trunk::{FalloutVia, Flow, FlowValue, Name, Number, Resource, TargetSpec, Trunk};
 
 use crate::ladder::*;
@@ -68,14 +68,14 @@ fn answered(w: &mut World) -> Sent {
     w.commit_all();
     w.expect(CALLER, "SIP/2.0 100");
     let ok = w.expect(CALLER, "SIP/2.0 200");
-    assert!(w.speeches.is_empty(), "nothing is played before the ACK");
+    assert!(w.playbacks.is_empty(), "nothing is played before the ACK");
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
     w.commit_all();
     ok
 }
 
-fn last(w: &World) -> Option<&Speech> {
-    w.speeches.last().and_then(Option::as_ref)
+fn last(w: &World) -> Option<&Playback> {
+    w.playbacks.last().and_then(Option::as_ref)
 }
 
 /// The prompt that is played, from which millisecond on.
@@ -148,7 +148,7 @@ fn ex29_a_caller_is_played_the_menu_sends_a_digit_and_is_connected() {
         Some("0 Some(\"192.0.2.1:4000\") None")
     );
 
-    w.input(Input::Said(speech.number, true));
+    w.input(Input::PlaybackFinished(speech.number, true));
     w.after(Duration::from_secs(2));
     w.input(Input::Digit('1'));
     assert_eq!(last(&w).map(|speech| &speech.sound), Some(&Sound::Ringing));
@@ -172,7 +172,7 @@ fn ex29_a_caller_is_played_the_menu_sends_a_digit_and_is_connected() {
     w.commit_all();
     w.expect(CALLEE, "ACK");
     w.expect_silence();
-    assert_eq!(w.speeches.last(), Some(&None), "playback has stopped");
+    assert_eq!(w.playbacks.last(), Some(&None), "playback has stopped");
     let both = Some("0 Some(\"192.0.2.1:4000\") Some(\"198.51.100.1:6000\")");
     assert_eq!(w.relay.last().map(String::as_str), both);
 
@@ -210,13 +210,13 @@ fn a_successor_goes_on_with_the_prompt_where_it_was() {
     let mut w = menu();
     let ok = answered(&mut w);
     w.after(Duration::from_secs(7));
-    w.speeches.clear();
+    w.playbacks.clear();
     w.take_over();
     // One second of the prompt is replayed.
     assert_eq!(prompt(&w), Some(("menu.wav", 6_000)));
     w.commit_all();
     w.expect_silence();
-    w.input(Input::Said(last(&w).unwrap().number, true));
+    w.input(Input::PlaybackFinished(last(&w).unwrap().number, true));
     w.input(Input::Digit('2'));
     w.commit_all();
     w.expect(SECOND, "INVITE");
@@ -243,7 +243,7 @@ fn a_successor_repeats_the_flows_pending_invite() {
     w.take_over();
     w.commit_all();
     w.expect_silence();
-    assert!(w.speeches.last().is_some_and(Option::is_none));
+    assert!(w.playbacks.last().is_some_and(Option::is_none));
 }
 
 #[test]
@@ -388,7 +388,7 @@ fn adopted(w: &mut World) {
     w.adopt_at(ELSEWHERE);
     w.commit_all();
     assert!(
-        w.speeches.is_empty(),
+        w.playbacks.is_empty(),
         "the caller does not have our new media address yet"
     );
     let again = w.expect(CALLER, "INVITE");
@@ -406,7 +406,7 @@ fn a_flow_goes_on_in_another_home_once_the_caller_knows_it() {
     let mut w = menu();
     answered(&mut w);
     w.after(Duration::from_secs(4));
-    w.speeches.clear();
+    w.playbacks.clear();
     adopted(&mut w);
     assert_eq!(prompt(&w), Some(("menu.wav", 3_000)));
     w.input(Input::Digit('1'));
@@ -423,7 +423,7 @@ fn a_flows_target_is_called_again_from_the_new_home() {
     let mut w = world(&invite(OFFER, ""), None, &steps);
     answered(&mut w);
     let lost = w.expect(CALLEE, "INVITE");
-    w.speeches.clear();
+    w.playbacks.clear();
     w.adopt_at(ELSEWHERE);
     let cancel = w.expect(CALLEE, "CANCEL");
     assert_eq!(cancel.get("Call-ID"), lost.get("Call-ID"));

@@ -104,7 +104,7 @@ fn the_time_starts_again_when_the_lease_is_back() {
     let mut w = world();
     connected(&mut w);
     w.after(seconds(19));
-    w.call.heard_again(w.now);
+    w.call.resume_after_stall(w.now);
     assert_eq!(ends_after(&mut w, 20), 0);
 }
 

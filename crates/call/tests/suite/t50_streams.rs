@@ -188,7 +188,7 @@ fn a_callee_has_time_to_repeat_its_2xx_after_a_pause_of_the_node() {
         let invite = ringing(&mut w);
         w.after(Duration::from_secs(59));
         if was_mute {
-            w.call.heard_again(w.now);
+            w.call.resume_after_stall(w.now);
         }
         w.after(Duration::from_secs(4));
         w.commit_all();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use env::{AudioFormat, RelaySide, Sound, Speech};
+use env::{AudioFormat, Playback, RelaySide, Sound};
 use machine::Instant;
 
 use super::Prompt;
@@ -20,7 +20,7 @@ const LATE: Duration = Duration::from_millis(200);
 /// The player of one stream. It outlives a playback, so that the next one repeats no sequence number: SRTP would drop it.
 #[derive(Debug)]
 pub(crate) struct Player {
-    speech: Speech,
+    playback: Playback,
     is_stopped: bool,
     prompt: Option<Prompt>,
     /// The next sample of the playback.
@@ -38,35 +38,35 @@ pub(crate) struct Player {
 
 impl Player {
     /// A player that starts this playback.
-    pub fn new(now: Instant, speech: Speech) -> Player {
+    pub fn new(now: Instant, playback: Playback) -> Player {
         Player {
-            digits: DigitReceiver::new(speech.relaxed),
+            digits: DigitReceiver::new(playback.relaxed),
             // The initial values are arbitrary (RFC 3550 §5.1).
-            sequence: (speech.ssrc >> 16) as u16 & 0x7FFF,
-            timestamp: speech.ssrc.rotate_left(8),
+            sequence: (playback.ssrc >> 16) as u16 & 0x7FFF,
+            timestamp: playback.ssrc.rotate_left(8),
             is_marked: false,
             next_at: now,
             position: 0,
-            is_loading: speech.file().is_some(),
+            is_loading: playback.file().is_some(),
             is_end_reported: false,
             is_stopped: false,
             prompt: None,
-            speech,
+            playback,
         }
     }
 
     /// Switches to another playback, unless a later one is already running.
-    pub fn change(&mut self, now: Instant, speech: Speech) {
+    pub fn change(&mut self, now: Instant, playback: Playback) {
         // Each source numbers its own playbacks.
-        if speech.ssrc != self.speech.ssrc {
+        if playback.ssrc != self.playback.ssrc {
             // A source may play again later, and must not repeat a sequence number then.
             *self = Player {
                 sequence: self.sequence,
-                ..Player::new(now, speech)
+                ..Player::new(now, playback)
             };
             return;
         }
-        if !self.is_stopped && speech.number <= self.speech.number {
+        if !self.is_stopped && playback.number <= self.playback.number {
             return;
         }
         if self.is_stopped {
@@ -78,22 +78,22 @@ impl Player {
             self.next_at = self.next_at.max(now);
             self.is_marked = true;
         }
-        if self.side() != Some(speech.to) {
-            self.digits = DigitReceiver::new(speech.relaxed);
+        if self.side() != Some(playback.to) {
+            self.digits = DigitReceiver::new(playback.relaxed);
         }
         self.position = 0;
         self.prompt = None;
         self.is_end_reported = false;
         self.is_stopped = false;
-        self.is_loading = speech.file().is_some();
-        self.speech = speech;
+        self.is_loading = playback.file().is_some();
+        self.playback = playback;
     }
 
     /// Continues in the format that the listener has negotiated since the playback began.
     pub fn follow(&mut self, format: &AudioFormat) {
         // For another codec, the processor encodes the packets again.
         if let Some(law) = format.codec.law() {
-            self.speech.law = law;
+            self.playback.law = law;
         }
         let is_received = |payload| {
             format
@@ -101,8 +101,8 @@ impl Player {
                 .iter()
                 .any(|events| events.payload == payload)
         };
-        if !self.speech.events.is_some_and(is_received) {
-            self.speech.events = format.received_events.first().map(|events| events.payload);
+        if !self.playback.events.is_some_and(is_received) {
+            self.playback.events = format.received_events.first().map(|events| events.payload);
         }
     }
 
@@ -115,14 +115,14 @@ impl Player {
 
     /// The side that is played to; `None` once stopped.
     pub fn side(&self) -> Option<RelaySide> {
-        (!self.is_stopped).then_some(self.speech.to)
+        (!self.is_stopped).then_some(self.playback.to)
     }
 
     /// Supplies the audio of the playback with this number; `None` if it cannot be played. Until then, silence is sent.
     pub fn load(&mut self, number: u32, prompt: Option<Prompt>) {
-        let is_current = number == self.speech.number && !self.is_stopped;
+        let is_current = number == self.playback.number && !self.is_stopped;
         if let (true, Sound::Prompt { from, .. } | Sound::Music { from, .. }) =
-            (is_current, &self.speech.sound)
+            (is_current, &self.playback.sound)
         {
             let from = from.as_millis() as usize * (RATE as usize / 1000);
             self.position = from;
@@ -134,11 +134,11 @@ impl Player {
     /// The number of the prompt that has just finished, and whether it had any audio.
     pub fn poll_finished(&mut self) -> Option<(u32, bool)> {
         let length = self.prompt.as_ref().map_or(0, Prompt::length);
-        let is_prompt = matches!(self.speech.sound, Sound::Prompt { .. });
+        let is_prompt = matches!(self.playback.sound, Sound::Prompt { .. });
         let is_over =
             is_prompt && !self.is_loading && !self.is_end_reported && self.position >= length;
         self.is_end_reported |= is_over;
-        is_over.then_some((self.speech.number, length > 0))
+        is_over.then_some((self.playback.number, length > 0))
     }
 
     /// Writes the next packet, if it is due, and returns its header and length.
@@ -149,10 +149,10 @@ impl Player {
         let is_late = now.since(self.next_at) > LATE;
         self.next_at = if is_late { now } else { self.next_at } + PACKET;
         let header = RtpHeader {
-            payload: self.speech.law.payload(),
+            payload: self.playback.law.payload(),
             sequence: self.sequence,
             timestamp: self.timestamp,
-            ssrc: self.speech.ssrc,
+            ssrc: self.playback.ssrc,
         };
         let (head, rest) = buffer.split_first_chunk_mut::<12>()?;
         let [s0, s1] = header.sequence.to_be_bytes();
@@ -181,9 +181,9 @@ impl Player {
     }
 
     fn fill(&self, payload: &mut [u8]) {
-        let law = self.speech.law;
+        let law = self.playback.law;
         let position = self.position;
-        match (&self.speech.sound, &self.prompt) {
+        match (&self.playback.sound, &self.prompt) {
             (Sound::Prompt { .. }, Some(prompt)) => prompt.copy_once(law, position, payload),
             (Sound::Music { .. }, Some(music)) if music.length() > 0 => {
                 music.copy_repeated(law, position, payload)
@@ -202,11 +202,12 @@ impl Player {
     /// Takes a packet from the side that is played to, and returns the digit that begins in it.
     pub fn detect(&mut self, now: Instant, header: &RtpHeader, payload: &[u8]) -> Option<char> {
         // No step takes digits from a caller who waits, and the search for tones is half of what that caller costs.
-        let is_waiting = matches!(self.speech.sound, Sound::Music { .. } | Sound::Ringing);
-        if is_waiting && self.speech.events != Some(header.payload) {
+        let is_waiting = matches!(self.playback.sound, Sound::Music { .. } | Sound::Ringing);
+        if is_waiting && self.playback.events != Some(header.payload) {
             return None;
         }
-        self.digits.detect(now, self.speech.events, header, payload)
+        self.digits
+            .detect(now, self.playback.events, header, payload)
     }
 }
 
@@ -218,8 +219,8 @@ mod tests {
 
     use super::*;
 
-    fn speech(number: u32, sound: Sound) -> Speech {
-        Speech {
+    fn playback(number: u32, sound: Sound) -> Playback {
+        Playback {
             number,
             to: RelaySide::Ingress,
             law: Law::A,
@@ -254,7 +255,7 @@ mod tests {
     }
 
     fn playing(number: u32, from_ms: u64, samples: &[i16]) -> Player {
-        let mut player = Player::new(at(0), speech(number, prompt(from_ms)));
+        let mut player = Player::new(at(0), playback(number, prompt(from_ms)));
         player.load(number, Some(Prompt::new(samples)));
         player
     }
@@ -290,7 +291,7 @@ mod tests {
 
     #[test]
     fn a_loading_file_plays_silence_and_a_missing_one_finishes() {
-        let mut player = Player::new(at(0), speech(3, prompt(0)));
+        let mut player = Player::new(at(0), playback(3, prompt(0)));
         assert_eq!(
             (
                 next_packet(&mut player, 0).unwrap().2,
@@ -304,13 +305,13 @@ mod tests {
 
     #[test]
     fn an_outdated_playback_is_ignored() {
-        let mut player = Player::new(at(0), speech(2, prompt(0)));
-        player.change(at(0), speech(1, Sound::Ringing));
+        let mut player = Player::new(at(0), playback(2, prompt(0)));
+        player.change(at(0), playback(1, Sound::Ringing));
         player.load(1, Some(Prompt::new(&[-8; 160])));
         assert_eq!(next_packet(&mut player, 0).unwrap().2, 0xD5);
         player.load(2, Some(Prompt::new(&[264; 320])));
         assert_eq!(next_packet(&mut player, 20).unwrap().2, 0xC5);
-        player.change(at(0), speech(3, Sound::Silence));
+        player.change(at(0), playback(3, Sound::Silence));
         assert_eq!(
             (
                 next_packet(&mut player, 40).unwrap().2,
@@ -322,7 +323,7 @@ mod tests {
 
     #[test]
     fn a_stalled_thread_sends_no_burst() {
-        let mut player = Player::new(at(0), speech(1, Sound::Ringing));
+        let mut player = Player::new(at(0), playback(1, Sound::Ringing));
         assert!(next_packet(&mut player, 0).is_some());
         assert!(
             next_packet(&mut player, 5_000).is_some() && next_packet(&mut player, 5_000).is_none()
@@ -331,7 +332,7 @@ mod tests {
 
     #[test]
     fn an_event_is_one_digit_however_many_packets_it_has() {
-        let mut player = Player::new(at(0), speech(1, Sound::Silence));
+        let mut player = Player::new(at(0), playback(1, Sound::Silence));
         // RFC 4733 §2.3: the event, its end and loudness, its length.
         let mut event = |ms, timestamp, octets: &[u8]| {
             let header = RtpHeader {
@@ -359,7 +360,7 @@ mod tests {
     /// RFC 4733 §2.5.1.3.
     #[test]
     fn the_segments_of_a_long_event_are_one_digit() {
-        let mut player = Player::new(at(0), speech(1, Sound::Silence));
+        let mut player = Player::new(at(0), playback(1, Sound::Silence));
         let mut event = |ms, timestamp, octets: &[u8]| {
             let header = RtpHeader {
                 payload: 101,
@@ -383,7 +384,7 @@ mod tests {
         };
         let octets: Vec<u8> = (0..800).map(tone).collect();
         let detected = |event_first: bool| {
-            let mut player = Player::new(at(0), speech(1, Sound::Silence));
+            let mut player = Player::new(at(0), playback(1, Sound::Silence));
             let event = RtpHeader {
                 payload: 101,
                 sequence: 0,
@@ -408,7 +409,7 @@ mod tests {
         };
         assert_eq!((detected(false), detected(true)), (vec!['5'], vec!['5']));
 
-        let mut waiting = Player::new(at(0), speech(1, Sound::Ringing));
+        let mut waiting = Player::new(at(0), playback(1, Sound::Ringing));
         let header = RtpHeader {
             payload: 8,
             sequence: 0,

@@ -391,7 +391,7 @@ fn fl28_silence_is_reported_once_and_so_is_its_end() {
     );
     assert_eq!(
         stream.events(),
-        [RelayEvent::Heard {
+        [RelayEvent::Resumed {
             id: ID,
             side: Egress
         }]
@@ -851,7 +851,7 @@ fn converted_digits_are_secured() {
 /// Playback goes to the caller's address, uses the leg's SRTP key, and is not sent during hold.
 #[test]
 fn playback_to_the_caller_is_encrypted() {
-    let speech = || env::Speech {
+    let playback = || env::Playback {
         number: 1,
         to: Ingress,
         law: env::Law::A,
@@ -865,7 +865,7 @@ fn playback_to_the_caller_is_encrypted() {
     let mut stream = RelaySession::new(at(0), ID, entry.clone());
     let mut buffer = [0; 300];
     assert_eq!(stream.poll_playback(at(0), &mut buffer), None);
-    stream.speak(at(0), Some(speech()));
+    stream.set_playback(at(0), Some(playback()));
     let (to, length) = stream.poll_playback(at(0), &mut buffer).expect("a packet");
     // 12 octets of header, 160 of sound and 10 of tag (RFC 3711 §3.1); the sound is no silence any more.
     assert_eq!((to, length), (addr("10.0.0.7:4000"), 182));
@@ -878,7 +878,7 @@ fn playback_to_the_caller_is_encrypted() {
     entry.ingress.receives = false;
     stream.update(at(20), entry);
     assert_eq!(stream.poll_playback(at(60), &mut buffer), None);
-    stream.speak(at(60), None);
+    stream.set_playback(at(60), None);
     assert_eq!(stream.playback_side(), None);
 }
 

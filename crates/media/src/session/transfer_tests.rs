@@ -117,8 +117,8 @@ fn call(uses_srtp: bool) -> (RelayEntry, Phone, Phone) {
     (entry, caller, callee)
 }
 
-fn ringing(number: u32, to: RelaySide) -> Option<Speech> {
-    Some(Speech {
+fn ringing(number: u32, to: RelaySide) -> Option<Playback> {
+    Some(Playback {
         number,
         to,
         law: Law::A,
@@ -160,7 +160,7 @@ fn ringback_replaces_the_other_sides_rtp_and_relaying_resumes_afterwards() {
         // The second playback has the same SSRC, so it must not repeat an SRTP index.
         for (number, start) in [(1, 0), (2, 10_000)] {
             other.reaches(&mut listener, session, start);
-            session.speak(at(start), ringing(number, to));
+            session.set_playback(at(start), ringing(number, to));
             assert_eq!(session.playback_side(), Some(to));
             for ms in (start..start + 1_000).step_by(20) {
                 let (header, payload) = listener.receive(played(session, ms).expect("due"));
@@ -175,7 +175,7 @@ fn ringback_replaces_the_other_sides_rtp_and_relaying_resumes_afterwards() {
                 assert_eq!(other.send(session, ms, 8), Err(DropReason::Playback));
                 listener.reaches(&mut other, session, ms);
             }
-            session.speak(at(start + 1_000), None);
+            session.set_playback(at(start + 1_000), None);
             assert_eq!(
                 (session.playback_side(), played(session, start + 1_000)),
                 (None, None)
@@ -192,7 +192,7 @@ fn digits_are_reported_from_the_side_that_is_played_to_and_rtcp_continues() {
     callee.reaches(&mut caller, session, 0);
     events(session);
     for (number, to) in [(1, Egress), (2, Ingress)] {
-        session.speak(at(0), ringing(number, to));
+        session.set_playback(at(0), ringing(number, to));
         for phone in [&mut caller, &mut callee] {
             assert_eq!(phone.send(session, 0, 101).is_ok(), phone.side == to);
             let digit = (phone.side == to).then_some(RelayEvent::Digit { id: ID, digit: '5' });
@@ -209,7 +209,7 @@ fn digits_are_reported_from_the_side_that_is_played_to_and_rtcp_continues() {
         );
         assert!(matches!(verdict, Verdict::Forward { .. }));
     }
-    session.speak(at(0), ringing(1, Egress));
+    session.set_playback(at(0), ringing(1, Egress));
     assert_eq!(
         session.playback_side(),
         Some(Ingress),
@@ -230,11 +230,11 @@ fn converted_digits_are_not_delayed_past_a_playback() {
     });
     let session = &mut RelaySession::new(at(0), ID, entry);
     session.press(Instant::ZERO, Egress, '1', 100);
-    session.speak(at(0), ringing(1, Ingress));
+    session.set_playback(at(0), ringing(1, Ingress));
     session.press(Instant::ZERO, Egress, '2', 100);
     // The player reads the packet before the transform does.
     assert_eq!(caller.send(session, 0, 101), Err(DropReason::Converted));
-    let info = RelayEvent::Typed {
+    let info = RelayEvent::InfoDigit {
         id: ID,
         side: Ingress,
         digit: '5',
@@ -244,7 +244,7 @@ fn converted_digits_are_not_delayed_past_a_playback() {
         events(session),
         [RelayEvent::Digit { id: ID, digit: '5' }, info]
     );
-    session.speak(at(20), None);
+    session.set_playback(at(20), None);
     callee.reaches(&mut caller, session, 20);
 }
 

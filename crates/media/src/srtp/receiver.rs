@@ -63,13 +63,13 @@ impl Receiver {
     /// The receiver for the peer's next key. Some peers keep counting rollovers (RFC 3711 §3.3.1), others begin at 0.
     pub fn rekeyed(&self, key: SrtpKey) -> Receiver {
         let mark = |source: &Source| SrtpMark {
-            count: SrtpCount::Heard(source.ssrc),
+            count: SrtpCount::Received(source.ssrc),
             value: half_of(source.window.highest()),
         };
         let is_inactive = |mark: &&SrtpMark| {
             self.sources
                 .iter()
-                .all(|source| SrtpCount::Heard(source.ssrc) != mark.count)
+                .all(|source| SrtpCount::Received(source.ssrc) != mark.count)
         };
         let marks = self
             .sources
@@ -144,7 +144,7 @@ impl Receiver {
             source.asked = next;
         }
         let mark = SrtpMark {
-            count: SrtpCount::Heard(header.ssrc),
+            count: SrtpCount::Received(header.ssrc),
             value: next,
         };
         Ok((length, wanted.then_some(mark)))
@@ -159,7 +159,7 @@ impl Receiver {
         clear: usize,
         lowest: u64,
     ) -> Result<usize, Refused> {
-        let count = SrtpCount::Heard(header.ssrc);
+        let count = SrtpCount::Received(header.ssrc);
         let recorded = self
             .recorded
             .iter()

@@ -252,7 +252,7 @@ impl Sender {
     pub fn recorded(&mut self, mark: SrtpMark) {
         match mark.count {
             SrtpCount::Control => self.control.recorded(mark.value),
-            SrtpCount::Heard(_) => {}
+            SrtpCount::Received(_) => {}
             SrtpCount::Sent(ssrc) => {
                 if let Some(source) = self
                     .sources

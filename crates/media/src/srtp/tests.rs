@@ -46,7 +46,7 @@ fn sent(value: u32) -> SrtpMark {
 
 fn received_mark(value: u32) -> SrtpMark {
     SrtpMark {
-        count: SrtpCount::Heard(SSRC),
+        count: SrtpCount::Received(SSRC),
         value,
     }
 }

@@ -118,7 +118,7 @@ impl NumberLookups {
             kind: RecordKind::Naptr,
         };
         match self.site.world.resolver.query_uncached(question).await {
-            Answer::Said(records, ttl) => {
+            Answer::Resolved(records, ttl) => {
                 let listing = Listing::in_records(e164, &records.naptr);
                 Ok((
                     listing.ok_or("the ENUM record has no usable routing number")?,

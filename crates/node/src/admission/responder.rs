@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use call::reject::Answer;
-use call::{Flow, Heard, Remains, route};
+use call::{CachedResponse, Flow, PeerSource, route};
 use sip::Method;
 use sip::verdict::{self, Extensions, Rules, Verdict};
 use transport::Standing;
@@ -154,7 +154,7 @@ impl Responder {
         if incoming.message.top_via().is_ok() {
             // The party, and hence its `media.nat`, is not known yet.
             return Some(
-                Heard {
+                PeerSource {
                     flow,
                     nat: Nat::Auto,
                 }
@@ -172,7 +172,7 @@ impl Responder {
     }
 
     /// Caches a response for retransmissions of its request.
-    pub(crate) fn remember(&self, remains: Remains) {
+    pub(crate) fn remember(&self, remains: CachedResponse) {
         self.responses.insert(self.site.now(), vec![remains]);
     }
 

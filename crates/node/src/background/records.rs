@@ -30,7 +30,7 @@ pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
     let reporter = node.parts.reporter.clone();
     let site = node.parts.site.clone();
     let work = move || {
-        crate::world::step_behind_calls();
+        crate::world::lower_thread_priority();
         system.records.store(cluster.cdr_bytes(), Ordering::Relaxed);
         let mut watch = BillingWatch::default();
         let mut maintain_at = clock.now();
@@ -45,7 +45,7 @@ pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
             let began = clock.now();
             if began >= maintain_at {
                 let age = age_by_own_clock(retention, reporter.clocks().reached(), clock.wall());
-                let is_busy = cluster.tend_cdrs(Retention { age, ..retention });
+                let is_busy = cluster.maintain_cdrs(Retention { age, ..retention });
                 system.records.store(cluster.cdr_bytes(), Ordering::Relaxed);
                 maintain_at = if is_busy {
                     after_pause(began)

@@ -18,8 +18,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use call::{
-    CallCommand, CallId, CallRecord, Change, Context, Event, HomeId, Input, InviteKey, Phase,
-    Remains,
+    CachedResponse, CallCommand, CallId, CallRecord, Change, Context, Event, HomeId, Input,
+    InviteKey, Phase,
 };
 use env::Spawn;
 use machine::museum::planted;
@@ -321,7 +321,7 @@ impl Calls {
             }
             Event::ContactResponded(host) => self.common.silent_contacts.remove(host),
             Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
-            Event::Rests(host, seconds) => {
+            Event::RetryAfterReceived(host, seconds) => {
                 self.common.resting.note(
                     host,
                     Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX),
@@ -333,7 +333,7 @@ impl Calls {
     }
 
     /// Removes a call that has ended, and caches its final responses.
-    pub(crate) fn forget(&self, id: CallId, remains: Vec<Remains>) {
+    pub(crate) fn forget(&self, id: CallId, remains: Vec<CachedResponse>) {
         let Some(live) = lock(&self.table).remove(id) else {
             return;
         };
@@ -566,7 +566,7 @@ fn log_event(metrics: &Metrics, id: CallId, event: Event) {
             add(&metrics.not_rehomed);
             tracing::warn!(call = %id, ?side, "a peer did not accept the call's new address; check that it allows re-INVITEs");
         }
-        Event::Rests(host, seconds) => {
+        Event::RetryAfterReceived(host, seconds) => {
             tracing::info!(call = %id, %host, seconds, "the host sent Retry-After; other hosts are tried first");
         }
         Event::RecorderFailed(why) => {

@@ -30,8 +30,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use env::{
-    Attachment, AttachmentServices, Clock, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures,
-    RelayId, RelaySide, RelayUsage, Speech, SrtpMark, UploadedAudio,
+    Attachment, AttachmentServices, Clock, Exempt, Playback, Relay, RelayEntry, RelayEvent,
+    RelayFigures, RelayId, RelaySide, RelayUsage, SrtpMark, UploadedAudio,
 };
 use machine::Instant;
 use media::RelaySession;
@@ -300,11 +300,12 @@ impl SocketRelay {
         Some(self.hand_over(id, Some(&installed), parts, installed.is_costly))
     }
 
-    fn play(&self, id: RelayId, speech: Option<Speech>, uploaded: Option<UploadedAudio>) {
-        let file = speech
+    fn play(&self, id: RelayId, playback: Option<Playback>, uploaded: Option<UploadedAudio>) {
+        let file = playback
             .as_ref()
-            .and_then(|speech| Some((speech.number, speech.file()?.to_owned())));
-        let Some(installed) = self.change(id, |session, now| session.speak(now, speech)) else {
+            .and_then(|playback| Some((playback.number, playback.file()?.to_owned())));
+        let Some(installed) = self.change(id, |session, now| session.set_playback(now, playback))
+        else {
             return;
         };
         self.shard(id, installed.is_processed).play(installed.slot);
@@ -347,12 +348,12 @@ impl Relay for SocketRelay {
         self.change(id, |session, _| session.recorded(side, mark));
     }
 
-    fn speak(&self, id: RelayId, speech: Option<Speech>) {
-        self.play(id, speech, None);
+    fn set_playback(&self, id: RelayId, playback: Option<Playback>) {
+        self.play(id, playback, None);
     }
 
-    fn speak_uploaded(&self, id: RelayId, speech: Speech, audio: UploadedAudio) {
-        self.play(id, Some(speech), Some(audio));
+    fn set_uploaded_playback(&self, id: RelayId, playback: Playback, audio: UploadedAudio) {
+        self.play(id, Some(playback), Some(audio));
     }
 
     fn press(&self, id: RelayId, side: RelaySide, digit: char, ms: u16) {

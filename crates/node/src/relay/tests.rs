@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use env::{
-    Clock, Law, Relay as _, RelayEntry, RelayEvent, RelayId, RelayKind, RelayRemote, RelaySide,
-    SideConfig, SideKeys, Sound, Speech, SrtpCount, SrtpKey, SrtpMark, SrtpSuite,
+    Clock, Law, Playback, Relay as _, RelayEntry, RelayEvent, RelayId, RelayKind, RelayRemote,
+    RelaySide, SideConfig, SideKeys, Sound, SrtpCount, SrtpKey, SrtpMark, SrtpSuite,
 };
 use machine::{Instant, WallTime};
 use media::{Receiver, Sender};
@@ -231,7 +231,7 @@ fn srtp_becomes_rtp_and_back_over_the_wrap_and_what_is_forged_is_counted() {
         if sequence == 0 {
             // Both directions asked for what comes behind the wrap long before.
             let events = world.events();
-            for count in [SrtpCount::Sent(7), SrtpCount::Heard(7)] {
+            for count in [SrtpCount::Sent(7), SrtpCount::Received(7)] {
                 let mark = SrtpMark { count, value: 2 };
                 assert!(events.contains(&RelayEvent::Mark {
                     id: ID,
@@ -582,9 +582,9 @@ fn ringback_reaches_either_side_from_its_own_port_and_relaying_resumes() {
         sides.rotate_left(usize::from(to == RelaySide::Egress));
         let [(listener, listener_port), (other, other_port)] = sides;
         let sound = Sound::Ringing;
-        world.relay.speak(
+        world.relay.set_playback(
             ID,
-            Some(Speech {
+            Some(Playback {
                 number: 1,
                 to,
                 law: Law::A,
@@ -608,7 +608,7 @@ fn ringback_reaches_either_side_from_its_own_port_and_relaying_resumes() {
         {
             std::thread::yield_now();
         }
-        world.relay.speak(ID, None);
+        world.relay.set_playback(ID, None);
         other.rtp.send_to(&rtp(2), other_port).expect("send");
         assert_eq!(receive(&listener.rtp), (rtp(2).to_vec(), listener_port));
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use call::{Flow, Remains, reject, route};
+use call::{CachedResponse, Flow, reject, route};
 use cluster::{
     Binding, Command, ContactUpdate, Device, Outcome, Place, Rebind, Register, Registered,
 };
@@ -279,7 +279,7 @@ impl AccountRegistrations {
             Registered::Unknown => return self.reject(&incoming, &Reject::NotIdentified),
         };
         if let Some(flow) = self.responder.response_flow(&incoming) {
-            self.responder.remember(Remains {
+            self.responder.remember(CachedResponse {
                 key,
                 flow,
                 bytes: bytes.clone(),

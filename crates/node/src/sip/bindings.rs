@@ -132,7 +132,7 @@ impl Bindings for HomeBindings {
         self.resting.has(address)
     }
 
-    fn takes_tcp(&self, address: SocketAddr) -> bool {
+    fn may_connect_by_tcp(&self, address: SocketAddr) -> bool {
         !self.undialled.has(address)
     }
 
@@ -302,7 +302,7 @@ impl Bindings for HomeBindings {
         (self.clock.now().since(death.taken_over_at) < TAKEOVER_MAX).then_some(death.seen_at)
     }
 
-    fn kept_elsewhere_for(&self) -> Option<Duration> {
+    fn floating_retention(&self) -> Option<Duration> {
         let kept_for = self.kept_for?;
         let has_dead_node = self
             .cluster

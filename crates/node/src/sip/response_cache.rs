@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
-use call::{Flow, Remains};
+use call::{CachedResponse, Flow};
 use machine::Instant;
 
 use crate::lock;
@@ -38,10 +38,10 @@ impl ResponseCache {
     }
 
     /// Caches the final responses of a call. When the cache is full, the oldest are evicted.
-    pub(crate) fn insert(&self, now: Instant, remains: Vec<Remains>) {
+    pub(crate) fn insert(&self, now: Instant, remains: Vec<CachedResponse>) {
         let mut table = lock(&self.table);
         table.expire(now);
-        for Remains { key, flow, bytes } in remains {
+        for CachedResponse { key, flow, bytes } in remains {
             if table.queue.len() >= self.responses_max {
                 table.pop();
             }
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
     use trunk::Transport;
 
-    fn remains(key: u64) -> Vec<Remains> {
+    fn remains(key: u64) -> Vec<CachedResponse> {
         let at = "192.0.2.1:5060".parse().expect("literal");
         let flow = Flow {
             transport: Transport::Udp,
@@ -98,7 +98,7 @@ mod tests {
             remote: at,
             connection: 0,
         };
-        vec![Remains {
+        vec![CachedResponse {
             key,
             flow,
             bytes: Bytes::from_static(b"SIP/2.0 200 OK\r\n"),

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use call::{CallId, Flow, Heard, NodeId, route};
+use call::{CallId, Flow, NodeId, PeerSource, route};
 use sip::{Framing, Message};
 use transport::{Counters, Outbox, Peer, Streams, Witness};
 use trunk::Transport;
@@ -273,7 +273,7 @@ impl TransportLayer {
     /// The address to dial for a message whose connection is gone. A Contact with `ob` names only that connection
     /// (RFC 5626 §4.3), so its party's target takes its place.
     fn dialled(&self, flow: Flow, message: &Message<'_>) -> SocketAddr {
-        let address = Heard {
+        let address = PeerSource {
             flow,
             nat: Nat::Auto,
         }

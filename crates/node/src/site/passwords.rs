@@ -59,7 +59,7 @@ impl PasswordCheck {
             return;
         };
         // Only trunks use the realm.
-        let sealed = Resource::Sink(Box::new(opened)).with_passwords_kept("", seal);
+        let sealed = Resource::Sink(Box::new(opened)).with_passwords_protected("", seal);
         if seal.has_secondary() && !matches!(&sealed, Resource::Sink(new) if **new == *sink) {
             self.reencrypted.push(sealed);
         }

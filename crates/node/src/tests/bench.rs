@@ -115,7 +115,7 @@ impl Bench {
         };
         let set =
             config::read_resources(&[source], Notation::Toml, &Passwords::Refuse).expect("valid");
-        let kept = self.node.with_passwords_kept(set.resources);
+        let kept = self.node.with_passwords_protected(set.resources);
         self.node
             .cluster()
             .put(kept)

@@ -524,7 +524,7 @@ async fn i39_no_password_is_in_the_state_or_what_is_printed_of_it() {
         &config::Passwords::Refuse,
     )
     .expect("valid");
-    let kept = bench.node.with_passwords_kept(set.resources);
+    let kept = bench.node.with_passwords_protected(set.resources);
     let applied = bench
         .node
         .cluster()

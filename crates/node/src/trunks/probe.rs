@@ -111,7 +111,7 @@ impl Probe {
         match event {
             // Without the lease the request may never have left this node.
             Event::Overdue if !site.cluster.may_send() => {
-                self.prober.handle(site.now(), Input::Unsaid)
+                self.prober.handle(site.now(), Input::NotSent)
             }
             Event::Due | Event::Overdue => self.prober.handle_timeout(site.now()),
             Event::Completed(input) => self.prober.handle(site.now(), input),
@@ -210,12 +210,12 @@ async fn send(
         .in_epoch(watched.home, watched.epoch)
         .filter(|home| cluster.may_send() && !home.awaits_address());
     let Some(home) = home else {
-        return Input::Unsaid;
+        return Input::NotSent;
     };
     match services.probe(&home, party, watched, timeouts).await {
         Ok(Some(status)) => Input::Answered(status),
         Ok(None) if cluster.may_send() => Input::Silent,
         // A request that was held back for lack of a lease, or because of its address, is no failure of the target.
-        Ok(None) | Err(_) => Input::Unsaid,
+        Ok(None) | Err(_) => Input::NotSent,
     }
 }

@@ -21,7 +21,7 @@ pub use crate::background::{archive, collector, interfaces, machine, records};
 pub use network::SystemNetwork;
 pub(crate) use network::{bind_early, set_traffic_class};
 pub(crate) use priority::drop_in_background;
-pub use priority::step_behind_calls;
+pub use priority::lower_thread_priority;
 pub use resolve::SystemResolve;
 pub use resolver::Resolver;
 pub use runtime::{CallThread, SystemEntropy, TokioSpawn};

@@ -1,7 +1,7 @@
 //! Background work that runs at a lower priority than calls.
 
 /// Lowers the priority of this thread, and of those that it starts from now on, below that of the call threads.
-pub fn step_behind_calls() {
+pub fn lower_thread_priority() {
     // Elsewhere the priority is the whole process's.
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::nice(STEPS) {
@@ -12,7 +12,7 @@ pub fn step_behind_calls() {
 /// Frees a large value on a thread of its own, once the threads that carry calls have dropped their copies.
 pub(crate) fn drop_in_background<T: Send + 'static>(value: T) {
     let free = move || {
-        step_behind_calls();
+        lower_thread_priority();
         std::thread::sleep(std::time::Duration::from_secs(1));
         drop(value);
     };
@@ -38,7 +38,7 @@ mod tests {
         let own = || getpriority_process(None).unwrap();
         let before = own();
         let (there, below) = std::thread::spawn(move || {
-            super::step_behind_calls();
+            super::lower_thread_priority();
             (own(), std::thread::spawn(own).join().unwrap())
         })
         .join()

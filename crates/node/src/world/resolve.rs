@@ -101,7 +101,7 @@ impl Servers {
     /// The addresses of a URL's host. The system's resolver, which has the search list, comes first for a short name, and else
     /// if the servers have no address.
     async fn host(&self, name: &str) -> Answer {
-        let has_address = |answer: &Answer| matches!(answer, Answer::Said(records, _) if !records.addresses.is_empty());
+        let has_address = |answer: &Answer| matches!(answer, Answer::Resolved(records, _) if !records.addresses.is_empty());
         let ndots = *self
             .ndots
             .get_or_init(|| read_system_conf().map_or(1, |(_, options)| options.ndots));
@@ -123,7 +123,7 @@ impl Servers {
             (_, second) if has_address(&second) => second,
             // The one that has failed may know the name.
             (Answer::Failed, _) | (_, Answer::Failed) => Answer::Failed,
-            _ => Answer::Said(Records::default(), SYSTEM_TTL),
+            _ => Answer::Resolved(Records::default(), SYSTEM_TTL),
         }
     }
 
@@ -146,7 +146,7 @@ async fn by_system(name: &str) -> Answer {
     match tokio::time::timeout(2 * ROUND_TIMEOUT, tokio::net::lookup_host((name, 0))).await {
         Ok(Ok(found)) => {
             let addresses = found.map(|address| address.ip()).collect();
-            Answer::Said(
+            Answer::Resolved(
                 Records {
                     addresses,
                     ..Records::default()
@@ -160,7 +160,7 @@ async fn by_system(name: &str) -> Answer {
                 .iter()
                 .any(|text| error.to_string().contains(text)) =>
         {
-            Answer::Said(Records::default(), SYSTEM_TTL)
+            Answer::Resolved(Records::default(), SYSTEM_TTL)
         }
         Ok(Err(_)) | Err(_) => Answer::Failed,
     }
@@ -188,7 +188,7 @@ fn server(at: &SocketAddr) -> NameServerConfig {
 /// The records of one type.
 async fn one(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
     let Ok(mut name) = Name::from_ascii(name) else {
-        return Answer::Said(Records::default(), NEGATIVE);
+        return Answer::Resolved(Records::default(), NEGATIVE);
     };
     // Names in resource files are fully qualified; a search list would misdirect `carrier.example`.
     name.set_fqdn(true);
@@ -204,7 +204,7 @@ async fn one(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
             for record in found.answers() {
                 take(&mut records, &record.data);
             }
-            Answer::Said(records, Duration::from_secs(ttl.into()))
+            Answer::Resolved(records, Duration::from_secs(ttl.into()))
         }
         Err(NetError::Dns(DnsError::NoRecordsFound(none)))
             if matches!(
@@ -213,7 +213,7 @@ async fn one(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
             ) =>
         {
             let ttl_of_soa = none.negative_ttl.map(|ttl| Duration::from_secs(ttl.into()));
-            Answer::Said(
+            Answer::Resolved(
                 Records::default(),
                 ttl_of_soa.unwrap_or(NEGATIVE).min(NEGATIVE_MAX),
             )
@@ -256,7 +256,7 @@ fn plain(name: &Name) -> String {
 /// Merges the A and AAAA answers. A failure of one is ignored if the other has addresses.
 fn both(v4: Answer, v6: Answer) -> Answer {
     match (v4, v6) {
-        (Answer::Said(mut four, ttl), Answer::Said(six, other)) => {
+        (Answer::Resolved(mut four, ttl), Answer::Resolved(six, other)) => {
             // The TTL of an empty answer does not limit that of the other.
             let ttl = match (four.addresses.is_empty(), six.addresses.is_empty()) {
                 (false, true) => ttl,
@@ -264,12 +264,13 @@ fn both(v4: Answer, v6: Answer) -> Answer {
                 _ => ttl.min(other),
             };
             four.addresses.extend(six.addresses);
-            Answer::Said(four, ttl)
+            Answer::Resolved(four, ttl)
         }
-        (Answer::Said(found, ttl), Answer::Failed) | (Answer::Failed, Answer::Said(found, ttl))
+        (Answer::Resolved(found, ttl), Answer::Failed)
+        | (Answer::Failed, Answer::Resolved(found, ttl))
             if !found.addresses.is_empty() =>
         {
-            Answer::Said(found, ttl)
+            Answer::Resolved(found, ttl)
         }
         _ => Answer::Failed,
     }
@@ -284,7 +285,7 @@ mod tests {
             .map(|ip| ip.parse().expect("an address"))
             .into_iter()
             .collect();
-        Answer::Said(
+        Answer::Resolved(
             Records {
                 addresses,
                 ..Records::default()
@@ -297,7 +298,7 @@ mod tests {
     fn both_families_make_one_answer() {
         let v4 = answer(Some("192.0.2.1"), 60);
         let v6 = answer(Some("2001:db8::1"), 30);
-        let Answer::Said(records, ttl) = both(v4.clone(), v6.clone()) else {
+        let Answer::Resolved(records, ttl) = both(v4.clone(), v6.clone()) else {
             panic!("both answered")
         };
         assert_eq!((records.addresses.len(), ttl), (2, Duration::from_secs(30)));

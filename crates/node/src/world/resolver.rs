@@ -142,7 +142,7 @@ impl Resolver {
         };
         let mut state = lock(&self.state);
 
-        if let Answer::Said(records, _) = &answer {
+        if let Answer::Resolved(records, _) = &answer {
             state.note_use(&question, records);
         }
         let records = state.names.insert(self.clock.now(), &question, answer);

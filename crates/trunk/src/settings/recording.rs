@@ -32,7 +32,7 @@ impl Recording {
     }
 
     /// Whether `new` records less than the provider requires by these settings.
-    pub fn is_undone_by(&self, new: &Recording) -> bool {
+    pub fn is_weakened_by(&self, new: &Recording) -> bool {
         if !self.required || !self.is_on() {
             return false;
         }

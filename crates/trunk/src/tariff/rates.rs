@@ -28,7 +28,7 @@ struct Indexed {
 
 impl Rates {
     /// The most rates that a tariff may have for one prefix: a call looks at each.
-    pub const OF_A_PREFIX_MAX: usize = 500;
+    pub const PER_PREFIX_MAX: usize = 500;
 
     /// The number of rates.
     pub fn len(&self) -> usize {

@@ -92,7 +92,7 @@ pub struct World {
     /// When the relay received the last packet.
     pub last_packet: Option<Instant>,
     /// The cached responses that it left when it ended.
-    pub remains: Vec<call::Remains>,
+    pub remains: Vec<call::CachedResponse>,
     /// The names of the changes that were committed, in order.
     pub committed: Vec<&'static str>,
     /// The relay never reports what it measured.
@@ -104,7 +104,7 @@ pub struct World {
     /// The names in peers' Routes and Contacts that were to be looked up.
     pub sought: Vec<(Arc<str>, trunk::Wanted)>,
     /// The playbacks to the caller.
-    pub speeches: Vec<Option<env::Speech>>,
+    pub playbacks: Vec<Option<env::Playback>>,
     /// What web services were asked.
     pub questions: Vec<call::Question>,
     /// The number of changes to the files and streams of the call.
@@ -279,7 +279,7 @@ impl World {
             has_more_ports: true,
             free: vec![true; 8],
             sought: Vec::new(),
-            speeches: Vec::new(),
+            playbacks: Vec::new(),
             questions: Vec::new(),
             attached: 0,
             streams: Vec::new(),
@@ -378,8 +378,8 @@ impl World {
                         Input::Ports(if self.has_more_ports { more } else { None }),
                     );
                 }
-                Output::Relay(call::RelayChange::Speak(_, speech)) => {
-                    self.speeches.push(speech.map(|boxed| *boxed))
+                Output::Relay(call::RelayChange::PlayAudio(_, playback)) => {
+                    self.playbacks.push(playback.map(|boxed| *boxed))
                 }
                 Output::Relay(call::RelayChange::Press(index, side, digit, ms)) => {
                     self.relay.push(format!("{index} {side:?} {digit} {ms}"))

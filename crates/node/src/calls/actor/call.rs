@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::call::{
-    Arrival, Call, CallCommand, CallId, CallRecord, Change, Context, Findings, Input, Output,
-    RelayChange, Remains,
+    Arrival, CachedResponse, Call, CallCommand, CallId, CallRecord, Change, Context, Findings,
+    Input, Output, RelayChange,
 };
 use env::{BoxFuture, RelayEntry};
 use futures::future::{Either, select};
@@ -329,7 +329,7 @@ impl CallActor {
                 }
                 Msg::Due => {
                     if std::mem::take(&mut state.has_missed_deadline) {
-                        call.heard_again(now);
+                        call.resume_after_stall(now);
                     }
                     call.handle_timeout(now, wall);
                 }
@@ -566,7 +566,7 @@ impl CallActor {
                 media::last_packet(&self.calls.site, self.calls.session(id)),
             );
         } else {
-            call.heard_again(now);
+            call.resume_after_stall(now);
         }
     }
 
@@ -588,7 +588,7 @@ impl CallActor {
         me: &ActorRef<Msg>,
         state: &mut State,
         next: Option<Instant>,
-        ended: Option<Vec<Remains>>,
+        ended: Option<Vec<CachedResponse>>,
     ) {
         // Rounded, so that many calls share the wake-up.
         let idle = self.calls.site.config.passivate_after;
@@ -702,9 +702,9 @@ impl CallActor {
             | RelayChange::LastPacket => {
                 unreachable!("`pump` handles the changes that have a result")
             }
-            RelayChange::Speak(index, speech) => {
+            RelayChange::PlayAudio(index, playback) => {
                 if let Some((_, media)) = self.calls.media(id) {
-                    media.send(media::Msg::Play(index, speech));
+                    media.send(media::Msg::Play(index, playback));
                 }
             }
             RelayChange::Press(index, side, digit, ms) => {

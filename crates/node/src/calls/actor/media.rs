@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use ::call::{Input, LegQuality, Mark, Side};
-use env::{RelayEntry, RelayEvent, RelayId, RelaySide, SideFigures, Sound, Speech};
+use env::{Playback, RelayEntry, RelayEvent, RelayId, RelaySide, SideFigures, Sound};
 use machine::museum::planted;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, ActorRuntime};
 
@@ -23,7 +23,7 @@ use crate::site::Site;
 #[derive(Debug)]
 pub(crate) enum Msg {
     /// Starts playback on a stream, or stops it.
-    Play(u8, Option<Box<Speech>>),
+    Play(u8, Option<Box<Playback>>),
     /// Forwards a digit that a side sent by SIP INFO, with its duration in milliseconds.
     Dtmf(u8, Side, char, u16),
     /// An SRTP index mark that the relay requested is committed.
@@ -179,17 +179,19 @@ impl MediaSessions {
 
     /// Routes an event of the relay to its session.
     pub(crate) fn noticed(&self, event: RelayEvent) {
-        use RelayEvent::{Attachment, Digit, Forged, Latched, Mark, Said, Silent, Typed};
+        use RelayEvent::{
+            Attachment, Digit, Forged, InfoDigit, Latched, Mark, PlaybackFinished, Silent,
+        };
         let (Latched { id, .. }
         | Silent { id, .. }
         | Forged { id, .. }
         | Mark { id, .. }
-        | Said { id, .. }
-        | Typed { id, .. }
+        | PlaybackFinished { id, .. }
+        | InfoDigit { id, .. }
         | Attachment { id, .. }
         | Digit { id, .. }) = event
         else {
-            // No call uses `Heard`.
+            // No call uses `Resumed`.
             return;
         };
         let handle = lock(&self.handles).get(&Session::number_of(id)).cloned();
@@ -239,8 +241,8 @@ impl Actor for MediaActor {
         // A command leaves the queue before it runs, so one that panics is not repeated by the successor.
         while let Some((session, msg)) = handle.next_command() {
             match msg {
-                Msg::Play(index, speech) => {
-                    self.play(session.stream(index), speech.map(|speech| *speech))
+                Msg::Play(index, playback) => {
+                    self.play(session.stream(index), playback.map(|playback| *playback))
                 }
                 Msg::Dtmf(index, side, digit, ms) => {
                     if planted("info-digit-twice") {
@@ -297,9 +299,9 @@ pub(crate) fn last_packet(site: &Site, session: Option<Session>) -> Input {
 }
 
 impl MediaActor {
-    fn play(&self, stream: RelayId, speech: Option<Speech>) {
+    fn play(&self, stream: RelayId, playback: Option<Playback>) {
         let site = &self.calls.site;
-        let uploaded = match speech.as_ref().map(|speech| &speech.sound) {
+        let uploaded = match playback.as_ref().map(|playback| &playback.sound) {
             Some(Sound::Prompt { name, tenant, .. } | Sound::Music { name, tenant, .. }) => {
                 site.cluster.read(|state| {
                     state
@@ -310,9 +312,12 @@ impl MediaActor {
             }
             _ => None,
         };
-        match (speech, uploaded) {
-            (Some(speech), Some(audio)) => site.world.relay.speak_uploaded(stream, speech, audio),
-            (speech, _) => site.world.relay.speak(stream, speech),
+        match (playback, uploaded) {
+            (Some(playback), Some(audio)) => site
+                .world
+                .relay
+                .set_uploaded_playback(stream, playback, audio),
+            (playback, _) => site.world.relay.set_playback(stream, playback),
         }
     }
 
@@ -329,14 +334,16 @@ impl MediaActor {
                 add_many(&self.calls.site.metrics.srtp_forged, packets);
                 Input::Forged
             }
-            RelayEvent::Said { number, heard, .. } => Input::Said(number, heard),
-            RelayEvent::Typed {
+            RelayEvent::PlaybackFinished { number, heard, .. } => {
+                Input::PlaybackFinished(number, heard)
+            }
+            RelayEvent::InfoDigit {
                 side, digit, ms, ..
-            } => Input::Typed(side_of(side), digit, ms),
+            } => Input::InfoDigit(side_of(side), digit, ms),
             RelayEvent::Digit { digit, .. } => Input::Digit(digit),
             RelayEvent::Attachment { number, event, .. } => Input::Attachment(number, event),
             // Only silence is reported to the call.
-            RelayEvent::Heard { .. } => return,
+            RelayEvent::Resumed { .. } => return,
         };
         // The call may have ended already.
         self.calls.send(session.call, call::Msg::input(input));

@@ -36,7 +36,7 @@ pub(super) fn apply(text: &str) -> Result<Resources, String> {
     let kept = set
         .resources
         .into_iter()
-        .map(|resource| resource.with_passwords_kept("sbc.example", &seal))
+        .map(|resource| resource.with_passwords_protected("sbc.example", &seal))
         .collect();
     let mut resources = Resources::default();
     resources.apply(kept).map_err(|error| error.to_string())?;

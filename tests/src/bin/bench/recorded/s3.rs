@@ -41,7 +41,7 @@ impl MockS3 {
         let bucket = mock.bucket.clone();
         thread::spawn(move || {
             // S3 has machines of its own, so its work must not take the nodes' CPU. The threads below inherit this.
-            node::world::step_behind_calls();
+            node::world::lower_thread_priority();
             for stream in listener.incoming().flatten() {
                 let bucket = bucket.clone();
                 thread::spawn(move || serve(&stream, &bucket, delay));

@@ -7,8 +7,8 @@ use crate::relay::RelaySide;
 
 /// A playback to one side of a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Speech {
-    /// Increases with each playback of a call, on either side. [`crate::RelayEvent::Said`] refers to it.
+pub struct Playback {
+    /// Increases with each playback of a call, on either side. [`crate::RelayEvent::PlaybackFinished`] refers to it.
     pub number: u32,
     /// The endpoint that the player sends to, and whose DTMF is reported.
     pub to: RelaySide,
@@ -24,7 +24,7 @@ pub struct Speech {
     pub sound: Sound,
 }
 
-impl Speech {
+impl Playback {
     /// The name of the audio file, if the sound is a prompt.
     pub fn file(&self) -> Option<&str> {
         match &self.sound {
