@@ -195,6 +195,11 @@ fn gap(rng: &mut machine::Rng, rate: u64) -> Duration {
     Duration::from_secs_f64(-(1.0 - unit).ln() / rate as f64)
 }
 
+fn print_role(leads: bool, nodes: usize) {
+    let role = if leads { "leads" } else { "follows" };
+    println!("{nodes} nodes; the one that proposes {role}");
+}
+
 async fn run(directory: &Path, rate: u64, seconds: u64, three: bool) {
     let seen = Arc::new(Mutex::new(Seen::default()));
     let wires = three.then(Wires::default);
@@ -206,12 +211,7 @@ async fn run(directory: &Path, rate: u64, seconds: u64, three: bool) {
         .collect();
     let cluster = opening(1, seen.clone()).await;
     let others = futures::future::join_all(others).await;
-    let role = if cluster.status().leads {
-        "leads"
-    } else {
-        "follows"
-    };
-    println!("{} nodes; the one that proposes {role}", others.len() + 1);
+    print_role(cluster.status().leads, others.len() + 1);
     cluster
         .put(vec![trunk("t", |_| ()), gateway("g", None)])
         .await
