@@ -69,7 +69,7 @@ macro_rules! settings {
                     let key = $crate::declare::Key { name: stringify!($key), meaning };
                     W::visit(visitor, key, &mut self.$key, $crate::declare::$check $(($($argument),*))?);
                 )+
-                $($crate::rare::Rare::<$rare_name>::shrink(&mut self.rare);)?
+                $($crate::value::rare::Rare::<$rare_name>::shrink(&mut self.rare);)?
             }
         }
 
@@ -117,14 +117,14 @@ macro_rules! structs {
         pub struct $name {
             $(#[cfg(not(any($($rare)?)))] $(#[$meaning])+ pub $key: $type,)+
             /// The settings that few have.
-            pub rare: $crate::rare::Rare<$rare_name>,
+            pub rare: $crate::value::rare::Rare<$rare_name>,
         }
 
         #[doc = concat!("The settings of a [`", stringify!($name), "`] that few have.")]
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub struct $rare_name { $(#[cfg(any($($rare)?))] $(#[$meaning])+ pub $key: $type),+ }
 
-        impl $crate::rare::Defaults for $rare_name {
+        impl $crate::value::rare::Defaults for $rare_name {
             fn defaults() -> &'static $rare_name {
                 static DEFAULTS: std::sync::LazyLock<$rare_name> =
                     std::sync::LazyLock::new(|| $rare_name { $(#[cfg(any($($rare)?))] $key: $default),+ });
@@ -156,7 +156,7 @@ macro_rules! construct {
     ($name:ident [$rare_name:ident] { $($key:ident [$($rare:tt)?]: $value:expr),+ }) => {
         $name {
             $(#[cfg(not(any($($rare)?)))] $key: $value,)+
-            rare: $crate::rare::Rare::new($rare_name { $(#[cfg(any($($rare)?))] $key: $value),+ }),
+            rare: $crate::value::rare::Rare::new($rare_name { $(#[cfg(any($($rare)?))] $key: $value),+ }),
         }
     };
 }

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::name::Name;
-use crate::resource::{Emergency, Gateway, Number, Resource, Tenant, Trunk};
-use crate::resources::Resources;
+use crate::model::resource::{Emergency, Gateway, Number, Resource, Tenant, Trunk};
+use crate::model::resources::Resources;
+use crate::model::target::{SipTarget, TargetSpec};
 use crate::settings::parse_network;
-use crate::target::{SipTarget, TargetSpec};
+use crate::value::name::Name;
 
 pub(crate) fn name(text: &str) -> Name {
     Name::new(text).expect("a test's name")

@@ -4,8 +4,8 @@ use ipnet::IpNet;
 
 use crate::Name;
 use crate::declare::{TextKind, settings};
-use crate::party::Transport;
-use crate::words::words;
+use crate::value::party::Transport;
+use crate::value::words::words;
 
 settings! {
     /// Which sources are this trunk's, and what they must show.

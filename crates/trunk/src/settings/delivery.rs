@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::target::TargetSpec;
-use crate::words::words;
+use crate::model::target::TargetSpec;
+use crate::value::words::words;
 
 settings! {
     /// Delivery of calls to its numbers.

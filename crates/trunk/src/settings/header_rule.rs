@@ -3,8 +3,8 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::declare::{TextKind, settings};
-use crate::headers::{fill, is_same_header};
-use crate::words::words;
+use crate::policy::headers::{fill, is_same_header};
+use crate::value::words::words;
 
 settings! {
     /// Changes of header fields, applied in order: [header rules](../connect/carriers.md#header-rules).

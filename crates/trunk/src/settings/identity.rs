@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::words::words;
+use crate::value::words::words;
 
 settings! {
     /// Caller ID: which identity is accepted, and which is sent.

@@ -2,7 +2,7 @@
 
 use crate::declare::{TextKind, settings};
 
-use crate::words::words;
+use crate::value::words::words;
 
 settings! {
     /// Exact over the whole cluster: [limits](../billing/limits.md). None: no limit.

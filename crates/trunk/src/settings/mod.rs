@@ -1,7 +1,7 @@
 //! The settings of a trunk or gateway: tables of values, each with a default from a profile.
 
 use crate::declare::{TextKind, settings};
-use crate::words::words;
+use crate::value::words::words;
 use std::collections::BTreeMap;
 
 mod access;

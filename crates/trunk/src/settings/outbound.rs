@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::declare::{TextKind, settings};
-use crate::target::SipTarget;
-use crate::words::words;
+use crate::model::target::SipTarget;
+use crate::value::words::words;
 
 settings! {
     /// The form and the route of requests to it: [carriers](../connect/carriers.md).

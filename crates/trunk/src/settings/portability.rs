@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::declare::{TextKind, settings};
-use crate::target::SipTarget;
-use crate::words::words;
+use crate::model::target::SipTarget;
+use crate::value::words::words;
 
 settings! {
     /// The service that is asked for the routing number (LRN) of a number that it would carry: [number

@@ -1,8 +1,8 @@
 //! Recording of calls, by SIPREC and to files.
 
 use crate::declare::settings;
-use crate::service::RecorderUri;
-use crate::words::words;
+use crate::model::service::RecorderUri;
+use crate::value::words::words;
 
 settings! {
     /// Recording of its calls, from the answer on: [recording](../calls/recording.md). It anchors their media.

@@ -7,10 +7,10 @@ use ipnet::IpNet;
 use machine::museum::planted;
 use serde::{Deserialize, Serialize};
 
-use crate::name::Name;
+use crate::model::target::{Host, is_dns_name};
 use crate::settings::AfterProgress;
-use crate::target::{Host, is_dns_name};
-use crate::words::words;
+use crate::value::name::Name;
+use crate::value::words::words;
 
 settings! {
     /// Handling of 3xx responses from its targets.

@@ -1,13 +1,13 @@
 //! The eight rules of caller identification, each with a case where it decides and one where it does not.
 
-use crate::access::{Identified, RequestOrigin};
 use crate::fixture::{Set, gateway, name, number, tenant, trunk};
-use crate::party::{Party, Transport};
-use crate::reject::Reject;
-use crate::resource::{Account, Trunk};
-use crate::resources::Resources;
-use crate::secret::Secret;
+use crate::model::resource::{Account, Trunk};
+use crate::model::resources::Resources;
+use crate::policy::access::{Identified, RequestOrigin};
+use crate::policy::reject::Reject;
 use crate::settings::{AuthMethod, OnBadPrefix, parse_network};
+use crate::value::party::{Party, Transport};
+use crate::value::secret::Secret;
 
 struct Call<'a> {
     source: &'a str,
@@ -804,7 +804,7 @@ fn fl24_an_added_source_is_accepted_at_once() {
         .networks
         .push(parse_network("10.0.0.5").unwrap());
     after
-        .put(crate::resource::Resource::Trunk(Box::new(wider)))
+        .put(crate::model::resource::Resource::Trunk(Box::new(wider)))
         .unwrap();
     assert_eq!(who(&after, &CALL), "trunk a 0");
 }

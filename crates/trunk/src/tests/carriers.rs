@@ -1,12 +1,12 @@
 //! Carrier order: by route, by price, and by the gateways' settings. Expected prices are for three minutes.
 
-use crate::carriers::Carried;
 use crate::fixture::{Set, gateway, name, spec, tenant, trunk};
-use crate::name::Name;
-use crate::party::Party;
-use crate::resource::{Gateway, Money, Rate, Resource, Tariff, Trunk};
-use crate::resources::{ApplyError, Resources};
-use crate::route::{Route, RouteOrder};
+use crate::model::resource::{Gateway, Money, Rate, Resource, Tariff, Trunk};
+use crate::model::resources::{ApplyError, Resources};
+use crate::model::route::{Route, RouteOrder};
+use crate::routing::carriers::Carried;
+use crate::value::name::Name;
+use crate::value::party::Party;
 
 fn tariff(text: &str, currency: &str, rates: &[(&str, &str)]) -> Resource {
     let rate = |&(prefix, per_minute): &(&str, &str)| Rate {
@@ -439,7 +439,7 @@ fn called_numbers_are_sent_as_each_side_wants_them() {
         Resource::Trunk(Box::new(desk)),
         Resource::Trunk(Box::new(trunk("desk2", "10.3.0.0/16"))),
         Resource::Number(crate::fixture::number("+31201110001", "desk")),
-        Resource::Emergency(crate::resource::Emergency {
+        Resource::Emergency(crate::model::resource::Emergency {
             numbers: vec!["112".to_owned()],
             gateways: vec![name("a")],
         }),

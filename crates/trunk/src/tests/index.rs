@@ -270,11 +270,11 @@ fn a_change_of_routing_has_the_conflicts_and_the_carriers_that_a_full_search_fin
         }
         let tenant = dice.name("c");
         let number = format!("+3{}1234567", dice.below(9));
-        let routed = crate::carriers::Routed {
+        let routed = crate::routing::carriers::Routed {
             call: Rated::outgoing(&number, "", machine::WallTime(0)),
             country: None,
-            reach: crate::carriers::Reach::Public,
-            prefixes: crate::carriers::Prefixes::All,
+            reach: crate::routing::carriers::Reach::Public,
+            prefixes: crate::routing::carriers::Prefixes::All,
         };
         let chosen = |resources: &Resources| -> Vec<Gateway> {
             let carriers = resources.carriers_of(Some(&tenant), routed, 1);

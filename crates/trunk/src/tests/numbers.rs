@@ -1,11 +1,11 @@
 //! Every spelling of a number passes the same rules, and every spelling of an emergency number is recognised.
 
 use crate::fixture::{Set, gateway, name, number, spec, trunk};
-use crate::party::Party;
-use crate::plan::Plan;
-use crate::reject::{DestinationRule, Reject};
-use crate::resource::Trunk;
-use crate::resources::Resources;
+use crate::model::resource::Trunk;
+use crate::model::resources::Resources;
+use crate::policy::reject::{DestinationRule, Reject};
+use crate::routing::plan::Plan;
+use crate::value::party::Party;
 
 fn pbx() -> Party {
     Party::Trunk {

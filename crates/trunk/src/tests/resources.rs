@@ -1,11 +1,11 @@
 //! Putting and deleting resources: all or nothing, and nothing left pointing at nothing.
 
 use crate::fixture::{Set, name, number, spec, tenant, trunk};
-use crate::resource::{Account, Kind, Resource};
-use crate::resources::{ApplyError, Change, DeleteError, ResourceRef, Resources};
-use crate::secret::Secret;
+use crate::model::resource::{Account, Kind, Resource};
+use crate::model::resources::{ApplyError, Change, DeleteError, ResourceRef, Resources};
+use crate::value::secret::Secret;
 
-fn boxed(trunk: crate::resource::Trunk) -> Resource {
+fn boxed(trunk: crate::model::resource::Trunk) -> Resource {
     Resource::Trunk(Box::new(trunk))
 }
 
@@ -20,7 +20,7 @@ fn account(password: Secret) -> Account {
 #[test]
 fn an_apply_reports_its_changes_and_is_idempotent() {
     let mut resources = Resources::default();
-    let changes = |applied: Vec<crate::resources::Applied>| {
+    let changes = |applied: Vec<crate::model::resources::Applied>| {
         applied
             .iter()
             .map(|applied| applied.change)

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::bindings::{Bindings, NoBindings, Registered};
-use crate::failover::{Next, Outcome};
 use crate::fixture::{Set, gateway, name, number, spec, tenant, trunk};
-use crate::name::Name;
-use crate::party::{Direction, Party, Scope, Side, Slot, Transport};
-use crate::plan::Plan;
-use crate::reject::{DestinationRule, NumberField, Reject};
-use crate::resources::Resources;
+use crate::model::resources::Resources;
+use crate::model::target::{Host, SipTarget};
+use crate::policy::reject::{DestinationRule, NumberField, Reject};
+use crate::routing::bindings::{Bindings, NoBindings, Registered};
+use crate::routing::failover::{Next, Outcome};
+use crate::routing::plan::Plan;
 use crate::settings::{AfterProgress, Delivery, NumberFormat};
-use crate::target::{Host, SipTarget};
+use crate::value::name::Name;
+use crate::value::party::{Direction, Party, Scope, Side, Slot, Transport};
 
 fn from(text: &str) -> Party {
     Party::Trunk {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::national::NationalPlan;
-use crate::resource::Number;
-use crate::resources::Resources;
+use crate::model::resource::Number;
+use crate::model::resources::Resources;
 
 /// A called number, as rules, routes and tariffs see it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,18 +5,18 @@ use std::ops::Bound;
 use super::canonical::without_service_codes;
 use super::national::Service;
 use super::{DialPlan, NationalPlan, NumberKind, OUTSIDE_LINES};
-use crate::carriers::{Prefixes, Reach, Routed};
-use crate::identity::{Caller, Received};
-use crate::name::Name;
+use crate::model::resource::Gateway;
+use crate::model::resources::Resources;
 use crate::numbering::country::calling_code;
 use crate::numbering::dialled::Dialled;
 use crate::numbering::number::{escape, is_extension, tech_prefix};
-use crate::order::Order;
-use crate::outgoing::Via;
-use crate::resource::Gateway;
-use crate::resources::Resources;
+use crate::policy::identity::{Caller, Received};
+use crate::routing::carriers::{Prefixes, Reach, Routed};
+use crate::routing::order::Order;
+use crate::routing::pstn_gate::Via;
 use crate::routing::{Routing, push_gateway};
 use crate::settings::NumberFormat;
+use crate::value::name::Name;
 
 impl<'a> DialPlan<'a> {
     /// Whether a trunk's call to this user part or service URN is an emergency call.

@@ -8,11 +8,11 @@ mod national;
 mod numbering;
 mod sent;
 
+use crate::model::resource::Trunk;
+use crate::model::resources::Resources;
 use crate::numbering::dialled::Dialled;
 use crate::numbering::number::is_extension;
-use crate::reject::Reject;
-use crate::resource::Trunk;
-use crate::resources::Resources;
+use crate::policy::reject::Reject;
 use crate::routing::number_called;
 use crate::settings::NumberFormat;
 

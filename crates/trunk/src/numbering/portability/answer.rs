@@ -5,7 +5,7 @@ use std::fmt;
 
 use regex_lite::RegexBuilder;
 
-use crate::locate::Naptr;
+use crate::dns::locate::Naptr;
 use crate::numbering::country::{calling_code, has_possible_length};
 use crate::numbering::number::unescape;
 
@@ -197,7 +197,9 @@ impl RoutingNumber {
         let bare = digits.strip_prefix('+').unwrap_or(&digits);
         let is_valid =
             (1..=DIGITS_MAX).contains(&bare.len()) && bare.bytes().all(|b| b.is_ascii_hexdigit());
-        if !is_valid || context.is_some_and(|context| !crate::outbound::is_parameter(context)) {
+        if !is_valid
+            || context.is_some_and(|context| !crate::routing::outbound::is_parameter(context))
+        {
             return None;
         }
         let country = country(e164)?;

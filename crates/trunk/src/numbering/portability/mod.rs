@@ -8,17 +8,17 @@ use std::cell::RefCell;
 
 pub use answer::{Listing, RoutingNumber};
 
+use crate::model::resource::Trunk;
+use crate::model::resources::Resources;
 use crate::numbering::dial_plan::Called;
 use crate::numbering::dialled::with_prefix;
 use crate::numbering::number::international;
-use crate::outgoing::Via;
-use crate::party::Party;
-use crate::plan::Target;
-use crate::reject::Reject;
-use crate::resource::Trunk;
-use crate::resources::Resources;
+use crate::policy::reject::Reject;
 use crate::routing::Routing;
+use crate::routing::plan::Target;
+use crate::routing::pstn_gate::Via;
 use crate::settings::{NumberParameter, OnFailure, Portability};
+use crate::value::party::Party;
 
 /// A number to look up.
 #[derive(Debug, Clone, PartialEq, Eq)]

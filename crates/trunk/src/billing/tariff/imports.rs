@@ -1,0 +1,40 @@
+//! What the imports of rate decks store with a tariff beside its rates. No file has a key for it.
+
+use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+
+use crate::billing::tariff::Tariff;
+use crate::billing::tariff::history::RateHistory;
+
+/// The options of a tariff's last import, and the rates that imports have replaced.
+#[derive(Debug, Clone, Default, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
+pub struct Imports {
+    /// The options that describe the carrier's files.
+    #[serde(index = 1, skip_serializing_if = "Option::is_none")]
+    pub options: Option<DeckOptions>,
+    /// The former rates.
+    #[serde(index = 2)]
+    pub history: RateHistory,
+}
+
+/// The options of an import that also apply to later decks of the same layout.
+#[derive(Debug, Clone, Default, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
+pub struct DeckOptions {
+    /// The name and the value of each option.
+    #[serde(index = 1)]
+    pub values: Vec<(String, String)>,
+    /// The headings by which the layout is recognised.
+    #[serde(index = 2)]
+    pub headings: Vec<String>,
+}
+
+impl Tariff {
+    /// Its former rates, if an import has replaced any.
+    pub fn history(&self) -> Option<&RateHistory> {
+        self.imports.as_deref().map(|imports| &imports.history)
+    }
+
+    /// The options that its last import has left for the next.
+    pub fn deck_options(&self) -> Option<&DeckOptions> {
+        self.imports.as_deref()?.options.as_ref()
+    }
+}

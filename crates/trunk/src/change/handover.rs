@@ -1,0 +1,363 @@
+//! Removes the former tenant's settings from a number or trunk that changes hands.
+//!
+//! Only values that the change carries over from the stored resource are removed; new ones are meant for the new owner.
+//! A trunk is a connection, so it keeps the addresses that the provider has given it.
+
+use std::collections::BTreeSet;
+
+use crate::model::owners::Owners;
+use crate::model::resource::{Kind, Number, Resource, Trunk};
+use crate::model::resources::Resources;
+use crate::model::target::{SipTarget, TargetSpec};
+use crate::settings::Delivery;
+use crate::value::name::Name;
+use crate::value::secret::Secret;
+
+/// Cleans the numbers and trunks of a set that leave their tenant, and appends the numbers of such trunks that need it too.
+/// Returns what was removed and what stays, as warnings; `None` if nothing changes hands.
+pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<String>> {
+    let before = Owners::after(stored, &[]);
+    let after = Owners::after(stored, set);
+    let mut warnings = None;
+    let mut moved_trunks = Vec::new();
+    for new in set
+        .iter_mut()
+        .filter(|new| matches!(new.kind(), Kind::Number | Kind::Trunk))
+    {
+        let Some(old) = stored.get(new.kind(), new.name()) else {
+            continue;
+        };
+        let Some(former) = before
+            .of(&old)
+            .filter(|former| Some(*former) != after.of(new))
+        else {
+            continue;
+        };
+        warnings
+            .get_or_insert_with(Vec::new)
+            .extend(Handover::new(&old, former, &after).clean(new));
+        if new.kind() == Kind::Trunk {
+            moved_trunks.push((new.key(), former.clone()));
+        }
+    }
+    for new in set.iter() {
+        if let Some(warning) = kept_steps(new, stored) {
+            warnings.get_or_insert_with(Vec::new).push(warning);
+        }
+    }
+    if moved_trunks.is_empty() {
+        return warnings;
+    }
+    let in_set: BTreeSet<Name> = set
+        .iter()
+        .filter(|new| new.kind() == Kind::Number)
+        .map(Resource::key)
+        .collect();
+    for (trunk, former) in &moved_trunks {
+        warnings
+            .get_or_insert_with(Vec::new)
+            .extend(kept_references(trunk, former, stored, set, &after));
+        for number in stored
+            .numbers_of(trunk)
+            .filter(|number| !in_set.contains(&number.e164))
+        {
+            let old = Resource::Number(Number::clone(number));
+            let mut new = old.clone();
+            warnings
+                .get_or_insert_with(Vec::new)
+                .extend(Handover::new(&old, former, &after).clean(&mut new));
+            if new != old {
+                set.push(new);
+            }
+        }
+    }
+    warnings
+}
+
+/// A warning if a flow leaves its tenant with targets that it had.
+fn kept_steps(new: &Resource, stored: &Resources) -> Option<String> {
+    let Resource::Flow(new) = new else {
+        return None;
+    };
+    let old = stored.flows.get(&new.name)?;
+    let former = old
+        .tenant
+        .as_ref()
+        .filter(|former| Some(*former) != new.tenant.as_ref())?;
+    let known = old.outline().targets;
+    let targets = new.outline().targets;
+    let is_known = |target: &&TargetSpec| is_among(target, known.iter().map(|(_, known)| known));
+    let kept: Vec<String> = targets
+        .iter()
+        .map(|(_, target)| target)
+        .filter(is_known)
+        .map(redacted)
+        .collect();
+    (!kept.is_empty()).then(|| {
+        format!(
+            "flow {} keeps {}: change what belongs to tenant `{former}`",
+            new.name,
+            kept.join(", ")
+        )
+    })
+}
+
+/// A warning for each resource that stays with the former tenant of a trunk, and still sends calls to that trunk.
+fn kept_references(
+    trunk: &Name,
+    former: &Name,
+    stored: &Resources,
+    set: &[Resource],
+    after: &Owners<'_>,
+) -> Vec<String> {
+    let flows = stored
+        .flows_naming(Kind::Trunk, trunk)
+        .map(|name| (Kind::Flow, name.to_string()));
+    let mentions = stored
+        .mentions(Kind::Trunk, trunk)
+        .map(|by| (by.kind, by.name));
+    let is_target = |target: &TargetSpec| matches!(target.plain(), TargetSpec::Trunk { name, .. } if name == trunk);
+    let mut warnings = Vec::new();
+    for (kind, name) in mentions.chain(flows) {
+        let Some(old) = stored.get(kind, &name) else {
+            continue;
+        };
+        let targets_trunk = |resource: &Resource| match resource {
+            Resource::Flow(flow) => flow
+                .outline()
+                .targets
+                .iter()
+                .any(|(_, target)| is_target(target)),
+            _ => resource.delivery_entries().into_iter().any(is_target),
+        };
+        if !targets_trunk(&old) {
+            continue;
+        }
+        let new = set
+            .iter()
+            .find(|new| new.kind() == kind && new.name() == name)
+            .unwrap_or(&old);
+        if after.of(new) == Some(former) && targets_trunk(new) {
+            warnings.push(format!(
+                "{kind} {name} of tenant `{former}` still sends calls to trunk {trunk}: remove that target"
+            ));
+        }
+    }
+    warnings
+}
+
+/// One number or trunk that changes hands.
+struct Handover<'a> {
+    old: &'a Resource,
+    former: &'a Name,
+    owners: &'a Owners<'a>,
+    /// The SIP targets that the former tenant has set.
+    tenant_targets: BTreeSet<SipTarget>,
+    /// Whether calls still reach the same trunk.
+    keeps_trunk: bool,
+    removed: Vec<String>,
+    kept: Vec<String>,
+}
+
+impl<'a> Handover<'a> {
+    fn new(old: &'a Resource, former: &'a Name, owners: &'a Owners<'a>) -> Handover<'a> {
+        let tenant_targets = old.tenant_targets();
+        Handover {
+            old,
+            former,
+            owners,
+            tenant_targets,
+            keeps_trunk: true,
+            removed: Vec::new(),
+            kept: Vec::new(),
+        }
+    }
+
+    fn clean(mut self, new: &mut Resource) -> Vec<String> {
+        let new_owner = self.owners.of(new).cloned();
+        match (self.old, &mut *new) {
+            (Resource::Number(old), Resource::Number(new)) => {
+                self.clean_number(old, new, new_owner.as_ref())
+            }
+            (Resource::Trunk(old), Resource::Trunk(new)) => self.clean_trunk(old, new),
+            _ => {}
+        }
+        let what = format!("{} {}", new.kind(), new.name());
+        let mut warnings = Vec::new();
+        if !self.removed.is_empty() {
+            let removed = self.removed.join(", ");
+            warnings.push(format!(
+                "{what} loses what it had for tenant `{}`: {removed}",
+                self.former
+            ));
+        }
+        if !self.kept.is_empty() {
+            let kept = self.kept.join(", ");
+            warnings.push(format!(
+                "{what} keeps {kept}: change what belongs to tenant `{}`",
+                self.former
+            ));
+        }
+        warnings
+    }
+
+    fn clean_number(&mut self, old: &Number, new: &mut Number, new_owner: Option<&Name>) {
+        self.keeps_trunk = old.trunk == new.trunk;
+        new.removed_by_tenant = Box::default();
+        // A forward is the customer's, wherever it leads.
+        for target in new
+            .forward
+            .extract_if(.., |target| is_among(target, &old.forward))
+        {
+            self.removed
+                .push(format!("`forward` {}", redacted(&target)));
+        }
+        self.clean_list("delivery", &mut new.delivery, new_owner);
+        let names = [
+            ("cnam", &old.cnam, &mut new.cnam),
+            (
+                "display_name",
+                &old.display_name,
+                &mut new.rare.get_mut().display_name,
+            ),
+        ];
+        for (key, old, new) in names {
+            if old.is_some() && old == new {
+                *new = None;
+                self.removed.push(format!("`{key}`"));
+            }
+        }
+    }
+
+    fn clean_trunk(&mut self, old: &Trunk, new: &mut Trunk) {
+        let Trunk {
+            tenant,
+            accounts,
+            settings,
+            ..
+        } = new;
+        let had_targets = !settings.delivery.targets.is_empty();
+        self.clean_list(
+            "delivery.targets",
+            &mut settings.delivery.targets,
+            tenant.as_ref(),
+        );
+        self.clean_list(
+            "delivery.failover",
+            &mut settings.delivery.failover,
+            tenant.as_ref(),
+        );
+        if had_targets && settings.delivery.targets.is_empty() {
+            settings.delivery.targets = Delivery::default().targets;
+        }
+        settings.recording.siprec.retain(|recorder| {
+            let Some(known) = old
+                .recording
+                .siprec
+                .iter()
+                .find(|known| known.target == recorder.target)
+            else {
+                return true;
+            };
+            let list = if known.is_restricted {
+                &mut self.removed
+            } else {
+                &mut self.kept
+            };
+            list.push(format!("`recording.siprec` {}", recorder.target));
+            !known.is_restricted
+        });
+        accounts.retain(|account| {
+            let Some(known) = old
+                .accounts
+                .iter()
+                .find(|known| known.username == account.username)
+            else {
+                return true;
+            };
+            // A password that the change writes out is the provider's choice.
+            let is_carried_over = account.password == Secret::Keep;
+            if is_carried_over {
+                self.removed
+                    .push(format!("the account `{}`", account.username));
+            } else if account.password == known.password {
+                self.kept
+                    .push(format!("the password of `{}`", account.username));
+            }
+            !is_carried_over
+        });
+        if settings
+            .access
+            .networks
+            .iter()
+            .any(|network| old.access.networks.contains(network))
+        {
+            self.kept.push("`access.networks`".to_owned());
+        }
+        if settings
+            .access
+            .hosts
+            .iter()
+            .any(|host| old.access.hosts.contains(host))
+        {
+            self.kept.push("`access.hosts`".to_owned());
+        }
+    }
+
+    fn clean_list(&mut self, key: &str, list: &mut Vec<TargetSpec>, new_owner: Option<&Name>) {
+        let old = self.old;
+        list.retain(|target| {
+            if !is_among(target, old.delivery_entries()) {
+                return true;
+            }
+            let belongs_to_former = self.belongs_to_former(target, new_owner);
+            if belongs_to_former {
+                self.removed.push(format!("`{key}` {}", redacted(target)));
+            } else if !matches!(target, TargetSpec::Account(_)) {
+                self.kept.push(format!("`{key}` {}", redacted(target)));
+            }
+            !belongs_to_former
+        });
+    }
+
+    /// Whether a stored target leads to the former tenant, or depends on it.
+    fn belongs_to_former(&self, target: &TargetSpec, new_owner: Option<&Name>) -> bool {
+        let owner = |kind, name| self.owners.of_named(kind, name);
+        if target
+            .schedule()
+            .is_some_and(|name| owner(Kind::Schedule, name) == Some(self.former))
+        {
+            return true;
+        }
+        match target.plain() {
+            TargetSpec::Account(_) => false,
+            // A flow without an owner may still be that customer's menu.
+            TargetSpec::Flow(name) => new_owner.is_none() || owner(Kind::Flow, name) != new_owner,
+            TargetSpec::Trunk { name, .. } => {
+                new_owner.is_none() || owner(Kind::Trunk, name) != new_owner
+            }
+            TargetSpec::Sip(_) | TargetSpec::Srv(_) => {
+                !self.keeps_trunk
+                    || target
+                        .sip_target()
+                        .is_some_and(|sip| self.tenant_targets.contains(&sip))
+            }
+            _ => true,
+        }
+    }
+}
+
+/// Whether a list has a target with the same text. Only a stored URL has the mark of its author.
+fn is_among<'a>(target: &TargetSpec, list: impl IntoIterator<Item = &'a TargetSpec>) -> bool {
+    let text = target.to_string();
+    list.into_iter().any(|known| known.to_string() == text)
+}
+
+/// A target without the secrets that a URL may have.
+fn redacted(target: &TargetSpec) -> String {
+    match target.plain() {
+        TargetSpec::Stream(url) => format!("stream:{}", url.shown()),
+        TargetSpec::Lookup(url) => format!("lookup:{}", url.shown()),
+        _ => target.to_string(),
+    }
+}

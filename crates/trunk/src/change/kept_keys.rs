@@ -1,0 +1,190 @@
+//! The keys that keep their stored value when a file omits them.
+//! A trunk, number or flow also keeps who has set each of its addresses.
+
+use std::collections::BTreeSet;
+
+use crate::declare::Declared;
+use crate::model::resource::{
+    Cnam, Emergency, Flow, Gateway, Kind, Number, Region, Resource, Stir, Tariff, Tenant, Trunk,
+};
+use crate::model::resources::{ResourceRef, Resources};
+use crate::model::route::Route;
+use crate::model::schedule::Schedule;
+use crate::model::target::{SipTarget, TargetSpec};
+use crate::settings::Settings;
+
+impl Kind {
+    /// The settings that have an `older` value, a tariff's rates, which imports write too, and a number's
+    /// forward, which its customer sets.
+    pub fn kept_keys(self) -> Vec<String> {
+        match self {
+            Kind::Region => Region::kept_keys(),
+            Kind::Tenant => Tenant::kept_keys(),
+            Kind::Gateway => [Gateway::kept_keys(), Settings::kept_keys()].concat(),
+            Kind::Trunk => [Trunk::kept_keys(), Settings::kept_keys()].concat(),
+            Kind::Number => [Number::kept_keys(), vec!["forward".to_owned()]].concat(),
+            Kind::Flow => Flow::kept_keys(),
+            Kind::Tariff => [Tariff::kept_keys(), vec!["rates".to_owned()]].concat(),
+            Kind::Emergency => Emergency::kept_keys(),
+            Kind::Cnam => Cnam::kept_keys(),
+            Kind::Stir => Stir::kept_keys(),
+            Kind::Sink => Vec::new(),
+            Kind::Route => Route::kept_keys(),
+            Kind::Schedule => Schedule::kept_keys(),
+        }
+    }
+}
+
+impl Resource {
+    /// Gives a key the value that it has in `stored`, or else that of a new resource in a cluster at this `apply_version`.
+    pub fn keep(&mut self, key: &str, stored: Option<&Resource>, version: u32) {
+        macro_rules! source {
+            ($kind:ident) => {
+                &match stored {
+                    Some(Resource::$kind(stored)) => stored.clone(),
+                    _ => Declared::of_version(version),
+                }
+            };
+        }
+        match self {
+            Resource::Region(region) => region.copy_key(key, source!(Region)),
+            Resource::Tenant(tenant) => tenant.copy_key(key, source!(Tenant)),
+            Resource::Gateway(gateway) => {
+                let source = source!(Gateway);
+                gateway.copy_key(key, source);
+                gateway.settings.copy_key(key, &source.settings);
+            }
+            Resource::Trunk(trunk) => {
+                let source = source!(Trunk);
+                trunk.copy_key(key, source);
+                trunk.settings.copy_key(key, &source.settings);
+            }
+            // A number in stock has no customer whose forward it could keep.
+            Resource::Number(number) if number.trunk.is_none() && key == "forward" => {}
+            Resource::Number(number) => number.copy_key(key, source!(Number)),
+            Resource::Flow(flow) => flow.copy_key(key, source!(Flow)),
+            Resource::Tariff(tariff) => tariff.copy_key(key, source!(Tariff)),
+            Resource::Emergency(emergency) => emergency.copy_key(key, source!(Emergency)),
+            Resource::Cnam(cnam) => cnam.copy_key(key, source!(Cnam)),
+            Resource::Stir(stir) => stir.copy_key(key, source!(Stir)),
+            Resource::Sink(_) => {}
+            Resource::Route(route) => route.copy_key(key, source!(Route)),
+            Resource::Schedule(schedule) => schedule.copy_key(key, source!(Schedule)),
+        }
+    }
+
+    /// The entries of a trunk's or number's delivery lists.
+    pub fn delivery_entries(&self) -> impl Iterator<Item = &TargetSpec> {
+        let lists: [&[TargetSpec]; 2] = match self {
+            Resource::Trunk(trunk) => [&trunk.delivery.targets, &trunk.delivery.failover],
+            Resource::Number(number) => [&number.forward, &number.delivery],
+            _ => [&[], &[]],
+        };
+        lists.into_iter().flatten()
+    }
+
+    /// Records who has set each SIP target of a resource that replaces `old`.
+    ///
+    /// A tenant's target stays the tenant's when the provider sends it again. One of the provider's that a tenant has removed
+    /// is remembered until the provider changes the targets, so that the tenant can go back to it.
+    pub fn record_authors(&mut self, old: Option<&Resource>, is_by_tenant: bool) {
+        if let Resource::Flow(flow) = self {
+            let old = match old {
+                Some(Resource::Flow(old)) => Some(old),
+                _ => None,
+            };
+            return flow.record_authors(old, is_by_tenant);
+        }
+        let targets = self.sip_targets();
+        let has_moved = match (old, &*self) {
+            (Some(Resource::Number(old)), Resource::Number(new)) => old.trunk != new.trunk,
+            (Some(Resource::Trunk(old)), Resource::Trunk(new)) => old.tenant != new.tenant,
+            _ => false,
+        };
+        let providers = match old {
+            Some(old) if is_by_tenant || (old.sip_targets() == targets && !has_moved) => {
+                old.provider_targets()
+            }
+            Some(old) => &targets - &old.tenant_targets(),
+            None => targets.clone(),
+        };
+        let stored = (providers != targets).then(|| providers.into_iter().collect());
+        match self {
+            Resource::Trunk(trunk) => trunk.provider_targets = stored,
+            Resource::Number(number) => number.provider_targets = stored,
+            _ => {}
+        }
+    }
+
+    /// Records the provider's flows and schedules that a tenant has taken out of a trunk or number that replaces `old`.
+    /// They are remembered until the provider changes the targets, so that the tenant can go back to them.
+    pub fn record_removed(&mut self, old: &Resource, is_by_tenant: bool, all: &Resources) {
+        let removed: Box<[ResourceRef]> = if is_by_tenant {
+            let before = old
+                .providers_names(all)
+                .into_iter()
+                .chain(old.removed_by_tenant().iter().cloned());
+            (&before.collect::<BTreeSet<_>>() - &self.providers_names(all))
+                .into_iter()
+                .collect()
+        } else if !old.removed_by_tenant().is_empty() && self.entry_texts() == old.entry_texts() {
+            old.removed_by_tenant().into()
+        } else {
+            Box::default()
+        };
+        match self {
+            Resource::Trunk(trunk) => trunk.removed_by_tenant = removed,
+            Resource::Number(number) => number.removed_by_tenant = removed,
+            _ => {}
+        }
+    }
+
+    /// The provider's flows and schedules that its tenant may put back into its targets.
+    pub fn removed_by_tenant(&self) -> &[ResourceRef] {
+        match self {
+            Resource::Trunk(trunk) => &trunk.removed_by_tenant,
+            Resource::Number(number) => &number.removed_by_tenant,
+            _ => &[],
+        }
+    }
+
+    /// The flows and schedules without an owner that its targets name.
+    fn providers_names(&self, all: &Resources) -> BTreeSet<ResourceRef> {
+        let owners = crate::Owners::after(all, &[]);
+        let names = self.delivery_entries().flat_map(TargetSpec::names);
+        let names = names
+            .filter(|(kind, name)| *kind != Kind::Trunk && owners.of_named(*kind, name).is_none());
+        names
+            .map(|(kind, name)| ResourceRef {
+                kind,
+                name: name.to_string(),
+            })
+            .collect()
+    }
+
+    fn entry_texts(&self) -> Vec<String> {
+        self.delivery_entries().map(ToString::to_string).collect()
+    }
+
+    pub(crate) fn provider_targets(&self) -> BTreeSet<SipTarget> {
+        let stored = match self {
+            Resource::Trunk(trunk) => trunk.provider_targets.as_deref(),
+            Resource::Number(number) => number.provider_targets.as_deref(),
+            _ => None,
+        };
+        stored.map_or_else(
+            || self.sip_targets(),
+            |targets| targets.iter().cloned().collect(),
+        )
+    }
+
+    pub(crate) fn tenant_targets(&self) -> BTreeSet<SipTarget> {
+        &self.sip_targets() - &self.provider_targets()
+    }
+
+    fn sip_targets(&self) -> BTreeSet<SipTarget> {
+        self.delivery_entries()
+            .filter_map(TargetSpec::sip_target)
+            .collect()
+    }
+}

@@ -1,0 +1,43 @@
+//! The SIP targets of each trunk and its numbers, by who has set them.
+
+use imbl::OrdMap;
+
+use crate::model::resource::{Number, Resource};
+use crate::model::target::SipTarget;
+use crate::policy::address_claims::{Claims, count};
+use crate::value::name::Name;
+
+/// Reference counts of targets, each with its trunk.
+pub type TrunkTargets = OrdMap<(SipTarget, Name), usize>;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Targets {
+    /// The provider's targets that have an address.
+    pub(crate) addresses: Claims,
+    /// The provider's targets that have a host name, without their user part.
+    pub(crate) names: TrunkTargets,
+    /// The targets that tenants have set.
+    pub(crate) restricted: TrunkTargets,
+}
+
+impl Targets {
+    pub(super) fn change(&mut self, resource: &Resource, adds: bool) {
+        let (trunk, proxy) = match resource {
+            Resource::Trunk(trunk) => (&trunk.name, trunk.outbound.proxy.as_ref()),
+            Resource::Number(Number {
+                trunk: Some(trunk), ..
+            }) => (trunk, None),
+            _ => return,
+        };
+        for target in resource.provider_targets().iter().chain(proxy) {
+            match target.address() {
+                Some(at) if adds => self.addresses.add(at, trunk),
+                Some(at) => self.addresses.remove(at, trunk),
+                None => count(&mut self.names, (target.peer(), trunk.clone()), adds),
+            }
+        }
+        for target in resource.tenant_targets() {
+            count(&mut self.restricted, (target, trunk.clone()), adds);
+        }
+    }
+}

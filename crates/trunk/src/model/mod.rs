@@ -1,0 +1,16 @@
+//! The resources of a cluster: their declarations, the snapshot of all of them, its indexes, and queries on it.
+
+pub(crate) mod flow;
+pub(crate) mod former_tenants;
+pub(crate) mod index;
+pub(crate) mod number_filter;
+pub(crate) mod owners;
+pub(crate) mod party_resource;
+pub(crate) mod references;
+pub(crate) mod resource;
+pub(crate) mod resources;
+pub(crate) mod route;
+pub(crate) mod schedule;
+pub(crate) mod service;
+pub(crate) mod sink;
+pub(crate) mod target;

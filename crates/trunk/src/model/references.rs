@@ -1,0 +1,342 @@
+//! References between resources. None may dangle.
+
+use std::collections::BTreeMap;
+
+use crate::model::resource::{Account, FalloutVia, Flow, Gateway, Kind, Resource, Trunk};
+use crate::model::resources::{ApplyError, ResourceRef, Resources};
+use crate::model::target::TargetSpec;
+use crate::value::field_path::FieldPath;
+use crate::value::name::Name;
+use crate::value::secret::Secret;
+
+/// One name inside a resource, of another resource.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reference {
+    /// The kind named.
+    pub kind: Kind,
+    /// The name.
+    pub name: Name,
+    /// The keys that lead to the reference.
+    pub path: Vec<&'static str>,
+    /// The place in the list that the last key holds.
+    pub item: Option<usize>,
+}
+
+impl Reference {
+    /// Its place in the resource.
+    pub fn field(&self) -> FieldPath {
+        let keys = FieldPath::of(&self.path);
+        match self.item {
+            Some(item) => keys.item(item),
+            None => keys,
+        }
+    }
+}
+
+impl Resource {
+    /// Every other resource that this one names, except in the [steps of a flow](crate::Flow::outline).
+    pub fn references(&self) -> Vec<Reference> {
+        let mut found = Vec::new();
+        match self {
+            Resource::Trunk(trunk) => {
+                add_reference(&mut found, Kind::Tenant, trunk.tenant.as_ref(), &["tenant"]);
+                add_reference(&mut found, Kind::Region, trunk.region.as_ref(), &["region"]);
+                add_reference(&mut found, Kind::Tariff, trunk.tariff.as_ref(), &["tariff"]);
+                settings(&mut found, &trunk.settings);
+            }
+            Resource::Gateway(gateway) => {
+                add_reference(
+                    &mut found,
+                    Kind::Tenant,
+                    gateway.tenant.as_ref(),
+                    &["tenant"],
+                );
+                add_reference(
+                    &mut found,
+                    Kind::Tariff,
+                    gateway.tariff.as_ref(),
+                    &["tariff"],
+                );
+                settings(&mut found, &gateway.settings);
+            }
+            Resource::Number(number) => {
+                add_reference(&mut found, Kind::Trunk, number.trunk.as_ref(), &["trunk"]);
+                targets(&mut found, &number.delivery, &["delivery"]);
+                targets(&mut found, &number.forward, &["forward"]);
+            }
+            Resource::Flow(flow) => {
+                add_reference(&mut found, Kind::Tenant, flow.tenant.as_ref(), &["tenant"]);
+                if let FalloutVia::Gateway(name) = &flow.fallout_via {
+                    add_reference(&mut found, Kind::Gateway, Some(name), &["fallout_via"]);
+                }
+            }
+            Resource::Emergency(emergency) => gateways(&mut found, &emergency.gateways),
+            Resource::Route(route) => {
+                add_reference(&mut found, Kind::Tenant, route.tenant.as_ref(), &["tenant"]);
+                gateways(&mut found, &route.gateways);
+                add_reference(
+                    &mut found,
+                    Kind::Schedule,
+                    route.during.as_ref(),
+                    &["during"],
+                );
+                add_reference(
+                    &mut found,
+                    Kind::Schedule,
+                    route.outside.as_ref(),
+                    &["outside"],
+                );
+            }
+            Resource::Schedule(schedule) => add_reference(
+                &mut found,
+                Kind::Tenant,
+                schedule.tenant.as_ref(),
+                &["tenant"],
+            ),
+            Resource::Region(_)
+            | Resource::Tenant(_)
+            | Resource::Tariff(_)
+            | Resource::Cnam(_)
+            | Resource::Stir(_)
+            | Resource::Sink(_) => {}
+        }
+        found
+    }
+}
+
+fn settings(found: &mut Vec<Reference>, settings: &crate::settings::Settings) {
+    targets(found, &settings.delivery.targets, &["delivery", "targets"]);
+    targets(
+        found,
+        &settings.delivery.failover,
+        &["delivery", "failover"],
+    );
+    add_reference(
+        found,
+        Kind::Trunk,
+        settings.redirect.reauthorize_as.as_ref(),
+        &["redirect", "reauthorize_as"],
+    );
+}
+
+fn gateways(found: &mut Vec<Reference>, gateways: &[Name]) {
+    for (item, name) in gateways.iter().enumerate() {
+        found.push(Reference {
+            kind: Kind::Gateway,
+            name: name.clone(),
+            path: vec!["gateways"],
+            item: Some(item),
+        });
+    }
+}
+
+fn add_reference(
+    found: &mut Vec<Reference>,
+    kind: Kind,
+    name: Option<&Name>,
+    path: &[&'static str],
+) {
+    if let Some(name) = name {
+        found.push(Reference {
+            kind,
+            name: name.clone(),
+            path: path.to_vec(),
+            item: None,
+        });
+    }
+}
+
+fn targets(found: &mut Vec<Reference>, targets: &[TargetSpec], path: &[&'static str]) {
+    for (item, target) in targets.iter().enumerate() {
+        for (kind, name) in target.names() {
+            found.push(Reference {
+                kind,
+                name: name.clone(),
+                path: path.to_vec(),
+                item: Some(item),
+            });
+        }
+    }
+}
+
+impl Resources {
+    /// The resources that refer to this one, ignoring self-references.
+    pub fn mentions<'a>(
+        &'a self,
+        kind: Kind,
+        name: &'a Name,
+    ) -> impl Iterator<Item = ResourceRef> + 'a {
+        self.index.links.mentions(kind, name)
+    }
+
+    /// The flows whose steps name a resource.
+    pub fn flows_naming<'a>(
+        &'a self,
+        kind: Kind,
+        name: &'a Name,
+    ) -> impl Iterator<Item = &'a Name> {
+        self.index.flows.naming(kind, name)
+    }
+
+    /// The flows that have [mistakes](Flow::mistakes), by name.
+    pub fn broken_flows(&self) -> impl Iterator<Item = &Flow> {
+        self.index
+            .flows
+            .broken()
+            .into_iter()
+            .filter_map(|name| self.flows.get(name).map(|flow| &**flow))
+    }
+
+    /// Whether there is such a resource.
+    pub fn contains(&self, kind: Kind, name: &str) -> bool {
+        match kind {
+            Kind::Region => self.regions.contains_key(name),
+            Kind::Tenant => self.tenants.contains_key(name),
+            Kind::Gateway => self.gateways.contains_key(name),
+            Kind::Trunk => self.trunks.contains_key(name),
+            Kind::Number => self.numbers.contains_key(name),
+            Kind::Flow => self.flows.contains_key(name),
+            Kind::Tariff => self.tariffs.contains_key(name),
+            Kind::Emergency => self.emergency.is_some(),
+            Kind::Cnam => self.cnam.is_some(),
+            Kind::Stir => self.stir.is_some(),
+            Kind::Sink => self.sinks.contains_key(name),
+            Kind::Route => self.routes.contains_key(name),
+            Kind::Schedule => self.schedules.contains_key(name),
+        }
+    }
+
+    /// Checks what has changed since [`Resources::settle`].
+    pub(crate) fn check(&self) -> Result<(), ApplyError> {
+        if let Some((by, kind, name)) = self.index.links.dangling() {
+            return Err(ApplyError::Dangling {
+                by,
+                kind,
+                name: name.to_string(),
+            });
+        }
+        self.index.check_usernames()?;
+        self.index.ranges.check()?;
+        if self.index.routing_changes.has_conflict(self) {
+            self.check_routes()
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Checks that routes and prices are unambiguous. It reads all routes, so that the error names the first conflict.
+    pub(crate) fn check_routes(&self) -> Result<(), ApplyError> {
+        let mut owners = BTreeMap::new();
+        for route in self.routes.values() {
+            for gateway in route
+                .gateways
+                .iter()
+                .filter_map(|name| self.gateways.get(name))
+            {
+                if let Some(tenant) = gateway
+                    .tenant
+                    .as_ref()
+                    .filter(|tenant| route.tenant.as_ref() != Some(tenant))
+                {
+                    return Err(ApplyError::ForeignGateway {
+                        route: route.name.clone(),
+                        gateway: gateway.name.clone(),
+                        tenant: tenant.clone(),
+                    });
+                }
+            }
+            for prefix in route.table_prefixes() {
+                let first = owners.insert((route.scope(), prefix), &route.name);
+                if let Some(first) = first.filter(|first| **first != route.name) {
+                    return Err(ApplyError::SharedPrefix {
+                        prefix: prefix.to_owned(),
+                        first: first.clone(),
+                        second: route.name.clone(),
+                    });
+                }
+            }
+        }
+        self.check_currencies()
+    }
+
+    /// Whether the prices of all gateways can be compared.
+    fn check_currencies(&self) -> Result<(), ApplyError> {
+        let mut priced = self.gateways.values().filter_map(|gateway| {
+            Some((
+                &gateway.name,
+                &self.tariffs.get(gateway.tariff.as_ref()?)?.currency,
+            ))
+        });
+        let Some((first, currency)) = priced.next() else {
+            return Ok(());
+        };
+        match priced.find(|(_, other)| *other != currency) {
+            Some((second, _)) => Err(ApplyError::Currencies {
+                first: first.clone(),
+                second: second.clone(),
+            }),
+            None => Ok(()),
+        }
+    }
+
+    /// Replaces each `password_stored = true` by the password that is stored.
+    pub(crate) fn keep_stored_passwords(
+        &self,
+        mut resource: Resource,
+    ) -> Result<Resource, ApplyError> {
+        let kind = resource.kind();
+        let name = resource.name().to_owned();
+        let (accounts, stored): (&mut Vec<Account>, &[Account]) = match &mut resource {
+            Resource::Trunk(trunk) => {
+                let stored = self
+                    .trunks
+                    .get(&trunk.name)
+                    .map_or(&[][..], |old: &std::sync::Arc<Trunk>| &old.accounts);
+                (&mut trunk.accounts, stored)
+            }
+            Resource::Gateway(gateway) => {
+                let stored = self
+                    .gateways
+                    .get(&gateway.name)
+                    .map_or(&[][..], |old: &std::sync::Arc<Gateway>| &old.accounts);
+                (&mut gateway.accounts, stored)
+            }
+            Resource::Sink(sink) => {
+                let stored = self.sinks.get(&sink.name);
+                for (key, secret) in sink
+                    .secrets_mut()
+                    .filter(|(_, secret)| **secret == Secret::Keep)
+                {
+                    let old = stored.and_then(|old| old.secrets().find(|(known, _)| *known == key));
+                    let Some((_, old)) = old else {
+                        return Err(ApplyError::NoStoredPassword {
+                            kind,
+                            name,
+                            username: format!("`{key}`"),
+                        });
+                    };
+                    *secret = old.clone();
+                }
+                return Ok(resource);
+            }
+            _ => return Ok(resource),
+        };
+        for account in accounts {
+            if account.password != Secret::Keep {
+                continue;
+            }
+            match stored.iter().find(|old| old.username == account.username) {
+                Some(old) => account.password = old.password.clone(),
+                None => {
+                    let username = account.username.clone();
+                    return Err(ApplyError::NoStoredPassword {
+                        kind,
+                        name,
+                        username,
+                    });
+                }
+            }
+        }
+        Ok(resource)
+    }
+}

@@ -1,0 +1,229 @@
+//! Schedules: opening hours and holidays in a time zone. Routes and delivery targets can depend on them.
+
+mod holiday;
+mod hours;
+mod zone;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use machine::WallTime;
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use crate::declare::settings;
+use crate::model::resource::Trunk;
+use crate::model::resources::Resources;
+use crate::model::target::TargetSpec;
+use crate::numbering::dial_plan::{Called, DialPlan, NumberKind};
+use crate::value::name::Name;
+
+pub use holiday::Holiday;
+pub use hours::Hours;
+pub use zone::Zone;
+
+settings! {
+    /// Opening hours. A route or a delivery target can apply `during` or `outside` them: [schedules](../connect/schedules.md).
+    Schedule {
+        /// Its name.
+        1 name: Name = Name::least(), Needed;
+        /// The tenant that may use it and change its times. None: the provider only.
+        2 tenant: Option<Name> = None, Any;
+        /// The IANA time zone of its hours and holidays, such as `Europe/Amsterdam`.
+        3 time_zone: Zone = Zone::utc(), Needed;
+        /// The times at which it is open, such as `mon-fri 09:00-17:30`, `sat,sun` or `22:00-06:00`. None: always.
+        4 hours: Vec<Hours> = Vec::new(), Any;
+        /// Days on which it is closed: `2027-05-05`, `2026-12-28..2026-12-31`, and every year `25 dec`, `easter+1` or
+        /// `last mon of may`.
+        5 holidays: Vec<Holiday> = Vec::new(), Any;
+    }
+}
+
+/// The state of a schedule at some time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Opening {
+    /// Within its hours.
+    Open,
+    /// Outside its hours.
+    Closed,
+    /// Closed for this holiday.
+    Holiday(Holiday),
+}
+
+impl Schedule {
+    /// Its state at a time.
+    pub fn at(&self, now: WallTime) -> Opening {
+        let local = self.time_zone.local(now);
+        if let Some(holiday) = self
+            .holidays
+            .iter()
+            .find(|holiday| holiday.has(local.date()))
+        {
+            return Opening::Holiday(*holiday);
+        }
+        let is_open = self.hours.is_empty() || self.hours.iter().any(|hours| hours.has(local));
+        if is_open {
+            Opening::Open
+        } else {
+            Opening::Closed
+        }
+    }
+
+    /// A time in its zone, as `mon 2027-01-04 09:30`.
+    pub fn local_time(&self, now: WallTime) -> String {
+        let local = self.time_zone.local(now);
+        let day = name_of(&WEEKDAYS, weekday(local.date()));
+        format!(
+            "{day} {} {:02}:{:02}",
+            local.date(),
+            local.hour(),
+            local.minute()
+        )
+    }
+}
+
+/// A delivery target that is tried only while a schedule is open, or only while it is closed.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Scheduled {
+    /// The target, which has no condition itself.
+    pub target: TargetSpec,
+    /// The schedule.
+    pub schedule: Name,
+    /// True for `during`, false for `outside`.
+    pub is_during: bool,
+}
+
+/// Why a text is no time zone, no opening hours or no holiday.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum ScheduleError {
+    /// Not in the IANA database.
+    #[error("write an IANA name, such as `Europe/Amsterdam`, `America/New_York` or `UTC`")]
+    Zone,
+    /// A word that is no day of the week.
+    #[error("write days as `mon-fri` or `sat,sun`, then one range of times as `09:00-17:30`")]
+    Days,
+    /// Not two times of day.
+    #[error(
+        "write two different times from 00:00 to 24:00, as `09:00-17:30`, and one range in each entry"
+    )]
+    Times,
+    /// None of the forms of a holiday.
+    #[error(
+        "write `2027-05-05`, `2026-12-28..2026-12-31`, `25 dec`, `easter+1` or `last mon of may`"
+    )]
+    Holiday,
+    /// A day that the calendar does not have.
+    #[error("the calendar has no such day")]
+    Date,
+    /// A range that ends before it begins.
+    #[error("its last day is before its first")]
+    Backwards,
+}
+
+impl Schedule {
+    /// Whether a schedule is open (`is_during`) or closed. Neither holds for one that does not exist.
+    pub(crate) fn holds(
+        resources: &Resources,
+        schedule: &Name,
+        is_during: bool,
+        now: WallTime,
+    ) -> bool {
+        resources
+            .schedules
+            .get(schedule)
+            .is_some_and(|schedule| (schedule.at(now) == Opening::Open) == is_during)
+    }
+
+    /// The schedules on which a trunk's call to a number depends: those of its delivery, else those of its routes.
+    pub fn of_call<'a>(
+        resources: &'a Resources,
+        trunk: &Trunk,
+        called: Called,
+    ) -> Vec<&'a Arc<Schedule>> {
+        let mut names = BTreeSet::new();
+        let mut seen = BTreeSet::new();
+        let mut waiting = vec![(trunk.tenant.as_ref(), called)];
+        while let Some((tenant, called)) = waiting.pop()
+            && seen.len() < FORWARDS_MAX
+        {
+            if called.kind == NumberKind::Emergency || !seen.insert(called.number.clone()) {
+                continue;
+            }
+            let Some((number, owner)) = called
+                .hosted(resources)
+                .and_then(|(number, _)| Some((number, resources.trunk_of(number)?)))
+            else {
+                let routes = resources
+                    .routes
+                    .values()
+                    .filter(|route| route.tenant.is_none() || route.tenant.as_ref() == tenant);
+                let routes = routes.filter(|route| {
+                    route
+                        .table_prefixes()
+                        .any(|prefix| called.forms().any(|form| form.starts_with(prefix)))
+                });
+                names.extend(routes.flat_map(|route| route.during.iter().chain(&route.outside)));
+                continue;
+            };
+            for spec in number.targets(owner).chain(&owner.delivery.failover) {
+                names.extend(spec.schedule());
+                match spec.plain() {
+                    TargetSpec::Number(next) => {
+                        waiting.push((
+                            owner.tenant.as_ref(),
+                            DialPlan::new(resources, owner).target(next),
+                        ));
+                    }
+                    TargetSpec::Trunk { name, .. } => {
+                        let targets = resources
+                            .trunks
+                            .get(name)
+                            .into_iter()
+                            .flat_map(|trunk| &trunk.delivery.targets);
+                        names.extend(targets.filter_map(TargetSpec::schedule));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        names
+            .into_iter()
+            .filter_map(|name| resources.schedules.get(name))
+            .collect()
+    }
+}
+
+/// The day of the week, from 0 for Monday.
+fn weekday(date: jiff::civil::Date) -> u8 {
+    date.weekday().to_monday_zero_offset().unsigned_abs()
+}
+
+/// The index of a name that is written in full or with at least its first three letters.
+fn index_of(names: &[&str], word: &str) -> Option<u8> {
+    let at = names
+        .iter()
+        .position(|name| word.len() >= 3 && name.starts_with(word))?;
+    u8::try_from(at).ok()
+}
+
+/// The first three letters of a name.
+fn name_of(names: &[&'static str], index: u8) -> &'static str {
+    names
+        .get(usize::from(index))
+        .and_then(|name| name.get(..3))
+        .unwrap_or("?")
+}
+
+const WEEKDAYS: [&str; 7] = [
+    "monday",
+    "tuesday",
+    "wednesday",
+    "thursday",
+    "friday",
+    "saturday",
+    "sunday",
+];
+
+/// The maximum count of numbers through which [`Schedule::of_call`] follows a call.
+const FORWARDS_MAX: usize = 64;

@@ -1,0 +1,175 @@
+//! The addresses of services that take part in calls: voice bots, routing look-ups and recorders.
+//!
+//! An address that a tenant has set is *restricted*: it may lead to public addresses only. That is kept with the address, and is
+//! no part of its text.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::resource::Resource;
+use crate::model::target::{Host, SipTarget, TargetError, TargetSpec, host_and_port};
+
+/// The URL of a WebSocket or a web service.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ServiceUrl {
+    text: String,
+    /// Whether a tenant has set it.
+    pub is_restricted: bool,
+}
+
+impl ServiceUrl {
+    /// Reads a `ws` or `wss` URL.
+    pub fn of_stream(text: &str) -> Result<ServiceUrl, TargetError> {
+        ServiceUrl::parse(text, "ws").ok_or(TargetError::Stream)
+    }
+
+    /// Reads an `http` or `https` URL.
+    pub fn of_lookup(text: &str) -> Result<ServiceUrl, TargetError> {
+        ServiceUrl::parse(text, "http").ok_or(TargetError::Lookup)
+    }
+
+    fn parse(text: &str, plain: &str) -> Option<ServiceUrl> {
+        let (scheme, rest) = text.split_once("://")?;
+        let scheme = Some(scheme.to_ascii_lowercase())
+            .filter(|scheme| scheme.strip_suffix('s') == Some(plain) || scheme == plain)?;
+        let url = ServiceUrl {
+            text: format!("{scheme}://{rest}"),
+            is_restricted: false,
+        };
+        (text.len() <= URL_MAX
+            && text.bytes().all(|byte| byte.is_ascii_graphic())
+            && url.host().is_some())
+        .then_some(url)
+    }
+
+    /// The scheme, the host with its port, and all that follows.
+    fn parts(&self) -> (&str, &str, &str) {
+        let (scheme, rest) = self.text.split_once("://").unwrap_or_default();
+        let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        (
+            scheme,
+            authority
+                .rsplit_once('@')
+                .map_or(authority, |(_, host)| host),
+            rest,
+        )
+    }
+
+    /// Its host.
+    pub fn host(&self) -> Option<Host> {
+        host_and_port(self.parts().1).ok().map(|(host, _)| host)
+    }
+
+    /// The URL to connect to: all before a `#`.
+    pub fn address(&self) -> &str {
+        self.text.split('#').next().unwrap_or_default()
+    }
+
+    /// The URL as the server sees it: without the user, and with `/` for an empty path (RFC 6455 §3).
+    pub fn requested(&self) -> String {
+        let (scheme, host, rest) = self.parts();
+        let resource = rest.split('#').next().unwrap_or_default();
+        format!(
+            "{scheme}://{host}/{}",
+            resource.strip_prefix('/').unwrap_or(resource)
+        )
+    }
+
+    /// The URL for records and logs, without the user and the query, which may be secret.
+    pub fn shown(&self) -> String {
+        let (scheme, host, rest) = self.parts();
+        format!(
+            "{scheme}://{host}{}",
+            rest.split(['?', '#']).next().unwrap_or_default()
+        )
+    }
+
+    /// The pairs `name=value&…` after a `#`, still percent-encoded.
+    pub fn parameters(&self) -> impl Iterator<Item = (&str, &str)> {
+        let pairs = self
+            .text
+            .split_once('#')
+            .map_or("", |(_, pairs)| pairs)
+            .split('&');
+        pairs
+            .filter(|pair| !pair.is_empty())
+            .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+    }
+}
+
+impl fmt::Display for ServiceUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl fmt::Debug for ServiceUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.shown())
+    }
+}
+
+/// The SIP URI of a SIPREC recorder.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecorderUri {
+    /// The URI.
+    pub target: SipTarget,
+    /// Whether a tenant has set it.
+    pub is_restricted: bool,
+}
+
+/// One address of a service in a resource.
+#[derive(Debug)]
+pub struct ServiceAddress<'a> {
+    /// As it is written.
+    pub text: String,
+    /// Its host.
+    pub host: Option<Host>,
+    /// Whether a tenant has set it.
+    pub is_restricted: &'a mut bool,
+}
+
+impl ServiceAddress<'_> {
+    /// Those in the delivery lists and the recorders of a resource. A flow lists its own in `tenant_addresses`.
+    pub fn all_of(resource: &mut Resource) -> Vec<ServiceAddress<'_>> {
+        let (lists, recorders) = match resource {
+            Resource::Number(number) => (
+                vec![&mut number.rare.get_mut().forward, &mut number.delivery],
+                None,
+            ),
+            Resource::Trunk(trunk) => ServiceAddress::lists(&mut trunk.settings),
+            Resource::Gateway(gateway) => ServiceAddress::lists(&mut gateway.settings),
+            _ => return Vec::new(),
+        };
+        let urls = lists.into_iter().flatten().filter_map(TargetSpec::url_mut);
+        let urls = urls.map(|url| ServiceAddress {
+            text: url.text.clone(),
+            host: url.host(),
+            is_restricted: &mut url.is_restricted,
+        });
+        let recorders = recorders
+            .into_iter()
+            .flatten()
+            .map(|recorder| ServiceAddress {
+                text: recorder.target.to_string(),
+                host: Some(recorder.target.host.clone()),
+                is_restricted: &mut recorder.is_restricted,
+            });
+        urls.chain(recorders).collect()
+    }
+
+    fn lists(
+        settings: &mut crate::Settings,
+    ) -> (Vec<&mut Vec<TargetSpec>>, Option<&mut Vec<RecorderUri>>) {
+        (
+            vec![
+                &mut settings.delivery.targets,
+                &mut settings.delivery.failover,
+            ],
+            Some(&mut settings.recording.siprec),
+        )
+    }
+}
+
+const URL_MAX: usize = 2_048;

@@ -1,0 +1,494 @@
+//! Carrier selection and LCR: the gateways for a number, ordered by a route, else by the gateways' own settings.
+//! The tables of prefixes follow each change of a gateway or route.
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use smallvec::SmallVec;
+use smol_str::SmolStr;
+
+use crate::billing::rating::{Charged, Rated};
+use crate::model::resource::{Gateway, Money, Tariff};
+use crate::model::resources::Resources;
+use crate::model::route::{Route, RouteOrder};
+use crate::numbering::country::calling_code;
+use crate::numbering::dial_plan::NationalPlan;
+use crate::numbering::number::{digits_after, is_dialled_form, is_service_number};
+use crate::routing::Draws;
+use crate::value::name::Name;
+
+/// A gateway that is tried for a number, and why.
+#[derive(Debug, Clone, Copy)]
+pub struct Carried<'a> {
+    /// The gateway.
+    pub gateway: &'a Arc<Gateway>,
+    /// The route that names it; absent: its own `prefixes` do.
+    pub route: Option<&'a Arc<Route>>,
+    /// The prefix that matches the number; empty if the gateway carries all numbers.
+    pub prefix: &'a str,
+    /// The carrier's price for a call of [`COMPARED_MS`]; absent if unknown.
+    pub price: Option<Money>,
+}
+
+/// A call for which gateways are selected.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Routed<'a> {
+    pub(crate) call: Rated<'a>,
+    /// The country of a short number, whose gateways carry it too.
+    pub(crate) country: Option<&'static NationalPlan>,
+    pub(crate) reach: Reach,
+    pub(crate) prefixes: Prefixes,
+}
+
+/// The prefixes that may take a call, of those that its number begins with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Prefixes {
+    All,
+    /// For a long number: all but service numbers such as 911, and the emergency numbers of this country.
+    Long(Option<&'static NationalPlan>),
+    /// For a short number: all but calling codes without their plus, such as 91.
+    Short,
+    /// Those that were written for a group of short numbers, such as 11. An international prefix such as 00 was not.
+    Dedicated,
+    /// The number itself.
+    Exact,
+}
+
+impl Prefixes {
+    fn include(self, prefix: &str, number: &str) -> bool {
+        let is_calling_code = || prefix != number && calling_code(prefix).is_some();
+        match self {
+            Prefixes::All => true,
+            Prefixes::Long(plan) => {
+                let is_emergency =
+                    |plan: &NationalPlan| plan.emergency_numbers().any(|own| own == prefix);
+                !is_service_number(prefix) && (!plan.is_some_and(is_emergency) || is_calling_code())
+            }
+            Prefixes::Short => !is_calling_code(),
+            Prefixes::Dedicated => {
+                prefix.len() >= 2 && !prefix.starts_with('0') && !is_calling_code()
+            }
+            Prefixes::Exact => prefix == number,
+        }
+    }
+}
+
+/// Which gateways and routes may carry a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reach {
+    /// All that match, even if their tariff blocks the number.
+    Emergency,
+    /// All that match.
+    Public,
+    /// Those with a matching prefix, or with `takes_extensions`.
+    Extension,
+    /// Those, and all of the tenant's own that match.
+    Fallout,
+}
+
+/// The length of the call by whose price carriers are compared: three minutes.
+pub const COMPARED_MS: u64 = 180_000;
+
+/// Look-up tables over one snapshot of the resources. Clones share their memory.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Carriers {
+    /// Shared by all tenants.
+    open: PstnRoutes,
+    /// For tenants with their own gateways or routes.
+    own: OrdMap<Name, PstnRoutes>,
+    /// The number of gateways that have each tariff.
+    tariffs: OrdMap<Name, usize>,
+    /// The tariffs whose prices depend on the caller ID.
+    caller_tariffs: OrdSet<Name>,
+    /// The number of routes and gateways that look up ported numbers.
+    lookups: usize,
+}
+
+/// The gateways and routes to the PSTN, of one tenant or shared.
+#[derive(Debug, Clone, Default)]
+struct PstnRoutes {
+    /// The routes of a prefix: those with a schedule first, then by name.
+    routes: PrefixTable<Route>,
+    /// The gateways of a prefix, by name.
+    gateways: PrefixTable<Gateway>,
+}
+
+/// The lowest rank is tried first. Ties are broken by weight.
+type Rank = (Form, bool, u64, u64);
+
+/// The form of the number that a prefix is written in. One that the operator has written for the dialled form comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Form {
+    Dialled,
+    Other,
+}
+
+type Candidates<'a> = SmallVec<[(Rank, Carried<'a>); 4]>;
+
+impl Carriers {
+    pub(crate) fn add_route(&mut self, route: &Arc<Route>) {
+        self.lookups += usize::from(route.portability.is_on());
+        let routes = &mut self.ways(route.tenant.as_ref()).routes;
+        for prefix in route.table_prefixes() {
+            routes.insert(prefix, route, |route| {
+                (!route.is_scheduled(), route.name.clone())
+            });
+        }
+    }
+
+    pub(crate) fn remove_route(&mut self, route: &Route) {
+        self.lookups -= usize::from(route.portability.is_on());
+        let routes = &mut self.ways(route.tenant.as_ref()).routes;
+        for prefix in route.table_prefixes() {
+            routes.remove(prefix, |other| other.name == route.name);
+        }
+        self.drop_if_empty(route.tenant.as_ref());
+    }
+
+    pub(crate) fn add_gateway(&mut self, gateway: &Arc<Gateway>) {
+        self.lookups += usize::from(gateway.portability.is_on());
+        if let Some(tariff) = &gateway.tariff {
+            *self.tariffs.entry(tariff.clone()).or_default() += 1;
+        }
+        let gateways = &mut self.ways(gateway.tenant.as_ref()).gateways;
+        for prefix in prefixes_of(gateway) {
+            gateways.insert(prefix, gateway, |gateway| gateway.name.clone());
+        }
+    }
+
+    pub(crate) fn remove_gateway(&mut self, gateway: &Gateway) {
+        self.lookups -= usize::from(gateway.portability.is_on());
+        if let Some(tariff) = &gateway.tariff
+            && let Some(count @ 2..) = self.tariffs.remove(tariff)
+        {
+            self.tariffs.insert(tariff.clone(), count - 1);
+        }
+        let gateways = &mut self.ways(gateway.tenant.as_ref()).gateways;
+        for prefix in prefixes_of(gateway) {
+            gateways.remove(prefix, |other| other.name == gateway.name);
+        }
+        self.drop_if_empty(gateway.tenant.as_ref());
+    }
+
+    /// The tariffs of gateways, each with the number of its gateways.
+    pub(crate) const fn tariffs(&self) -> &OrdMap<Name, usize> {
+        &self.tariffs
+    }
+
+    /// Notes a tariff that is new or has more rates.
+    pub(crate) fn add_tariff(&mut self, tariff: &Tariff) {
+        if tariff.rates.depend_on_caller() {
+            self.caller_tariffs.insert(tariff.name.clone());
+        }
+    }
+
+    pub(crate) fn remove_tariff(&mut self, tariff: &Tariff) {
+        self.caller_tariffs.remove(&tariff.name);
+    }
+
+    /// Whether another route has one of this route's prefixes for the same calls.
+    pub(crate) fn shares_prefix(&self, route: &Route) -> bool {
+        let pstn = match &route.tenant {
+            Some(tenant) => self.own.get(tenant),
+            None => Some(&self.open),
+        };
+        let mut others = route
+            .table_prefixes()
+            .filter_map(|prefix| pstn?.routes.table.get(prefix))
+            .flatten();
+        others.any(|other| other.name != route.name && other.scope() == route.scope())
+    }
+
+    pub(crate) const fn looks_up_numbers(&self) -> bool {
+        self.lookups > 0
+    }
+
+    pub(crate) fn prices_depend_on_caller(&self) -> bool {
+        !self.caller_tariffs.is_empty()
+    }
+
+    fn ways(&mut self, tenant: Option<&Name>) -> &mut PstnRoutes {
+        match tenant {
+            Some(tenant) => self.own.entry(tenant.clone()).or_default(),
+            None => &mut self.open,
+        }
+    }
+
+    fn drop_if_empty(&mut self, tenant: Option<&Name>) {
+        if let Some(tenant) = tenant
+            && self
+                .own
+                .get(tenant)
+                .is_some_and(|own| own.routes.table.is_empty() && own.gateways.table.is_empty())
+        {
+            self.own.remove(tenant);
+        }
+    }
+
+    /// The gateways for a tenant's call to a number, in the order tried. If the tenant's own routes or gateways match,
+    /// no shared one is added; another tenant's are never used.
+    pub(crate) fn carry<'a>(
+        &'a self,
+        tenant: Option<&Name>,
+        routed: Routed<'_>,
+        resources: &'a Resources,
+        draws: &mut Draws,
+    ) -> Vec<Carried<'a>> {
+        if let Some(own) = tenant.and_then(|tenant| self.own.get(tenant)) {
+            let found = own.carry(routed, routed.reach == Reach::Extension, resources);
+            if !found.is_empty() {
+                return in_order(found, draws);
+            }
+        }
+        let is_extension = matches!(routed.reach, Reach::Extension | Reach::Fallout);
+        in_order(self.open.carry(routed, is_extension, resources), draws)
+    }
+}
+
+impl PstnRoutes {
+    fn carry<'a>(
+        &'a self,
+        routed: Routed<'_>,
+        is_extension: bool,
+        resources: &'a Resources,
+    ) -> Candidates<'a> {
+        let gateways = self.gateways.matches(routed);
+        let has_dialled_form = gateways
+            .first()
+            .is_some_and(|found| found.form == Form::Dialled);
+        for Match {
+            prefix,
+            value: routes,
+            ..
+        } in self.routes.matches(routed)
+        {
+            // A route for the canonical form does not hide a gateway for the dialled one.
+            if has_dialled_form && !routed.call.to.starts_with(prefix) {
+                continue;
+            }
+            for route in routes {
+                let takes_number = !is_extension || !prefix.is_empty() || route.takes_extensions;
+                if takes_number && route.applies(resources, routed.call.at) {
+                    return of_route(route, prefix, routed, resources);
+                }
+            }
+        }
+        PstnRoutes::offered(&gateways, routed, is_extension, resources)
+    }
+
+    /// Ranks gateways by their own settings: known prices first, by priority and price; then by longest prefix and
+    /// priority.
+    fn offered<'a>(
+        gateways: &[Match<'a, Gateway>],
+        routed: Routed<'_>,
+        is_extension: bool,
+        resources: &Resources,
+    ) -> Candidates<'a> {
+        let mut found = Candidates::new();
+        for &Match {
+            prefix,
+            form,
+            digits_left,
+            value: carriers,
+        } in gateways
+        {
+            for gateway in carriers {
+                if is_extension && prefix.is_empty() && !gateway.takes_extensions {
+                    continue;
+                }
+                let Some(carried) = carried(gateway, None, prefix, routed, resources) else {
+                    continue;
+                };
+                if found
+                    .iter()
+                    .any(|(_, known)| known.gateway.name == carried.gateway.name)
+                {
+                    continue;
+                }
+                let priority = u64::from(carried.gateway.priority);
+                let rank = match carried.price {
+                    Some(price) => (form, false, priority, price.0),
+                    None => (form, true, digits_left as u64, priority),
+                };
+                found.push((rank, carried));
+            }
+        }
+        found
+    }
+}
+
+/// Ranks the gateways of a route by its `order`.
+fn of_route<'a>(
+    route: &'a Arc<Route>,
+    prefix: &'a str,
+    routed: Routed<'_>,
+    resources: &'a Resources,
+) -> Candidates<'a> {
+    let rank = |place: u64, price: Option<Money>| match route.order {
+        RouteOrder::Listed => (Form::Other, false, place, 0),
+        RouteOrder::Price => (Form::Other, price.is_none(), price.unwrap_or_default().0, 0),
+        RouteOrder::Weight => (Form::Other, false, 0, 0),
+    };
+    let gateways = route
+        .gateways
+        .iter()
+        .filter_map(|name| resources.gateways.get(name));
+    let carried = gateways.zip(0..).filter_map(|(gateway, place)| {
+        let carried = carried(gateway, Some(route), prefix, routed, resources)?;
+        Some((rank(place, carried.price), carried))
+    });
+    carried.collect()
+}
+
+fn in_order<'a>(mut waiting: Candidates<'a>, draws: &mut Draws) -> Vec<Carried<'a>> {
+    let mut order = Vec::with_capacity(waiting.len());
+    waiting.sort_by(|(a, one), (b, other)| (a, &one.gateway.name).cmp(&(b, &other.gateway.name)));
+    while let Some((first, _)) = waiting.first().copied() {
+        let equal = waiting.iter().take_while(|(rank, _)| *rank == first);
+        let at = draws.weighted(equal.map(|(_, carried)| carried.gateway.weight));
+        order.push(waiting.remove(at).1);
+    }
+    order
+}
+
+impl<'a> Carried<'a> {
+    /// A gateway with its price for a call; `None` if its tariff blocks the number.
+    pub(crate) fn of(
+        gateway: &'a Arc<Gateway>,
+        tariff: Option<&Tariff>,
+        call: Rated<'_>,
+    ) -> Option<Carried<'a>> {
+        let price = match tariff.map(|tariff| tariff.rate(call)) {
+            Some(Charged::Blocked(_)) => return None,
+            Some(Charged::By(quote)) => quote.charge(COMPARED_MS),
+            _ => None,
+        };
+        Some(Carried {
+            gateway,
+            route: None,
+            prefix: "",
+            price,
+        })
+    }
+}
+
+/// A gateway that a route or its own prefix has chosen; `None` if its tariff blocks the number.
+fn carried<'a>(
+    gateway: &'a Arc<Gateway>,
+    route: Option<&'a Arc<Route>>,
+    prefix: &'a str,
+    routed: Routed<'_>,
+    resources: &Resources,
+) -> Option<Carried<'a>> {
+    let tariff = gateway
+        .tariff
+        .as_ref()
+        .and_then(|name| resources.tariffs.get(name));
+    let carried = match Carried::of(gateway, tariff.map(Arc::as_ref), routed.call) {
+        None if routed.reach == Reach::Emergency => Carried::of(gateway, None, routed.call)?,
+        carried => carried?,
+    };
+    Some(Carried {
+        route,
+        prefix,
+        ..carried
+    })
+}
+
+/// A gateway without prefixes has the empty one, which matches all numbers.
+fn prefixes_of(gateway: &Gateway) -> impl Iterator<Item = &str> {
+    gateway
+        .prefixes
+        .iter()
+        .map(String::as_str)
+        .chain(gateway.prefixes.is_empty().then_some(""))
+}
+
+/// Sorted lists of resources, indexed by number prefix.
+#[derive(Debug, Clone)]
+struct PrefixTable<T> {
+    table: OrdMap<SmolStr, SmallVec<[Arc<T>; 1]>>,
+    /// No prefix is longer.
+    bytes_max: usize,
+}
+
+impl<T> Default for PrefixTable<T> {
+    fn default() -> Self {
+        PrefixTable {
+            table: OrdMap::new(),
+            bytes_max: 0,
+        }
+    }
+}
+
+/// An entry whose prefix matches a number.
+struct Match<'a, T> {
+    prefix: &'a str,
+    form: Form,
+    digits_left: usize,
+    value: &'a [Arc<T>],
+}
+
+impl<T> PrefixTable<T> {
+    /// The entries that match any form of the called number, those for its dialled form first, then the most specific.
+    fn matches(&self, routed: Routed<'_>) -> SmallVec<[Match<'_, T>; 4]> {
+        let Rated { to, canonical, .. } = routed.call;
+
+        let mut found = SmallVec::<[Match<'_, T>; 4]>::new();
+        for number in std::iter::once(to).chain(canonical) {
+            for length in 0..=self.bytes_max.min(number.len()) {
+                if let Some((prefix, value)) = number
+                    .get(..length)
+                    .and_then(|prefix| self.table.get_key_value(prefix))
+                    && routed.prefixes.include(prefix, number)
+                {
+                    let form = if canonical.is_some() && is_dialled_form(prefix) {
+                        Form::Dialled
+                    } else {
+                        Form::Other
+                    };
+                    found.push(Match {
+                        prefix,
+                        form,
+                        digits_left: digits_after(prefix, number),
+                        value,
+                    });
+                }
+            }
+        }
+        // Only the whole country's entry counts: 112 is not a number in +491.
+        if let Some((prefix, value)) = routed
+            .country
+            .and_then(|plan| self.table.get_key_value(format!("+{}", plan.code).as_str()))
+            && !matches!(routed.prefixes, Prefixes::Dedicated | Prefixes::Exact)
+        {
+            found.push(Match {
+                prefix,
+                form: Form::Other,
+                digits_left: to.len(),
+                value,
+            });
+        }
+        found.sort_by_key(|found| (found.form, found.digits_left));
+        found
+    }
+
+    /// Adds a resource to the list of a prefix, at the place of its key. One with that key is not added again.
+    fn insert<K: Ord>(&mut self, prefix: &str, resource: &Arc<T>, key: impl Fn(&T) -> K) {
+        self.bytes_max = self.bytes_max.max(prefix.len());
+        let list = self.table.entry(prefix.into()).or_default();
+        if let Err(place) = list.binary_search_by_key(&key(resource), |listed| key(listed)) {
+            list.insert(place, resource.clone());
+        }
+    }
+
+    fn remove(&mut self, prefix: &str, is_removed: impl Fn(&T) -> bool) {
+        let Some(list) = self.table.get_mut(prefix) else {
+            return;
+        };
+        list.retain(|listed| !is_removed(listed));
+        if list.is_empty() {
+            self.table.remove(prefix);
+        }
+    }
+}

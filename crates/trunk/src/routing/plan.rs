@@ -1,0 +1,178 @@
+//! The plan of a call: what is counted, and where it is tried, in order.
+
+use crate::billing::rating::Rating;
+use crate::model::resources::Resources;
+use crate::model::service::ServiceUrl;
+use crate::routing::forward::Forward;
+use std::time::Duration;
+
+use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+
+use crate::model::target::Host;
+use crate::routing::redirect::{Forwarded, Redirected};
+use crate::value::name::Name;
+use crate::value::party::{Direction, Party, Slot, Transport};
+
+/// A call's routing and limits. Computed once, at admission, and stored in the call's record.
+#[derive(Debug, Clone, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
+pub struct Plan {
+    /// The called number as it is sent and recorded, unescaped.
+    #[serde(index = 1)]
+    pub called: String,
+    /// Its direction.
+    #[serde(index = 2)]
+    pub direction: Direction,
+    /// The customer whose call it is.
+    #[serde(index = 3, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<Name>,
+    /// Slots held from admission to end. Each must be free, or the call is refused.
+    #[serde(index = 4, skip_serializing_if = "Vec::is_empty")]
+    pub slots: Vec<Slot>,
+    /// Trunks whose rate windows count this call, each once.
+    #[serde(index = 5, skip_serializing_if = "Vec::is_empty")]
+    pub windows: Vec<Name>,
+    /// The targets in order; never empty. A target whose slots are not free is skipped.
+    #[serde(index = 6, skip_serializing_if = "Vec::is_empty")]
+    pub targets: Vec<Target>,
+    /// An emergency call, which bypasses limits.
+    #[serde(index = 7)]
+    pub emergency: bool,
+    /// The longest that it may last.
+    #[serde(index = 8)]
+    pub max_duration: Duration,
+    /// How it is rated, if not by its number alone. Since version 15.
+    #[serde(index = 9, skip_serializing_if = "Option::is_none")]
+    pub rating: Option<Box<Rating>>,
+}
+
+/// One attempt of a plan.
+#[derive(Debug, Clone, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
+pub struct Target {
+    /// The trunk or gateway that it leads to.
+    #[serde(index = 1)]
+    pub party: Party,
+    /// The Request-URI to send.
+    #[serde(index = 2)]
+    pub uri: String,
+    /// The next hop's host.
+    #[serde(index = 3)]
+    pub host: Host,
+    /// The next hop's port; without one, RFC 3263 decides.
+    #[serde(index = 4, skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
+    /// The next hop's transport.
+    #[serde(index = 5)]
+    pub transport: Transport,
+    /// Slots held from this attempt on, instead of those of the one before.
+    #[serde(index = 6, skip_serializing_if = "Vec::is_empty")]
+    pub slots: Vec<Slot>,
+    /// Whether it comes from a failover list.
+    #[serde(index = 7)]
+    pub is_failover: bool,
+    /// The route and user, if the target comes from a registration.
+    #[serde(index = 8, skip_serializing_if = "Option::is_none")]
+    pub registered: Option<Registration>,
+    /// The redirect that led there.
+    #[serde(index = 9, skip_serializing_if = "Option::is_none")]
+    pub redirected: Option<Box<Redirected>>,
+    /// The trunk that pays for the leg, if that is not the caller.
+    #[serde(index = 10, skip_serializing_if = "Option::is_none")]
+    pub forwarded: Option<Box<Forwarded>>,
+    /// The forwardings in this cluster that lead there, oldest first. Since version 14.
+    #[serde(index = 11, skip_serializing_if = "Option::is_none")]
+    pub forwards: Option<Box<[Forward]>>,
+    /// The whole URL of a voice bot or a look-up. Since version 14, as is the next.
+    #[serde(index = 12, skip_serializing_if = "Option::is_none")]
+    pub service: Option<Box<ServiceUrl>>,
+    /// The header fields that a look-up has added.
+    #[serde(index = 13, skip_serializing_if = "Option::is_none")]
+    pub headers: Option<Box<[(String, String)]>>,
+    /// Present if a tenant has named it, so that the owner of its address decides. Since version 15.
+    #[serde(index = 70, skip_serializing_if = "Option::is_none")]
+    pub restricted: Option<()>,
+}
+
+impl Target {
+    /// Whether it is the binding of a trunk's account.
+    pub const fn is_account(&self) -> bool {
+        self.registered.is_some() && matches!(self.party, Party::Trunk { .. })
+    }
+
+    /// The called user, escaped.
+    pub fn user(&self) -> &str {
+        match &self.registered {
+            Some(registered) if self.is_account() => &registered.user,
+            _ => crate::split_uri(&self.uri).map_or("", |(_, user, _)| user),
+        }
+    }
+
+    /// The trunks that forward a call to it, and that require a recording.
+    pub fn recording_forwarders<'a>(
+        &'a self,
+        resources: &'a Resources,
+    ) -> impl Iterator<Item = &'a Name> {
+        // The server of a trusted redirect may name any number as a forwarder.
+        let is_checked = self
+            .redirected
+            .as_ref()
+            .is_none_or(|redirected| redirected.reauthorized);
+        let forwards = if is_checked {
+            self.forwards.as_deref().unwrap_or_default()
+        } else {
+            &[]
+        };
+        let owners = forwards
+            .iter()
+            .filter_map(|forward| resources.number(&forward.number)?.trunk.as_ref());
+        let trunks = owners.chain(self.forwarded.as_ref().map(|forwarded| &forwarded.trunk));
+        trunks.filter(|name| {
+            resources
+                .trunks
+                .get(*name)
+                .is_some_and(|trunk| trunk.recording.is_required())
+        })
+    }
+
+    /// The voice bot that takes the call, if this is one.
+    pub fn stream(&self) -> Option<&ServiceUrl> {
+        if self.uri.starts_with("stream:") {
+            self.service.as_deref()
+        } else {
+            None
+        }
+    }
+
+    /// The web service that is asked, if this is a look-up.
+    pub fn lookup(&self) -> Option<&ServiceUrl> {
+        if self.uri.starts_with("lookup:") {
+            self.service.as_deref()
+        } else {
+            None
+        }
+    }
+
+    /// Whether it is a flow, a voice bot or a look-up, and so is sent no INVITE.
+    pub fn is_application(&self) -> bool {
+        self.service.is_some() || self.flow().is_some()
+    }
+
+    /// The flow that takes the call, if this is one.
+    pub fn flow(&self) -> Option<&str> {
+        self.uri.strip_prefix(FLOW)
+    }
+}
+
+/// The URI scheme of a flow target.
+pub(crate) const FLOW: &str = "flow:";
+
+/// The registration behind a target: that of a trunk's account with us, or ours with a carrier.
+#[derive(Debug, Clone, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
+pub struct Registration {
+    /// The Route, next hop first: the account's Path (RFC 3327 §5.2), or our Service-Route (RFC 3608 §6.1).
+    #[serde(index = 1, skip_serializing_if = "Vec::is_empty")]
+    pub route: Vec<String>,
+    /// For a trunk's account: the called user, escaped, for To, because the Request-URI is the Contact and may have no
+    /// user. For a gateway: the name of the registered account, whose credentials are used.
+    #[serde(index = 2)]
+    pub user: String,
+}
