@@ -10,83 +10,45 @@
 //! assert_eq!(lines[1], "trunks.toml:2:1: unknown key `nmae` in [tenant] (did you mean `name`?)");
 //! ```
 
-mod amounts;
 mod checks;
-mod cluster;
-mod conflicts;
-mod consistent;
-mod declared;
-mod dscp;
-mod emergency;
-mod fallout;
-mod field;
-mod flows;
-mod form;
-mod header_rules;
-pub mod interface;
-mod json;
-mod json_path;
+mod describe;
 mod load;
-mod memory;
-mod nearest;
-pub mod node;
-mod numbers;
-mod omitted;
-mod out;
-mod outbound;
-pub mod overload;
-mod paid_legs;
-mod portability;
-pub mod postgres;
-mod prefixes;
+mod node_file;
 mod print;
-mod printed;
-mod problem;
-mod profiles;
-mod rate_checks;
-mod rates;
-mod reader;
-pub mod recording;
-mod reference;
-mod routes;
-mod rules;
-mod schedule;
 mod schema;
-mod shape;
-mod sink;
-mod text;
-mod toml;
-mod tree;
-mod visit;
-mod weak_passwords;
-mod without_effect;
-mod writer;
+mod syntax;
 
 use std::collections::BTreeMap;
 
 use trunk::{Flow, Kind, Mistake, Name, Resource, Resources};
 
-pub use conflicts::{conflicts, stale_caller_ids};
-pub use dscp::Dscp;
-pub use emergency::emergency_problem;
-pub use form::{FormField, form};
+pub use checks::conflicts::{conflicts, stale_caller_ids};
+pub use checks::emergency::emergency_problem;
+pub use describe::form::{FormField, form};
+pub use describe::json_schema::resource_schema;
+pub use describe::reference::{Key, node_keys, resource_keys, settings_page};
+pub use load::profiles::{names as profile_names, profile, profile_to_json, profiles_to_toml};
 pub use load::{Notation, Passwords, ReadEnv, ReadFile};
-pub use memory::Reserve;
-pub use nearest::hint as nearest_hint;
-pub use node::NodeFile;
+pub use node_file::dscp::Dscp;
+pub use node_file::interface;
+pub use node_file::node;
+pub use node_file::node::NodeFile;
+pub use node_file::overload;
+pub use node_file::recording;
+pub use print::rates::{json_parts, rate_to_json, tariff_summary, toml_parts};
 pub use print::{
     Difference, diff, resource_to_brief_json, resource_to_json, resource_to_toml, resources_to_toml,
 };
-pub use problem::{Problem, Severity, Source};
-pub use profiles::{names as profile_names, profile, profile_to_json, profiles_to_toml};
-pub use rates::{json_parts, rate_to_json, tariff_summary, toml_parts};
-pub use reference::{Key, node_keys, resource_keys, settings_page};
-pub use shape::resource_schema;
-pub use text::{NotText, text};
+pub use schema::postgres;
+pub use schema::suggestion::hint as nearest_hint;
+pub use syntax::memory::Reserve;
+pub use syntax::problem::{Problem, Severity, Source};
+pub use syntax::text::{NotText, text};
 
+use checks::{cluster, emergency, flows, routes, weak_passwords, without_effect};
+use load::omitted::Omitted;
 use load::{Loaded, load};
-use omitted::Omitted;
-use problem::Problems;
+use syntax::problem::Problems;
 
 /// A commented node file, as `banyan config init` writes it.
 pub const NODE_TEMPLATE: &str = include_str!("../node.toml");

@@ -1,0 +1,315 @@
+//! Loads files, with the defaults of profiles and the stored values of omitted keys.
+//!
+//! Files into resources and a node: each table read on its own, so that one mistake hides no other.
+
+pub(crate) mod omitted;
+pub(crate) mod printed_json;
+pub(crate) mod profiles;
+pub(crate) mod reader;
+
+use std::ops::Range;
+
+use trunk::{
+    Cnam, Emergency, Flow, Gateway, Kind, Name, Number, Region, Resource, Route, Secret, Start,
+    Stir, Tariff, Tenant, Trunk, Word,
+};
+
+use crate::load::reader::read;
+use crate::node_file::node::NodeFile;
+use crate::schema;
+use crate::schema::field::Sink;
+use crate::schema::suggestion;
+use crate::schema::visit::Complaint;
+use crate::syntax::json;
+use crate::syntax::problem::{Problems, Severity, Source};
+use crate::syntax::toml;
+use crate::syntax::tree::{Entry, Node, Value};
+
+/// The syntax of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Notation {
+    /// TOML, or JSON if the text begins as only JSON can.
+    Toml,
+    /// The same tree in JSON.
+    Json,
+}
+
+/// Reads an environment variable.
+pub type ReadEnv<'a> = &'a dyn Fn(&str) -> Option<String>;
+/// Reads a file, or returns an error message.
+pub type ReadFile<'a> = &'a dyn Fn(&str) -> Result<String, String>;
+
+/// The treatment of `password_env` and `password_file`.
+#[derive(Clone, Copy)]
+pub enum Passwords<'a> {
+    /// They are read: `banyan apply`, on the operator's machine.
+    Read {
+        /// Reads a variable.
+        env: ReadEnv<'a>,
+        /// Reads a file.
+        file: ReadFile<'a>,
+    },
+    /// They are left alone: `banyan check`, which may run anywhere.
+    Ignore,
+    /// They are refused: the cluster must not read its own files for a client.
+    Refuse,
+}
+
+impl Passwords<'_> {
+    pub(crate) fn read_env(&self, key: &str, name: &str) -> Result<Secret, Complaint> {
+        match self {
+            Passwords::Ignore => Ok(Secret::Keep),
+            Passwords::Refuse => Err(refused(key)),
+            Passwords::Read { env, .. } => match env(name).filter(|text| !text.is_empty()) {
+                Some(text) => Ok(Secret::given(text)),
+                None => Err(Complaint::new(
+                    format!("the variable {name} is not set"),
+                    "",
+                )),
+            },
+        }
+    }
+
+    pub(crate) fn read_file(&self, key: &str, path: &str) -> Result<Secret, Complaint> {
+        match self {
+            Passwords::Ignore => Ok(Secret::Keep),
+            Passwords::Refuse => Err(refused(key)),
+            Passwords::Read { file, .. } => match file(path) {
+                Ok(text) if text.trim_end().is_empty() => {
+                    Err(Complaint::new(format!("{path} is empty"), ""))
+                }
+                Ok(text) => Ok(Secret::given(text.trim_end_matches(['\r', '\n']))),
+                Err(reason) => Err(Complaint::new(
+                    format!("{path} can't be read: {reason}"),
+                    "",
+                )),
+            },
+        }
+    }
+}
+
+fn refused(key: &str) -> Complaint {
+    Complaint::new(
+        format!("{key} is read by `banyan apply`, not by the cluster"),
+        "send the password itself",
+    )
+}
+
+/// One resource and where it is written.
+#[derive(Debug, Clone)]
+pub(crate) struct Item {
+    pub(crate) resource: Resource,
+    pub(crate) file: usize,
+    pub(crate) node: Node,
+}
+
+impl Item {
+    /// The span of its name, or of its table if it has no name.
+    pub(crate) fn name_span(&self) -> Range<usize> {
+        let key = if self.resource.kind() == Kind::Number {
+            "e164"
+        } else {
+            "name"
+        };
+        self.node.span_at(&[key], None)
+    }
+}
+
+/// A set of files, read.
+#[derive(Debug, Default)]
+pub(crate) struct Loaded {
+    pub(crate) items: Vec<Item>,
+    pub(crate) nodes: Vec<(usize, NodeFile, Node)>,
+    /// Resources whose names are known although they could not be read: nothing that names them is at fault.
+    pub(crate) broken: Vec<(Kind, String)>,
+}
+
+/// Reads files. What can't be read is reported; the rest is returned.
+pub(crate) fn load(
+    sources: &[Source],
+    notation: Notation,
+    passwords: &Passwords<'_>,
+    problems: &mut Problems<'_>,
+) -> Loaded {
+    let mut loaded = Loaded::default();
+    for (file, source) in sources.iter().enumerate() {
+        let is_json = printed_json::is_json(&source.text);
+        let root = match notation {
+            Notation::Toml if !is_json => toml::read(&source.text, file, problems),
+            _ => json::read(&source.text, file, problems),
+        };
+        let mut sink = Sink { problems, file };
+        if is_json && printed_json::is_bare(&root) {
+            for (kind, node) in printed_json::resources(root, &mut sink) {
+                load_one(kind, node, &mut sink, passwords, &mut loaded);
+            }
+            continue;
+        }
+        let Value::Table(table) = &root.value else {
+            sink.wrong_type(&root, "a table", "");
+            continue;
+        };
+        if table.get("node").is_some() {
+            let mut node = NodeFile::new(1);
+            read(&root, "", &mut sink, passwords, |v| node.visit(v));
+            loaded.nodes.push((file, node, root.clone()));
+            continue;
+        }
+        let Value::Table(table) = root.value else {
+            continue;
+        };
+        for entry in table.entries {
+            if sink.problems.is_full(Severity::Error) {
+                break;
+            }
+            load_entry(entry, &mut sink, passwords, &mut loaded);
+        }
+    }
+    loaded
+}
+
+fn load_entry(
+    entry: Entry,
+    sink: &mut Sink<'_, '_>,
+    passwords: &Passwords<'_>,
+    loaded: &mut Loaded,
+) {
+    let Some(kind) = Kind::from_word(&entry.key) else {
+        let mut known: Vec<&str> = Kind::ALL.iter().map(|kind| kind.word()).collect();
+        known.push("node");
+        let complaint = if [
+            "sip", "media", "cluster", "home", "overload", "records", "http", "log",
+        ]
+        .contains(&entry.key.as_str())
+        {
+            Complaint::new(
+                format!("`{}` belongs in a node file", entry.key),
+                "which has [node]",
+            )
+        } else {
+            suggestion::unknown_key(&entry.key, "", &known)
+        };
+        sink.error(&entry.key_span, complaint);
+        return;
+    };
+    if kind.is_single() {
+        load_one(kind, entry.node, sink, passwords, loaded);
+        return;
+    }
+    match entry.node.value {
+        Value::List(items) => {
+            for item in items {
+                load_one(kind, item, sink, passwords, loaded);
+            }
+        }
+        Value::Table(_) => {
+            let message = format!("[{kind}] needs double brackets, because there may be several");
+            sink.error(
+                &entry.key_span,
+                Complaint::new(message, &format!("write [[{kind}]]")),
+            );
+        }
+        _ => sink.wrong_type(&entry.node, "tables", &format!("[[{kind}]]")),
+    }
+}
+
+fn load_one(
+    kind: Kind,
+    node: Node,
+    sink: &mut Sink<'_, '_>,
+    passwords: &Passwords<'_>,
+    loaded: &mut Loaded,
+) {
+    if !sink
+        .problems
+        .reserve(sink.file, crate::syntax::memory::of_resource(kind))
+    {
+        return;
+    }
+    let before = sink.problems.count();
+    let mut resource = blank_of(kind);
+    if let Resource::Trunk(trunk) = &mut resource {
+        start_from_profile(trunk, &node, sink);
+    }
+    read(&node, kind.word(), sink, passwords, |v| {
+        schema::resource(&mut resource, v)
+    });
+    if resource.name() == PLACEHOLDER {
+        return;
+    }
+    if sink.problems.count() > before {
+        loaded.broken.push((kind, resource.name().to_owned()));
+    }
+    loaded.items.push(Item {
+        resource,
+        file: sink.file,
+        node,
+    });
+}
+
+/// A trunk's defaults are those of the profile that it names.
+fn start_from_profile(trunk: &mut Trunk, node: &Node, sink: &mut Sink<'_, '_>) {
+    let Value::Table(table) = &node.value else {
+        return;
+    };
+    let Some(Entry { node, .. }) = table.get("profile") else {
+        return;
+    };
+    let Value::Text(name) = &node.value else {
+        return;
+    };
+    match profiles::profile(name) {
+        Some(settings) => trunk.settings = settings.clone(),
+        None => sink.error(
+            &node.span,
+            suggestion::no_such_word(name, &profiles::names()),
+        ),
+    }
+}
+
+/// The name of a resource that has none yet.
+const PLACEHOLDER: &str = "0-unnamed-0";
+
+/// A resource of which nothing is written.
+pub(crate) fn blank_of(kind: Kind) -> Resource {
+    let name = Name::new(PLACEHOLDER).expect("letters, digits and dashes make a name");
+    match kind {
+        Kind::Region => Resource::Region(Region {
+            name,
+            ..Region::default()
+        }),
+        Kind::Tenant => Resource::Tenant(Tenant {
+            name,
+            ..Tenant::default()
+        }),
+        Kind::Gateway => Resource::Gateway(Box::new(Gateway::new(name))),
+        Kind::Trunk => Resource::Trunk(Box::new(Trunk::new(name))),
+        Kind::Number => Resource::Number(Number {
+            e164: name,
+            ..Number::default()
+        }),
+        Kind::Flow => Resource::Flow(Flow {
+            name,
+            ..Flow::default()
+        }),
+        Kind::Tariff => Resource::Tariff(Tariff {
+            name,
+            ..Tariff::default()
+        }),
+        Kind::Emergency => Resource::Emergency(Emergency::default()),
+        Kind::Cnam => Resource::Cnam(Cnam::default()),
+        Kind::Stir => Resource::Stir(Stir::default()),
+        Kind::Route => Resource::Route(Route::new(name)),
+        Kind::Schedule => Resource::Schedule(Box::new(trunk::Schedule {
+            name,
+            ..trunk::Schedule::default()
+        })),
+        Kind::Sink => Resource::Sink(Box::new(trunk::Sink {
+            name,
+            start: Start::First,
+            to: crate::schema::sink::blank(),
+            tls_files: None,
+            alerts: None,
+        })),
+    }
+}

@@ -1,0 +1,137 @@
+//! The keys that a set of files leaves as they are stored.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use trunk::{Kind, Resource, Word};
+
+use crate::load::Item;
+use crate::load::profiles;
+
+/// The kept keys that each resource of a set omits, by its position in the set.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Omitted(BTreeMap<usize, Vec<&'static str>>);
+
+impl Omitted {
+    pub(crate) fn of(items: &[Item]) -> Omitted {
+        let keys = items.iter().map(omitted_by).enumerate();
+        Omitted(keys.filter(|(_, keys)| !keys.is_empty()).collect())
+    }
+
+    /// Those of one resource.
+    pub(crate) fn keys(&self, position: usize) -> &[&'static str] {
+        self.0.get(&position).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// Forgets the keys that the resource at the same position of another set has.
+    pub(crate) fn intersect(&mut self, other: &Omitted) {
+        for (position, keys) in &mut self.0 {
+            keys.retain(|key| other.keys(*position).contains(key));
+        }
+    }
+
+    /// Fills in the omitted keys. Returns whether any resource now depends on its stored version.
+    pub(crate) fn fill(
+        &self,
+        set: &mut [Resource],
+        stored: impl Fn(Kind, &str) -> Option<Resource>,
+        version: u32,
+    ) -> bool {
+        let mut depends = false;
+        for (position, keys) in &self.0 {
+            let Some(resource) = set.get_mut(*position) else {
+                continue;
+            };
+            let stored = stored(resource.kind(), resource.name());
+            let mut as_new = resource.clone();
+            for key in keys {
+                keep(resource, key, stored.as_ref(), version);
+                keep(&mut as_new, key, None, version);
+            }
+            // An import may be about to give an empty tariff its rates.
+            depends |= resource.kind() == Kind::Tariff || *resource != as_new;
+        }
+        depends
+    }
+
+    /// For a set that is filled in: a warning for each key whose kept value differs from that of a new resource.
+    pub(crate) fn warnings(&self, set: &[Resource], version: u32) -> Vec<String> {
+        let mut kept: BTreeMap<(Kind, &str), Vec<&str>> = BTreeMap::new();
+        for (position, keys) in &self.0 {
+            let Some(resource) = set.get(*position) else {
+                continue;
+            };
+            for key in keys {
+                let mut as_new = resource.clone();
+                keep(&mut as_new, key, None, version);
+                if as_new != *resource {
+                    kept.entry((resource.kind(), *key))
+                        .or_default()
+                        .push(resource.name());
+                }
+            }
+        }
+        kept.into_iter()
+            .map(|((kind, key), names)| warning(kind, key, &names))
+            .collect()
+    }
+}
+
+/// Gives a key its stored value, or that of a new resource.
+fn keep(resource: &mut Resource, key: &str, stored: Option<&Resource>, version: u32) {
+    if profiles::added_key(resource) == Some(key) {
+        profiles::keep(resource, key, stored, version);
+    } else {
+        resource.keep(key, stored, version);
+    }
+}
+
+fn warning(kind: Kind, key: &str, names: &[&str]) -> String {
+    let listed: Vec<String> = names
+        .iter()
+        .take(NAMES_MAX)
+        .map(|name| format!("`{name}`"))
+        .collect();
+    let more = match names.len() - listed.len() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    format!(
+        "{kind} {}{more}: `{key}` is omitted, so its stored value is kept; write the key to change it",
+        listed.join(", ")
+    )
+}
+
+/// [`Kind::kept_keys`], computed once, and the key that a trunk's profile has gained.
+pub(crate) fn kept_keys(resource: &Resource) -> impl Iterator<Item = &'static str> {
+    static KEYS: LazyLock<BTreeMap<Kind, Vec<String>>> = LazyLock::new(|| {
+        Kind::ALL
+            .iter()
+            .map(|kind| (*kind, kind.kept_keys()))
+            .collect()
+    });
+    KEYS.get(&resource.kind())
+        .into_iter()
+        .flatten()
+        .map(String::as_str)
+        .chain(profiles::added_key(resource))
+}
+
+fn omitted_by(item: &Item) -> Vec<&'static str> {
+    let is_omitted = |key: &str| {
+        item.node
+            .key_span_at(&key.split('.').collect::<Vec<_>>())
+            .is_none()
+    };
+    let mut keys: Vec<_> = kept_keys(&item.resource)
+        .filter(|key| is_omitted(key))
+        .collect();
+    // The increments are part of the prices, so they stay with the rates.
+    if keys.contains(&"rates") && is_omitted("increments") {
+        keys.push("increments");
+    }
+    keys
+}
+
+/// The most resources that one warning names.
+const NAMES_MAX: usize = 10;

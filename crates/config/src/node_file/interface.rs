@@ -1,0 +1,345 @@
+//! `[[interface]]` of a node file, and the checks of advertised addresses.
+
+use std::net::{IpAddr, SocketAddr};
+
+use ipnet::IpNet;
+use trunk::{Host, Name, Transport};
+
+use crate::node_file::node::{Listen, NodeFile};
+use crate::schema::rules;
+use crate::schema::visit::Visit;
+use crate::syntax::problem::Problems;
+use crate::syntax::tree::{Node, Value};
+
+/// `[[interface]]`: sockets in one network, and the addresses that go with them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Interface {
+    /// The name by which trunks and gateways choose it.
+    pub name: Name,
+    /// The floating home that it moves with; absent for the node's own.
+    pub home: Option<Name>,
+    /// The network device for a home's addresses, if not the home's `interface`.
+    pub device: Option<String>,
+    /// Sockets.
+    pub listen: Vec<Listen>,
+    /// The address that RTP sockets bind to; absent: that of each SIP socket.
+    pub media: Option<IpAddr>,
+    /// The addresses that are advertised to peers.
+    pub advertised: Advertised,
+}
+
+/// The addresses that are advertised in place of the bound ones.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Advertised {
+    /// The host for Via and Contact.
+    pub host: Option<Host>,
+    /// The host for Via and Contact over TLS; absent: `host`.
+    pub tls_name: Option<Host>,
+    /// The address in SDP; absent: that of `host`.
+    pub media: Option<IpAddr>,
+    /// Peers in these networks get the bound addresses.
+    pub local_networks: Vec<IpNet>,
+}
+
+impl Advertised {
+    fn tls_host(&self) -> Option<&Host> {
+        self.tls_name.as_ref().or(self.host.as_ref())
+    }
+
+    pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
+        v.field("advertise", &mut self.host);
+        v.field("tls_name", &mut self.tls_name);
+        v.field("media_advertise", &mut self.media);
+        v.field("local_networks", &mut self.local_networks);
+    }
+}
+
+impl Interface {
+    pub(crate) fn new() -> Interface {
+        let name = Name::new("interface").expect("letters make a name");
+        Interface {
+            name,
+            home: None,
+            device: None,
+            listen: Vec::new(),
+            media: None,
+            advertised: Advertised::default(),
+        }
+    }
+
+    pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
+        v.needed("name", &mut self.name);
+        v.needed("listen", &mut self.listen);
+        v.field("media", &mut self.media);
+        self.advertised.visit(v);
+        v.field("home", &mut self.home);
+        v.text("device", &mut self.device, rules::something);
+    }
+
+    /// The addresses that its sockets are bound to.
+    pub fn ips(&self) -> impl Iterator<Item = IpAddr> {
+        self.listen
+            .iter()
+            .map(|listen| listen.address.ip())
+            .chain(self.media)
+    }
+}
+
+impl NodeFile {
+    /// The hosts in Via and Contact over TLS, each with the table that sets it.
+    pub fn tls_contacts(&self) -> Vec<(String, String)> {
+        let mut contacts = Vec::new();
+        let mut add = |table: String, name: Option<&Host>, bound: Vec<IpAddr>| {
+            for address in bound {
+                let contact = (
+                    table.clone(),
+                    name.map_or_else(|| address.to_string(), ToString::to_string),
+                );
+                if !contacts.contains(&contact) {
+                    contacts.push(contact);
+                }
+            }
+        };
+        let secure = |sockets: &[Listen]| {
+            let secure = sockets
+                .iter()
+                .filter(|listen| listen.transport == Transport::Tls);
+            secure.map(|listen| listen.address.ip()).collect()
+        };
+        // A cluster with floating homes does not advertise the nodes' own addresses.
+        if self.homes.is_empty() {
+            add(
+                "[sip]".to_owned(),
+                self.sip.tls_name.as_ref().or(self.sip.advertise.as_ref()),
+                secure(&self.sip.listen),
+            );
+        }
+        for home in self
+            .homes
+            .iter()
+            .filter(|home| home.sip.iter().any(|port| port.transport == Transport::Tls))
+        {
+            add(
+                format!("[[home]] `{}`", home.name),
+                home.advertised.tls_host(),
+                vec![home.address.addr()],
+            );
+        }
+        for interface in &self.interfaces {
+            add(
+                format!("[[interface]] `{}`", interface.name),
+                interface.advertised.tls_host(),
+                secure(&interface.listen),
+            );
+        }
+        contacts
+    }
+}
+
+/// Checks the interfaces of a node file against each other, its `[sip]` and its homes.
+pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_>) {
+    let is_wildcard = node
+        .sip
+        .listen
+        .iter()
+        .any(|listen| listen.address.ip().is_unspecified())
+        || node.media.address.is_unspecified();
+    if is_wildcard && !node.sip.local_networks.is_empty() {
+        let span = tree.span_at(&["sip", "local_networks"], None);
+        let hint = "bind each socket to one address".to_owned();
+        problems.error(
+            file,
+            &span,
+            "local_networks can't be used with a wildcard address".to_owned(),
+            Some(hint),
+        );
+    }
+    for (at, interface) in node.interfaces.iter().enumerate() {
+        let table = match &tree.value {
+            Value::Table(top)
+                if let Some(Value::List(all)) =
+                    top.get("interface").map(|entry| &entry.node.value) =>
+            {
+                all.get(at)
+            }
+            _ => None,
+        };
+        for (key, message, hint) in faults(
+            node,
+            node.interfaces.get(..at).unwrap_or_default(),
+            interface,
+        ) {
+            problems.error(
+                file,
+                &table.unwrap_or(tree).span_at(&[key], None),
+                message,
+                Some(hint.to_owned()),
+            );
+        }
+    }
+}
+
+/// The key, the message and the hint of each fault of an interface that follows `before`.
+fn faults(
+    node: &NodeFile,
+    before: &[Interface],
+    interface: &Interface,
+) -> Vec<(&'static str, String, &'static str)> {
+    let mut all = Vec::new();
+    if before
+        .iter()
+        .any(|other| (&other.name, &other.home) == (&interface.name, &interface.home))
+    {
+        all.push((
+            "name",
+            format!("interface `{}` appears twice", interface.name),
+            "one for the node, and one for each home",
+        ));
+    }
+    let home = interface
+        .home
+        .as_ref()
+        .and_then(|name| node.homes.iter().find(|home| home.name == *name));
+    if let Some(name) = &interface.home
+        && home.is_none()
+    {
+        all.push((
+            "home",
+            format!("there is no home `{name}`"),
+            "name a [[home]], or leave home out",
+        ));
+    }
+    if interface.device.is_some() && home.is_none_or(|home| home.interface.is_none()) {
+        all.push((
+            "device",
+            "device is for a home that has an interface".to_owned(),
+            "leave it out",
+        ));
+    }
+    if interface.listen.is_empty() {
+        all.push((
+            "listen",
+            format!("interface `{}` has no socket", interface.name),
+            "udp://10.0.0.1:5060",
+        ));
+    }
+    if let Some(ip) = interface
+        .ips()
+        .find(IpAddr::is_unspecified)
+        .or(Some(node.media.address).filter(IpAddr::is_unspecified))
+    {
+        all.push((
+            "listen",
+            format!("{ip} would cover the addresses of every interface"),
+            "bind each socket to one address",
+        ));
+    }
+    let own = node.sip.listen.iter().map(|listen| listen.address.ip());
+    let others = before
+        .iter()
+        .flat_map(|other| &other.listen)
+        .map(|listen| listen.address.ip());
+    let mut taken = own
+        .chain(others)
+        .chain(node.homes.iter().map(|home| home.address.addr()));
+    if let Some(ip) = taken.find(|ip| {
+        interface
+            .listen
+            .iter()
+            .any(|listen| listen.address.ip() == *ip)
+    }) {
+        all.push((
+            "listen",
+            format!("{ip} belongs to another interface or home"),
+            "list all its sockets in one place",
+        ));
+    }
+    let port = |listen: &Listen| -> (SocketAddr, bool) {
+        (listen.address, listen.transport == Transport::Udp)
+    };
+    if let Some((_, twice)) = interface.listen.iter().enumerate().find(|(at, one)| {
+        interface
+            .listen
+            .iter()
+            .take(*at)
+            .any(|other| port(other) == port(one))
+    }) {
+        all.push((
+            "listen",
+            format!("{} appears twice", twice.address),
+            "tcp and tls need a port each",
+        ));
+    }
+    if node.sip.tls.is_none()
+        && interface
+            .listen
+            .iter()
+            .any(|listen| listen.transport == Transport::Tls)
+    {
+        all.push((
+            "listen",
+            "a TLS listener needs a certificate".to_owned(),
+            "add [sip.tls] with certificate and key",
+        ));
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Source, read_node};
+
+    fn problems(text: &str) -> Vec<String> {
+        let source = Source {
+            path: "n.toml".into(),
+            text: format!("[node]\nid = 1\n{text}"),
+        };
+        read_node(&source)
+            .err()
+            .unwrap_or_default()
+            .into_iter()
+            .map(|problem| problem.message)
+            .collect()
+    }
+
+    #[test]
+    fn interfaces_that_contradict_each_other_are_refused() {
+        let interface =
+            |name: &str, rest: &str| format!("[[interface]]\nname = '{name}'\n{rest}\n");
+        let inside = interface("inside", "listen = ['udp://10.0.0.1:5060']");
+        assert_eq!(problems(&inside), [""; 0]);
+        for (rest, expected) in [
+            (
+                "listen = ['udp://10.0.0.1:5070']",
+                "10.0.0.1 belongs to another interface or home",
+            ),
+            (
+                "listen = ['udp://0.0.0.0:5070']",
+                "0.0.0.0 would cover the addresses of every interface",
+            ),
+            (
+                "listen = ['tls://10.0.0.2:5061']",
+                "a TLS listener needs a certificate",
+            ),
+            (
+                "listen = ['tcp://10.0.0.2:5060', 'tcp://10.0.0.2:5060']",
+                "10.0.0.2:5060 appears twice",
+            ),
+            (
+                "listen = ['udp://10.0.0.2:5060']\nhome = 'main'",
+                "there is no home `main`",
+            ),
+            (
+                "listen = ['udp://10.0.0.2:5060']\ndevice = 'eth1'",
+                "device is for a home that has an interface",
+            ),
+        ] {
+            assert_eq!(
+                problems(&(inside.clone() + &interface("other", rest))),
+                [expected]
+            );
+        }
+        let twice = inside + &interface("inside", "listen = ['udp://10.0.0.2:5060']");
+        assert_eq!(problems(&twice), ["interface `inside` appears twice"]);
+    }
+}

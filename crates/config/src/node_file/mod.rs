@@ -1,0 +1,7 @@
+//! The node file and its tables.
+
+pub(crate) mod dscp;
+pub mod interface;
+pub mod node;
+pub mod overload;
+pub mod recording;

@@ -1,0 +1,129 @@
+//! The values of a rate: amounts and dates, with or without quotes, and the destination's name.
+
+use machine::WallTime;
+use trunk::{Money, SmolStr, UnitPrice};
+
+use crate::schema::field::{Field, Sink, clip};
+use crate::schema::visit::Complaint;
+use crate::syntax::output_tree::Out;
+use crate::syntax::tree::{Node, Value};
+
+/// The most bytes of a destination's name.
+const NAME_BYTES_MAX: usize = 200;
+
+/// Reads a value from its text. A number or date without quotes is taken as it is written, so no digit is lost.
+fn read<T>(
+    node: &Node,
+    sink: &mut Sink<'_, '_>,
+    what: [&str; 3],
+    parse: fn(&str) -> Option<T>,
+) -> Option<T> {
+    let [expected, noun, hint] = what;
+    let text = match &node.value {
+        Value::Text(text) | Value::Float(text) | Value::Moment(text) => text.clone(),
+        Value::Integer(number) => number.to_string(),
+        _ => {
+            sink.wrong_type(node, expected, hint);
+            return None;
+        }
+    };
+    let value = parse(&text);
+    if value.is_none() {
+        sink.error(
+            &node.span,
+            Complaint::new(format!("`{}` is not a valid {noun}", clip(&text)), hint),
+        );
+    }
+    value
+}
+
+impl Field for Money {
+    fn what() -> String {
+        "amount".to_owned()
+    }
+
+    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Money> {
+        read(
+            node,
+            sink,
+            [
+                "an amount",
+                "amount",
+                "such as 0.0120, at most six decimals",
+            ],
+            Money::parse,
+        )
+    }
+
+    fn write(&self) -> Out {
+        Out::Text(self.to_string())
+    }
+}
+
+impl Field for UnitPrice {
+    fn what() -> String {
+        "amount".to_owned()
+    }
+
+    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<UnitPrice> {
+        read(
+            node,
+            sink,
+            [
+                "an amount",
+                "amount",
+                "such as 0.0120, at most nine decimals",
+            ],
+            UnitPrice::parse,
+        )
+    }
+
+    fn write(&self) -> Out {
+        Out::Text(self.to_string())
+    }
+}
+
+impl Field for WallTime {
+    fn what() -> String {
+        "date or time".to_owned()
+    }
+
+    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<WallTime> {
+        let hint = "such as 2027-01-08, which is midnight in UTC, or 2027-01-08T00:00:00+01:00";
+        read(
+            node,
+            sink,
+            ["a date or time", "date or time", hint],
+            trunk::parse_time,
+        )
+    }
+
+    fn write(&self) -> Out {
+        Out::Text(self.to_rfc3339().replace(".000Z", "Z"))
+    }
+}
+
+impl Field for SmolStr {
+    fn what() -> String {
+        "text".to_owned()
+    }
+
+    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<SmolStr> {
+        let text = String::read(node, sink)?;
+        if text.len() > NAME_BYTES_MAX {
+            sink.error(
+                &node.span,
+                Complaint::new(
+                    format!("this name has more than {NAME_BYTES_MAX} bytes"),
+                    "",
+                ),
+            );
+            return None;
+        }
+        Some(text.into())
+    }
+
+    fn write(&self) -> Out {
+        Out::Text(self.to_string())
+    }
+}

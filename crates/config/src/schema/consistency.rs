@@ -1,0 +1,163 @@
+//! Checks of a table's values that the declaration of one setting can't express.
+
+use trunk::settings::{
+    Access, Answers, Delivery, Destinations, Headers, Identity, Limits, Media, Probe, Redirect,
+    Timers, Tls, Transfer,
+};
+use trunk::{
+    Cnam, Emergency, Flow, Gateway, Number, Rate, Region, Route, Settings, Stir, Tariff, Tenant,
+    Trunk,
+};
+
+use crate::load::profiles;
+use crate::schema::header_rules::RULES_MAX;
+use crate::schema::visit::{Complaint, Visit};
+
+/// A table of settings.
+pub(crate) trait Consistent {
+    /// Reports what is wrong with its values.
+    fn validate(&self, _v: &mut impl Visit) {}
+}
+
+impl Consistent for trunk::settings::Recording {}
+
+impl Consistent for Answers {}
+impl Consistent for Cnam {}
+impl Consistent for Destinations {}
+impl Consistent for Emergency {}
+impl Consistent for Flow {}
+impl Consistent for Gateway {}
+impl Consistent for Identity {}
+impl Consistent for Limits {}
+impl Consistent for Probe {}
+impl Consistent for Rate {}
+impl Consistent for Redirect {}
+impl Consistent for Tls {}
+impl Consistent for Transfer {}
+impl Consistent for Region {}
+impl Consistent for Route {}
+impl Consistent for Settings {}
+impl Consistent for Stir {}
+impl Consistent for Tariff {}
+impl Consistent for Tenant {}
+
+impl Consistent for Trunk {
+    fn validate(&self, v: &mut impl Visit) {
+        let priced = [
+            ("refuse_unrated", self.refuse_unrated),
+            ("refuse_loss", self.refuse_loss),
+            ("max_per_minute", self.max_per_minute.is_some()),
+        ];
+        for (key, _) in priced
+            .into_iter()
+            .filter(|(_, is_set)| *is_set && self.tariff.is_none())
+        {
+            v.report(
+                key,
+                Complaint::new(format!("`{key}` needs a tariff"), "add `tariff`"),
+            );
+        }
+    }
+}
+
+impl Consistent for Access {
+    fn validate(&self, v: &mut impl Visit) {
+        if self.ports.contains(&0) {
+            v.report(
+                "ports",
+                Complaint::new("0 is not a valid port", "1 to 65535"),
+            );
+        }
+        // A file may lower the maximum alone. Its export, which has every key, must be valid too.
+        if self.expires_min > self.expires_max && self.expires_min != Access::default().expires_min
+        {
+            v.report(
+                "expires_min",
+                Complaint::new("expires_min is above expires_max", ""),
+            );
+        }
+    }
+}
+
+impl Consistent for Headers {
+    fn validate(&self, v: &mut impl Visit) {
+        if self.rule.len() > RULES_MAX {
+            v.report(
+                "rule",
+                Complaint::new(format!("more than {RULES_MAX} header rules"), ""),
+            );
+        }
+        if let Some(name) = self.add.keys().find(|name| trunk::is_hidden(name)) {
+            v.report(
+                "add",
+                Complaint::new(format!("`{name}` is written by the node itself"), ""),
+            );
+        }
+    }
+}
+
+impl Consistent for Media {
+    fn validate(&self, v: &mut impl Visit) {
+        if self.codecs.is_empty() {
+            v.report(
+                "codecs",
+                Complaint::new("`codecs` must list at least one codec", ""),
+            );
+        }
+    }
+}
+
+impl Consistent for Timers {
+    fn validate(&self, v: &mut impl Visit) {
+        // As for `expires_min`.
+        let is_inherited = || {
+            profiles::names()
+                .into_iter()
+                .filter_map(profiles::profile)
+                .any(|profile| profile.timers.min_se == self.min_se)
+        };
+        if self.min_se > self.session_expires && !is_inherited() {
+            v.report(
+                "min_se",
+                Complaint::new("min_se is above session_expires", ""),
+            );
+        }
+        if self.ring.is_zero() {
+            v.report("ring", Complaint::new("`ring` must be longer than 0s", ""));
+        }
+    }
+}
+
+impl Consistent for Delivery {
+    fn validate(&self, v: &mut impl Visit) {
+        if self.max_duration.is_zero() {
+            v.report(
+                "max_duration",
+                Complaint::new("`max_duration` must be longer than 0s", ""),
+            );
+        }
+        if self.stream_timeout.is_zero() || self.stream_timeout > Delivery::STREAM_TIMEOUT_MAX {
+            v.report(
+                "stream_timeout",
+                Complaint::new("the timeout is out of range", "1ms to 20s"),
+            );
+        }
+    }
+}
+
+impl Consistent for Number {
+    fn validate(&self, v: &mut impl Visit) {
+        crate::schema::numbers::validate(self, v);
+    }
+}
+
+/// Reported at the name of the trunk or gateway, since a profile may have set `requires_contact_name`.
+pub(crate) fn contact_name(tls: &Tls, v: &mut impl Visit) {
+    if tls.requires_contact_name && tls.contact_name.is_none() {
+        let hint = "the name by which the peer calls this cluster";
+        v.report(
+            "name",
+            Complaint::new("tls.requires_contact_name needs tls.contact_name", hint),
+        );
+    }
+}

@@ -1,0 +1,113 @@
+//! The keys of files: the types of their values, and the checks within one table.
+//!
+//! The tables of the resource file: their declared settings, and the accounts and rates below them.
+
+pub(crate) mod amounts;
+pub(crate) mod consistency;
+pub(crate) mod declared;
+pub(crate) mod field;
+pub(crate) mod header_rules;
+pub(crate) mod numbers;
+pub(crate) mod outbound;
+pub(crate) mod portability;
+pub mod postgres;
+pub(crate) mod prefixes;
+pub(crate) mod rules;
+pub(crate) mod schedule;
+pub(crate) mod sink;
+pub(crate) mod suggestion;
+pub(crate) mod visit;
+
+use trunk::{Account, Gateway, Rate, Resource, Secret, Settings, Tariff};
+
+use crate::schema::declared::{Keys, walk};
+use crate::schema::visit::{Complaint, Visit};
+
+/// Walks any resource.
+pub(crate) fn resource<V: Visit>(resource: &mut Resource, v: &mut V) {
+    match resource {
+        Resource::Region(region) => walk::<Keys, _, _>(region, v),
+        Resource::Tenant(tenant) => walk::<Keys, _, _>(tenant, v),
+        Resource::Gateway(gateway) => visit_gateway(gateway, v),
+        Resource::Trunk(trunk) => {
+            walk::<Keys, _, _>(&mut **trunk, v);
+            settings(&mut trunk.settings, v);
+            accounts(&mut trunk.accounts, false, v);
+            crate::schema::outbound::of_trunk(trunk, v);
+            crate::schema::consistency::contact_name(&trunk.settings.tls, v);
+        }
+        Resource::Number(number) => walk::<Keys, _, _>(number, v),
+        Resource::Flow(flow) => walk::<Keys, _, _>(flow, v),
+        Resource::Tariff(tariff) => visit_tariff(tariff, v),
+        Resource::Emergency(emergency) => walk::<Keys, _, _>(emergency, v),
+        Resource::Cnam(cnam) => walk::<Keys, _, _>(cnam, v),
+        Resource::Stir(stir) => walk::<Keys, _, _>(stir, v),
+        Resource::Sink(sink) => crate::schema::sink::visit(sink, v),
+        Resource::Route(route) => walk::<Keys, _, _>(route, v),
+        Resource::Schedule(schedule) => walk::<Keys, _, _>(&mut **schedule, v),
+    }
+}
+
+/// Walks the tables of a trunk or profile.
+pub(crate) fn settings<V: Visit>(settings: &mut Settings, v: &mut V) {
+    walk::<Keys, _, _>(settings, v);
+}
+
+pub(crate) fn rate<V: Visit>(rate: &mut Rate, v: &mut V) {
+    walk::<Keys, _, _>(rate, v);
+    v.sparse_after("setup");
+}
+
+fn visit_gateway<V: Visit>(gateway: &mut Gateway, v: &mut V) {
+    walk::<Keys, _, _>(gateway, v);
+    v.field("networks", &mut gateway.settings.access.networks);
+    v.field("concurrent", &mut gateway.settings.limits.concurrent);
+    walk::<Keys<true>, _, _>(&mut gateway.settings, v);
+    v.table("quality", |v| walk::<Keys, _, _>(&mut gateway.quality, v));
+    accounts(&mut gateway.accounts, true, v);
+    crate::schema::outbound::of_gateway(gateway, v);
+    crate::schema::consistency::contact_name(&gateway.settings.tls, v);
+    if gateway.register && gateway.accounts.is_empty() {
+        v.report(
+            "register",
+            Complaint::new("`register` needs an account", "add [[gateway.account]]"),
+        );
+    }
+}
+
+fn accounts<V: Visit>(accounts: &mut Vec<Account>, of_gateway: bool, v: &mut V) {
+    let new = || Account {
+        username: String::new(),
+        password: Secret::Keep,
+        auth_username: None,
+    };
+    v.tables("account", accounts, new, |account, v| {
+        v.needed("username", &mut account.username);
+        v.password(&mut account.password);
+        if of_gateway {
+            v.text(
+                "auth_username",
+                &mut account.auth_username,
+                crate::schema::rules::something,
+            );
+        }
+    });
+    if accounts.len() > 2 {
+        v.report(
+            "account",
+            Complaint::new(
+                "more than two accounts",
+                "a trunk has a primary and a secondary",
+            ),
+        );
+    }
+}
+
+fn visit_tariff<V: Visit>(tariff: &mut Tariff, v: &mut V) {
+    walk::<Keys, _, _>(tariff, v);
+    let mut rates: Vec<Rate> = tariff.rates.iter().cloned().collect();
+    v.tables("rates", &mut rates, Rate::default, rate);
+    if !tariff.rates.iter().eq(&rates) {
+        tariff.rates = rates.into();
+    }
+}

@@ -1,0 +1,105 @@
+//! Checks `[trunk.outbound]`.
+
+use trunk::settings::Outbound;
+use trunk::{Gateway, SipTarget, TargetSpec, Transport, Trunk};
+
+use crate::schema::consistency::Consistent;
+use crate::schema::field::clip;
+use crate::schema::visit::{Complaint, Visit};
+
+impl Consistent for Outbound {
+    fn validate(&self, v: &mut impl Visit) {
+        match (&self.tgrp, &self.trunk_context) {
+            (Some(_), None) => {
+                v.report(
+                    "tgrp",
+                    Complaint::new("`tgrp` needs `trunk_context`", "the carrier's domain"),
+                );
+            }
+            (None, Some(_)) => v.report(
+                "trunk_context",
+                Complaint::new("`trunk_context` needs `tgrp`", ""),
+            ),
+            _ => {}
+        }
+    }
+}
+
+/// The user of a URI that we send, or a placeholder for it.
+pub(crate) fn sent_user(text: &str) -> Option<Complaint> {
+    let good =
+        ["{caller}", "{account}"].contains(&text) || (trunk::is_user(text) && !text.contains('%'));
+    let hint = "a number, a name, `{caller}` or `{account}`";
+    (!good).then(|| {
+        Complaint::new(
+            format!("`{}` is not a valid SIP user part", clip(text)),
+            hint,
+        )
+    })
+}
+
+/// The value of a number's parameter.
+pub(crate) fn parameter(text: &str) -> Option<Complaint> {
+    let message = || format!("`{}` can't be the value of a parameter", clip(text));
+    (!trunk::is_parameter(text))
+        .then(|| Complaint::new(message(), "letters, digits and + - . _ ( ) /"))
+}
+
+/// Checks a gateway's table against its targets and accounts.
+pub(crate) fn of_gateway(gateway: &Gateway, v: &mut impl Visit) {
+    fits(
+        &gateway.outbound,
+        gateway.targets.iter(),
+        !gateway.accounts.is_empty(),
+        v,
+    );
+}
+
+/// The same for a trunk.
+pub(crate) fn of_trunk(trunk: &Trunk, v: &mut impl Visit) {
+    let targets = trunk
+        .delivery
+        .targets
+        .iter()
+        .chain(&trunk.delivery.failover)
+        .filter_map(|spec| match spec.plain() {
+            TargetSpec::Sip(target) => Some(target),
+            _ => None,
+        });
+    fits(&trunk.outbound, targets, !trunk.accounts.is_empty(), v);
+}
+
+fn fits<'a>(
+    outbound: &Outbound,
+    mut targets: impl Iterator<Item = &'a SipTarget>,
+    has_account: bool,
+    v: &mut impl Visit,
+) {
+    let is_secure = |target: &SipTarget| target.transport() == Transport::Tls;
+    if outbound
+        .proxy
+        .as_ref()
+        .is_some_and(|proxy| !is_secure(proxy))
+        && let Some(target) = targets.find(|target| is_secure(target))
+    {
+        let message = format!("`{target}` needs TLS, and the proxy is reached without it");
+        v.report(
+            "outbound",
+            Complaint::new(message, "add ;transport=tls to `proxy`"),
+        );
+    }
+    let users = [&outbound.from_user, &outbound.pai_user, &outbound.ppi_user];
+    if !has_account
+        && users
+            .iter()
+            .any(|user| user.as_deref() == Some("{account}"))
+    {
+        v.report(
+            "outbound",
+            Complaint::new(
+                "`{account}` has no value",
+                "add an account, or write the user",
+            ),
+        );
+    }
+}

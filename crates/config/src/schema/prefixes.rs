@@ -1,0 +1,101 @@
+//! Prefix replacement tables for dialled and sent numbers.
+
+use std::collections::BTreeMap;
+
+use crate::schema::field::{Field, Sink};
+use crate::schema::visit::Rule;
+use crate::syntax::output_tree::Out;
+use crate::syntax::tree::{Node, Value};
+
+/// Prefix replacements for dialled numbers: `"00" = "+"`.
+pub(crate) struct DialPrefixes(pub(crate) BTreeMap<String, String>);
+
+impl Field for DialPrefixes {
+    fn schema() -> serde_json::Value {
+        BTreeMap::<String, String>::schema()
+    }
+
+    fn what() -> String {
+        "table of first digits and what they stand for".to_owned()
+    }
+
+    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+        let example = "such as { \"00\" = \"+\", \"0\" = \"+31\" }";
+        read_prefixes(
+            node,
+            sink,
+            example,
+            [crate::schema::rules::dialled, crate::schema::rules::meaning],
+        )
+        .map(DialPrefixes)
+    }
+
+    fn write(&self) -> Out {
+        write_prefixes(&self.0)
+    }
+}
+
+/// Prefix replacements for sent numbers: `"+31" = "0"`.
+pub(crate) struct SentPrefixes(pub(crate) BTreeMap<String, String>);
+
+impl Field for SentPrefixes {
+    fn schema() -> serde_json::Value {
+        BTreeMap::<String, String>::schema()
+    }
+
+    fn what() -> String {
+        "table of first digits and what they become".to_owned()
+    }
+
+    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+        let example = "such as { \"+31\" = \"0\", \"+\" = \"00\" }";
+        read_prefixes(
+            node,
+            sink,
+            example,
+            [crate::schema::rules::beginning, crate::schema::rules::sent],
+        )
+        .map(SentPrefixes)
+    }
+
+    fn write(&self) -> Out {
+        write_prefixes(&self.0)
+    }
+}
+
+/// A table of first digits, and the rules for its keys and values.
+fn read_prefixes(
+    node: &Node,
+    sink: &mut Sink<'_, '_>,
+    example: &str,
+    [key, value]: [Rule; 2],
+) -> Option<BTreeMap<String, String>> {
+    let Value::Table(table) = &node.value else {
+        sink.wrong_type(node, "a table", example);
+        return None;
+    };
+    let mut prefixes = BTreeMap::new();
+    let mut is_good = true;
+    for entry in &table.entries {
+        if let Some(complaint) = key(&entry.key) {
+            sink.error(&entry.key_span, complaint);
+            is_good = false;
+        }
+        let text = String::read(&entry.node, sink)?;
+        if let Some(complaint) = value(&text) {
+            sink.error(&entry.node.span, complaint);
+            is_good = false;
+        }
+        prefixes.insert(entry.key.clone(), text);
+    }
+    is_good.then_some(prefixes)
+}
+
+fn write_prefixes(prefixes: &BTreeMap<String, String>) -> Out {
+    Out::Inline(
+        prefixes
+            .iter()
+            .map(|(key, value)| (key.clone(), Out::Text(value.clone())))
+            .collect(),
+    )
+}
