@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+use crate::calls::recording::RightsArgs;
 use crate::demo::DemoCommand;
-use crate::load::LoadCommand;
-use crate::recording::RightsArgs;
-use crate::report::Report;
+use crate::diagnostics::load::LoadCommand;
+use crate::output::report::Report;
 
 /// Banyan: a SIP trunk cluster whose calls survive.
 #[derive(Debug, Parser)]
@@ -85,7 +85,7 @@ pub enum Command {
         after_help = "Examples:\n  banyan import rates deck.xlsx --tariff carrier-a --currency EUR --dry-run\n  \
         banyan import numbers numbers.csv --country NL"
     )]
-    Import(crate::imports::ImportCommand),
+    Import(crate::resources::imports::ImportCommand),
     /// Print resources, nodes, calls or call detail records
     #[command(
         after_help = "Examples:\n  banyan get trunks\n  banyan get trunk easycall-ams -o toml\n  banyan get all -o toml\n  \
@@ -130,7 +130,7 @@ pub enum Command {
         #[arg(long, value_name = "ID")]
         binding: Option<String>,
         #[command(flatten)]
-        many: crate::numbers::ManyNumbers,
+        many: crate::resources::numbers::ManyNumbers,
         #[command(flatten)]
         report: Report,
     },
@@ -138,22 +138,22 @@ pub enum Command {
     #[command(
         after_help = "Examples:\n  banyan suspend tenant bakery\n  banyan suspend trunk bakery --hang-up"
     )]
-    Suspend(crate::suspend::SuspendArgs),
+    Suspend(crate::resources::suspend::SuspendArgs),
     /// End the suspension of a trunk or tenant
     #[command(after_help = "Example:\n  banyan resume trunk bakery")]
-    Resume(crate::suspend::Customer),
+    Resume(crate::resources::suspend::Customer),
     /// Block callers and destinations, for all tenants or for one
     #[command(
         subcommand,
         after_help = "Examples:\n  banyan blocklist add destinations '+882*'\n  banyan blocklist show callers --tenant bakery"
     )]
-    Blocklist(crate::blocklist::BlocklistCommand),
+    Blocklist(crate::resources::blocklist::BlocklistCommand),
     /// Manage the users of the console, each with a role and optionally a tenant
     #[command(
         subcommand,
         after_help = "Example:\n  banyan user create anna@example.net --role admin"
     )]
-    User(crate::user::UserCommand),
+    User(crate::admin::user::UserCommand),
     /// Manage API tokens, each with a role and optionally a tenant
     #[command(
         subcommand,
@@ -166,14 +166,14 @@ pub enum Command {
         subcommand,
         after_help = "Examples:\n  banyan prompt put welcome.wav\n  banyan prompt list"
     )]
-    Prompt(crate::prompt::PromptCommand),
+    Prompt(crate::resources::prompt::PromptCommand),
     /// Download, verify and delete recordings
     #[command(
         subcommand,
         after_help = "Examples:\n  banyan get recordings --tenant bakery --since 2026-11-21\n  banyan recording download \
         0000010000000001 call.wav"
     )]
-    Recording(crate::recording::RecordingCommand),
+    Recording(crate::calls::recording::RecordingCommand),
     /// Print the live calls of the whole cluster
     #[command(after_help = "Examples:\n  banyan calls\n  banyan calls --watch")]
     Calls {
@@ -282,19 +282,19 @@ pub enum Command {
         gateway --since 2026-12-26\n  banyan usage --tenant easycall --by day,destination -o csv\n\nA call counts at the time at \
         which it ended. The ASR and PDD of a gateway are those of its attempts."
     )]
-    Usage(crate::usage::UsageArgs),
+    Usage(crate::billing::usage::UsageArgs),
     /// Print a tenant's fees, calls, payments and balance of a month, without taxes
     #[command(
         after_help = "Examples:\n  banyan statement easycall --month 2026-12 > easycall-2026-12.html\n  banyan statement \
         easycall --month 2026-12 --zone Europe/Amsterdam -o json"
     )]
-    Statement(crate::usage::StatementArgs),
+    Statement(crate::billing::usage::StatementArgs),
     /// Close a month into numbered statements, list them, or delete old ones
     #[command(
         subcommand,
         after_help = "Example:\n  banyan month close 2026-12 --provider \"Example BV\""
     )]
-    Month(crate::month::MonthCommand),
+    Month(crate::billing::month::MonthCommand),
     /// Check a trunk for common faults, and suggest fixes
     #[command(
         after_help = "Example:\n  banyan doctor easycall-ams\n\nIt looks up the names of its targets, probes them with OPTIONS, and checks refused sources and its last calls. Exit 1 if anything failed."
@@ -668,7 +668,7 @@ pub enum NodeCommand {
         after_help = "Example:\n  banyan node restore-records records/ --config /etc/banyan/node.toml\n\nThen start \
         this node before the others, and run `banyan restore`."
     )]
-    RestoreRecords(crate::record_backup::RestoreArgs),
+    RestoreRecords(crate::admin::record_backup::RestoreArgs),
     /// Continue with this node alone, after the disks of most nodes are lost; its server is stopped
     #[command(
         after_help = "Example:\n  banyan node alone --config /etc/banyan/node.toml          # what may be lost\n  banyan node \

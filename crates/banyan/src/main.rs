@@ -3,61 +3,34 @@
 //! Exit codes: 0 done; 1 the cluster rejected the request, the result is negative, or the environment refused; 2 bad
 //! usage or a bad file; 3 the cluster can't be reached.
 
-mod all;
-mod backup;
-mod blocklist;
+mod admin;
+mod billing;
 mod calls;
 mod cli;
 mod client;
-mod csv_columns;
 mod demo;
-mod doctor;
+mod diagnostics;
 #[cfg(test)]
 mod documentation_tests;
-mod edit;
-mod endpoints;
-mod explain;
 mod failure;
 mod guard;
-mod imports;
 mod keys;
-mod ladder;
-mod load;
-mod members;
-mod month;
-mod networks;
-mod numbers;
-mod orders;
 mod output;
-mod pay;
-mod plan;
-mod prompt;
-mod rate;
-mod record_backup;
-mod recording;
-mod recordings;
-mod records;
-mod relay;
-mod repair;
-mod report;
 mod resources;
-mod route;
 mod server;
-mod suspend;
-mod systemd;
-mod tls;
-mod token;
-mod trace;
-mod usage;
-mod user;
 
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser};
 
+use admin::{backup, members, token, user};
+use billing::{month, pay, rate, usage};
+use calls::{live, recording, trace};
 use cli::{Cli, Command, ConfigCommand};
 use client::Client;
+use diagnostics::{capacity_plan, doctor, explain, load, route};
 use failure::Result;
+use resources::{blocklist, edit, imports, numbers, prompt, suspend};
 
 /// A call makes and drops some hundred small blocks; the C library's allocator spends a fifth of the node's time on them.
 #[global_allocator]
@@ -111,8 +84,8 @@ fn run(cli: Cli) -> Result {
         Command::Edit { kind, name, report } => edit::edit(&client(), &kind, &name, report),
         Command::User(command) => user::user(&client(), &command),
         Command::Token(command) => token::token(&client(), &command),
-        Command::Calls { watch, output } => calls::calls(&client(), watch, output),
-        Command::Call(command) => calls::call(&client(), &command),
+        Command::Calls { watch, output } => live::calls(&client(), watch, output),
+        Command::Call(command) => live::call(&client(), &command),
         Command::Node(command) => members::run(&client(), &command),
         Command::Explain(args) => explain::explain(&args),
         Command::Load(command) => load::run(&command),
@@ -135,7 +108,7 @@ fn run(cli: Cli) -> Result {
         }
         Command::Manual { folder } => clap_mangen::generate_to(Cli::command(), folder)
             .map_err(|error| failure::Failure::No(format!("the manual can't be written: {error}"))),
-        Command::Plan(args) => plan::plan(&args),
+        Command::Plan(args) => capacity_plan::plan(&args),
         Command::Prompt(command) => prompt::prompt(&client(), &command),
         Command::Recording(command) => recording::recording(&client(), &command),
         Command::Trace(args) => trace::trace(&client(), &args),

@@ -16,8 +16,8 @@ use peer::load::Progress;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::client::Client;
+use crate::diagnostics::load::{LoadFormat, with_bar};
 use crate::failure::{Failure, Result};
-use crate::load::{LoadFormat, with_bar};
 use crate::output::print_text;
 use figures::{Figures, NEXT_STEPS, table};
 use kill::Killed;

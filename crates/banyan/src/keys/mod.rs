@@ -5,6 +5,7 @@ mod monitor;
 mod passwords;
 mod referenced;
 mod secret;
+pub(crate) mod tls;
 
 use node::{Aspect, Problem, Severity};
 

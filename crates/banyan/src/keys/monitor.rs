@@ -12,7 +12,7 @@ use node::{Documents, KeyReport, NodeHandle, Problem};
 
 use super::passwords::Passwords;
 use super::{CertificateFile, referenced, secret};
-use crate::tls::Certificates;
+use crate::keys::tls::Certificates;
 
 /// Checks the keys of one node.
 pub struct Monitor {

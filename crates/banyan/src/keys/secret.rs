@@ -15,7 +15,7 @@ use node::{KeyReport, Problem, SecretReport};
 use serde_json::json;
 
 use crate::failure::{Failure, Result};
-use crate::report::Report;
+use crate::output::report::Report;
 
 /// The secrets that a node file names.
 pub fn cluster_keys(file: &NodeFile) -> Result<Option<ClusterKeys>> {

@@ -12,7 +12,7 @@ use node::{NodeHandle, SystemClock};
 
 use crate::failure::{Failure, Result};
 use crate::guard::hook;
-use crate::tls::{self, Certificates};
+use crate::keys::tls::{self, Certificates};
 
 /// Begins to order certificates, where the node file asks for that.
 ///

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::failure::{Failure, Result};
 use crate::keys::cluster_keys;
 use crate::output::print_text;
-use crate::report::Report;
+use crate::output::report::Report;
 use crate::server::{links, load, world};
 
 /// `banyan node rebuild`: the state of the others takes the place of this node's.

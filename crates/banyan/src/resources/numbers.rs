@@ -7,7 +7,7 @@ use crate::cli::GetArgs;
 use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::output::print_text;
-use crate::report::Report;
+use crate::output::report::Report;
 use crate::resources::{escape, kind_of};
 
 /// The arguments of `delete` that select several numbers.

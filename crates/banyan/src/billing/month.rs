@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use crate::cli::Format;
 use crate::client::Client;
 use crate::failure::{Failure, Result};
+use crate::output::report::Report;
 use crate::output::{self, Column};
-use crate::report::Report;
 use crate::resources::{column, escape};
 
 #[derive(Debug, Subcommand)]
@@ -78,7 +78,7 @@ pub fn run(client: &Client, command: &MonthCommand) -> Result {
             let given = [("month", month), ("tenant", tenant)];
             let answer = client.get_slowly(&format!(
                 "/v1/statements?{}",
-                crate::usage::query(given.into_iter())
+                crate::billing::usage::query(given.into_iter())
             ))?;
             let rows: Vec<Value> = array(&answer["items"])
                 .iter()

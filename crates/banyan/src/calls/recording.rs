@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use crate::cli::{Format, GetArgs};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
+use crate::output::report::Report;
 use crate::output::{Column, Listing};
-use crate::report::Report;
 use crate::resources::{column, escape};
 
 #[derive(Debug, Subcommand)]

@@ -1,5 +1,7 @@
 //! The cluster's HTTP interface, as a client.
 
+pub(crate) mod endpoints;
+
 use std::fmt;
 use std::io::{BufRead as _, BufReader, ErrorKind};
 use std::path::Path;
@@ -13,7 +15,7 @@ use serde_json::Value;
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 
 use crate::cli::ClusterArgs;
-use crate::endpoints::{Effect, Endpoints, Miss};
+use crate::client::endpoints::{Effect, Endpoints, Miss};
 use crate::failure::{Failure, Result};
 
 /// Talks to the HTTP interface of one node at a time.
@@ -383,7 +385,7 @@ fn unreachable(misses: &[Miss]) -> Failure {
 
 /// The system's CA certificates, and those in the user's file.
 fn root_certificates(own: Option<&Path>) -> Vec<Certificate<'static>> {
-    let mut known = crate::tls::system();
+    let mut known = crate::keys::tls::system();
     if let Some(path) = own {
         match std::fs::read(path) {
             Ok(more) => known.extend([b"\n".to_vec(), more].concat()),

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::failure::{Failure, Result};
-use crate::report::Report;
+use crate::output::report::Report;
 use crate::resources::{escape, kind_of};
 
 /// `banyan edit`. Never overwrites a concurrent change.

@@ -1,5 +1,13 @@
 //! `check`, `apply`, `get`, `describe`, `delete`: what operators put into the cluster.
 
+pub(crate) mod all;
+pub(crate) mod blocklist;
+pub(crate) mod edit;
+pub(crate) mod imports;
+pub(crate) mod numbers;
+pub(crate) mod prompt;
+pub(crate) mod suspend;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,13 +17,13 @@ use node::Capacity;
 use serde_json::{Value, json};
 use trunk::settings::PortRange;
 
+use crate::calls::cdrs::records;
 use crate::cli::{ApplyArgs, Format, GetArgs};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::keys::CertificateFile;
+use crate::output::report::Report;
 use crate::output::{self, Column, print_text};
-use crate::records::records;
-use crate::report::Report;
 use crate::server::{MEDIA_REST, stir_authorities};
 
 /// `banyan check`.
@@ -122,7 +130,7 @@ fn certificates(source: &Source) -> Vec<Problem> {
     };
     let mut problems = Vec::new();
     let mut files = CertificateFile::read_at_start(&node);
-    match node.sip.tls.as_ref().map(crate::tls::check) {
+    match node.sip.tls.as_ref().map(crate::keys::tls::check) {
         Some(Ok(sip)) => files.extend(sip),
         Some(Err(mistake)) => {
             let found = config::problem_at(source, &["sip", "tls", mistake.key], mistake.message);
@@ -152,7 +160,7 @@ fn tls_contacts(source: &Source) -> Vec<Problem> {
     let Ok((node, _)) = config::read_node(source) else {
         return Vec::new();
     };
-    let warnings = crate::tls::uncovered_contacts(&node).into_iter();
+    let warnings = crate::keys::tls::uncovered_contacts(&node).into_iter();
     let found = warnings.filter_map(|warning| config::problem_at(source, &["sip", "tls"], warning));
     found
         .map(|problem| Problem {
@@ -316,7 +324,7 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
             Some(option) => Err(Failure::Usage(format!(
                 "`get all` prints every resource: leave out {option}"
             ))),
-            None => crate::all::print(client, args),
+            None => crate::resources::all::print(client, args),
         };
     }
     let kind = kind_of(&args.kind)?;
@@ -327,7 +335,7 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
         ));
     }
     if kind.name == "recordings" {
-        return crate::recording::list(client, args);
+        return crate::calls::recording::list(client, args);
     }
     if (kind.name != "cdrs" || args.name.is_some())
         && let Some(option) = filter(args, kind.name)
@@ -339,7 +347,7 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
             client,
             kind,
             args.name.as_deref(),
-            &crate::numbers::query(args),
+            &crate::resources::numbers::query(args),
         );
     }
     let Some(name) = &args.name else {
@@ -371,7 +379,7 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
         return output::list(kind.name, &items, args.output, kind.columns);
     };
     if kind.name == "tariffs" && args.output == Format::Csv {
-        return crate::imports::export_tariff(client, name);
+        return crate::resources::imports::export_tariff(client, name);
     }
     match client.find(&format!("/v1/{}/{}", kind.name, escape(name)))? {
         Some(found) => output::item(kind.name, &found, args.output, kind.columns),
@@ -394,8 +402,8 @@ pub fn list(client: &Client, args: &GetArgs, kind: &Kind) -> Result {
     }
     let mut listing = output::Listing::new(kind.name, args.output, kind.columns)?;
     let limit = args.limit.map(|limit| format!("limit={limit}"));
-    let filters = crate::numbers::query(args);
-    let balances = crate::usage::Balances::fetch(
+    let filters = crate::resources::numbers::query(args);
+    let balances = crate::billing::usage::Balances::fetch(
         client,
         kind.name == "tenants" && args.output == Format::Table,
     );
@@ -510,7 +518,11 @@ pub fn delete(
     let query = binding
         .map(|id| format!("?binding={}", escape(id)))
         .unwrap_or_default();
-    crate::numbers::warn(&client.delete(&format!("/v1/{}/{}{query}", kind.name, escape(name)))?);
+    crate::resources::numbers::warn(&client.delete(&format!(
+        "/v1/{}/{}{query}",
+        kind.name,
+        escape(name)
+    ))?);
     let part = binding
         .map(|id| format!("binding {id} of "))
         .unwrap_or_default();
@@ -931,7 +943,7 @@ pub const KINDS: &[Kind] = &[
         name: "recordings",
         singular: "recording",
         is_resource: false,
-        columns: crate::recording::COLUMNS,
+        columns: crate::calls::recording::COLUMNS,
     },
     Kind {
         name: "balances",

@@ -67,7 +67,7 @@ fn open_store(section: &RecordingSection, spool: &Path, is_shared: bool) -> Resu
         encryption: section.s3_encryption.as_deref(),
         sends_checksum: section.s3_checksum,
     };
-    let bucket = Bucket::new(&settings, &crate::tls::system())
+    let bucket = Bucket::new(&settings, &crate::keys::tls::system())
         .map_err(|error| Failure::No(error.to_string()))?;
     Ok(Arc::new(bucket))
 }

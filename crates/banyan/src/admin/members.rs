@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::admin::repair;
 use crate::cli::{DRAIN_S, Format, NodeCommand};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
+use crate::output::report::Report;
 use crate::output::{self, Column, print_text};
-use crate::repair;
-use crate::report::Report;
 use crate::resources::{column, escape};
 
 /// `banyan node`.
@@ -65,7 +65,7 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
         } => crate::keys::new_secret(current, new, *report),
         // These work on the disk of a stopped node, without the API.
         NodeCommand::Rebuild { config, report } => repair::rebuild(config, *report),
-        NodeCommand::RestoreRecords(args) => crate::record_backup::restore(args),
+        NodeCommand::RestoreRecords(args) => crate::admin::record_backup::restore(args),
         NodeCommand::Alone {
             config,
             yes,

@@ -1,5 +1,11 @@
 //! `banyan server`: runs one node in the foreground, from reading its file to shutdown.
 
+pub(crate) mod acme_orders;
+pub(crate) mod networks;
+pub(crate) mod recording_storage;
+pub(crate) mod relay;
+pub(crate) mod systemd;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
@@ -27,10 +33,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use crate::cli::ServerArgs;
 use crate::failure::{Failure, Result};
 use crate::guard::{self, Keeper, Place, Program};
+use crate::keys::tls::Certificates;
 use crate::keys::{Monitor, cluster_keys};
 use crate::resources::read;
-use crate::systemd;
-use crate::tls::Certificates;
 
 /// How long a port pair stays unused between two calls, so that late packets miss the second.
 pub const MEDIA_REST: Duration = Duration::from_secs(2);
@@ -52,7 +57,7 @@ pub fn server(args: &ServerArgs) -> Result {
         let _ =
             rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
     }
-    crate::relay::withhold_bpf_from_children();
+    crate::server::relay::withhold_bpf_from_children();
     let file = load(&args.config)?;
     start_logging(&file);
     let token = token(&file)?;
@@ -68,7 +73,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let clock = Arc::new(SystemClock::in_step());
     let certificates = Certificates::read(file, clock.clone())?;
     let mut config = settings(file, certificates.as_ref());
-    crate::networks::configure(&mut config, file)?;
+    crate::server::networks::configure(&mut config, file)?;
     config.prompts = Some(file.prompts());
     config.authorities = stir_authorities(file)
         .map_err(|(_, why)| Failure::No(why))?
@@ -104,7 +109,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     // Bind every port first, so that a process that fails to do so writes nothing to the Raft log.
     let http = api::bind(options).map_err(|error| Failure::No(error.to_string()))?;
     config.sound = sound(file, clock.clone());
-    crate::recordings::configure(file, &mut config)?;
+    crate::server::recording_storage::configure(file, &mut config)?;
     let mut world = world(file, clock.clone(), Some(&config))?;
     let threads = threads(file, &clock)?;
     world.threads = threads.iter().map(CallThread::spawn).collect();
@@ -130,14 +135,15 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
         }
         started = Node::start(world, config) => started.map_err(|error| Failure::No(error.to_string()))?,
     };
-    signals.orders = crate::orders::start(&node, file, certificates.as_ref(), clock.clone())?;
+    signals.orders =
+        crate::server::acme_orders::start(&node, file, certificates.as_ref(), clock.clone())?;
     monitor.start(node.clone(), web).await;
     let _ = started_node.set(node.clone());
     watch(&node, file);
-    crate::recordings::start(&node, clock.clone())?;
+    crate::server::recording_storage::start(&node, clock.clone())?;
     let options = sinks::Options {
         clock,
-        authorities: crate::tls::system().into(),
+        authorities: crate::keys::tls::system().into(),
     };
     let traces = traces(&node, file, &options);
     let records = records(&node, file, options)?;
@@ -152,7 +158,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     systemd::ready();
     let watchdog = tokio::spawn(systemd::feed_watchdog());
     let result = serve(&node, &mut signals, drain).await;
-    crate::recordings::finish(&node).await;
+    crate::server::recording_storage::finish(&node).await;
     // Stop HTTP first, so that no request reaches a stopped node.
     drop(http);
     // A sink may be slow, and the node must not stand still for it.
@@ -738,7 +744,7 @@ pub fn world(
         .with_floating(floating.clone())
         .with_prompts(file.prompts());
     let relay = relay.with_traffic_class(file.media.dscp.traffic_class());
-    let authorities = crate::tls::system();
+    let authorities = crate::keys::tls::system();
     let allowed = &file.media.tenant_networks;
     let servers = Arc::new(SystemResolve::by(file.sip.dns.clone()));
     let resolver = Resolver::new(
@@ -759,7 +765,7 @@ pub fn world(
         .with_services(Arc::new(services))
         .with_codec_budget(budget);
     let relay = match config {
-        Some(config) => crate::relay::with_kernel(relay, file, config),
+        Some(config) => crate::server::relay::with_kernel(relay, file, config),
         None => Arc::new(relay),
     };
     let mut world = World::system(clock, Arc::new(disk), relay);

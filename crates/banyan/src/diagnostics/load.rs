@@ -233,7 +233,7 @@ fn tls(command: &LoadCommand) -> Result<Tls> {
     let certificate = Some(certificate.clone());
     let key = Some(key.clone());
     let ca = command.ca.clone();
-    let files = crate::tls::load(&TlsSection {
+    let files = crate::keys::tls::load(&TlsSection {
         certificate,
         key,
         ca,

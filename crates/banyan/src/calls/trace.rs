@@ -5,10 +5,10 @@ use std::io::{self, IsTerminal, Write};
 
 use serde_json::Value;
 
+use crate::calls::ladder;
 use crate::cli::{TraceArgs, TraceFormat};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
-use crate::ladder;
 use crate::output::{Column, print_text, table};
 use crate::resources::escape;
 

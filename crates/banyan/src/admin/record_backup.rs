@@ -14,10 +14,10 @@ use cluster::{RecordFiles, RollupFile};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::{Value, json};
 
-use crate::backup;
+use crate::admin::backup;
 use crate::client::Client;
 use crate::failure::{Failure, Result};
-use crate::report::Report;
+use crate::output::report::Report;
 
 #[derive(Debug, Args)]
 pub struct RestoreArgs {

@@ -3,12 +3,12 @@
 use clap::Subcommand;
 use serde_json::{Value, json};
 
+use crate::calls::recording::RightsArgs;
 use crate::cli::{Format, Role};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
+use crate::output::report::Report;
 use crate::output::{self, Column};
-use crate::recording::RightsArgs;
-use crate::report::Report;
 use crate::resources::{column, escape};
 
 #[derive(Debug, Subcommand)]

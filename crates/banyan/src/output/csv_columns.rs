@@ -45,7 +45,7 @@ mod tests {
 
     /// Each output with its header in release 0.4.
     fn released() -> impl Iterator<Item = (&'static str, &'static str)> {
-        include_str!("../../../tests/data/csv-headers-0.4.txt")
+        include_str!("../../../../tests/data/csv-headers-0.4.txt")
             .lines()
             .filter_map(|line| line.split_once(' '))
     }

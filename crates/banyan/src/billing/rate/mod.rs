@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use trunk::Money;
 
+use crate::calls::cdrs;
 use crate::cli::{Format, GetArgs, RateArgs};
 use crate::client::Client;
 use crate::failure::Result;
 use crate::output::{self, Column};
-use crate::records;
 use crate::resources::column;
 use tariffs::Tariffs;
 
@@ -20,7 +20,7 @@ pub fn rate(client: &Client, args: &RateArgs) -> Result {
     let tariffs = Tariffs::load(client, args)?;
     let mut totals = Totals::default();
     let mut differing = Vec::new();
-    records::each(client, &asked(args), &mut |record| {
+    cdrs::each(client, &asked(args), &mut |record| {
         // The called trunk's view of a call that another trunk pays for.
         if text_of(&record, "callee_trunk")
             .is_some_and(|callee| text_of(&record, "trunk") == Some(callee))

@@ -1,13 +1,16 @@
 //! Printing: tables for people, JSON, CSV and TOML for machines.
 
+pub(crate) mod csv_columns;
+pub(crate) mod report;
+
 use std::io::{self, Write};
 
 use comfy_table::{Table, presets};
 use serde_json::Value;
 
 use crate::cli::Format;
-use crate::csv_columns::header;
 use crate::failure::{Failure, Result};
+use crate::output::csv_columns::header;
 
 /// A column of a table.
 pub struct Column {

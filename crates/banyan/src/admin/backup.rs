@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::failure::{Failure, Result};
-use crate::report::Report;
+use crate::output::report::Report;
 
 /// `banyan backup`.
 pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Report) -> Result {
@@ -39,7 +39,7 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
     }
     // The records come second, so that they include all that the file's balances have paid for.
     if let Some(folder) = records {
-        let saved = crate::record_backup::save(client, folder)?;
+        let saved = crate::admin::record_backup::save(client, folder)?;
         text += &format!(
             "\n{}: {} new record(s), up to seq {}",
             folder.display(),

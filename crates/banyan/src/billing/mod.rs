@@ -1,0 +1,6 @@
+//! Commands about money: usage, statements, payments, and the rating of past calls.
+
+pub(crate) mod month;
+pub(crate) mod pay;
+pub(crate) mod rate;
+pub(crate) mod usage;

@@ -1,0 +1,7 @@
+//! Commands about calls: live calls, CDRs, recordings and SIP traces.
+
+pub(crate) mod cdrs;
+pub(crate) mod ladder;
+pub(crate) mod live;
+pub(crate) mod recording;
+pub(crate) mod trace;
