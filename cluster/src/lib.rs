@@ -6,89 +6,74 @@
 //!
 //! Absent by design: SIP. openraft is named only in `raft/`, bincode only in `codec.rs`.
 
-mod access;
-mod balance;
-mod billing;
-mod billing_watch;
-mod certificate;
 mod cluster;
 pub mod codec;
 pub mod command;
-mod connections;
-pub mod detector;
-mod dispatch;
-mod enrolment;
-pub mod fence;
-mod health;
-pub mod lease;
-mod lease_service;
+mod config;
 pub mod link;
+mod liveness;
 pub mod log;
-mod marks;
-mod orders;
-mod outbox;
-mod peers;
+mod model;
 mod projection;
-mod proposer;
-mod quality;
 mod raft;
-mod registration;
-mod removal;
 mod replica;
-mod round_trip;
-mod rounds;
-mod sections;
+mod seams;
+mod services;
 pub mod shard;
-mod sink;
 pub mod state;
-mod statement;
-mod time;
-mod unpriced;
-mod user;
 mod v2;
 
-pub use access::{AccessOrder, Deed, Edit, Principal, Right, Role, Token};
-pub use balance::{Balance, BalanceOrder, Payment};
-pub use billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, Journal, TenantAlert};
-pub use billing_watch::BillingWatch;
-pub use certificate::{CertificateNote, SharedCertificate, Wanted};
-pub use cluster::{Cluster, Config, Health, OpenError, Seams, Status};
+pub use cluster::billing_watch::BillingWatch;
+pub use cluster::dispatch::FrameSink;
+pub use cluster::{Cluster, Health, Status};
 pub use command::{
-    Batch, Boot, Booted, Command, DrainedUntil, Encoding, FloatingHome, Held, NodePlacement,
-    Outcome, Refused, Stamped, Verdict,
+    Batch, Boot, Booted, Command, DrainedUntil, Encoding, Held, NodePlacement, Outcome, Refused,
+    Stamped, Verdict,
 };
-pub use connections::{Connection, ConnectionUpdate};
-pub use dispatch::FrameSink;
-pub use enrolment::{
+pub use config::Config;
+pub use liveness::{detector, fence, lease};
+pub use model::access::{AccessOrder, Deed, Edit, Principal, Right, Role, Token};
+pub use model::balance::{Balance, BalanceOrder, Payment};
+pub use model::billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, Journal, TenantAlert};
+pub use model::calendar::CalendarReport;
+pub use model::certificate::{CertificateNote, SharedCertificate, Wanted};
+pub use model::connections::{Connection, ConnectionUpdate};
+pub use model::enrolment::{
     OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate,
 };
-pub use health::{Down, Turn, Turned, Watched};
-pub use lease_service::Standing;
-pub use marks::Mark;
+pub use model::health::{Down, Turn, Turned, Watched};
+pub use model::home::{FloatingHome, HomeKind};
+pub use model::prompt::PromptKey;
+pub use model::quality::AttemptSums;
+pub use model::registration::{
+    Binding, ContactUpdate, Device, Place, Rebind, Register, Registered,
+};
+pub use model::sink::{SinkProgress, SinkReport, SinkStep};
+pub use model::stage::{Activation, StageOrder};
+pub use model::statement::{ClosedStatement, SavedUsage, Statements, UsageExtent, UsageSum};
+pub use model::unpriced::UnpricedCall;
+pub use model::user::{PasswordHash, Session, User, UserOrder};
+pub use model::version::APPLY_VERSION;
 pub use projection::{
     AuditEntry, CdrFilter, CdrSearch, Projection, ProjectionError, Retention, Unwritten,
     is_same_number, is_withheld, to_json,
 };
 pub use projection::{Dimension, Figures, Period, UsageError, UsageQuery, UsageReport, UsageRow};
 pub use projection::{RecordFiles, RollupFile};
-pub use proposer::{Backlog, Pace, Proposer, Urgency};
-pub use quality::AttemptSums;
+pub use raft::removal::Removal;
 pub use raft::{
-    ChangeError, Member, OlderCopy, RaftError, Repair, RepairError, Stopped, UnusableSnapshot,
-    Waiting,
+    ChangeError, Member, OlderCopy, OpenError, RaftError, Repair, RepairError, Stopped,
+    UnusableSnapshot, Waiting,
 };
-pub use registration::{Binding, ContactUpdate, Device, Place, Rebind, Register, Registered};
-pub use removal::Removal;
 pub use replica::Applied;
-pub use sink::{SinkProgress, SinkReport, SinkStep};
+pub use replica::marks::Mark;
+pub use replica::proposer::{Backlog, Pace, Proposer, Urgency};
+pub use seams::Seams;
+pub use services::lease_service::Standing;
 pub use state::{
-    APPLY_VERSION, Activation, Calendar, CalendarReport, Delta, HomeKind, LiveCall, LiveCallCounts,
-    LiveCalls, Owners, QueueFigures, QueueHistory, QueueInterval, Restore, SnapshotError,
-    StageOrder, State, Usage,
+    Calendar, Delta, LiveCall, LiveCallCounts, LiveCalls, Owners, QueueFigures, QueueHistory,
+    QueueInterval, Restore, SnapshotError, State, Usage,
 };
-pub use statement::{ClosedStatement, SavedUsage, Statements, UsageExtent, UsageSum};
-pub use unpriced::UnpricedCall;
-pub use user::{PasswordHash, Session, User, UserOrder};
 
-pub use state::{Placement, Prompt, PromptKey, Prompts};
+pub use state::{Placement, Prompt, Prompts};
 pub use v2::OldRestore;

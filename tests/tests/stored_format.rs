@@ -51,7 +51,7 @@ fn the_released_format_is_frozen() {
     assert!(
         found.is_empty(),
         "Version {RELEASED} of the stored format is released, and these declarations differ from it:\n{}\n\n\
-         To add a field, variant or setting, raise APPLY_VERSION above {RELEASED} in cluster/src/state/version.rs and \
+         To add a field, variant or setting, raise APPLY_VERSION above {RELEASED} in cluster/src/model/version.rs and \
          write it only behind a gate of that version (`since` for a setting). Never change or remove a released one. \
          Edit {list} only if the bytes stay the same, as in a rename. See docs/internals/storage.md.",
         found.join("\n")

@@ -7,10 +7,10 @@ use record::NodeId;
 use trunk::TenantId;
 
 use super::Shared;
-use crate::access::AccessOrder;
 use crate::command::Command;
+use crate::model::access::AccessOrder;
 use crate::projection::{AuditEntry, CdrFilter, CdrSearch, Entry, ProjectionError, Retention};
-use crate::proposer::Urgency;
+use crate::replica::proposer::Urgency;
 use crate::state::State;
 
 impl Shared {

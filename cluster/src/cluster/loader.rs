@@ -6,10 +6,10 @@ use std::time::Duration;
 use trunk::{Applied, ApplyError, Change, Resource, Row};
 
 use super::Cluster;
-use crate::access::Edit;
 use crate::codec;
 use crate::command::{Command, Outcome, Refused};
-use crate::proposer::Urgency;
+use crate::model::access::Edit;
+use crate::replica::proposer::Urgency;
 use crate::state::{Activation, Item, Kept, Piece, PromptKey, Restore, StageOrder, State};
 
 /// The result of applying resources; `None` if this process was fenced off meanwhile.

@@ -8,7 +8,7 @@ use trunk::{Name, TenantId};
 
 use super::filter::Facts;
 use super::series::Entry;
-use crate::access::NotedDeed;
+use crate::model::access::NotedDeed;
 
 /// An entry of the audit log, as a line has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,7 +11,7 @@ use machine::Instant;
 
 use super::followers::Followers;
 use super::frame::{Answer, Frame, Request, Ticket};
-use crate::shard::ShardId;
+use crate::model::shard::ShardId;
 
 /// Matches responses to outstanding requests.
 pub(super) struct Exchange {

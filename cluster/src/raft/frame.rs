@@ -17,9 +17,9 @@ use super::snapshot_transfer::{Chunk, Delivered};
 use super::types::TypeConfig;
 use crate::codec::{self, DecodeError};
 use crate::command::Stamped;
-use crate::lease;
+use crate::liveness::lease;
+use crate::model::shard::{FrozenCalls, FrozenRange, ShardId};
 use crate::projection::{Lines, RollupsFound, RollupsWanted, Span};
-use crate::shard::{FrozenCalls, FrozenRange, ShardId};
 
 /// One message.
 #[derive(Debug, Serialize, Deserialize)]

@@ -19,7 +19,7 @@ use record::NodeId;
 
 use super::exchange::Exchange;
 use super::frame::{Answer, Frame, Request};
-use super::machine::{Machine, Replicated};
+use super::machine::Machine;
 use super::network::Network;
 use super::pending_answers::{PendingAnswer, PendingAnswers};
 use super::runtime::Ambient;
@@ -27,10 +27,11 @@ use super::snapshot_transfer::Inbox;
 use super::store::Store;
 use super::types::{self, Callback, Entry, TypeConfig};
 use super::{Leader, Place, Received, Stopped};
-use crate::cluster::Seams;
 use crate::command::{Batch, Stamped};
 use crate::log::Log;
-use crate::shard::{FrozenCalls, FrozenRange, ShardId};
+use crate::model::shard::{FrozenCalls, FrozenRange, ShardId};
+use crate::replica::Replicated;
+use crate::seams::Seams;
 
 /// A node's part in one group.
 #[derive(Clone)]

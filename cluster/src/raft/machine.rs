@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use env::{Chunks, Disk, DiskOp, Lane};
+use env::{Disk, DiskOp, Lane};
 use futures::{Stream, StreamExt};
 use openraft::storage::{
     EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot, SnapshotMeta,
@@ -15,29 +15,9 @@ use serde::{Deserialize, Serialize};
 use super::exchange::Exchange;
 use super::types::TypeConfig;
 use crate::codec;
-use crate::command::Stamped;
 use crate::log::{AS_LOST, perform, read_file};
+use crate::replica::{Install, Replicated};
 use crate::state::SnapshotError;
-
-/// A node's copy of what a group agrees on.
-pub(crate) trait Replicated: Send + Sync {
-    /// The entries from here on are of this term.
-    fn enter_term(&self, term: u64) {
-        let _ = term;
-    }
-
-    /// Applies a committed batch. Gives whether every member has to know of it soon.
-    fn apply(&self, index: u64, term: u64, stamped: &Stamped) -> bool;
-
-    /// A snapshot of it as it is now.
-    fn pack(&self, label: Vec<u8>) -> Chunks;
-
-    /// Reads a snapshot, and changes nothing yet.
-    fn unpack(self: Arc<Self>, bytes: &[u8]) -> Result<Install, SnapshotError>;
-}
-
-/// Puts a snapshot in place, which was taken in this term at this index.
-pub(crate) type Install = Arc<dyn Fn((u64, u64)) + Send + Sync>;
 
 /// Reads a snapshot and its label.
 pub(crate) type Unpack<S> = fn(&[u8]) -> Result<(Vec<u8>, S), SnapshotError>;

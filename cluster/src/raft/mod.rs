@@ -13,8 +13,10 @@ mod machine;
 mod members;
 mod network;
 mod newcomer;
+mod open_error;
 mod pending_answers;
 mod pipeline;
+pub(crate) mod removal;
 mod repair;
 mod runtime;
 mod snapshot_transfer;
@@ -41,8 +43,9 @@ use openraft::{Config, ServerState, SnapshotPolicy};
 use thiserror::Error;
 
 use crate::command::Stamped;
-use crate::lease;
+use crate::liveness::lease;
 use crate::log::LogError;
+use crate::model::shard::{FrozenCalls, FrozenRange};
 use crate::projection::{Lines, RollupsFound, RollupsWanted, Span};
 use crate::replica::Replica;
 use frame::{Answer, Frame, Request};
@@ -53,12 +56,12 @@ use witness::Witness;
 
 pub(crate) use frame::of_shard;
 pub(crate) use group::{Group, GroupParams};
-pub(crate) use machine::{Install, Replicated};
 
 pub use machine::UnusableSnapshot;
 pub(crate) use members::Change;
 pub use members::{ChangeError, Member};
 pub use newcomer::Waiting;
+pub use open_error::OpenError;
 pub(crate) use pending_answers::PendingAnswers;
 pub use repair::{Repair, RepairError};
 pub(crate) use repair::{condemn, read_divergence};
@@ -150,9 +153,9 @@ pub(crate) enum Received {
     /// Another node's rollups, for those that this one lacks.
     Rollups(RollupsFound),
     /// Another node asks for calls that a shard has frozen.
-    WantsFrozen(crate::shard::FrozenRange),
+    WantsFrozen(FrozenRange),
     /// A replica's response to this node.
-    Frozen(crate::shard::FrozenRange, Option<crate::shard::FrozenCalls>),
+    Frozen(FrozenRange, Option<FrozenCalls>),
 }
 
 impl Raft {

@@ -22,11 +22,11 @@ use super::exchange::Exchange;
 use super::frame::{Answer, Frame, Request};
 use super::machine::{Label, name_of, newest};
 use super::types::{Place, TypeConfig, from_position};
-use super::{Raft, store, witness};
-use crate::cluster::{OpenError, Seams};
+use super::{OpenError, Raft, store, witness};
 use crate::codec;
 use crate::log::{Log, perform, read_file};
-use crate::shard::ShardId;
+use crate::model::shard::ShardId;
+use crate::seams::Seams;
 use crate::state::State;
 
 /// A query to a running node.
@@ -110,7 +110,7 @@ impl Repair {
     /// # Errors
     /// It is empty or can't be read.
     pub async fn open(node: NodeId, seams: Seams, segment_len: u64) -> Result<Repair, RepairError> {
-        let mut rng = crate::cluster::seeded_rng(&seams);
+        let mut rng = crate::seams::seeded_rng(&seams);
         let frames = seams.frames.clone().ok_or(RepairError::Empty)?;
         let log = Log::open(
             seams.disk.clone(),

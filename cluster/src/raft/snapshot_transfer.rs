@@ -17,9 +17,10 @@ use serde::{Deserialize, Serialize};
 
 use super::exchange::Exchange;
 use super::frame::{Answer, Request};
-use super::machine::{Machine, Replicated, SnapshotFile, unpack};
+use super::machine::{Machine, SnapshotFile, unpack};
 use super::types::TypeConfig;
 use crate::log::perform;
+use crate::replica::Replicated;
 
 /// Which snapshot, as its sender has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

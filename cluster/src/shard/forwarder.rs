@@ -10,9 +10,10 @@ use machine::museum::planted;
 use super::member::Member;
 use super::{MainGroup, Order, ShardCommand};
 use crate::command::{Batch, Command};
-use crate::proposer::Urgency;
+use crate::model::shard::BATCH_MESSAGES_MAX;
 use crate::raft::Leader;
 use crate::replica::Replica;
+use crate::replica::proposer::Urgency;
 
 /// One node's forwarding state for one shard.
 #[derive(Debug, Default)]
@@ -64,7 +65,7 @@ impl Forwarder {
                 state.post.read,
             )
         });
-        let is_full = written.saturating_sub(read) >= super::channel::BATCH_MESSAGES_MAX as u64;
+        let is_full = written.saturating_sub(read) >= BATCH_MESSAGES_MAX as u64;
         let is_due = awaited > read || is_full || now >= self.events_due;
         if self.events.waited(now, read, written).is_some_and(is_mine) && carried <= read && is_due
         {

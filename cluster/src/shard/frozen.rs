@@ -2,54 +2,13 @@
 //! replica. Frozen records never change, so the ranges may come from different replicas.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 use std::time::Duration;
 
 use machine::Instant;
-use record::{CallId, CallRecord, Epoch, HomeId, NodeId};
-use serde::{Deserialize, Serialize};
+use record::{CallId, NodeId};
 
-use super::ShardId;
-use super::channel::RECORDS_MAX;
-
-/// A request for the calls of a home that a shard has from before an epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FrozenRange {
-    /// The shard that stores them.
-    pub shard: ShardId,
-    /// Their home.
-    pub home: HomeId,
-    /// The epoch at which the shard was fenced.
-    pub epoch: Epoch,
-    /// The lowest call id.
-    pub first: CallId,
-    /// The highest call id.
-    pub last: CallId,
-}
-
-impl FrozenRange {
-    /// The request for all of them.
-    pub const fn all(shard: ShardId, home: HomeId, epoch: Epoch) -> FrozenRange {
-        FrozenRange {
-            shard,
-            home,
-            epoch,
-            first: CallId(0),
-            last: CallId(u64::MAX),
-        }
-    }
-}
-
-/// A replica's response.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct FrozenCalls {
-    /// The records, by ascending id.
-    pub records: Vec<Arc<CallRecord>>,
-    /// The id of the first call in the range that did not fit.
-    pub more_from: Option<CallId>,
-    /// The main group knows all other calls of the range once it has read this many events of the shard.
-    pub events: u64,
-}
+use super::{FrozenCalls, FrozenRange};
+use crate::model::shard::RECORDS_MAX;
 
 /// The progress of reading one shard.
 #[derive(Debug)]
@@ -155,7 +114,10 @@ const NOT_READY: Duration = Duration::from_millis(10);
 
 #[cfg(test)]
 mod tests {
+    use record::{Epoch, HomeId};
+
     use super::*;
+    use crate::model::shard::ShardId;
 
     const ALL: FrozenRange = FrozenRange::all(ShardId(1), HomeId(2), Epoch(3));
     const TIMEOUT: Duration = Duration::from_millis(500);

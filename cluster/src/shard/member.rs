@@ -15,16 +15,16 @@ use record::{CallId, CallRecord, Incarnation, NodeId};
 
 use super::files::Files;
 use super::{BATCH_INTERVAL, Listeners, MainGroup, ShardCommand, ShardId, ShardState};
-use crate::cluster::{OpenError, Seams, seeded_rng};
 use crate::command::{Command, Stamped, Verdict};
 use crate::log::{Log, LogHealth};
-use crate::outbox::Outbox;
-use crate::proposer::{Pace, Proposer, Urgency};
 use crate::raft::{
-    Group, GroupParams, Install, RaftError, Received, Replicated, find_snapshot, of_shard,
-    written_from,
+    Group, GroupParams, OpenError, RaftError, Received, find_snapshot, of_shard, written_from,
 };
-use crate::rounds::Rounds;
+use crate::replica::proposer::{Pace, Proposer, Urgency};
+use crate::replica::{Install, Replicated};
+use crate::seams::{Seams, seeded_rng};
+use crate::services::outbox::Outbox;
+use crate::services::rounds::Rounds;
 use crate::state::SnapshotError;
 
 /// This node in a shard.

@@ -14,8 +14,8 @@ use super::member::Member;
 use super::takeover::Takeover;
 use super::{Decision, MainGroup, Ruling, ShardCommand, ShardId};
 use crate::command::{Command, Outcome};
-use crate::proposer::Urgency;
 use crate::raft::Leader;
+use crate::replica::proposer::Urgency;
 use crate::state::{State, first_tokens, is_free, may_admit};
 
 /// A call, as one holder of its home carries it.

@@ -9,19 +9,22 @@ use machine::Instant;
 use machine::museum::planted;
 use record::{CallCommand, CallId, CallRecord, Epoch, HomeId, Incarnation, NodeId, Ports};
 
-use super::channel::RECORDS_MAX;
-use super::frozen::{FrozenCalls, FrozenRange, RESPONSE_RECORDS_MAX};
+use super::frozen::RESPONSE_RECORDS_MAX;
 use super::member::{Member, lock};
 use super::router::Router;
 use super::upkeep::{EarlyFrames, Upkeep};
-use super::{Listeners, ShardCommand, ShardId, ShardState, files, next_step};
-use crate::cluster::{Config, Seams};
+use super::{
+    FrozenCalls, FrozenRange, Listeners, ShardCommand, ShardId, ShardState, files, next_step,
+};
 use crate::command::Command;
-use crate::lease_service::LeaseService;
+use crate::config::Config;
 use crate::log::{SyncMetrics, SyncSample};
-use crate::proposer::{Backlog, Proposer, Urgency};
+use crate::model::shard::RECORDS_MAX;
 use crate::raft::{Group, Leader};
 use crate::replica::Replica;
+use crate::replica::proposer::{Backlog, Proposer, Urgency};
+use crate::seams::Seams;
+use crate::services::lease_service::LeaseService;
 use crate::state::{LiveCall, State, is_revoking};
 
 /// The main group on this node, as its shards need it.

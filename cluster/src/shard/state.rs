@@ -15,14 +15,14 @@ use record::{
 use serde::{Deserialize, Serialize};
 use trunk::Scope;
 
-use super::channel::RECORDS_MAX;
-use super::request::Decider;
+use super::decider::Decider;
 use super::{
-    Admitted, CallStatus, ChannelEnd, FrozenCalls, FrozenRange, MessageBatch, Nonce, Order,
-    Request, ShardEvent, ShardId,
+    Admitted, CallStatus, FrozenCalls, FrozenRange, MessageBatch, Nonce, Order, Request,
+    ShardEvent, ShardId,
 };
 use crate::command::{Batch, Command, Encoding, Outcome, Stamped, Verdict};
-use crate::sections;
+use crate::model::shard::{ChannelEnd, RECORDS_MAX};
+use crate::state::sections;
 use crate::state::{NonceUses, SnapshotError};
 use crate::v2::{self, Frozen};
 

@@ -9,10 +9,10 @@ use machine::Instant;
 use machine::museum::planted;
 use record::{CallId, CallRecord, Epoch, HomeId, NodeId};
 
-use super::channel::RECORDS_MAX;
-use super::frozen::{FrozenCalls, FrozenRange, Reading};
+use super::frozen::Reading;
 use super::member::Member;
-use super::{MainGroup, ShardCommand, ShardId};
+use super::{FrozenCalls, FrozenRange, MainGroup, ShardCommand, ShardId};
+use crate::model::shard::RECORDS_MAX;
 use crate::state::{LiveCall, State};
 
 /// One home in one epoch.

@@ -7,12 +7,12 @@ use machine::Instant;
 use machine::museum::planted;
 use record::{Incarnation, NodeId};
 
-use super::channel::RECORDS_MAX;
 use super::elector::{Elector, LeaderView};
 use super::forwarder::Forwarder;
 use super::member::{Member, lock};
 use super::router::Router;
 use super::{BATCH_INTERVAL, MainGroup, ShardCommand, ShardId, files};
+use crate::model::shard::RECORDS_MAX;
 
 use crate::raft::Leader;
 use crate::state::{LiveCall, Shard, State, is_orphan};

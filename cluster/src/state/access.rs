@@ -8,7 +8,7 @@ use trunk::Name;
 
 use super::audit::AuditLog;
 use super::tokens::Tokens;
-use crate::access::{Deed, Token};
+use crate::model::access::{Deed, Token};
 
 /// The stored form of [`Tokens`] and [`AuditLog`].
 #[derive(Serialize, Deserialize)]

@@ -18,10 +18,10 @@ use super::succession::Succession;
 use super::third_release;
 use super::windows::AllWindows;
 use super::{CalendarReport, Delta, State};
-use crate::access::{AccessOrder, Edit};
-use crate::balance::BalanceOrder;
 use crate::command::{Batch, Command, Outcome, Refused, Stamped, Verdict};
-use crate::user::UserOrder;
+use crate::model::access::{AccessOrder, Edit};
+use crate::model::balance::BalanceOrder;
+use crate::model::user::UserOrder;
 use crate::v2::{self, Frozen as _};
 
 impl State {
@@ -406,7 +406,7 @@ impl State {
         }
         third_release::adopt(self, deltas);
         // Release 0.3 applies the step to its own version too, and rewrites nothing.
-        if to > super::version::THIRD && !sinks.is_empty() {
+        if to > crate::model::version::THIRD && !sinks.is_empty() {
             // A sink that is stored already refers to nothing, so it is not refused.
             let _ = self.put(&sinks, deltas);
         }

@@ -11,7 +11,7 @@ use super::Version;
 use super::digest::Mixer;
 use super::nodes::on_two_disks;
 use super::roster::Roster;
-use crate::access::{Attribution, Deed, NotedDeed};
+use crate::model::access::{Attribution, Deed, NotedDeed};
 
 /// The end of the audit log. Its entries are numbered from 1 over the life of the cluster.
 #[derive(Clone, Debug, Default)]

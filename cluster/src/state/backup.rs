@@ -10,21 +10,22 @@ use serde::{Deserialize, Serialize};
 use trunk::{Kind, Name, Resources, Row, Scope, Word};
 
 use super::billing::{Bookkeeper, BooksRow, Part};
-use super::homes::Home;
 use super::prompts::{Piece, Prompts};
 use super::roster::Roster;
 use super::stage::Item;
 use super::succession::Succession;
-use super::windows::{AllWindows, Windows};
+use super::windows::AllWindows;
 use super::{Delta, SnapshotError, State, Version};
-use crate::access::{Principal, Right, Token};
-use crate::balance::Balance;
-use crate::billing::Journal;
 use crate::command::Refused;
-use crate::registration::{Binding, Device};
-use crate::statement::{SavedUsage, Statements};
-use crate::user::{User, UserOrder};
-use crate::v2::{Frozen as _, OldRestore};
+use crate::model::access::{Principal, Right, Token};
+use crate::model::balance::Balance;
+use crate::model::billing::Journal;
+use crate::model::home::{Bound, Home};
+use crate::model::registration::{Binding, Device};
+use crate::model::statement::{SavedUsage, Statements};
+use crate::model::user::{User, UserOrder};
+use crate::model::windows::Windows;
+use crate::v2::{self, Frozen as _, OldRestore};
 
 /// The contents of a backup, to be restored into an empty cluster. The times of windows and bindings are calendar times,
 /// since each cluster has its own elapsed time.
@@ -45,15 +46,6 @@ pub struct Restore {
     delivered: Vec<(Name, u64)>,
     prompts: Prompts,
     domain: Option<String>,
-}
-
-/// An account's binding with its home. Home ids differ between clusters, so the home is matched by name.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Bound {
-    trunk: Name,
-    account: u8,
-    home: Home,
-    binding: Arc<Binding>,
 }
 
 /// An item of the stage other than a resource.
@@ -271,6 +263,18 @@ impl Restore {
     /// The number of bindings in it.
     pub fn registrations(&self) -> usize {
         self.bindings.len()
+    }
+}
+
+impl OldRestore {
+    /// The command that an older program would propose for a backup; `None` if that could not read the backup.
+    pub fn of_backup(backup: &Restore) -> Option<OldRestore> {
+        let resources = v2::Resources::of(backup.resources())?;
+        Some(OldRestore {
+            resources,
+            windows: backup.windows.clone(),
+            bindings: backup.bindings.clone(),
+        })
     }
 }
 

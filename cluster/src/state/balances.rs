@@ -19,15 +19,12 @@ use super::calls::Calls;
 use super::digest::Mixer;
 use super::pins::Pins;
 use super::spending::{DAY, HOUR, Spending};
-use super::version::Version;
-use crate::balance::{Balance, Payment};
 use crate::command::Refused;
+use crate::model::balance::{Balance, PAYMENTS_MAX, Payment};
+use crate::model::version::Version;
 
 /// The call time for which money is reserved in advance, in seconds.
 const AHEAD_S: u64 = 60;
-
-/// The number of a tenant's payments that are remembered, so that none counts twice.
-pub(crate) const PAYMENTS_MAX: usize = 100;
 
 /// The money reserved for one future CDR.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

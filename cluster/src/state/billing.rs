@@ -12,14 +12,14 @@ use trunk::{Name, Resources};
 use super::balances::Balances;
 use super::digest::Mixer;
 use super::{Calendar, State};
-use crate::balance::Payment;
-use crate::billing::{AlertKind, BillingOrder, DAY_MS, Holding, Journal, TenantAlert};
 use crate::codec;
 use crate::command::Refused;
-use crate::statement::{
+use crate::model::balance::Payment;
+use crate::model::billing::{AlertKind, BillingOrder, DAY_MS, Holding, Journal, TenantAlert};
+use crate::model::statement::{
     ClosedStatement, SavedUsage, Statements, StatementsHead, UsageExtent, UsageSum,
 };
-use crate::unpriced::UnpricedCall;
+use crate::model::unpriced::UnpricedCall;
 
 /// The billing part of the state. Its changes are added to the state's `history` digest.
 #[derive(Clone, Debug, Default)]

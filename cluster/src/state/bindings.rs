@@ -15,7 +15,9 @@ use trunk::{Claims, Name, SipTarget, Transport, Trunk};
 
 use super::State;
 use super::digest::Mixer;
-use crate::registration::{Binding, ContactUpdate, Device, Place, Rebind, Register, Registered};
+use crate::model::registration::{
+    Binding, ContactUpdate, Device, Place, Rebind, Register, Registered,
+};
 
 /// An account: its trunk, and which of its accounts it is.
 pub(super) type AccountKey = (Name, u8);

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use trunk::{Name, Scope};
 
 use super::digest::Mixer;
+use crate::model::calendar::CalendarReport;
 
 /// The calendar as the leaders have reported it. Before the first report, leaders steer elapsed time towards their wall
 /// clocks, and it serves as the calendar.
@@ -60,21 +61,6 @@ struct Setback {
     offset_before_ms: i64,
     /// The number of entries that each tenant's journal has got since.
     entries: BTreeMap<Name, u32>,
-}
-
-/// A leader's report of calendar time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CalendarReport {
-    /// The leader's term. The report is stale in any other.
-    pub term: u64,
-    /// Calendar time minus elapsed time.
-    pub offset_ms: i64,
-    /// The time that was not counted since the last term with a report.
-    pub lost_ms: u64,
-    /// Whether a majority of the clocks agree on the offset.
-    pub is_agreed: bool,
-    /// Whether the lost time is certain enough to be billed.
-    pub is_billed: bool,
 }
 
 /// The entries that a report shows to have a wrong time.

@@ -9,7 +9,7 @@ use record::{CallId, CallRecord};
 use trunk::{Name, Slot, SmolStr};
 
 use super::{LiveCall, LiveCallCounts, LiveCalls, digest};
-use crate::shard::{CallStatus, CallSummary};
+use crate::model::shard::{CallStatus, CallSummary};
 
 /// The records of the main group's calls and the summaries of the shards' calls. Their census and digest follow each change.
 #[derive(Clone, Debug, Default)]

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::digest::Mixer;
-use crate::certificate::{CertificateNote, SharedCertificate};
 use crate::command::Refused;
+use crate::model::certificate::{CertificateNote, SharedCertificate};
 
 /// The last note, and how many there were.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use imbl::{OrdMap, OrdSet};
 use record::HomeId;
 
 use super::digest::Mixer;
-use crate::connections::{Connection, ConnectionUpdate};
+use crate::model::connections::{Connection, ConnectionUpdate};
 
 /// The connections that each home's holder has last reported.
 #[derive(Clone, Debug, Default)]

@@ -48,7 +48,7 @@ impl Mixer {
 
 /// The digest of a change of the resources; `None` before the `apply` version that includes it.
 pub(super) fn of_change<T: Serialize>(apply_version: u32, change: &T) -> Option<u64> {
-    (apply_version >= super::version::SECOND).then(|| {
+    (apply_version >= crate::model::version::SECOND).then(|| {
         let mut bytes = Vec::new();
         let mut mixer = Mixer::new(b'R');
         codec::append(change, &mut bytes);

@@ -17,7 +17,7 @@ use super::State;
 use super::digest::Mixer;
 use super::placement::score;
 use crate::command::Refused;
-use crate::enrolment::{
+use crate::model::enrolment::{
     OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate,
 };
 

@@ -15,10 +15,10 @@ use super::State;
 use super::digest::Mixer;
 use super::enrolments::Candidate;
 use super::placement::score;
-use super::version::FIRST;
 use crate::command::Refused;
-use crate::health::{Down, Turn, Turned, Watched};
-use crate::registration::Place;
+use crate::model::health::{Down, Turn, Turned, Watched};
+use crate::model::registration::Place;
+use crate::model::version::FIRST;
 
 /// The targets that are down, and their digest.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

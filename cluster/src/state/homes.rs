@@ -7,68 +7,16 @@
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};
 
-use machine::ClusterTime;
 use machine::museum::planted;
 use record::{Epoch, HomeId, NodeId};
-use serde::{Deserialize, Serialize};
-
 use trunk::Name;
 
 use super::placement::{Adopter, Place};
-use super::version::FIRST;
 use super::{Delta, State};
-use crate::command::{Boot, FloatingHome, Held, Refused};
-use crate::connections::{Connection, ConnectionUpdate};
-
-/// A service address that calls belong to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Home {
-    /// Its name. A fixed home's is unique on its node only.
-    pub name: Name,
-    /// Its holder; `None` if its node is down or drained, or no eligible node is up.
-    pub holder: Option<NodeId>,
-    /// Increases with each change of holder, and when the holder boots.
-    pub epoch: Epoch,
-    /// Whether it can change hands at all.
-    pub kind: HomeKind,
-    /// When it last changed hands.
-    pub moved_at: ClusterTime,
-}
-
-/// Whether a home can change hands.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum HomeKind {
-    /// A node's own address, which no other node can hold. Its calls are adopted by another home.
-    Fixed {
-        /// The node that owns the address.
-        of: NodeId,
-    },
-    /// An address that moves, with its calls.
-    Floating(FloatingHome),
-}
-
-impl Home {
-    /// The configuration of a floating home, from the node files.
-    pub fn floating(&self) -> Option<&FloatingHome> {
-        match &self.kind {
-            HomeKind::Fixed { .. } => None,
-            HomeKind::Floating(spec) => Some(spec),
-        }
-    }
-
-    /// Whether it is the same home as one of another cluster.
-    pub(super) fn is_like(&self, other: &Home) -> bool {
-        let owner = |home: &Home| match home.kind {
-            HomeKind::Fixed { of } => Some(of),
-            HomeKind::Floating(_) => None,
-        };
-        self.name == other.name && owner(self) == owner(other)
-    }
-
-    pub(super) fn is_fixed_of(&self, node: NodeId) -> bool {
-        matches!(self.kind, HomeKind::Fixed { of } if of == node)
-    }
-}
+use crate::command::{Boot, Held, Refused};
+use crate::model::connections::{Connection, ConnectionUpdate};
+use crate::model::home::{Home, HomeKind};
+use crate::model::version::FIRST;
 
 impl State {
     /// The recorded connections of a home, in order.

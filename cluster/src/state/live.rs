@@ -8,7 +8,7 @@ use machine::WallTime;
 use record::{CallId, CallRecord, HomeId, Phase, QueueVisits};
 use trunk::{Direction, Name, Party, Slot};
 
-use crate::shard::{CallSummary, QueuedCaller};
+use crate::model::shard::{CallSummary, QueuedCaller};
 
 /// All live calls at one moment. It shares its trees with the state, so iterating over it blocks nothing.
 #[derive(Clone, Debug)]

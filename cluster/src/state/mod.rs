@@ -37,6 +37,7 @@ mod queue_history;
 mod queues;
 mod rights;
 mod roster;
+pub(crate) mod sections;
 mod shards;
 mod sinks;
 mod slots;
@@ -50,7 +51,6 @@ mod third_release;
 mod tokens;
 mod upgrade;
 mod users;
-mod version;
 mod windows;
 
 use std::sync::Arc;
@@ -59,36 +59,37 @@ use machine::ClusterTime;
 use record::{CallId, CallRecord, Cdr, Epoch, HomeId, InviteKey, NodeId};
 use trunk::{Name, Resources, Scope, Side};
 
-use crate::access::{Deed, NotedDeed, Principal, Right, Token};
-use crate::balance::Balance;
-use crate::certificate::SharedCertificate;
-use crate::shard::{CallSummary, Decision, QueuedCaller};
-use crate::sink::SinkProgress;
+use crate::model::access::{Deed, NotedDeed, Principal, Right, Token};
+use crate::model::balance::Balance;
+use crate::model::certificate::SharedCertificate;
+use crate::model::shard::{CallSummary, Decision, QueuedCaller};
+use crate::model::sink::SinkProgress;
+use crate::model::version::SECOND;
 
+pub use crate::model::calendar::CalendarReport;
+pub use crate::model::home::{Home, HomeKind};
+pub use crate::model::prompt::PromptKey;
+pub use crate::model::stage::{Activation, StageOrder};
+pub use crate::model::version::{APPLY_VERSION, Version};
+
+pub(crate) use backup::Kept;
 pub use backup::Restore;
-pub(crate) use backup::{Bound, Kept};
-pub(crate) use balances::PAYMENTS_MAX;
-pub use calendar::{Calendar, CalendarReport};
+pub use calendar::Calendar;
 pub use call_counts::LiveCallCounts;
-pub use homes::{Home, HomeKind};
 pub use invites::Placement;
 pub use live::{LiveCall, LiveCalls};
 pub use nodes::Node;
 pub(crate) use nonce_uses::NonceUses;
 pub use owners::Owners;
 pub(crate) use prompts::Piece;
-pub use prompts::{Prompt, PromptKey, Prompts};
+pub use prompts::{Prompt, Prompts};
 pub use queue_history::{QueueFigures, QueueHistory, QueueInterval};
 pub use shards::{Shard, Shards};
 pub(crate) use shards::{first_tokens, is_free, is_orphan, is_revoking, may_admit, overdue};
 pub use snapshot::SnapshotError;
 pub(crate) use stage::Item;
-pub use stage::{Activation, StageOrder};
 pub(crate) use tenant_shares::{check_token_share, check_user_share};
 pub use users::Users;
-pub(crate) use version::SECOND;
-pub use version::{APPLY_VERSION, Version};
-pub(crate) use windows::Windows;
 
 /// The replicated state. Tables that grow with the calls are trees that clones share, so that cloning for a snapshot
 /// blocks nothing.
@@ -418,7 +419,7 @@ impl State {
 
     /// Whether a refused INVITE leaves room for another of the same Call-ID and CSeq, and a last attempt has its own end.
     fn hunts(&self) -> bool {
-        self.apply_version >= version::SECOND
+        self.apply_version >= SECOND
     }
 
     /// The term of the last entry that was applied.
@@ -642,7 +643,7 @@ impl State {
     /// The alerts about tenants that are raised. Cheap to clone.
     pub fn tenant_alerts(
         &self,
-    ) -> &imbl::OrdMap<(Name, crate::AlertKind), Arc<crate::billing::TenantAlert>> {
+    ) -> &imbl::OrdMap<(Name, crate::AlertKind), Arc<crate::model::billing::TenantAlert>> {
         self.billing.raised()
     }
 

@@ -8,9 +8,9 @@ use record::{HomeId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::Name;
 
-use super::version::SECOND;
 use super::{APPLY_VERSION, Delta, State, Version};
 use crate::command::{Batch, Boot, Booted, Command, DrainedUntil, NodePlacement, Refused, Verdict};
+use crate::model::version::SECOND;
 
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

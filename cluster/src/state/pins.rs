@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use trunk::{Party, Resources, Scope, Tariff};
 
 use super::LiveCall;
-use super::version::Version;
+use crate::model::version::Version;
 
 /// What the tariff of a trunk or gateway had for a number.
 #[derive(Clone, Debug, Serialize, Deserialize)]

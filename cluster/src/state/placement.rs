@@ -13,8 +13,8 @@ use record::{CallId, Epoch, HomeId, NodeId};
 use trunk::Name;
 
 use super::digest::Mixer;
-use super::homes::{Home, HomeKind};
 use super::{Node, State};
+use crate::model::home::{Home, HomeKind};
 
 /// Why a home looks for a holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,21 +11,13 @@ use trunk::{Name, Resources, Share};
 
 use super::digest::Mixer;
 use crate::command::Refused;
+use crate::model::prompt::PromptKey;
 
 /// All uploaded prompts.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Prompts {
     all: OrdMap<PromptKey, Prompt>,
     digest: u64,
-}
-
-/// Identifies a prompt.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct PromptKey {
-    /// The tenant for whose calls it is played; `None`: all.
-    pub tenant: Option<Name>,
-    /// The name in a flow's `play`.
-    pub name: String,
 }
 
 /// One prompt.
@@ -167,15 +159,6 @@ impl Prompts {
 
     pub(super) fn digest(&self) -> u64 {
         self.digest
-    }
-}
-
-impl PromptKey {
-    /// Whether it is shared, or its tenant exists.
-    pub(crate) fn has_owner(&self, resources: &Resources) -> bool {
-        self.tenant
-            .as_ref()
-            .is_none_or(|tenant| resources.tenants.contains_key(tenant))
     }
 }
 

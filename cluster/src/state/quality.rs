@@ -14,7 +14,7 @@ use trunk::{Evidence, Name, Party, Resources};
 
 use super::State;
 use super::digest::Mixer;
-use crate::quality::{AttemptSums, GatewayQuality};
+use crate::model::quality::{AttemptSums, GatewayQuality};
 
 /// The quality of each gateway that has had an attempt.
 #[derive(Clone, Debug, Default)]

@@ -5,9 +5,9 @@ use imbl::OrdSet;
 use super::digest::Mixer;
 use super::tokens::Tokens;
 use super::users::Users;
-use crate::access::{Principal, Right};
 use crate::codec;
 use crate::command::Refused;
+use crate::model::access::{Principal, Right};
 
 /// Who has which right.
 #[derive(Clone, Debug, Default)]

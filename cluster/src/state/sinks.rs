@@ -8,7 +8,7 @@ use trunk::{Name, Resources, Start};
 
 use super::digest::Mixer;
 use crate::command::Refused;
-use crate::sink::{SinkProgress, SinkReport, SinkStep};
+use crate::model::sink::{SinkProgress, SinkReport, SinkStep};
 
 /// The progress of each sink, and its digest.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

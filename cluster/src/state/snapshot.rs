@@ -15,12 +15,12 @@ use super::digest::Mixer;
 use super::roster::Roster;
 use super::{
     APPLY_VERSION, Home, LiveCall, Node, Shards, State, access, audit, balances, bindings, cdrs,
-    certificate, enrolments, health, invites, nonce_uses, sinks, stage, windows,
+    certificate, enrolments, health, invites, nonce_uses, sections, sinks, stage, windows,
 };
 use crate::command::NodePlacement;
-use crate::registration::{Binding, Device};
-use crate::sections;
-use crate::shard::{CallStatus, CallSummary};
+use crate::model::registration::{Binding, Device};
+use crate::model::shard::{CallStatus, CallSummary};
+use crate::model::windows::Windows;
 use crate::v2::{self, Frozen};
 
 /// Why a snapshot can't be read.
@@ -86,7 +86,7 @@ enum Section {
     Exhausted(NodeId),
     /// A resource, or rates of one. Before version 14 resources, windows and bindings stand in the head.
     Row(Row),
-    Windows(Name, Box<windows::Windows>),
+    Windows(Name, Box<Windows>),
     Binding(bindings::AccountKey, Device, Arc<Binding>),
     /// The open stage, after all resources.
     Stage(stage::Head),
@@ -98,7 +98,7 @@ enum Section {
     /// After the balances.
     Spent(Name, super::spending::Spent),
     Billing(super::billing::Part),
-    Quality(Name, Arc<crate::quality::GatewayQuality>),
+    Quality(Name, Arc<crate::model::quality::GatewayQuality>),
     Prompt(super::Piece),
     User(Arc<super::users::Row>),
     /// Since version 16.
@@ -106,7 +106,7 @@ enum Section {
     Connection(HomeId, crate::Connection),
     DeletedParties(CallId, Vec<trunk::PartyResource>),
     Calendar(Box<super::Calendar>),
-    GatewayWindows(Name, Box<windows::Windows>),
+    GatewayWindows(Name, Box<Windows>),
     Right(crate::Principal, crate::Right),
     FormerTenant(trunk::FormerTenantRow),
     FormerOwners(CallId, super::owners::Former),
@@ -126,7 +126,7 @@ struct Head {
     nodes: BTreeMap<NodeId, Node>,
     homes: BTreeMap<HomeId, Home>,
     incarnations: BTreeMap<Incarnation, NodeId>,
-    windows: BTreeMap<Name, windows::Windows>,
+    windows: BTreeMap<Name, Windows>,
     cdrs_made: u64,
     apply_version: u32,
     homes_made: u32,

@@ -11,9 +11,9 @@ use trunk::{Direction, Forwarded, Name, Rated, Rating, Scope, Side, Slot, Target
 
 use super::placed_channel::PlacedChannel;
 use super::shards::{Escrow, Ledger, borrower};
-use super::windows::Windows;
 use super::{Delta, State};
-use crate::shard::tokens_for;
+use crate::model::shard::tokens_for;
+use crate::model::windows::Windows;
 
 /// One command of one call, on its way through the state.
 pub(super) struct Step<'a> {

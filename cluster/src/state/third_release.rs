@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use trunk::{Draft, Kind, Resource, Row};
 
-use super::version::THIRD;
 use super::{Delta, State};
 use crate::command::{Batch, Encoding};
+use crate::model::version::THIRD;
 
 /// Converts the stored resources, if the cluster has just reached version 14. Their version stays the same.
 pub(super) fn adopt(state: &mut State, deltas: &mut Vec<Delta>) {

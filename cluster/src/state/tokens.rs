@@ -5,8 +5,8 @@ use trunk::{Name, Resources};
 
 use super::Version;
 use super::digest::Mixer;
-use crate::access::Token;
 use crate::command::Refused;
+use crate::model::access::Token;
 
 /// All tokens. Cheap to clone.
 #[derive(Clone, Debug, Default)]

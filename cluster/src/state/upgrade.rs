@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use trunk::{Resource, Resources, Sink};
 
-use super::version::Version;
+use crate::model::version::Version;
 
 impl Version {
     /// A stored sink as this program must deliver to it at this version.

@@ -9,7 +9,7 @@ use trunk::Resources;
 use super::digest::Mixer;
 use crate::codec;
 use crate::command::Refused;
-use crate::user::{Session, User, UserOrder};
+use crate::model::user::{Session, User, UserOrder};
 
 pub(super) const USERS_MAX: usize = 20_000;
 /// A further sign-in of a user ends the session that was used least recently.

@@ -12,9 +12,9 @@ mod settings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub(crate) use calls::{CallRecord, Cdr, FullRecord, IvrState, Price};
+pub(crate) use calls::{CallCommand, CallRecord, Cdr, FullRecord, IvrState, Price};
 pub use commands::OldRestore;
-pub(crate) use commands::{ShardEvent, holds};
+pub(crate) use commands::{Edit, ShardCommand, ShardEvent};
 pub(crate) use resources::{Resource, Resources, Route, Sink};
 
 /// The positional form of a value.
@@ -31,7 +31,7 @@ pub(crate) trait Frozen: Sized {
 
 /// A table of settings as the second release has it.
 fn older<T: trunk::declare::Declared>() -> T {
-    T::of_version(crate::state::SECOND)
+    T::of_version(crate::model::version::SECOND)
 }
 
 /// Declares a positional struct. `a | b: T` is one stored value for two live fields. Live fields that came later are listed
@@ -110,7 +110,8 @@ macro_rules! unchanged {
     )+};
 }
 
-use {frozen, frozen_enum, unchanged};
+use frozen;
+pub(crate) use {frozen_enum, unchanged};
 
 unchanged! {
     bool, u8, u16, u32, u64, String, Arc<str>, Box<[Arc<str>]>, [u32; 2], (String, String), BTreeMap<String, String>,

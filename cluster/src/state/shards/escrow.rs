@@ -10,9 +10,10 @@ use record::{Admit, CallId, Incarnation, NodeId};
 use trunk::{Money, Name, Rated, Scope};
 
 use super::Grant;
-use crate::shard::{Nonce, Order, ShardId, free_tokens, tokens_for};
+use crate::model::shard::{Nonce, Order, ShardId, free_tokens, tokens_for};
+use crate::model::windows::Windows;
 use crate::state::placed_channel::PlacedChannel;
-use crate::state::{Delta, State, Windows};
+use crate::state::{Delta, State};
 
 /// The state, as a lender.
 pub(in crate::state) struct Escrow<'a> {

@@ -12,7 +12,9 @@ use super::escrow::{Escrow, Need};
 use super::requests::ShardCall;
 use super::{Shard, Wish};
 use crate::command::Batch;
-use crate::shard::{Admitted, CallSummary, MessageBatch, Order, ShardCommand, ShardEvent, ShardId};
+use crate::model::shard::{
+    Admitted, CallSummary, MessageBatch, Order, ShardCommand, ShardEvent, ShardId,
+};
 use crate::state::consistency::debug_assert_call;
 use crate::state::{Delta, State};
 

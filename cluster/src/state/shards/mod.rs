@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use trunk::{Money, Scope};
 
 use super::State;
-use crate::shard::{ChannelEnd, MessageBatch, Nonce, Order, ShardId};
+use crate::model::shard::{ChannelEnd, MessageBatch, Nonce, Order, ShardId};
 
 pub(super) use escrow::{Escrow, borrower};
 pub(crate) use escrow::{first_tokens, is_free, is_revoking, may_admit, overdue};

@@ -7,7 +7,7 @@ use record::{CallId, Limited};
 use trunk::Slot;
 
 use super::Escrow;
-use crate::shard::{
+use crate::model::shard::{
     CallStatus, CallSummary, Candidate, Decision, Need, QueuedCaller, Request, Ruling, tokens_for,
 };
 use crate::state::consistency::debug_assert_call;

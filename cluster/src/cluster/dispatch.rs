@@ -7,15 +7,15 @@ use std::task::{Context, Poll};
 use env::{Frames, LinkEvent, Purpose, Task};
 use record::NodeId;
 
-use crate::lease_service::LeaseService;
-use crate::outbox::Outbox;
-use crate::peers::Peers;
 use crate::projection::{Rollups, RollupsFound};
 use crate::raft::{PendingAnswers, Raft, Received, of_shard};
 use crate::replica::Replica;
-use crate::rounds::Rounds;
+use crate::services::lease_service::LeaseService;
+use crate::services::outbox::Outbox;
+use crate::services::peers::Peers;
+use crate::services::rounds::Rounds;
+use crate::services::time::LeaderTime;
 use crate::shard::{MainGroup, Shards};
-use crate::time::LeaderTime;
 
 /// Receives other nodes' frames for the upper layers. Called on the node's thread; must not block.
 pub trait FrameSink: Send + Sync + 'static {

@@ -2,27 +2,32 @@
 //!
 //! Variants are added at the end and never reordered. `tests/suite/golden.rs` holds their bytes.
 
-use std::net::IpAddr;
+mod positional;
+
 use std::num::NonZeroU32;
 
 use machine::ClusterTime;
 use record::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
-use trunk::settings::PortRange;
-use trunk::{Applied, ApplyError, DeleteError, Kind, Money, Name, Resource, Transport};
+use trunk::{Applied, ApplyError, DeleteError, Kind, Money, Name, Resource};
 
-use crate::access::{AccessOrder, Edit};
-use crate::balance::BalanceOrder;
-use crate::billing::BillingOrder;
-use crate::certificate::CertificateNote;
-use crate::enrolment::RegistrationUpdate;
-use crate::health::Turned;
-use crate::registration::{Register, Registered};
-use crate::shard::{MessageBatch, Order, ShardCommand};
-use crate::sink::SinkReport;
-use crate::state::{APPLY_VERSION, PromptKey, StageOrder};
+use crate::model::access::{AccessOrder, Edit};
+use crate::model::balance::BalanceOrder;
+use crate::model::billing::BillingOrder;
+use crate::model::certificate::CertificateNote;
+use crate::model::enrolment::RegistrationUpdate;
+use crate::model::health::Turned;
+use crate::model::prompt::PromptKey;
+use crate::model::registration::{Register, Registered};
+use crate::model::shard::{MessageBatch, Order, ShardCommand};
+use crate::model::sink::SinkReport;
+use crate::model::stage::StageOrder;
+use crate::model::version::APPLY_VERSION;
 use crate::v2::OldRestore;
+
+pub use crate::model::home::FloatingHome;
+pub(crate) use positional::has_positional_form;
 
 /// Commands of one node, in their order. Applied whole or not at all.
 #[derive(Clone, Debug, PartialEq)]
@@ -167,23 +172,6 @@ pub enum Command {
 }
 
 impl Command {
-    /// The command's size, in units of at most one INVITE (8 KiB).
-    pub(crate) fn weight(&self) -> usize {
-        match self {
-            Command::Stage(StageOrder::Chunk(_, bytes)) => 1 + (bytes.len() >> 13),
-            Command::PutResources(_) | Command::Edit(_) | Command::Restore(_) => {
-                1 + (crate::codec::size(self) >> 13)
-            }
-            Command::Billing(order) if matches!(**order, BillingOrder::Close(_)) => {
-                1 + (crate::codec::size(self) >> 13)
-            }
-            Command::Shard(command) => command.weight(),
-            Command::Connections(update) => 1 + ((update.opened.len() + update.closed.len()) >> 8),
-            Command::Blocklist(change) => 1 + ((change.add.len() + change.remove.len()) >> 9),
-            _ => 1,
-        }
-    }
-
     /// Whether every node must apply it promptly: it changes ownership, configuration or access rights.
     pub(crate) fn concerns_all(&self) -> bool {
         match self {
@@ -288,23 +276,6 @@ impl Default for NodePlacement {
             weight: NonZeroU32::MIN,
         }
     }
-}
-
-/// A service address that moves between nodes: a `[[home]]` of the node file.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FloatingHome {
-    /// Its name.
-    pub name: Name,
-    /// Its address.
-    pub address: IpAddr,
-    /// Its SIP listeners: transport and port.
-    pub sip: Vec<(Transport, u16)>,
-    /// Its RTP ports.
-    pub media_ports: PortRange,
-    /// The nodes that may hold it; empty for all nodes.
-    pub nodes: Vec<NodeId>,
-    /// The region in which it is published.
-    pub region: Option<Name>,
 }
 
 /// The result of applying a batch.

@@ -5,7 +5,7 @@ use record::Cdr;
 use serde::{Deserialize, Serialize};
 use trunk::{Charged, Direction, Name, Rated, Resources, Scope};
 
-use crate::billing::DAY_MS;
+use crate::model::billing::DAY_MS;
 
 /// A call that a carrier has answered and that nobody pays for. Since version 15.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,7 +19,7 @@ pub struct CallStatus {
 }
 
 impl CallStatus {
-    pub(super) fn of(record: &CallRecord) -> CallStatus {
+    pub(crate) fn of(record: &CallRecord) -> CallStatus {
         CallStatus {
             is_in_flow: record.is_in_flow(),
             is_recorded: record

@@ -13,11 +13,10 @@ use machine::{ClusterTime, Instant};
 use record::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId};
 use tokio::sync::Notify;
 
-use crate::command::{Batch, Command, Encoding, Outcome, Stamped, Verdict};
+use crate::command::{Batch, Command, Encoding, Outcome, Stamped, Verdict, has_positional_form};
 use crate::log::{SyncMetrics, SyncSample};
-use crate::shard::ShardId;
+use crate::model::shard::ShardId;
 use crate::state::State;
-use crate::v2;
 
 /// The longest that a command may wait to be batched with others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -497,7 +496,7 @@ impl Stream {
         let incarnation = self.incarnation;
         let seq = self.seq;
         // A node that lags may forward what a shard stored after the version rose. Then every member reads numbered fields.
-        let is_numbered = self.numbered.load(Ordering::Relaxed) || !v2::holds(&commands);
+        let is_numbered = self.numbered.load(Ordering::Relaxed) || !has_positional_form(&commands);
         let encoding = if is_numbered {
             Encoding::Numbered
         } else {

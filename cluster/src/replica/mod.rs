@@ -1,5 +1,10 @@
 //! This node's replica of the state, and the listener for its changes.
 
+pub(crate) mod marks;
+pub(crate) mod proposer;
+mod replicated;
+mod weight;
+
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -9,11 +14,12 @@ use machine::{ClusterTime, Instant};
 use record::{CallRecord, NodeId};
 
 use crate::command::{Batch, Command, Outcome, Stamped, Verdict};
-use crate::marks::{Mark, Marks};
 use crate::projection::Projection;
-use crate::proposer::Proposer;
-use crate::raft::{Install, Replicated};
 use crate::state::{Delta, SnapshotError, StageOrder, State};
+use marks::{Mark, Marks};
+use proposer::Proposer;
+
+pub(crate) use replicated::{Install, Replicated};
 
 /// Receives the outcomes of this node's proposals and the changes of the state. Called in log order, one call at a
 /// time, on the apply thread; must not block.

@@ -10,9 +10,9 @@ use std::time::Duration;
 use machine::Instant;
 use tokio::sync::Notify;
 
-use crate::cluster::Seams;
 use crate::command::{Batch, Stamped};
 use crate::raft::Group;
+use crate::seams::Seams;
 
 /// The callback for a batch that does not reach the log.
 type Refused = Box<dyn FnOnce() + Send>;

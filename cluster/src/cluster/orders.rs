@@ -5,15 +5,15 @@ use std::sync::Arc;
 use record::CallId;
 use trunk::{Kind, Name, Resource};
 
-use crate::access::{AccessOrder, Deed, Edit, Token};
-use crate::balance::{BalanceOrder, Payment};
-use crate::billing::BillingOrder;
-use crate::certificate::{CertificateNote, SharedCertificate};
 use crate::cluster::Cluster;
 use crate::cluster::loader::{self, Loader};
 use crate::command::{Command, Outcome, Refused};
-use crate::proposer::Urgency;
-use crate::sink::SinkReport;
+use crate::model::access::{AccessOrder, Deed, Edit, Token};
+use crate::model::balance::{BalanceOrder, Payment};
+use crate::model::billing::BillingOrder;
+use crate::model::certificate::{CertificateNote, SharedCertificate};
+use crate::model::sink::SinkReport;
+use crate::replica::proposer::Urgency;
 use crate::state::{CalendarReport, PromptKey, Restore, check_token_share, check_user_share};
 
 impl Cluster {
@@ -196,7 +196,7 @@ impl Cluster {
         {
             self.proposer().submit(
                 Command::Exhausted(exhausted),
-                crate::proposer::Urgency::Urgent,
+                crate::replica::proposer::Urgency::Urgent,
             );
         }
     }

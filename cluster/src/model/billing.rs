@@ -6,7 +6,7 @@ use machine::WallTime;
 use serde::{Deserialize, Serialize};
 use trunk::{Money, Name, Resources, Sum, Trunk};
 
-use crate::balance::Payment;
+use crate::model::balance::Payment;
 
 /// A tenant's history, for its statements.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,11 +7,11 @@ use env::Task;
 use machine::ClusterTime;
 use record::NodeId;
 
-use crate::cluster::Seams;
 use crate::command::{Batch, Stamped};
-use crate::proposer::{Proposer, Step};
 use crate::raft::{Group, Leader};
-use crate::rounds::Rounds;
+use crate::replica::proposer::{Proposer, Step};
+use crate::seams::Seams;
+use crate::services::rounds::Rounds;
 
 /// Sends batches to the current leader. Cheap to clone.
 #[derive(Clone)]

@@ -1,7 +1,10 @@
 //! A node's cluster membership: recovery from disk, consensus, proposals and reads of the state.
 
 mod audit;
+pub(crate) mod billing_watch;
+pub(crate) mod dispatch;
 pub(crate) mod loader;
+mod orders;
 mod records;
 
 use std::net::SocketAddr;
@@ -10,144 +13,30 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use env::{BoxFuture, Clock, Disk, Entropy, Frames, Peer, Purpose, Spawn, Task};
+use env::{BoxFuture, Purpose, Task};
 use futures::future::Either;
 use machine::{ClusterTime, Instant, Rng};
 use record::{Incarnation, NodeId};
-use thiserror::Error;
 use tokio::sync::Notify;
-use trunk::{Kind, Name};
+use trunk::Kind;
 
-use crate::command::{Boot, Booted, Command, FloatingHome, Outcome, Refused};
-use crate::dispatch::{Dispatch, FrameSink};
-use crate::lease_service::{LeaseService, Standing};
+use crate::command::{Boot, Booted, Command, Outcome, Refused};
+use crate::config::Config;
 use crate::log::{Log, LogHealth, SyncSample};
-use crate::marks::Mark;
-
-use crate::projection::{Projection, ProjectionError, Series};
-use crate::proposer::{Backlog, Pace, Proposer, Urgency};
+use crate::projection::{Projection, Series};
+use crate::raft::removal::{self, Removal};
 use crate::raft::{
-    Change, ChangeError, GroupParams, Leader, Member, OlderCopy, Place, Raft, RaftError,
-    UnusableSnapshot, Waiting, condemn, find_snapshot, read_divergence, read_older_copy,
-    report_durable,
+    Change, ChangeError, GroupParams, Leader, Member, OpenError, Place, Raft, RaftError, condemn,
+    find_snapshot, read_divergence, read_older_copy, report_durable,
 };
-use crate::removal::{self, Removal};
+use crate::replica::marks::Mark;
+use crate::replica::proposer::{Backlog, Proposer, Urgency};
 use crate::replica::{Applied, Replica};
-
+use crate::seams::{Seams, seeded_rng};
+use crate::services::lease_service::{LeaseService, Standing};
 use crate::shard::{Listeners, MainGroup, ShardId, Shards};
-use crate::state::{APPLY_VERSION, State};
-
-/// A node's cluster configuration.
-#[derive(Clone, Debug)]
-pub struct Config {
-    /// Which node this is.
-    pub node: NodeId,
-    /// The node's name.
-    pub name: String,
-    /// The fixed homes that it brings, by name.
-    pub homes: Vec<Name>,
-    /// The floating homes that its node file names.
-    pub floating: Vec<FloatingHome>,
-    /// The node's region.
-    pub region: Option<Name>,
-    /// The founding nodes, including this one; empty for a cluster of one. Used only at the first start: after that,
-    /// the members come from the log.
-    pub peers: Vec<Peer>,
-    /// Whether this node waits to be admitted to an existing cluster instead of founding one.
-    pub joins: bool,
-    /// Reports what the node is waiting for during start-up.
-    pub waiting: Waiting,
-    /// The failure detection timeout. Heartbeats, elections and leases derive from it.
-    pub detect: Duration,
-    /// The number of nodes in the shard that stores this node's calls; 0 if the main group stores them.
-    pub shard_size: u8,
-    /// When batches are sent.
-    pub pace: Pace,
-    /// The preallocated size of a log segment, in bytes.
-    pub segment_len: u64,
-    /// The number of log bytes written between snapshots.
-    pub snapshot_every: u64,
-    /// The size at which a file of CDRs or of the audit log is rotated.
-    pub cdr_file_len: u64,
-    /// The newest `apply` version that this process advertises: this program's, or an older one when the simulation
-    /// models an older program.
-    pub supports: u32,
-}
-
-impl Config {
-    /// The defaults for a node that has nothing but its own, fixed home, named like itself.
-    pub fn alone(node: NodeId, name: Name) -> Config {
-        Config {
-            node,
-            name: name.to_string(),
-            homes: vec![name],
-            floating: Vec::new(),
-            region: None,
-            peers: Vec::new(),
-            joins: false,
-            waiting: Waiting::default(),
-            detect: Duration::from_millis(500),
-            shard_size: 0,
-            pace: Pace::default(),
-            segment_len: 16 << 20,
-            snapshot_every: 128 << 20,
-            cdr_file_len: 32 << 20,
-            supports: APPLY_VERSION,
-        }
-    }
-}
-
-/// A node's interfaces to its environment.
-#[derive(Clone)]
-pub struct Seams {
-    /// Its clocks.
-    pub clock: Arc<dyn Clock>,
-    /// Its source of randomness.
-    pub entropy: Arc<dyn Entropy>,
-    /// Its tasks.
-    pub spawn: Arc<dyn Spawn>,
-    /// Its data directory.
-    pub disk: Arc<dyn Disk>,
-    /// Its links to the other nodes; none: it stays alone.
-    pub frames: Option<Arc<dyn Frames>>,
-}
-
-/// Why a node can't take part.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum OpenError {
-    /// The log or consensus.
-    #[error(transparent)]
-    Raft(#[from] RaftError),
-    /// The newest snapshot.
-    #[error(transparent)]
-    Snapshot(#[from] UnusableSnapshot),
-    /// The CDR files.
-    #[error(transparent)]
-    Projection(#[from] ProjectionError),
-    /// Another process with this node's id booted meanwhile.
-    #[error("another process is running as node {0}: stop one of them, or give each its own id")]
-    Fenced(NodeId),
-    /// The state on this disk is not that of the other nodes.
-    #[error(
-        "this node's state is not what the others have: it diverged after log index {0}. Its \
-         files are kept: stop the server, then run `banyan node rebuild --config FILE` to fetch \
-         the state again"
-    )]
-    Differs(u64),
-    /// An operator has taken this node out of the cluster.
-    #[error(transparent)]
-    Removed(#[from] Removal),
-    /// This disk once held more.
-    #[error(transparent)]
-    OlderCopy(#[from] OlderCopy),
-    /// The disk can't be read.
-    #[error("the data directory can't be read: {0}")]
-    Disk(#[from] std::io::Error),
-    /// The cluster does not take this process.
-    #[error(transparent)]
-    Refused(Refused),
-}
+use crate::state::State;
+use dispatch::{Dispatch, FrameSink};
 
 /// The health of a node's membership.
 #[derive(Clone, Debug)]
@@ -723,12 +612,6 @@ impl Shared {
             self.proposer.submit(Command::Tick, Urgency::Lazy);
         }
     }
-}
-
-pub(crate) fn seeded_rng(seams: &Seams) -> Rng {
-    let mut seed = [0; 32];
-    seams.entropy.fill(&mut seed);
-    Rng::seeded(seed)
 }
 
 /// The parts that a process recovers from disk before it joins the cluster.

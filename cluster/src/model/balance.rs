@@ -27,7 +27,7 @@ impl Balance {
 
     /// The time of its oldest payment, if earlier ones may be forgotten.
     pub fn complete_since(&self) -> Option<WallTime> {
-        if self.payments.len() < crate::state::PAYMENTS_MAX {
+        if self.payments.len() < PAYMENTS_MAX {
             return None;
         }
         self.payments.first().map(|payment| payment.at)
@@ -67,3 +67,6 @@ pub enum BalanceOrder {
     /// Restores a tenant's balance from a backup.
     Restore(Name, Balance),
 }
+
+/// The number of a tenant's payments that are remembered, so that none counts twice.
+pub(crate) const PAYMENTS_MAX: usize = 100;

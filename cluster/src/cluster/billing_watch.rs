@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use machine::WallTime;
 use trunk::{Money, Name, Resources, Sum, Tenant, TenantId};
 
-use crate::billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, TenantAlert};
 use crate::cluster::Cluster;
 use crate::command::Command;
+use crate::model::billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, TenantAlert};
 use crate::projection::{Dimension, Period, UsageError, UsageQuery};
-use crate::proposer::Urgency;
+use crate::replica::proposer::Urgency;
 use crate::state::State;
 
 /// Amounts by the key of a tenant, and currency.

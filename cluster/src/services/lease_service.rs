@@ -1,7 +1,7 @@
 //! Leases and evictions over the links: each node requests its lease from the leader, which grants leases and evicts
 //! unresponsive nodes.
 
-use crate::round_trip::RoundTrips;
+use crate::liveness::round_trip::RoundTrips;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,14 +9,14 @@ use std::time::Duration;
 use machine::Instant;
 use record::{Incarnation, NodeId};
 
-use crate::cluster::Seams;
 use crate::command::{Command, Outcome};
-use crate::detector::{Detector, Liveness};
-use crate::lease::{Answer, Ask, Grantor, Holder, Ticked, Times};
-use crate::outbox::Outbox;
-use crate::proposer::Proposer;
+use crate::liveness::detector::{Detector, Liveness};
+use crate::liveness::lease::{Answer, Ask, Grantor, Holder, Ticked, Times};
 use crate::raft::{Leader, Raft};
 use crate::replica::Replica;
+use crate::replica::proposer::Proposer;
+use crate::seams::Seams;
+use crate::services::outbox::Outbox;
 
 /// Maintains this node's lease and, while it leads, monitors the other nodes.
 pub(crate) struct LeaseService {

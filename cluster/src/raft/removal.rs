@@ -7,10 +7,10 @@ use std::time::Duration;
 use record::NodeId;
 use thiserror::Error;
 
-use crate::cluster::{OpenError, Seams};
+use super::{OpenError, Raft, RaftError, Waiting};
 use crate::log::Log;
-use crate::raft::{Raft, RaftError, Waiting};
 use crate::replica::Replica;
+use crate::seams::Seams;
 use crate::state::State;
 
 /// The error that a removed node exits with.

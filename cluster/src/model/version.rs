@@ -8,13 +8,13 @@ use trunk::{ApplyError, Kind, Matching, Resource};
 pub const APPLY_VERSION: u32 = FIFTH;
 
 /// Of the release 3a6f740.
-pub(super) const FIRST: u32 = 3;
+pub(crate) const FIRST: u32 = 3;
 
 /// Of the release 80f8b23.
 pub(crate) const SECOND: u32 = 13;
 
 /// Of the release 36e41f07.
-pub(super) const THIRD: u32 = 14;
+pub(crate) const THIRD: u32 = 14;
 
 /// Of the release e94bd58b.
 const FOURTH: u32 = 15;
@@ -24,7 +24,7 @@ const FIFTH: u32 = 16;
 
 /// The `apply_version` of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Version(pub(super) u32);
+pub struct Version(pub(crate) u32);
 
 /// Declares, for each version, the features that it is the first to have.
 macro_rules! gates {

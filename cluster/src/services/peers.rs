@@ -9,8 +9,8 @@ use std::time::Duration;
 use env::Peer;
 use machine::museum::planted;
 
-use crate::cluster::Seams;
 use crate::raft::{Leader, Raft};
+use crate::seams::Seams;
 
 /// Maintains the set of peers that a node is linked with.
 pub(crate) struct Peers {

@@ -130,11 +130,11 @@ pub struct MessageBatch<T> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ChannelEnd<T> {
     /// The number of its messages that the other group has acknowledged.
-    pub(super) confirmed: u64,
+    pub(crate) confirmed: u64,
     /// The unacknowledged messages.
-    pub(super) messages: VecDeque<T>,
+    pub(crate) messages: VecDeque<T>,
     /// The number of the other group's messages that it has read.
-    pub(super) read: u64,
+    pub(crate) read: u64,
 }
 
 impl<T> Default for ChannelEnd<T> {
@@ -195,10 +195,10 @@ impl<T: Clone> ChannelEnd<T> {
 }
 
 /// The maximum number of messages in a batch.
-pub(super) const BATCH_MESSAGES_MAX: usize = 512;
+pub(crate) const BATCH_MESSAGES_MAX: usize = 512;
 /// The maximum number of full records in a batch or a fetch: about 256 KiB. Heartbeats and other calls wait while the
 /// leader sends them to every node, and a slow batch is forwarded a second time.
-pub(super) const RECORDS_MAX: usize = 128;
+pub(crate) const RECORDS_MAX: usize = 128;
 
 #[cfg(test)]
 mod tests {

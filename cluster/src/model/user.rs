@@ -6,7 +6,7 @@ use machine::WallTime;
 use serde::{Deserialize, Serialize};
 use trunk::Name;
 
-use crate::access::{Principal, Role};
+use crate::model::access::{Principal, Role};
 
 /// A person's account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -149,7 +149,7 @@ pub struct Admitted {
 
 impl Admitted {
     /// A call that goes to its first target, if it has one.
-    pub(super) fn new(
+    pub(crate) fn new(
         shard: super::ShardId,
         id: CallId,
         (home, epoch): (HomeId, Epoch),

@@ -1,0 +1,6 @@
+//! State machines without I/O that decide which nodes are alive, and for how long a node may send for its homes.
+
+pub mod detector;
+pub mod fence;
+pub mod lease;
+pub(crate) mod round_trip;

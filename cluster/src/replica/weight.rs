@@ -1,0 +1,24 @@
+//! The weight of a command, which limits the size of a batch and of a read from the log.
+
+use crate::command::Command;
+use crate::model::billing::BillingOrder;
+use crate::model::stage::StageOrder;
+
+impl Command {
+    /// The command's size, in units of at most one INVITE (8 KiB).
+    pub(crate) fn weight(&self) -> usize {
+        match self {
+            Command::Stage(StageOrder::Chunk(_, bytes)) => 1 + (bytes.len() >> 13),
+            Command::PutResources(_) | Command::Edit(_) | Command::Restore(_) => {
+                1 + (crate::codec::size(self) >> 13)
+            }
+            Command::Billing(order) if matches!(**order, BillingOrder::Close(_)) => {
+                1 + (crate::codec::size(self) >> 13)
+            }
+            Command::Shard(command) => command.weight(),
+            Command::Connections(update) => 1 + ((update.opened.len() + update.closed.len()) >> 8),
+            Command::Blocklist(change) => 1 + ((change.add.len() + change.remove.len()) >> 9),
+            _ => 1,
+        }
+    }
+}
