@@ -157,7 +157,7 @@ step("a customer finds nothing of other tenants, carriers or cost", async () => 
   await customer.click("Add a target");
   await customer.fill({ Number: "+4930999999" });
   await customer.click("Review changes");
-  await customer.sees("it takes the role admin");
+  await customer.sees("it requires the role admin");
   assert.equal(await (await customer.field("Number")).inputValue(), "+4930999999");
   await customer.visit("overview");
 });

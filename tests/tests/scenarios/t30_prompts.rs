@@ -172,7 +172,7 @@ fn t30_a_tenant_reaches_only_its_own_prompts_and_a_backup_has_all() {
             "{arguments:?}: {printed}"
         );
     };
-    refused(&["put", &file, "--token", &reader], "takes admin");
+    refused(&["put", &file, "--token", &reader], "requires admin");
     refused(
         &["put", &file, "--tenant", "garage", "--token", &admin],
         "only the prompts of that tenant",
