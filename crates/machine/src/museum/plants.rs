@@ -373,7 +373,8 @@ pub static PLANTS: &[Plant] = &[
     of_shards("shard-gone-with-its-calls", "a shard that is closed is gone at once", "I-8"),
     of_shards("shard-calls-uncounted", "calls of shards count in no window", "I-1"),
     of_shards("shard-gateway-calls-uncounted", "calls of shards count in no window of a gateway", "I-1"),
-    of_shards("shard-caller-takes-a-busy-channel", "a shard's queued caller gets a channel above the limit", "I-1"),
+    plant("shard-caller-takes-a-busy-channel", "a shard's queued caller gets a channel above the limit", "I-1")
+        .by_test("callers_in_a_shard_get_the_agent_in_order_and_stay_there"),
     plant("cdr-from-both-groups", "a call that both groups end leaves two records", "I-28")
         .within("--only shard-split --busy"),
     plant("late-call-rings-too", "a call that comes late from a shard rings beside its repetition", "I-13")
