@@ -406,7 +406,10 @@ pub(crate) fn unescape(text: &str) -> String {
     let mut rest = text.as_bytes();
     while let Some((first, after)) = rest.split_first() {
         let digits = if *first == b'%' { after.get(..2) } else { None };
-        let digits = digits.and_then(|digits| std::str::from_utf8(digits).ok());
+        // `from_str_radix` alone would accept a sign, as in `%+1`.
+        let digits = digits
+            .filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))
+            .and_then(|digits| std::str::from_utf8(digits).ok());
         let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
         bytes.push(byte.unwrap_or(*first));
         rest = after
@@ -471,6 +474,14 @@ mod tests {
         check("host=h password=p user=u", "host=h user=u", Some("p"));
         check(r"password = 'a \'b\\ c' host=h", "host=h", Some(r"a 'b\ c"));
         check("host=h  user=u", "host=h  user=u", None);
+    }
+
+    #[test]
+    fn only_two_hex_digits_are_a_percent_escape() {
+        assert_eq!(unescape("%41%2b%2B"), "A++");
+        for text in ["a%+1", "%-1", "%1+", "%4", "%"] {
+            assert_eq!(unescape(text), text);
+        }
     }
 
     #[test]
