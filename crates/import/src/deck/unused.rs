@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::increments;
 use super::settled::Settled;
 use super::status::{self, Status};
+use super::unit::PRICE_ROLES;
 use crate::cell::{self, is_in};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
@@ -137,10 +138,7 @@ impl<'a> Column<'a> {
                 ));
                 return None;
             }
-            return Some((
-                "may hold prices",
-                &["per_minute", "setup", "intrastate", "indeterminate"],
-            ));
+            return Some(("may hold prices", &PRICE_ROLES));
         }
         if self.may_hold_states() {
             return Some((

@@ -157,6 +157,17 @@ fn an_unused_column_that_may_change_a_price_stops_the_import() {
 }
 
 #[test]
+fn a_column_of_prices_is_offered_the_role_next_per_minute() {
+    check_decided(&[(
+        "Prefix,Rate,next_per_minute,Increments\n49,0.10,0.04,60/60\n",
+        "column C (next_per_minute) may hold prices: give the column a role with --column \
+         per_minute=C, setup=C, intrastate=C, indeterminate=C, next_per_minute=C or ignore=C",
+        |options| options.columns = some("next_per_minute=C"),
+        "+49 0.04 setup 0.06 60/60",
+    )]);
+}
+
+#[test]
 fn further_forms_of_such_columns_stop_it_too() {
     for (heading, value, expected) in [
         ("Min charge", "1", "may hold prices"),
