@@ -3,11 +3,12 @@
 use trunk::Pattern;
 
 use crate::cell::{self, is_in, shown};
+use crate::error::{FileError, ReadError, RowError};
 use crate::options::BlocklistOptions;
 use crate::reading::Reading;
 use crate::sheet::Row;
-use crate::table::{self, Table, Vocabulary, letter};
-use crate::{Reserve, Result, date};
+use crate::table::{Table, Vocabulary, letter};
+use crate::{Reserve, date};
 
 /// Reads a block list. Its entries are sorted, and each is there once. Bad rows are in `reading`.
 ///
@@ -18,7 +19,7 @@ pub fn read_blocklist(
     options: &BlocklistOptions,
     reading: &mut Reading,
     reserve: Reserve<'_>,
-) -> Result<Vec<Pattern>> {
+) -> Result<Vec<Pattern>, ReadError> {
     let vocabulary = Vocabulary {
         roles: vec![ENTRY],
         role_of,
@@ -28,11 +29,11 @@ pub fn read_blocklist(
         join: None,
     };
     let table = match Table::find(bytes, options.layout(), &vocabulary, reading, reserve) {
-        Err(why) if why == table::EMPTY_FILE => return Ok(Vec::new()),
+        Err(ReadError::EmptyFile) => return Ok(Vec::new()),
         other => other?,
     };
     let column = table.column(ENTRY).expect("a table has its needed roles");
-    reserve(ENTRY_BYTES * table.rows().count())?;
+    reserve(ENTRY_BYTES * table.rows().count()).map_err(FileError::Memory)?;
     let mut entries = Vec::new();
     for row in table.rows() {
         let text = first_part(row.get(column));
@@ -63,10 +64,9 @@ pub fn read_blocklist(
             .nth(1)
             .is_some()
     {
-        return Err(format!(
-            "{} has no numbers: name their column with --column entry=COLUMN",
-            table.describe(column)
-        ));
+        return Err(ReadError::NoEntries {
+            column: table.describe(column),
+        });
     }
     entries.sort_unstable();
     entries.dedup();
@@ -79,7 +79,7 @@ fn entry(
     column: usize,
     may_be_a_list: bool,
     country_code: Option<&str>,
-) -> Result<Pattern> {
+) -> Result<Pattern, RowError> {
     let text = row.get(column);
     let first = first_part(text);
     let mut following = parts(text).skip(1).chain([first_part(row.get(column + 1))]);
@@ -93,28 +93,25 @@ fn entry(
         } else {
             format!("{first},{second}")
         };
-        return Err(format!(
-            "a spreadsheet has cut digits off {}: format the column as text",
-            shown(&written)
-        ));
+        return Err(RowError::DigitsCut {
+            text: shown(&written),
+        });
     }
     let is_in_cell = parts(text).nth(1).is_some();
     if (may_be_a_list || is_in_cell) && !second.is_empty() && Pattern::parse(second, None).is_ok() {
-        return Err(format!(
-            "{} is a second entry: write one on each line",
-            shown(second)
-        ));
+        return Err(RowError::SecondEntry {
+            text: shown(second),
+        });
     }
     if first.is_empty() {
-        return Err(format!("column {} has no number", letter(column)));
+        return Err(RowError::MissingEntry {
+            letter: letter(column),
+        });
     }
     if is_date(first) {
-        return Err(format!(
-            "{} is a date: name the column of numbers with --column entry=COLUMN",
-            shown(first)
-        ));
+        return Err(RowError::EntryIsDate { text: shown(first) });
     }
-    Pattern::parse(first, country_code)
+    Pattern::parse(first, country_code).map_err(RowError::invalid_entry)
 }
 
 /// The parts of a cell before its `#` comment. Lists that are written by hand mix their separators.
@@ -157,7 +154,7 @@ fn role_of(heading: &str) -> Option<(&'static str, u8)> {
 }
 
 /// Chooses the column of entries by the values, and by the headings if several columns have numbers.
-fn refine(table: &mut Table) -> Result<()> {
+fn refine(table: &mut Table) -> Result<(), ReadError> {
     let named: Vec<usize> = table.all(ENTRY).collect();
     if named.iter().any(|at| table.is_given(*at)) {
         return Ok(());
@@ -192,12 +189,11 @@ fn refine(table: &mut Table) -> Result<()> {
         (_, Some(named)) => Some(named),
         ([only], None) | ([only @ 0, ..], None) => Some(only),
         ([first, second, ..], None) => {
-            return Err(format!(
-                "both {} and {} have numbers: choose with --column entry={}",
-                table.describe(*first),
-                table.describe(*second),
-                letter(*first)
-            ));
+            return Err(ReadError::AmbiguousEntryColumn {
+                first: table.describe(*first),
+                second: table.describe(*second),
+                letter: letter(*first),
+            });
         }
     };
     if let Some(at) = column {

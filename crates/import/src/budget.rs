@@ -3,11 +3,11 @@
 
 use trunk::Tariff;
 
-use crate::Result;
+use crate::error::FileError;
 use crate::numbers::NumberRow;
 
 /// Takes bytes from a memory budget, or returns why it has too few.
-pub type Reserve<'a> = &'a dyn Fn(usize) -> Result<()>;
+pub type Reserve<'a> = &'a dyn Fn(usize) -> Result<(), String>;
 
 /// A file's usage of its limits.
 pub(crate) struct Budget<'a> {
@@ -27,35 +27,32 @@ impl<'a> Budget<'a> {
         }
     }
 
-    pub(crate) fn reserve(&self, bytes: usize) -> Result<()> {
-        (self.reserve)(bytes)
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<(), FileError> {
+        (self.reserve)(bytes).map_err(FileError::Memory)
     }
 
     /// Counts a member of an archive.
-    pub(crate) fn count_unpacked(&mut self, bytes: usize) -> Result<()> {
+    pub(crate) fn count_unpacked(&mut self, bytes: usize) -> Result<(), FileError> {
         self.unpacked_bytes = self.unpacked_bytes.saturating_add(bytes);
         if self.unpacked_bytes > UNPACKED_MIB_MAX << 20 {
-            return Err(format!(
-                "the file is larger than {UNPACKED_MIB_MAX} MiB when it is unpacked: import it in parts"
-            ));
+            return Err(FileError::UnpackedTooLarge {
+                mib_max: UNPACKED_MIB_MAX,
+            });
         }
         Ok(())
     }
 
     /// Counts a row that takes so many bytes in its sheet.
-    pub(crate) fn count_row(&mut self, bytes: usize) -> Result<()> {
+    pub(crate) fn count_row(&mut self, bytes: usize) -> Result<(), FileError> {
         self.rows += 1;
         if self.rows > ROWS_MAX {
-            return Err(format!(
-                "the file has more than {ROWS_MAX} rows: import it in parts"
-            ));
+            return Err(FileError::TooManyRows { max: ROWS_MAX });
         }
         self.cell_bytes += bytes;
         if self.cell_bytes > CELLS_MIB_MAX << 20 {
-            return Err(format!(
-                "the file's cells, the empty ones too, take more than {CELLS_MIB_MAX} MiB of memory: remove unused \
-                 columns, or import it in parts"
-            ));
+            return Err(FileError::CellsTooLarge {
+                mib_max: CELLS_MIB_MAX,
+            });
         }
         self.reserve(GROWTH * bytes)
     }

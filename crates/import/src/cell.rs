@@ -1,6 +1,9 @@
 //! The text of cells: what spreadsheets and word processors add to it, and its words.
 
 use std::borrow::Cow;
+use std::fmt;
+
+use crate::error::RowError;
 
 /// A cell without its padding, and without the marks that keep a spreadsheet from converting it: `="0031"`, `'+31`.
 pub(crate) fn trimmed(text: &str) -> &str {
@@ -90,7 +93,7 @@ pub(crate) fn is_blank(text: &str) -> bool {
 ///
 /// # Errors
 /// The cell is neither true nor false.
-pub fn truth(text: &str) -> crate::Result<bool> {
+pub fn truth(text: &str) -> Result<bool, RowError> {
     if is_blank(text) {
         return Ok(false);
     }
@@ -103,7 +106,7 @@ pub fn truth(text: &str) -> crate::Result<bool> {
             Ok(true)
         }
         word if is_in("false f no n 0 nein nee falsch onwaar non faux falso", word) => Ok(false),
-        _ => Err(format!("{} is neither true nor false", shown(text))),
+        _ => Err(RowError::NotABoolean { text: shown(text) }),
     }
 }
 
@@ -111,7 +114,7 @@ pub fn truth(text: &str) -> crate::Result<bool> {
 ///
 /// # Errors
 /// It has an exponent and fewer digits than the number had.
-pub(crate) fn whole(text: &str) -> crate::Result<Cow<'_, str>> {
+pub(crate) fn whole(text: &str) -> Result<Cow<'_, str>, RowError> {
     let is_zeros = |text: &str| !text.is_empty() && text.bytes().all(|b| b == b'0');
     let Some((mantissa, exponent)) = text.split_once(['e', 'E']) else {
         let whole = text
@@ -123,10 +126,7 @@ pub(crate) fn whole(text: &str) -> crate::Result<Cow<'_, str>> {
     let digits = format!("{first}{rest}");
     match exponent.parse::<usize>() {
         Ok(exponent) if is_digits(&digits) && exponent == rest.len() => Ok(Cow::Owned(digits)),
-        Ok(_) if is_digits(&digits) => Err(format!(
-            "{} has lost digits in a spreadsheet: format the column as text, and enter the number again",
-            shown(text)
-        )),
+        Ok(_) if is_digits(&digits) => Err(RowError::DigitsLost { text: shown(text) }),
         _ => Ok(Cow::Borrowed(text)),
     }
 }
@@ -147,9 +147,19 @@ pub(crate) fn clipped(text: &str) -> String {
     format!("{}{more}", one_line(&start))
 }
 
-/// A value in a message.
-pub(crate) fn shown(text: &str) -> String {
-    format!("`{}`", clipped(text))
+/// The start of a value, which a message prints in backticks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Quoted(String);
+
+impl fmt::Display for Quoted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "`{}`", self.0)
+    }
+}
+
+/// Quotes a value for a message.
+pub(crate) fn shown(text: &str) -> Quoted {
+    Quoted(clipped(text))
 }
 
 fn is_invisible(c: char) -> bool {

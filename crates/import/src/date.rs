@@ -4,8 +4,8 @@ use jiff::civil::{Date, Time};
 use jiff::tz::{Offset, TimeZone};
 use machine::WallTime;
 
-use crate::Result;
 use crate::cell::{self, is_in, shown};
+use crate::error::{OptionError, RowError};
 
 /// The order of day and month in a date that ends with its year.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,16 +27,11 @@ impl Dates {
         order: Option<Order>,
         zone: Option<&str>,
         cells: impl Iterator<Item = &'a str>,
-    ) -> Result<Dates> {
+    ) -> Result<Dates, OptionError> {
         let named = |name: &str| {
             let zone = offset(&name.to_lowercase())
                 .map_or_else(|| TimeZone::get(name), |offset| Ok(TimeZone::fixed(offset)));
-            zone.map_err(|_| {
-                format!(
-                    "--time-zone {} is unknown: use a name such as Europe/Berlin",
-                    shown(name)
-                )
-            })
+            zone.map_err(|_| OptionError::UnknownTimeZone { name: shown(name) })
         };
         let mut last = "";
         let distinct = cells.filter(|text| std::mem::replace(&mut last, *text) != *text);
@@ -53,16 +48,16 @@ impl Dates {
     }
 
     /// When a rate begins; `None`: at once.
-    pub(crate) fn start(&self, text: &str) -> Result<Option<WallTime>> {
+    pub(crate) fn start(&self, text: &str) -> Result<Option<WallTime>, RowError> {
         self.read(text, false)
     }
 
     /// When a rate ends. A date without a time includes its day, and `23:59:59` its second. `None`: never.
-    pub(crate) fn end(&self, text: &str) -> Result<Option<WallTime>> {
+    pub(crate) fn end(&self, text: &str) -> Result<Option<WallTime>, RowError> {
         self.read(text, true)
     }
 
-    fn read(&self, text: &str, is_end: bool) -> Result<Option<WallTime>> {
+    fn read(&self, text: &str, is_end: bool) -> Result<Option<WallTime>, RowError> {
         let plain = cell::plain(text).to_lowercase();
         if cell::is_blank(text)
             || plain.starts_with("0000-00-00")
@@ -70,12 +65,7 @@ impl Dates {
         {
             return Ok(None);
         }
-        let no_date = || {
-            format!(
-                "{} is not a date: write one such as 2027-01-31 or 31.01.2027",
-                shown(text)
-            )
-        };
+        let no_date = || RowError::NotADate { text: shown(text) };
         let (day, clock) = split(&plain);
         let date = self.date(day)?.ok_or_else(no_date)?;
         if date.year() > LAST_YEAR && is_end {
@@ -91,10 +81,7 @@ impl Dates {
             (None, Some(given)) if zone.chars().all(char::is_alphabetic) => given.clone(),
             (None, None) if zone.is_empty() => TimeZone::UTC,
             (None, _) => {
-                return Err(format!(
-                    "{} has an unknown time zone: name it with --time-zone",
-                    shown(text)
-                ));
+                return Err(RowError::UnknownTimeZone { text: shown(text) });
             }
         };
         let is_whole_day = is_end
@@ -115,7 +102,7 @@ impl Dates {
     }
 
     /// `None` if it is no date; an error if it has two readings.
-    fn date(&self, text: &str) -> Result<Option<Date>> {
+    fn date(&self, text: &str) -> Result<Option<Date>, RowError> {
         let Some((numbers, month)) = fields(text) else {
             return Ok(None);
         };
@@ -138,10 +125,7 @@ impl Dates {
                     Some(Order::DayFirst) => (*year, second, first),
                     None if first == second => (*year, first, second),
                     None => {
-                        return Err(format!(
-                            "{} may have the day or the month first: decide with --date-order dmy or --date-order mdy",
-                            shown(text)
-                        ));
+                        return Err(RowError::AmbiguousDate { text: shown(text) });
                     }
                 }
             }

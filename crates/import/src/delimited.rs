@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
-use crate::Result;
 use crate::budget::{Budget, SHEET_BYTES};
 use crate::cell::shown;
+use crate::error::FileError;
 use crate::options::Layout;
 use crate::sheet::Sheet;
 
@@ -21,7 +21,7 @@ pub(crate) fn read(
     layout: Layout<'_>,
     fit: Fit<'_>,
     budget: &mut Budget<'_>,
-) -> Result<Sheet> {
+) -> Result<Sheet, FileError> {
     let (text, encoding) = decoded(bytes, layout.encoding, budget)?;
     let start = text
         .get(..text.floor_char_boundary(SAMPLE_BYTES))
@@ -33,7 +33,7 @@ pub(crate) fn read(
         * 20
         > start.len()
     {
-        return Err("the file is not text, XLSX or zip: save it as CSV or XLSX".to_owned());
+        return Err(FileError::NotText);
     }
     let separator = match (
         layout.separator,
@@ -45,10 +45,9 @@ pub(crate) fn read(
         (Some(given), _) => match given.as_bytes() {
             [byte] if !matches!(byte, b'"' | b'\n' | b'\r') => *byte,
             _ => {
-                return Err(format!(
-                    "--separator takes one character or `tab`, not {}",
-                    shown(given)
-                ));
+                return Err(FileError::InvalidSeparator {
+                    separator: shown(given),
+                });
             }
         },
         (None, Some(declared)) if SEPARATORS.contains(&declared) => declared,
@@ -73,7 +72,7 @@ fn decoded<'a>(
     bytes: &'a [u8],
     label: Option<&str>,
     budget: &Budget<'_>,
-) -> Result<(Cow<'a, str>, &'static Encoding)> {
+) -> Result<(Cow<'a, str>, &'static Encoding), FileError> {
     let zeros = |offset: usize| {
         bytes
             .iter()
@@ -85,12 +84,11 @@ fn decoded<'a>(
     };
     let most = bytes.len().min(200) / 4;
     let encoding = match label {
-        Some(label) => Encoding::for_label(label.as_bytes()).ok_or_else(|| {
-            format!(
-                "--encoding {} is unknown: use a name such as windows-1252",
-                shown(label)
-            )
-        })?,
+        Some(label) => {
+            Encoding::for_label(label.as_bytes()).ok_or_else(|| FileError::UnknownEncoding {
+                label: shown(label),
+            })?
+        }
         None if zeros(1) > most => UTF_16LE,
         None if zeros(0) > most => UTF_16BE,
         None if std::str::from_utf8(bytes).is_ok() => UTF_8,
@@ -119,10 +117,10 @@ fn decoded<'a>(
             .matches('\n')
             .count()
             + 1;
-        return Err(format!(
-            "line {line} is not in {}: name the encoding with --encoding",
-            encoding.name()
-        ));
+        return Err(FileError::WrongEncoding {
+            line,
+            encoding: encoding.name(),
+        });
     }
     Ok((text, encoding))
 }
@@ -148,7 +146,7 @@ fn likeliest(start: &str, fit: Fit<'_>) -> u8 {
 
 /// The text with `\n` as its only line end, and without spaces before an opening quote. With it, whether the parser can
 /// read it: that reads each row whole, and all rows behind an unclosed quote as one cell.
-fn regular(text: &str, separator: u8) -> (Vec<u8>, Result<()>) {
+fn regular(text: &str, separator: u8) -> (Vec<u8>, Result<(), FileError>) {
     let mut out = Vec::with_capacity(text.len());
     let mut line = 1;
     let mut opened = None;
@@ -189,9 +187,10 @@ fn regular(text: &str, separator: u8) -> (Vec<u8>, Result<()>) {
                 let line = line - usize::from(byte == b'\n');
                 return (
                     out,
-                    Err(format!(
-                        "line {line}: the row is longer than {ROW_MIB_MAX} MiB: remove its empty cells, or split it"
-                    )),
+                    Err(FileError::RowTooLong {
+                        line,
+                        mib_max: ROW_MIB_MAX,
+                    }),
                 );
             }
             if byte == b'\n' {
@@ -200,25 +199,25 @@ fn regular(text: &str, separator: u8) -> (Vec<u8>, Result<()>) {
         }
     }
     let outcome = match unclosed.or(opened) {
-        Some(line) => Err(format!(
-            "line {line}: a quote opens a cell, and no quote closes it before a separator or the end of a line"
-        )),
+        Some(line) => Err(FileError::UnclosedQuote { line }),
         None => Ok(()),
     };
     (out, outcome)
 }
 
-fn parsed(mut sheet: Sheet, text: &[u8], separator: u8, budget: &mut Budget<'_>) -> Result<Sheet> {
+fn parsed(
+    mut sheet: Sheet,
+    text: &[u8],
+    separator: u8,
+    budget: &mut Budget<'_>,
+) -> Result<Sheet, FileError> {
     let mut reader = csv::ReaderBuilder::new()
         .has_headers(false)
         .flexible(true)
         .delimiter(separator)
         .from_reader(text);
     let mut record = csv::StringRecord::new();
-    while reader
-        .read_record(&mut record)
-        .map_err(|error| error.to_string())?
-    {
+    while reader.read_record(&mut record)? {
         let Some(position) = record.position() else {
             continue;
         };

@@ -10,8 +10,9 @@ use utoipa::ToSchema;
 
 use crate::blocks::{Blocks, is_hand_made};
 use crate::deck::{Deck, Entry, EntryKind, origins};
+use crate::error::MergeError;
 use crate::options::RateOptions;
-use crate::{Result, export, money};
+use crate::{export, money};
 
 /// What an import does to a tariff. Each rate of the deck is compared with the one that applied before it.
 #[derive(Debug, Clone, Default, Serialize, ToSchema)]
@@ -76,9 +77,11 @@ pub fn merge(
     deck: &Deck,
     options: &RateOptions,
     now: WallTime,
-) -> Result<(Tariff, RateChanges)> {
-    let name = Name::new(&options.tariff)
-        .map_err(|why| format!("--tariff {}: {why}", crate::cell::shown(&options.tariff)))?;
+) -> Result<(Tariff, RateChanges), MergeError> {
+    let name = Name::new(&options.tariff).map_err(|why| MergeError::InvalidName {
+        name: crate::cell::shown(&options.tariff),
+        reason: why.to_string(),
+    })?;
     let mut tariff = old.cloned().unwrap_or_else(|| Tariff {
         name,
         ..Tariff::default()
@@ -199,23 +202,21 @@ fn is_dialled_form(prefix: &str) -> bool {
 }
 
 /// `may_change`: the user has named the currency, and no old price stays.
-fn currency(old: Option<&Tariff>, deck: &Deck, may_change: bool) -> Result<String> {
+fn currency(old: Option<&Tariff>, deck: &Deck, may_change: bool) -> Result<String, MergeError> {
     match (
         deck.currency.as_deref(),
         old.map(|tariff| tariff.currency.as_str())
             .filter(|currency| !currency.is_empty()),
     ) {
         (Some(named), Some(old)) if money::fits(named, old) => Ok(old.to_owned()),
-        (Some(named), Some(old)) if !may_change => Err(format!(
-            "the deck is in {named}, and the tariff in {old}: import it into another tariff, or replace all rates at once \
-             with --currency, also those of the other direction and those without a plus"
-        )),
+        (Some(named), Some(old)) if !may_change => Err(MergeError::OtherCurrency {
+            deck: named.to_owned(),
+            tariff: old.to_owned(),
+        }),
         (None, Some(old)) => Ok(old.to_owned()),
-        (Some("$"), _) => {
-            Err("`$` may be any dollar: name the currency with --currency".to_owned())
-        }
+        (Some("$"), _) => Err(MergeError::AmbiguousDollar),
         (Some(named), _) => Ok(named.to_owned()),
-        (None, None) => Err("the file names no currency: give it with --currency".to_owned()),
+        (None, None) => Err(MergeError::NoCurrency),
     }
 }
 
@@ -498,16 +499,16 @@ impl<'a> Merger<'a> {
     }
 
     /// Fails if a prefix of the deck has too many rates after the merge.
-    fn check_rates_per_prefix(&self, rates: &Rates) -> Result<()> {
+    fn check_rates_per_prefix(&self, rates: &Rates) -> Result<(), MergeError> {
         for (incoming, prefix) in self.listed.keys() {
             let excess = rates
                 .of_prefix(prefix, *incoming)
                 .nth(Rates::PER_PREFIX_MAX);
             if excess.is_some() {
-                return Err(format!(
-                    "{prefix} would have more than {} rates",
-                    Rates::PER_PREFIX_MAX
-                ));
+                return Err(MergeError::TooManyRates {
+                    prefix: prefix.to_string(),
+                    max: Rates::PER_PREFIX_MAX,
+                });
             }
         }
         Ok(())

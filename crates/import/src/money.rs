@@ -2,8 +2,8 @@
 
 use trunk::UnitPrice;
 
-use crate::Result;
 use crate::cell::{self, is_in, shown};
+use crate::error::RowError;
 
 /// Reads the prices of one file.
 #[derive(Debug, Clone, Copy)]
@@ -43,7 +43,7 @@ impl Prices {
     }
 
     /// With `in_cents`, the column is in hundredths of its currency.
-    pub(crate) fn read(self, text: &str, in_cents: bool) -> Result<Amount> {
+    pub(crate) fn read(self, text: &str, in_cents: bool) -> Result<Amount, RowError> {
         if let Some(price) = Some(text)
             .filter(|text| text.starts_with("0.") && !in_cents)
             .and_then(UnitPrice::parse)
@@ -55,11 +55,11 @@ impl Prices {
                 is_rounded: false,
             });
         }
-        let no_price = || format!("{} is not a price", shown(text));
+        let no_price = || RowError::NotAPrice { text: shown(text) };
         let plain = cell::plain(text);
         let (before, number, after) = parts(&plain).ok_or_else(no_price)?;
         if before.contains(['-', '(']) || after.starts_with('-') {
-            return Err(format!("{} is negative", shown(text)));
+            return Err(RowError::NegativePrice { text: shown(text) });
         }
         let (currency, has_cents) = match (before, after) {
             ("", "") => (None, false),
@@ -85,7 +85,7 @@ impl Prices {
             (digits.checked_mul(factor), false)
         };
         let units = units.and_then(|units| u64::try_from(units).ok());
-        let units = units.ok_or_else(|| format!("{} is too large for a price", shown(text)))?;
+        let units = units.ok_or_else(|| RowError::PriceTooLarge { text: shown(text) })?;
         Ok(Amount {
             price: UnitPrice(units),
             currency,
@@ -95,7 +95,7 @@ impl Prices {
     }
 
     /// The digits before and behind the decimal separator.
-    fn split(self, number: &str, is_ambiguous: bool) -> Result<Option<(String, &str)>> {
+    fn split(self, number: &str, is_ambiguous: bool) -> Result<Option<(String, &str)>, RowError> {
         let Some(at) = number.rfind(['.', ',']) else {
             // `0900` is the second half of a price that a comma has split.
             let is_whole =
@@ -109,10 +109,9 @@ impl Prices {
             return Ok(Some((format!("{whole}{decimals}"), "")));
         }
         if is_ambiguous && self.given.or(self.usual) != Some(separator) {
-            return Err(format!(
-                "{} may have decimals or thousands: decide with --decimal point or --decimal comma",
-                shown(number)
-            ));
+            return Err(RowError::AmbiguousDecimal {
+                text: shown(number),
+            });
         }
         let mut groups = whole.split(if separator == '.' { ',' } else { '.' });
         let is_number = groups

@@ -6,12 +6,13 @@ use trunk::{Name, Resources};
 
 use crate::budget::{Reserve, memory_of_numbers};
 use crate::cell::{self, is_in, shown};
+use crate::error::{FileError, OptionError, ReadError, RowError};
 use crate::options::NumberOptions;
 use crate::phone::{self, Phones};
 use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::{Table, Vocabulary};
-use crate::{Progress, Result, countries};
+use crate::{Progress, countries};
 
 /// One row of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,7 +36,7 @@ pub fn read_numbers(
     reading: &mut Reading,
     progress: Progress<'_>,
     reserve: Reserve<'_>,
-) -> Result<Vec<NumberRow>> {
+) -> Result<Vec<NumberRow>, ReadError> {
     let roles = keys.iter().chain(&OWN_ROLES).copied().collect();
     let vocabulary = Vocabulary {
         roles,
@@ -58,7 +59,10 @@ pub fn read_numbers(
     let settings = keys.iter().filter(|key| !matches!(**key, "e164" | "trunk"));
     let reader = RowReader {
         phones: Phones::new(options.country.as_deref())?,
-        default: default.map_err(|why| format!("--trunk: {why}"))?,
+        default: default.map_err(|cause| OptionError::InvalidValue {
+            option: "--trunk",
+            cause,
+        })?,
         owners,
         quantity: table.column("quantity"),
         own: [
@@ -94,10 +98,10 @@ pub fn read_numbers(
             if let Some((number, other)) =
                 earlier.find(|(_, other)| other.settings != read.settings)
             {
-                return Err(format!(
-                    "{number} is also in line {}, with other values",
-                    other.line
-                ));
+                return Err(RowError::DuplicateNumber {
+                    number: number.clone(),
+                    line: other.line,
+                });
             }
             read.numbers.retain(|number| {
                 !seen.contains_key(number) && seen.insert(number.clone(), rows.len()).is_none()
@@ -106,18 +110,16 @@ pub fn read_numbers(
             Ok(())
         },
     );
-    room?;
+    room.map_err(FileError::Memory)?;
     match reading.rows {
-        0 => Err("the file has no rows with numbers".to_owned()),
-        _ if seen.len() > NUMBERS_MAX => Err(format!(
-            "the file has more than {NUMBERS_MAX} numbers: import it in parts"
-        )),
+        0 => Err(ReadError::NoNumbers),
+        _ if seen.len() > NUMBERS_MAX => Err(ReadError::TooManyNumbers { max: NUMBERS_MAX }),
         _ => Ok(rows),
     }
 }
 
 /// Stops at a list whose numbers all have ten digits and are valid behind +1. Many are also valid as they stand.
-fn check_north_american(table: &Table) -> Result<()> {
+fn check_north_american(table: &Table) -> Result<(), ReadError> {
     let Some(at) = table.column("e164") else {
         return Ok(());
     };
@@ -137,10 +139,9 @@ fn check_north_american(table: &Table) -> Result<()> {
         .filter(|text| cell::is_numeric(text))
         .peekable();
     if numbers.peek().is_some() && numbers.all(is_national) {
-        return Err(format!(
-            "{} may have North American numbers without their 1: decide with --country US, or name their country",
-            table.describe(at)
-        ));
+        return Err(ReadError::MaybeNorthAmerican {
+            column: table.describe(at),
+        });
     }
     Ok(())
 }
@@ -172,7 +173,7 @@ impl RowReader<'_> {
         cell::is_numeric(number) || (has_digits_of_a_number(number) && !is_sentence) || has_owner
     }
 
-    fn read(&self, row: Row<'_>) -> Result<NumberRow> {
+    fn read(&self, row: Row<'_>) -> Result<NumberRow, RowError> {
         let [number, trunk, customer, end, country, code, area] = self.own.map(|at| row.get(at));
         let plan = countries::plan(country);
         let phones = plan.map_or(self.phones, Phones::of);
@@ -190,17 +191,15 @@ impl RowReader<'_> {
             let is_of = |code: &str| numbers.iter().all(|number| number[1..].starts_with(code));
             match plan {
                 Some(plan) if !is_of(&countries::calling_code(plan)) => {
-                    return Err(format!(
-                        "{} is not a number of {}: write it with a plus",
-                        shown(number),
-                        shown(country)
-                    ));
+                    return Err(RowError::NumberOfOtherCountry {
+                        number: shown(number),
+                        country: shown(country),
+                    });
                 }
                 None if !self.phones.has_country() => {
-                    return Err(format!(
-                        "the country {} is unknown: write its ISO 3166 code, or name it with --country",
-                        shown(country)
-                    ));
+                    return Err(RowError::UnknownCountry {
+                        country: shown(country),
+                    });
                 }
                 _ => {}
             }
@@ -238,7 +237,7 @@ impl RowReader<'_> {
 }
 
 /// A number with the country code and the area code of other columns, unless it has them.
-fn joined(code: &str, area: &str, number: &str) -> Result<String> {
+fn joined(code: &str, area: &str, number: &str) -> Result<String, RowError> {
     let number = cell::whole(number)?;
     let code = cell::whole(code)?;
     let area = cell::whole(area)?;
@@ -285,7 +284,7 @@ impl<'a> Owners<'a> {
         Owners { resources, by_name }
     }
 
-    fn trunk(&self, name: &str) -> Result<&'a Name> {
+    fn trunk(&self, name: &str) -> Result<&'a Name, RowError> {
         self.resources
             .trunks
             .get(name)
@@ -293,21 +292,19 @@ impl<'a> Owners<'a> {
     }
 
     /// The one trunk that has this name, or whose tenant has it.
-    fn customer(&self, name: &str) -> Result<&'a Name> {
+    fn customer(&self, name: &str) -> Result<&'a Name, RowError> {
         match self
             .by_name
             .get(&cell::plain(name).to_lowercase())
             .map(Vec::as_slice)
         {
             Some([one]) => Ok(one),
-            Some([first, second, ..]) => Err(format!(
-                "{} has several trunks, such as {first} and {second}: name the trunk in a column `trunk`",
-                shown(name)
-            )),
-            _ => Err(format!(
-                "{} is neither a trunk nor a tenant with a trunk",
-                shown(name)
-            )),
+            Some([first, second, ..]) => Err(RowError::SeveralTrunks {
+                name: shown(name),
+                first: first.to_string(),
+                second: second.to_string(),
+            }),
+            _ => Err(RowError::UnknownTrunk { name: shown(name) }),
         }
     }
 }
@@ -327,7 +324,7 @@ fn role_of(heading: &str) -> Option<(&'static str, u8)> {
 }
 
 /// A list without a known heading has its numbers in the one column that looks like it.
-fn refine(table: &mut Table) -> Result<()> {
+fn refine(table: &mut Table) -> Result<(), ReadError> {
     let is_number = |text: &str| {
         // A range may have `to` or `bis`.
         let letters = text.chars().filter(|c| c.is_alphabetic()).count();

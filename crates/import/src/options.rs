@@ -3,6 +3,8 @@
 use serde::Deserialize;
 use utoipa::ToSchema;
 
+use crate::error::OptionError;
+
 /// How a rate deck is imported.
 #[derive(Debug, Clone, Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -129,7 +131,10 @@ impl BlocklistOptions {
 }
 
 /// The pairs of `a=1,b=2`. A value may contain commas.
-pub(crate) fn pairs(option: &str, text: Option<&str>) -> crate::Result<Vec<(String, String)>> {
+pub(crate) fn pairs(
+    option: &str,
+    text: Option<&str>,
+) -> Result<Vec<(String, String)>, OptionError> {
     let mut pairs: Vec<(String, String)> = Vec::new();
     for part in text
         .into_iter()
@@ -140,10 +145,10 @@ pub(crate) fn pairs(option: &str, text: Option<&str>) -> crate::Result<Vec<(Stri
             (Some((key, value)), _) => pairs.push((key.trim().to_owned(), value.trim().to_owned())),
             (None, Some((_, value))) => value.extend([",", part]),
             (None, None) => {
-                return Err(format!(
-                    "{option} {}: write NAME=VALUE",
-                    crate::cell::shown(part)
-                ));
+                return Err(OptionError::NotAPair {
+                    option: option.to_owned(),
+                    text: crate::cell::shown(part),
+                });
             }
         }
     }
@@ -155,7 +160,7 @@ pub(crate) fn word<T: Copy>(
     option: &str,
     text: Option<&str>,
     words: &[(&str, T)],
-) -> crate::Result<Option<T>> {
+) -> Result<Option<T>, OptionError> {
     let Some(text) = text else { return Ok(None) };
     match words
         .iter()
@@ -164,11 +169,11 @@ pub(crate) fn word<T: Copy>(
         Some((_, value)) => Ok(Some(*value)),
         None => {
             let words: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
-            Err(format!(
-                "{option} takes one of {}, not {}",
-                words.join(", "),
-                crate::cell::shown(text)
-            ))
+            Err(OptionError::InvalidChoice {
+                option: option.to_owned(),
+                choices: words.join(", "),
+                text: crate::cell::shown(text),
+            })
         }
     }
 }

@@ -3,7 +3,8 @@
 use trunk::NationalPlan;
 
 use crate::cell::{self, is_digits, shown};
-use crate::{Result, prefix};
+use crate::error::{OptionError, RowError};
+use crate::prefix;
 
 /// Reads the numbers of one file.
 #[derive(Debug, Clone, Copy)]
@@ -13,13 +14,10 @@ pub(crate) struct Phones {
 }
 
 impl Phones {
-    pub(crate) fn new(country: Option<&str>) -> Result<Phones> {
+    pub(crate) fn new(country: Option<&str>) -> Result<Phones, OptionError> {
         let plan = |iso: &str| {
-            NationalPlan::of(&iso.to_ascii_uppercase()).ok_or_else(|| {
-                format!(
-                    "--country {} is not an ISO 3166 country code such as NL or GB",
-                    shown(iso)
-                )
+            NationalPlan::of(&iso.to_ascii_uppercase()).ok_or_else(|| OptionError::UnknownCountry {
+                country: shown(iso),
             })
         };
         Ok(Phones {
@@ -38,7 +36,7 @@ impl Phones {
     }
 
     /// The numbers of a cell in E.164 form: one number, a range, or a list of both.
-    pub(crate) fn list(self, text: &str) -> Result<Vec<String>> {
+    pub(crate) fn list(self, text: &str) -> Result<Vec<String>, RowError> {
         let plain = cell::plain(text);
         let plain = cell::whole(&plain)?;
         let mut all = Vec::new();
@@ -53,14 +51,14 @@ impl Phones {
             }
         }
         if all.is_empty() {
-            Err("the number is missing".to_owned())
+            Err(RowError::MissingNumber)
         } else {
             Ok(all)
         }
     }
 
     /// The numbers from `first` to `last`. `last` may be only the digits that differ.
-    pub(crate) fn range(self, first: &str, last: &str) -> Result<Vec<String>> {
+    pub(crate) fn range(self, first: &str, last: &str) -> Result<Vec<String>, RowError> {
         let both = format!("{first} - {last}");
         let first = cell::plain(first);
         let last = cell::plain(last);
@@ -73,17 +71,14 @@ impl Phones {
             _ => self.one(&last)?,
         };
         if first.len() != last.len() || first > last {
-            return Err(format!(
-                "{} is not a range: its ends need equal lengths, the lower one first",
-                shown(&both)
-            ));
+            return Err(RowError::InvalidNumberRange { text: shown(&both) });
         }
         let all = prefix::between(&first[1..], &last[1..], OF_A_CELL_MAX)
             .ok_or_else(|| too_many(&both))?;
         Ok(all.into_iter().map(|digits| format!("+{digits}")).collect())
     }
 
-    fn item(self, item: &str) -> Result<Vec<String>> {
+    fn item(self, item: &str) -> Result<Vec<String>, RowError> {
         let count = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
         let marks = [
             " to ", " bis ", " t/m ", " tot ", "...", "..", "\u{2026}", "~",
@@ -123,7 +118,7 @@ impl Phones {
         self.range(first, last)
     }
 
-    fn one(self, text: &str) -> Result<String> {
+    fn one(self, text: &str) -> Result<String, RowError> {
         let bare = text
             .trim_start_matches("tel:")
             .trim_start_matches(['\'', '(']);
@@ -137,7 +132,7 @@ impl Phones {
             .trim_start_matches('+')
             .replace([' ', '-', '.', '/', '(', ')'], "");
         if !is_digits(&digits) || digits.len() > WRITTEN_DIGITS_MAX {
-            return Err(format!("{} is not a telephone number", shown(text)));
+            return Err(RowError::NotANumber { text: shown(text) });
         }
         let found = match digits.strip_prefix("00") {
             // E.164 as it is stored.
@@ -150,18 +145,9 @@ impl Phones {
             .and_then(|digits| trunk::international(&digits).map(|number| number.into_owned()))
         {
             Some(number) => Ok(number),
-            None if has_plus => Err(format!(
-                "{} is not a telephone number: it needs a country code and 7 to 15 digits",
-                shown(text)
-            )),
-            None if self.country.is_none() => Err(format!(
-                "{} has no country code: name the country of national numbers with --country",
-                shown(text)
-            )),
-            None => Err(format!(
-                "{} is not a number of its country, and has no country code",
-                shown(text)
-            )),
+            None if has_plus => Err(RowError::InvalidE164 { text: shown(text) }),
+            None if self.country.is_none() => Err(RowError::NationalNumber { text: shown(text) }),
+            None => Err(RowError::InvalidNationalNumber { text: shown(text) }),
         }
     }
 
@@ -187,12 +173,14 @@ impl Phones {
 }
 
 /// Expands a row's single number to the given quantity. A row that has a range must have that quantity already.
-pub(crate) fn consecutive(numbers: Vec<String>, quantity: &str) -> Result<Vec<String>> {
+pub(crate) fn consecutive(numbers: Vec<String>, quantity: &str) -> Result<Vec<String>, RowError> {
     let count = cell::whole(quantity)?
         .parse::<u32>()
         .ok()
         .filter(|count| *count > 0);
-    let count = count.ok_or_else(|| format!("{} is not a quantity of numbers", shown(quantity)))?;
+    let count = count.ok_or_else(|| RowError::NotAQuantity {
+        text: shown(quantity),
+    })?;
     match numbers.as_slice() {
         all if all.len() == count as usize || count == 1 => Ok(numbers),
         [first] => {
@@ -208,10 +196,10 @@ pub(crate) fn consecutive(numbers: Vec<String>, quantity: &str) -> Result<Vec<St
                 .map(|digits| format!("+{digits}"))
                 .collect())
         }
-        all => Err(format!(
-            "the row has {} numbers, and its quantity is {count}",
-            all.len()
-        )),
+        all => Err(RowError::WrongQuantity {
+            numbers: all.len(),
+            quantity: count,
+        }),
     }
 }
 
@@ -225,8 +213,11 @@ fn without_trunk_prefix(digits: &str) -> String {
     trunk::without_trunk_zero(digits).unwrap_or_else(|| digits.to_owned())
 }
 
-fn too_many(text: &str) -> String {
-    format!("{} has more than {OF_A_CELL_MAX} numbers", shown(text))
+fn too_many(text: &str) -> RowError {
+    RowError::TooManyNumbers {
+        text: shown(text),
+        max: OF_A_CELL_MAX,
+    }
 }
 
 const OF_A_CELL_MAX: usize = 100_000;

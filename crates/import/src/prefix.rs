@@ -1,7 +1,7 @@
 //! Prefixes as they stand in cells: `0049`, `+49 151`, `151, 160, 170-172`, `4917*`.
 
-use crate::Result;
 use crate::cell::{self, is_digits, shown};
+use crate::error::RowError;
 
 /// The part of a number that the items of a cell give.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub(crate) enum Part {
 }
 
 /// The digits of each prefix in a cell. Those with country codes lose `+`, `00` and `011`.
-pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>> {
+pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>, RowError> {
     let mut all = Vec::new();
     if is_digits(text) {
         all.push(digits(text, part)?);
@@ -26,15 +26,12 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>> {
     if text.contains(char::is_alphabetic)
         && (text.starts_with('#') || !text.contains(char::is_numeric))
     {
-        return Err(format!("{} is not a prefix", shown(text)));
+        return Err(RowError::NotAPrefix { text: shown(text) });
     }
     let plain = cell::plain(text);
     let plain = cell::whole(plain.trim_matches(['[', ']', '{', '}', '\'']))?;
     if part == Part::Whole && has_thousands(&plain) {
-        return Err(format!(
-            "{} may be one prefix or several: format the column as text, or write `, ` between prefixes",
-            shown(text)
-        ));
+        return Err(RowError::PrefixWithThousands { text: shown(text) });
     }
     let items = plain
         .split([',', ';', '|', '\n', '/', ':'])
@@ -49,10 +46,10 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>> {
             }
         }
         if all.len() > OF_A_CELL_MAX {
-            return Err(format!(
-                "{} has more than {OF_A_CELL_MAX} prefixes",
-                shown(text)
-            ));
+            return Err(RowError::TooManyPrefixesInCell {
+                text: shown(text),
+                max: OF_A_CELL_MAX,
+            });
         }
     }
     Ok(all)
@@ -71,7 +68,7 @@ pub(crate) fn between(first: &str, last: &str, most: usize) -> Option<Vec<String
 }
 
 /// The prefixes of a range; `None` if the item is none, as `1-201` is not.
-fn range(item: &str, part: Part) -> Result<Option<Vec<String>>> {
+fn range(item: &str, part: Part) -> Result<Option<Vec<String>>, RowError> {
     let marks = [" to ", " bis ", " t/m ", "..", "~", " - ", "-"];
     let ends = marks
         .into_iter()
@@ -100,27 +97,25 @@ fn range(item: &str, part: Part) -> Result<Option<Vec<String>>> {
         if !is_ascending {
             return Ok(None);
         }
-        return Err(format!(
-            "{} may be a range or one prefix: write `{first} - {last}` or `{first}{last}`",
-            shown(item)
-        ));
+        return Err(RowError::AmbiguousDash {
+            text: shown(item),
+            first,
+            last,
+        });
     }
     match (is_ascending, between(&first, &last, OF_A_CELL_MAX)) {
         (true, Some(all)) => Ok(Some(all)),
-        (true, None) => Err(format!(
-            "{} has more than {OF_A_CELL_MAX} prefixes",
-            shown(item)
-        )),
+        (true, None) => Err(RowError::TooManyPrefixesInCell {
+            text: shown(item),
+            max: OF_A_CELL_MAX,
+        }),
         (false, _) if is_dash && part == Part::Origin && first == "1" => Ok(None),
-        (false, _) => Err(format!(
-            "{} is not a range: write both ends in full, the lower one first",
-            shown(item)
-        )),
+        (false, _) => Err(RowError::InvalidPrefixRange { text: shown(item) }),
     }
 }
 
 /// The prefixes of an item whose spaces separate either prefixes, or the parts of one.
-fn spaced(item: &str, part: Part) -> Result<Vec<&str>> {
+fn spaced(item: &str, part: Part) -> Result<Vec<&str>, RowError> {
     let words: Vec<&str> = item.split_whitespace().collect();
     let [first, rest @ ..] = words.as_slice() else {
         return Ok(Vec::new());
@@ -147,14 +142,11 @@ fn spaced(item: &str, part: Part) -> Result<Vec<&str>> {
     match is_list {
         Some(true) => Ok(words),
         Some(false) => Ok(vec![item]),
-        None => Err(format!(
-            "{} may be one prefix or several: write commas between prefixes",
-            shown(item)
-        )),
+        None => Err(RowError::AmbiguousSpace { text: shown(item) }),
     }
 }
 
-fn digits(item: &str, part: Part) -> Result<String> {
+fn digits(item: &str, part: Part) -> Result<String, RowError> {
     let bare = item
         .trim_start_matches(['^', '('])
         .trim_end_matches(".*")
@@ -168,11 +160,14 @@ fn digits(item: &str, part: Part) -> Result<String> {
             .replace([' ', '-', '(', ')'], "")
     };
     if !is_digits(&digits) {
-        return Err(format!("{} is not a prefix", shown(item)));
+        return Err(RowError::NotAPrefix { text: shown(item) });
     }
     // A range or a list would repeat these digits in each of its prefixes.
     if digits.len() > 2 * DIGITS_MAX {
-        return Err(format!("{} has more than {DIGITS_MAX} digits", shown(item)));
+        return Err(RowError::PrefixTooLong {
+            text: shown(item),
+            max: DIGITS_MAX,
+        });
     }
     if matches!(part, Part::Area | Part::Exchange) {
         return Ok(digits);
@@ -185,10 +180,9 @@ fn digits(item: &str, part: Part) -> Result<String> {
             .or_else(|| digits.strip_prefix("011"))
     };
     match international.unwrap_or(&digits) {
-        rest if rest.is_empty() || rest.starts_with('0') => Err(format!(
-            "{} has no country code: if the deck is national, name it with --country-code",
-            shown(item)
-        )),
+        rest if rest.is_empty() || rest.starts_with('0') => {
+            Err(RowError::NationalPrefix { text: shown(item) })
+        }
         rest if rest.len() == digits.len() => Ok(digits),
         rest => Ok(rest.to_owned()),
     }

@@ -1,5 +1,7 @@
 //! The report of how a file was read.
 
+use std::fmt::Display;
+
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -58,7 +60,7 @@ pub struct ColumnRole {
 
 impl Reading {
     /// Records a bad row.
-    pub fn refuse(&mut self, line: u32, why: &str) {
+    pub fn refuse(&mut self, line: u32, why: &(impl Display + ?Sized)) {
         self.bad_rows += 1;
         if self.problems.len() < LISTED_MAX {
             self.problems.push(format!("line {line}: {why}"));

@@ -1,7 +1,8 @@
 //! A grid of text cells, in one allocation for its text. Empty rows are not stored.
 
 use crate::budget::Budget;
-use crate::{Result, cell};
+use crate::cell;
+use crate::error::FileError;
 
 /// A CSV file or a worksheet.
 #[derive(Debug, Default)]
@@ -48,7 +49,7 @@ impl Sheet {
         line: u32,
         cells: impl Iterator<Item = &'a str>,
         budget: &mut Budget<'_>,
-    ) -> Result<()> {
+    ) -> Result<(), FileError> {
         let text = self.text.len();
         let first = self.ends.len();
         for cell in cells.take(COLUMNS_MAX).map(cell::trimmed) {

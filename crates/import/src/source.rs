@@ -7,10 +7,11 @@ use zip::ZipArchive;
 use crate::budget::{Budget, Reserve};
 use crate::cell::shown;
 use crate::delimited::{self, Fit};
+use crate::error::FileError;
 use crate::options::Layout;
 use crate::sheet::Sheet;
+use crate::workbook;
 use crate::workbook_memory::WorkbookMemory;
-use crate::{Result, workbook};
 
 /// Reads a CSV file, a workbook, or an archive of such files.
 pub(crate) fn sheets(
@@ -18,7 +19,7 @@ pub(crate) fn sheets(
     layout: Layout<'_>,
     fit: Fit<'_>,
     reserve: Reserve<'_>,
-) -> Result<Vec<Sheet>> {
+) -> Result<Vec<Sheet>, FileError> {
     let mut source = Source {
         layout,
         fit,
@@ -37,12 +38,12 @@ type Archive<'a> = ZipArchive<Cursor<&'a [u8]>>;
 
 impl Source<'_> {
     /// `name` is empty for the file itself.
-    fn read(&mut self, name: &str, bytes: &[u8]) -> Result<Vec<Sheet>> {
+    fn read(&mut self, name: &str, bytes: &[u8]) -> Result<Vec<Sheet>, FileError> {
         if let Some((_, what)) = OTHER_FORMATS
             .iter()
             .find(|(start, _)| bytes.starts_with(start))
         {
-            return Err(format!("this is {what}"));
+            return Err(FileError::Unsupported { what });
         }
         if !bytes.starts_with(b"PK\x03\x04") && !bytes.starts_with(b"PK\x05\x06") {
             return Ok(vec![delimited::read(
@@ -56,13 +57,11 @@ impl Source<'_> {
         self.budget.reserve(DIRECTORY_FACTOR * bytes.len())?;
         let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(damaged)?;
         if archive.len() > MEMBERS_MAX {
-            return Err(format!(
-                "the archive has more than {MEMBERS_MAX} files: pack only those to import"
-            ));
+            return Err(FileError::TooManyMembers { max: MEMBERS_MAX });
         }
         let has = |member: &str| archive.index_for_name(member).is_some();
         if has("xl/workbook.bin") || has("META-INF/manifest.xml") {
-            return Err("this is an XLSB or ODS workbook: save it as XLSX or CSV".to_owned());
+            return Err(FileError::XlsbOrOds);
         }
         if has("[Content_Types].xml") || has("xl/workbook.xml") {
             let mut memory = WorkbookMemory::default();
@@ -76,11 +75,11 @@ impl Source<'_> {
         }
         match name {
             "" => self.members(&mut archive),
-            _ => Err("this is an archive inside an archive: unpack it".to_owned()),
+            _ => Err(FileError::NestedArchive),
         }
     }
 
-    fn members(&mut self, archive: &mut Archive<'_>) -> Result<Vec<Sheet>> {
+    fn members(&mut self, archive: &mut Archive<'_>) -> Result<Vec<Sheet>, FileError> {
         let names = names(archive);
         let mut sheets = Vec::new();
         let mut refused = None;
@@ -102,13 +101,21 @@ impl Source<'_> {
                 Ok(more) => sheets.extend(more),
                 // A text beside the table is often a letter.
                 Err(why) if last.ends_with(".txt") || self.layout.sheet.is_some() => {
-                    refused = Some(format!("{}: {why}", shown(name)));
+                    refused = Some(FileError::Member {
+                        name: shown(name),
+                        cause: Box::new(why),
+                    });
                 }
-                Err(why) => return Err(format!("{}: {why}", shown(name))),
+                Err(why) => {
+                    return Err(FileError::Member {
+                        name: shown(name),
+                        cause: Box::new(why),
+                    });
+                }
             }
         }
         if sheets.is_empty() {
-            return Err(refused.unwrap_or_else(|| "the archive has no CSV or XLSX file".to_owned()));
+            return Err(refused.unwrap_or(FileError::EmptyArchive));
         }
         Ok(sheets)
     }
@@ -118,8 +125,8 @@ impl Source<'_> {
         &mut self,
         archive: &mut Archive<'_>,
         at: usize,
-        read: impl FnOnce(&mut dyn Read, usize, &Budget<'_>) -> Result<()>,
-    ) -> Result<()> {
+        read: impl FnOnce(&mut dyn Read, usize, &Budget<'_>) -> Result<(), FileError>,
+    ) -> Result<(), FileError> {
         let member = archive.by_index(at).map_err(damaged)?;
         let size = usize::try_from(member.size()).unwrap_or(usize::MAX);
         self.budget.count_unpacked(size)?;
@@ -140,10 +147,10 @@ fn names(archive: &Archive<'_>) -> Vec<String> {
         .collect()
 }
 
-fn damaged(error: impl std::fmt::Display) -> String {
-    format!(
-        "the archive or workbook can't be unpacked ({error}): it is damaged, incomplete or has a password"
-    )
+fn damaged(error: impl std::fmt::Display) -> FileError {
+    FileError::DamagedArchive {
+        cause: error.to_string(),
+    }
 }
 
 /// An archive may be all directory, which takes so many times its size before its members can be counted.

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use crate::cell::{self, clipped, shown};
+use crate::error::{FileError, OptionError, ReadError, RowError};
 use crate::options::{self, Layout};
 use crate::reading::{ColumnRole, Reading};
 use crate::sheet::{COLUMNS_MAX, Row, Sheet};
-use crate::{Progress, Reserve, Result, source, workbook};
+use crate::{Progress, Reserve, source, workbook};
 
 /// The columns that one kind of file can have.
 pub(crate) struct Vocabulary<'a> {
@@ -19,12 +20,12 @@ pub(crate) struct Vocabulary<'a> {
     /// A table needs one role of each of these lists.
     pub(crate) needed: &'static [&'static [&'static str]],
     /// Corrects the roles by the values of the columns.
-    pub(crate) refine: fn(&mut Table) -> Result<()>,
+    pub(crate) refine: fn(&mut Table) -> Result<(), ReadError>,
     /// Makes whole tables of sheets that refer to each other.
     pub(crate) join: Option<Join>,
 }
 
-type Join = fn(Vec<Sheet>, Reserve<'_>) -> Result<Vec<Sheet>>;
+type Join = fn(Vec<Sheet>, Reserve<'_>) -> Result<Vec<Sheet>, FileError>;
 
 /// A sheet whose columns have roles.
 #[derive(Debug)]
@@ -58,7 +59,7 @@ impl Table {
         vocabulary: &Vocabulary<'_>,
         reading: &mut Reading,
         reserve: Reserve<'_>,
-    ) -> Result<Table> {
+    ) -> Result<Table, ReadError> {
         reading.roles = vocabulary
             .roles
             .iter()
@@ -67,11 +68,11 @@ impl Table {
             .collect();
         let given = options::pairs("--column", layout.columns)?;
         if let Some((role, _)) = given.iter().find(|(role, _)| !reading.roles.contains(role)) {
-            return Err(format!(
-                "--column: {} is not a role; the roles are {}",
-                shown(role),
-                reading.roles.join(", ")
-            ));
+            return Err(OptionError::UnknownRole {
+                role: shown(role),
+                roles: reading.roles.join(", "),
+            }
+            .into());
         }
         let fit = |sheet: &Sheet| header(sheet, &given, vocabulary).map_or(0, |(_, known)| known);
         let mut sheets = source::sheets(bytes, layout, &fit, reserve)?;
@@ -90,14 +91,14 @@ impl Table {
             let wanted_lower = wanted.to_lowercase();
             sheets.retain(|sheet| sheet.name().to_lowercase() == wanted_lower);
             if sheets.is_empty() {
-                return Err(format!(
-                    "--sheet {}: the file has {}",
-                    shown(wanted),
-                    listed(&reading.sheets)
-                ));
+                return Err(OptionError::UnknownSheet {
+                    sheet: shown(wanted),
+                    sheets: listed(&reading.sheets),
+                }
+                .into());
             }
         }
-        let mut tables: Vec<(Table, Result<()>)> = sheets
+        let mut tables: Vec<(Table, Result<(), ReadError>)> = sheets
             .into_iter()
             .map(|sheet| Table::of(sheet, &given, vocabulary))
             .collect();
@@ -107,10 +108,9 @@ impl Table {
             .map(|(table, _)| table.sheet.name().to_owned())
             .collect();
         if names.len() > 1 {
-            return Err(format!(
-                "several sheets have a table, {}: choose one with --sheet",
-                listed(&names)
-            ));
+            return Err(ReadError::SeveralTables {
+                sheets: listed(&names),
+            });
         }
         tables.sort_by_key(|(table, _)| {
             (
@@ -123,7 +123,7 @@ impl Table {
                 table.sheet.len(),
             )
         });
-        let (table, outcome) = tables.pop().ok_or(EMPTY_FILE)?;
+        let (table, outcome) = tables.pop().ok_or(ReadError::EmptyFile)?;
         table.report(reading);
         outcome?;
         for (other, _) in tables
@@ -136,13 +136,15 @@ impl Table {
         }
         match table.missing(vocabulary) {
             None => Ok(table),
-            Some(role) => Err(format!(
-                "no column has the role {role}: name one with --column {role}=COLUMN, by its heading or its letter"
-            )),
+            Some(role) => Err(ReadError::MissingRole { role }),
         }
     }
 
-    fn of(sheet: Sheet, given: &Given, vocabulary: &Vocabulary<'_>) -> (Table, Result<()>) {
+    fn of(
+        sheet: Sheet,
+        given: &Given,
+        vocabulary: &Vocabulary<'_>,
+    ) -> (Table, Result<(), ReadError>) {
         let header = header(&sheet, given, vocabulary).map(|(at, _)| at);
         let width = sheet
             .rows(0)
@@ -177,7 +179,7 @@ impl Table {
         (table, outcome)
     }
 
-    fn give(&mut self, given: &Given) -> Result<()> {
+    fn give(&mut self, given: &Given) -> Result<(), ReadError> {
         for (role, wanted) in given {
             let by_heading = self
                 .columns
@@ -192,11 +194,9 @@ impl Table {
                 }
             }
             let column = at.and_then(|at| self.columns.get_mut(at));
-            let column = column.ok_or_else(|| {
-                format!(
-                    "--column {role}={}: there is no such column",
-                    clipped(wanted)
-                )
+            let column = column.ok_or_else(|| OptionError::UnknownColumn {
+                role: role.clone(),
+                column: clipped(wanted),
             })?;
             column.role = (role != IGNORE).then(|| role.clone());
             column.rank = 0;
@@ -205,7 +205,7 @@ impl Table {
         Ok(())
     }
 
-    fn one_column_a_role(&mut self, vocabulary: &Vocabulary<'_>) -> Result<()> {
+    fn one_column_a_role(&mut self, vocabulary: &Vocabulary<'_>) -> Result<(), ReadError> {
         for role in vocabulary
             .roles
             .iter()
@@ -219,10 +219,12 @@ impl Table {
                 if self.columns[at].rank == self.columns[best].rank {
                     let first = self.describe(best);
                     let second = self.describe(at);
-                    return Err(format!(
-                        "both {first} and {second} may be {role}: choose with --column {role}={}",
-                        letter(best)
-                    ));
+                    return Err(ReadError::AmbiguousRole {
+                        first,
+                        second,
+                        role: role.to_string(),
+                        letter: letter(best),
+                    });
                 }
                 self.set(at, None);
             }
@@ -375,7 +377,7 @@ impl Table {
         &'a self,
         has_data: impl Fn(Row<'_>) -> bool,
         (reading, progress): (&mut Reading, Progress<'_>),
-        mut read: impl FnMut(Row<'a>, &mut Reading) -> Result<()>,
+        mut read: impl FnMut(Row<'a>, &mut Reading) -> Result<(), RowError>,
     ) {
         let header = self.header.and_then(|at| self.sheet.row(at));
         let is_remark = |row: Row<'_>| {
@@ -395,15 +397,14 @@ impl Table {
                 continue;
             }
             reading.rows += 1;
-            let outcome = match width
-                .filter(|width| row.cells().skip(*width).any(|cell| !cell.is_empty()))
-            {
-                Some(width) => Err(format!(
-                    "the row has {} cells and the header {width}: put a value that contains the separator in quotes",
-                    row.width()
-                )),
-                None => read(row, reading),
-            };
+            let outcome =
+                match width.filter(|width| row.cells().skip(*width).any(|cell| !cell.is_empty())) {
+                    Some(width) => Err(RowError::TooManyCells {
+                        cells: row.width(),
+                        headings: width,
+                    }),
+                    None => read(row, reading),
+                };
             if let Err(why) = outcome {
                 reading.refuse(row.line(), &why);
             }
@@ -507,13 +508,12 @@ fn listed(names: &[String]) -> String {
         _ => names
             .iter()
             .take(20)
-            .map(|name| shown(name))
+            .map(|name| shown(name).to_string())
             .collect::<Vec<_>>()
             .join(", "),
     }
 }
 
-pub(crate) const EMPTY_FILE: &str = "the file is empty";
 /// The role that takes a column out of use.
 const IGNORE: &str = "ignore";
 /// The header is among the first rows.

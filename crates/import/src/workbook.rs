@@ -5,15 +5,19 @@ use std::io::Cursor;
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
-use crate::Result;
 use crate::budget::{Budget, GROWTH, SHEET_BYTES};
+use crate::error::FileError;
 use crate::sheet::{COLUMNS_MAX, Sheet};
 
 /// The value of [`Sheet::format`] for a worksheet.
 pub(crate) const FORMAT: &str = "XLSX";
 
 /// `member` is the workbook's name in an archive, or empty.
-pub(crate) fn read(member: &str, bytes: &[u8], budget: &mut Budget<'_>) -> Result<Vec<Sheet>> {
+pub(crate) fn read(
+    member: &str,
+    bytes: &[u8],
+    budget: &mut Budget<'_>,
+) -> Result<Vec<Sheet>, FileError> {
     let mut workbook: Xlsx<_> = Xlsx::new(Cursor::new(bytes)).map_err(damaged)?;
     let visible = workbook.sheets_metadata().iter();
     let visible = visible.filter(|sheet| {
@@ -21,7 +25,7 @@ pub(crate) fn read(member: &str, bytes: &[u8], budget: &mut Budget<'_>) -> Resul
     });
     let names: Vec<String> = visible.map(|sheet| sheet.name.clone()).collect();
     if names.len() > SHEETS_MAX {
-        return Err(format!("the workbook has more than {SHEETS_MAX} sheets"));
+        return Err(FileError::TooManySheets { max: SHEETS_MAX });
     }
     let mut sheets = Vec::new();
     for name in names {
@@ -109,11 +113,10 @@ fn decimal(number: f64) -> String {
     text
 }
 
-fn damaged(error: calamine::XlsxError) -> String {
-    format!(
-        "the workbook can't be read ({}): save it again as XLSX or CSV",
-        crate::cell::clipped(&error.to_string())
-    )
+fn damaged(error: calamine::XlsxError) -> FileError {
+    FileError::DamagedWorkbook {
+        cause: crate::cell::clipped(&error.to_string()),
+    }
 }
 
 const SHEETS_MAX: usize = 100;

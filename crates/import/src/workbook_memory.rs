@@ -6,9 +6,9 @@ use std::io::{BufReader, Read};
 use quick_xml::Reader;
 use quick_xml::events::Event;
 
-use crate::Result;
 use crate::budget::GROWTH;
 use crate::cell::shown;
+use crate::error::FileError;
 
 /// The estimate for one workbook.
 #[derive(Default)]
@@ -28,17 +28,16 @@ impl WorkbookMemory {
         name: &str,
         content: &mut dyn Read,
         size: usize,
-    ) -> Result<()> {
+    ) -> Result<(), FileError> {
         if self.add_xml(content) {
             return Ok(());
         }
         let lower = name.to_lowercase();
         if lower.ends_with(".xml") || lower.ends_with(".rels") {
-            return Err(format!(
-                "the workbook's part {} has a text above {} MiB, or is nested too deeply: save it again as XLSX or CSV",
-                shown(name),
-                EVENT_BYTES_MAX >> 20
-            ));
+            return Err(FileError::WorkbookPartTooLarge {
+                name: shown(name),
+                mib_max: EVENT_BYTES_MAX >> 20,
+            });
         }
         // Most likely a picture.
         self.text_bytes += UNMEASURED_FACTOR * size;

@@ -5,10 +5,11 @@ use super::prices::Findings;
 use super::settled::Settled;
 use super::{Deck, Target, increments, is_code, unit};
 use crate::cell::shown;
+use crate::error::{OptionError, ReadError};
+use crate::money;
 use crate::options::RateOptions;
 use crate::reading::Reading;
 use crate::table::Table;
-use crate::{Result, money};
 
 /// The facts about a deck that do not come from its rows.
 pub(super) struct Assumptions<'a> {
@@ -45,17 +46,17 @@ impl Assumptions<'_> {
         deck: &mut Deck,
         findings: &Findings,
         reading: &mut Reading,
-    ) -> Result<Option<String>> {
+    ) -> Result<Option<String>, ReadError> {
         let given = self
             .options
             .currency
             .as_deref()
             .map(str::to_ascii_uppercase);
         if let Some(given) = given.as_deref().filter(|code| !is_code(code)) {
-            return Err(format!(
-                "--currency {} is not an ISO 4217 code such as EUR",
-                shown(given)
-            ));
+            return Err(OptionError::InvalidCurrency {
+                currency: shown(given),
+            }
+            .into());
         }
         let noted = self.notes.currency();
         let of_note =
@@ -72,9 +73,10 @@ impl Assumptions<'_> {
             && !money::fits(in_file, given)
         {
             if findings.currency.is_some() || noted.is_some_and(|noted| noted.is_stated) {
-                return Err(format!(
-                    "the file's prices are in {in_file}, and --currency is {given}: prices are not converted"
-                ));
+                return Err(ReadError::CurrencyMismatch {
+                    in_file: in_file.clone(),
+                    given: given.clone(),
+                });
             }
             reading.warn(&format!(
                 "the file's title mentions {in_file}; its prices are taken as {given}"
@@ -122,7 +124,7 @@ impl Assumptions<'_> {
     }
 
     /// Reports the increments. Stops if some rates get the tariff's, and a note names others.
-    pub(super) fn increments(&self, deck: &Deck, reading: &mut Reading) -> Result<()> {
+    pub(super) fn increments(&self, deck: &Deck, reading: &mut Reading) -> Result<(), ReadError> {
         let roles = ["increments", "first_increment", "next_increment"];
         let columns = roles.iter().filter_map(|role| self.table.column(role));
         let columns: Vec<String> = columns.map(|at| self.table.describe(at)).collect();
@@ -173,11 +175,12 @@ impl Assumptions<'_> {
         };
         reading.assume("increments", &format!("{}{rows}", text(pair)), source);
         match self.notes.about_increments_other_than(pair).first() {
-            Some(note) if self.options.increments.is_none() => Err(format!(
-                "{}, and rows without their own would get {}: decide with --increments",
-                note.text,
-                text(pair)
-            )),
+            Some(note) if self.options.increments.is_none() => {
+                Err(ReadError::NoteContradictsIncrements {
+                    note: note.text.clone(),
+                    increments: text(pair),
+                })
+            }
             _ => Ok(()),
         }
     }
@@ -187,16 +190,15 @@ impl Assumptions<'_> {
         &self,
         findings: &Findings,
         settled: &mut Settled,
-    ) -> Result<()> {
+    ) -> Result<(), ReadError> {
         let table = self.table;
         if let Some(used) = self.increments_from_option() {
             for note in self.notes.about_increments_other_than(used) {
                 if !settled.settle(note.key, self.given.increments.is_some()) {
-                    return Err(format!(
-                        "{}, and the tariff's last import had {}: decide with --increments",
-                        note.text,
-                        text(used)
-                    ));
+                    return Err(ReadError::NoteContradictsKeptIncrements {
+                        note: note.text,
+                        increments: text(used),
+                    });
                 }
             }
         }
@@ -212,10 +214,10 @@ impl Assumptions<'_> {
             }
             for note in objections {
                 if !settled.settle(note.key, self.given.unit.is_some()) {
-                    return Err(format!(
-                        "{}, and the tariff's last import had {used}: decide with --unit",
-                        note.text
-                    ));
+                    return Err(ReadError::NoteContradictsKeptUnit {
+                        note: note.text,
+                        unit: used.clone(),
+                    });
                 }
             }
         }

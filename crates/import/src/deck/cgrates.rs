@@ -3,28 +3,26 @@
 use std::collections::BTreeMap;
 
 use super::increments;
+use crate::Reserve;
 use crate::budget::{Budget, SHEET_BYTES};
 use crate::cell::{is_in, shown};
+use crate::error::FileError;
 use crate::sheet::{Row, Sheet};
-use crate::{Reserve, Result};
 
 /// Replaces the files of a tariff plan by a sheet for each of its rating plans. Other sheets are returned as they are.
-pub(super) fn join(sheets: Vec<Sheet>, reserve: Reserve<'_>) -> Result<Vec<Sheet>> {
+pub(super) fn join(sheets: Vec<Sheet>, reserve: Reserve<'_>) -> Result<Vec<Sheet>, FileError> {
     let (Some(destinations), Some(rates), Some(bindings)) = (
         file(&sheets, "destinations")?,
         file(&sheets, "rates")?,
         file(&sheets, "destinationrates")?,
     ) else {
         if sheets.iter().any(has_rates_without_prefixes) {
-            return Err(
-                "this is the Rates.csv of CGRateS, which has no prefixes: import a zip archive that also has \
-                 Destinations.csv and DestinationRates.csv"
-                    .to_owned(),
-            );
+            return Err(FileError::CgratesRatesAlone);
         }
         return Ok(sheets);
     };
-    reserve(INDEX_BYTES * sheets.iter().map(Sheet::len).sum::<usize>())?;
+    let rows: usize = sheets.iter().map(Sheet::len).sum();
+    reserve(INDEX_BYTES * rows).map_err(FileError::Memory)?;
     let mut plan = TariffPlan {
         destinations: by_id(destinations),
         rates: by_id(rates),
@@ -67,7 +65,7 @@ struct TariffPlan<'a> {
 }
 
 impl TariffPlan<'_> {
-    fn new_sheet(&mut self, name: &str) -> Result<Sheet> {
+    fn new_sheet(&mut self, name: &str) -> Result<Sheet, FileError> {
         self.budget.reserve(SHEET_BYTES)?;
         let mut sheet = Sheet::new(name, FORMAT.to_owned());
         sheet.push(1, HEADINGS.into_iter(), &mut self.budget)?;
@@ -75,7 +73,12 @@ impl TariffPlan<'_> {
     }
 
     /// Appends a row for each prefix of a row of DestinationRates.csv, with the line of that row.
-    fn add(&mut self, sheet: &mut Sheet, binding: Row<'_>, time_band: &str) -> Result<()> {
+    fn add(
+        &mut self,
+        sheet: &mut Sheet,
+        binding: Row<'_>,
+        time_band: &str,
+    ) -> Result<(), FileError> {
         let destination = binding.get(1);
         let prices = prices(find(&self.rates, binding.get(2), "Rates.csv")?);
         let prefixes: Vec<&str> = match destination {
@@ -135,7 +138,7 @@ fn prices<'a>(steps: &[Row<'a>]) -> [&'a str; 6] {
     }
 }
 
-fn file<'a>(sheets: &'a [Sheet], name: &str) -> Result<Option<&'a Sheet>> {
+fn file<'a>(sheets: &'a [Sheet], name: &str) -> Result<Option<&'a Sheet>, FileError> {
     let is_named = |sheet: &&Sheet| {
         let last = sheet
             .name()
@@ -147,11 +150,12 @@ fn file<'a>(sheets: &'a [Sheet], name: &str) -> Result<Option<&'a Sheet>> {
     };
     let mut found = sheets.iter().filter(is_named);
     match (found.next(), found.next()) {
-        (Some(first), Some(second)) if name == "destinationrates" => Err(format!(
-            "the archive has several tariff plans, {} and {}: pack one of them",
-            shown(first.name()),
-            shown(second.name())
-        )),
+        (Some(first), Some(second)) if name == "destinationrates" => {
+            Err(FileError::SeveralTariffPlans {
+                first: shown(first.name()),
+                second: shown(second.name()),
+            })
+        }
         (first, _) => Ok(first),
     }
 }
@@ -178,11 +182,14 @@ fn by_id(sheet: &Sheet) -> Index<'_> {
     index
 }
 
-fn find<'i, 'a>(index: &'i Index<'a>, id: &str, file: &str) -> Result<&'i [Row<'a>]> {
+fn find<'i, 'a>(index: &'i Index<'a>, id: &str, file: &str) -> Result<&'i [Row<'a>], FileError> {
     index
         .get(id)
         .map(Vec::as_slice)
-        .ok_or_else(|| format!("the tariff plan's {file} lacks {}", shown(id)))
+        .ok_or_else(|| FileError::MissingInTariffPlan {
+            file: file.to_owned(),
+            id: shown(id),
+        })
 }
 
 const FORMAT: &str = "CGRateS tariff plan, by the lines of DestinationRates.csv";

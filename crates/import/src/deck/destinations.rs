@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use trunk::SmolStr;
 
 use crate::cell::{self, is_blank, is_digits, is_in, shown};
+use crate::error::{OptionError, ReadError, RowError};
 use crate::options::{self, RateOptions};
+use crate::phone;
 use crate::prefix::{self, DIGITS_MAX, Part};
 use crate::sheet::Row;
 use crate::table::Table;
-use crate::{Result, phone};
 
 /// Reads the prefixes and origins of one table.
 #[derive(Debug)]
@@ -51,25 +52,24 @@ pub(super) enum Origins {
 }
 
 impl Destinations {
-    pub(super) fn new(table: &Table, options: &RateOptions) -> Result<Destinations> {
+    pub(super) fn new(table: &Table, options: &RateOptions) -> Result<Destinations, ReadError> {
         let given = options.country_code.as_deref();
         let code = given
             .filter(|code| *code != "none")
             .map(|code| code.trim_start_matches(['+', '0']));
         if let Some(code) = code.filter(|code| trunk::calling_code_of(code) != Some(code)) {
-            return Err(format!(
-                "--country-code {} is not a country code such as 1 or 49",
-                shown(code)
-            ));
+            return Err(OptionError::InvalidCountryCode { code: shown(code) }.into());
         }
         let mut groups = BTreeMap::new();
         for (name, list) in options::pairs("--origin-group", options.origin_groups.as_deref())? {
-            let list = prefix::list(&list, Part::Origin)
-                .map_err(|why| format!("--origin-group {name}: {why}"))?;
+            let list = prefix::list(&list, Part::Origin).map_err(|why| {
+                OptionError::InvalidOriginGroup {
+                    name: name.clone(),
+                    cause: why,
+                }
+            })?;
             if groups.values().chain([&list]).map(Vec::len).sum::<usize>() > OF_A_ROW_MAX {
-                return Err(format!(
-                    "--origin-group: the groups have more than {OF_A_ROW_MAX} prefixes"
-                ));
+                return Err(OptionError::OriginGroupsTooLarge { max: OF_A_ROW_MAX }.into());
             }
             groups.insert(cell::words(&name).concat(), list);
         }
@@ -98,7 +98,7 @@ impl Destinations {
         }
     }
 
-    pub(super) fn prefixes(&self, row: Row<'_>) -> Result<Vec<SmolStr>> {
+    pub(super) fn prefixes(&self, row: Row<'_>) -> Result<Vec<SmolStr>, RowError> {
         let digits = match self.form {
             Form::Whole(at) if cell::truth(row.get(self.exact))? => {
                 return Ok(vec![exact(row.get(at))?.into()]);
@@ -114,14 +114,12 @@ impl Destinations {
                 self.joined(row.get(code), &self.with_end(row.get(area), row))?
             }
             Form::Exchange { .. } if !is_blank(row.get(self.end)) => {
-                return Err(
-                    "NPA-NXX codes can't have their range's end in another column".to_owned(),
-                );
+                return Err(RowError::ExchangeWithRangeEnd);
             }
             Form::Exchange { npa, nxx } => exchanges(row.get(npa), nxx.map(|at| row.get(at)))?,
         };
         if digits.is_empty() {
-            return Err("the prefix is missing".to_owned());
+            return Err(RowError::MissingPrefix);
         }
         digits
             .iter()
@@ -137,7 +135,7 @@ impl Destinations {
         }
     }
 
-    pub(super) fn origins(&self, row: Row<'_>) -> Result<Origins> {
+    pub(super) fn origins(&self, row: Row<'_>) -> Result<Origins, RowError> {
         let text = row.get(self.origins);
         if is_blank(text) || text == "*" {
             return Ok(Origins::Listed(Vec::new()));
@@ -151,42 +149,40 @@ impl Destinations {
             Some(group) => group
                 .iter()
                 .map(|prefix| international(prefix))
-                .collect::<Result<Vec<_>>>()?,
+                .collect::<Result<Vec<_>, RowError>>()?,
             None if cell::truth(row.get(self.exact))? => text
                 .split(',')
                 .map(|origin| exact(origin.trim()).map(str::to_owned))
-                .collect::<Result<_>>()?,
+                .collect::<Result<_, RowError>>()?,
             None if name == "local" => return Ok(Origins::Local),
             None if is_in(ALL_CALLERS, &name) => Vec::new(),
             None if !text.contains(char::is_numeric) => {
-                return Err(format!(
-                    "the origin {} is a name: give its prefixes with --origin-group '{}=30 31 32'",
-                    shown(text),
-                    cell::clipped(text)
-                ));
+                return Err(RowError::NamedOrigin {
+                    text: shown(text),
+                    group: cell::clipped(text),
+                });
             }
             None => prefix::list(text, Part::Origin)?
                 .iter()
                 .map(|prefix| international(prefix))
-                .collect::<Result<_>>()?,
+                .collect::<Result<_, RowError>>()?,
         };
         origins.sort();
         origins.dedup();
         Ok(Origins::Listed(origins))
     }
 
-    fn joined(&self, code: &str, area: &str) -> Result<Vec<String>> {
+    fn joined(&self, code: &str, area: &str) -> Result<Vec<String>, RowError> {
         let codes = match &self.code {
             Some(given) if code.is_empty() => vec![given.clone()],
             _ => prefix::list(code, Part::Whole)?,
         };
         let [code] = codes.as_slice() else {
             return Err(if codes.is_empty() {
-                "the country code is missing"
+                RowError::MissingCountryCode
             } else {
-                "the row has several country codes"
-            }
-            .to_owned());
+                RowError::SeveralCountryCodes
+            });
         };
         if area.starts_with('+') {
             return prefix::list(area, Part::Whole);
@@ -196,7 +192,7 @@ impl Destinations {
         }
         let joined = |area: String| match area.strip_prefix('0') {
             Some(rest) if rest.is_empty() || rest.starts_with('0') => {
-                Err(format!("{} is not an area code", shown(&area)))
+                Err(RowError::NotAnAreaCode { text: shown(&area) })
             }
             Some(rest) if phone::drops_zero(code) => Ok(format!("{code}{rest}")),
             _ => Ok(format!("{code}{area}")),
@@ -209,7 +205,7 @@ impl Destinations {
 }
 
 /// `is_decided`: the user or an export has specified whether the prefixes have a country code.
-fn form(table: &Table, is_decided: bool, code: Option<&str>) -> Result<Form> {
+fn form(table: &Table, is_decided: bool, code: Option<&str>) -> Result<Form, ReadError> {
     let [prefix, country, area, npanxx, npa, nxx] = [
         "prefix",
         "country_code",
@@ -231,10 +227,9 @@ fn form(table: &Table, is_decided: bool, code: Option<&str>) -> Result<Form> {
             (None, Some(at)) if code.is_none() && (is_decided || has_country_codes(table, at)) => {
                 Ok(Form::Whole(at))
             }
-            (None, Some(at)) if code.is_none() => Err(format!(
-                "{} has area codes: give their country code with --country-code, or --country-code none if they include it",
-                table.describe(at)
-            )),
+            (None, Some(at)) if code.is_none() => Err(ReadError::AreaCodesOnly {
+                column: table.describe(at),
+            }),
             _ => Ok(Form::Split {
                 code: country,
                 area,
@@ -244,7 +239,12 @@ fn form(table: &Table, is_decided: bool, code: Option<&str>) -> Result<Form> {
 }
 
 /// The form of a column that is called a prefix. US decks leave out the 1 without saying so.
-fn whole(table: &Table, at: usize, is_decided: bool, code: Option<&str>) -> Result<Form> {
+fn whole(
+    table: &Table,
+    at: usize,
+    is_decided: bool,
+    code: Option<&str>,
+) -> Result<Form, ReadError> {
     let mut numbers = table.values(at).filter(|text| cell::is_numeric(text));
     let is_exchange = |text: &str| {
         let digits = text.replace(['-', ' '], "");
@@ -265,10 +265,9 @@ fn whole(table: &Table, at: usize, is_decided: bool, code: Option<&str>) -> Resu
             Ok(Form::Exchange { npa: at, nxx: None })
         }
         None if has_states || (numbers.clone().nth(1).is_some() && numbers.all(is_american)) => {
-            Err(format!(
-                "{} may have NPA-NXX codes without their 1: decide with --country-code 1 or --country-code none",
-                table.describe(at)
-            ))
+            Err(ReadError::MaybeNpaNxx {
+                column: table.describe(at),
+            })
         }
         None => Ok(Form::Whole(at)),
     }
@@ -300,7 +299,7 @@ fn has_country_codes(table: &Table, at: usize) -> bool {
 }
 
 /// No NPA begins with 1, so a 1 before it is the country code.
-fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>> {
+fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>, RowError> {
     if npa.starts_with('+') && nxx.is_none() {
         return prefix::list(npa, Part::Whole);
     }
@@ -315,33 +314,33 @@ fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>> {
             || (1..3).contains(&national.len())
             || (nxx.is_some() && npa.contains(','))
         {
-            return Err(format!("{} is not an NPA or NPA-NXX", shown(npa)));
+            return Err(RowError::NotAnNpa { text: shown(npa) });
         }
         all.extend(exchanges.is_empty().then(|| format!("1{national}")));
         all.extend(exchanges.iter().map(|nxx| format!("1{national}{nxx:0>3}")));
         if all.len() > OF_A_ROW_MAX {
-            return Err(format!("the row has more than {OF_A_ROW_MAX} prefixes"));
+            return Err(RowError::TooManyPrefixesInRow { max: OF_A_ROW_MAX });
         }
     }
     Ok(all)
 }
 
-fn international(digits: &str) -> Result<String> {
+fn international(digits: &str) -> Result<String, RowError> {
     if digits.len() > DIGITS_MAX {
-        return Err(format!(
-            "{} has more than {DIGITS_MAX} digits",
-            shown(digits)
-        ));
+        return Err(RowError::PrefixTooLong {
+            text: shown(digits),
+            max: DIGITS_MAX,
+        });
     }
     Ok(["+", digits].concat())
 }
 
-fn exact(text: &str) -> Result<&str> {
+fn exact(text: &str) -> Result<&str, RowError> {
     let digits = text.strip_prefix('+').unwrap_or(text);
     if is_digits(digits) && digits.len() <= DIGITS_MAX {
         Ok(text)
     } else {
-        Err(format!("{} is not a prefix", shown(text)))
+        Err(RowError::NotAPrefix { text: shown(text) })
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Entry, EntryKind, origins, terms};
+use crate::error::RowError;
 use crate::reading::Reading;
 
 /// Which of two rows applies.
@@ -89,14 +90,15 @@ fn second_wins(first: &Entry, second: &Entry, keep: Option<Keep>) -> Option<bool
     }
 }
 
-fn conflict(first: &Entry, origin: &str) -> String {
+fn conflict(first: &Entry, origin: &str) -> RowError {
     let from = if origin.is_empty() {
         String::new()
     } else {
         format!(" from {origin}")
     };
-    format!(
-        "{}{from} has another rate in line {}: decide with --duplicates first, last, highest or lowest",
-        first.rate.prefix, first.line
-    )
+    RowError::DuplicateRate {
+        prefix: first.rate.prefix.to_string(),
+        from,
+        line: first.line,
+    }
 }

@@ -2,9 +2,10 @@
 
 use super::{cgrates, headless, increments};
 use crate::cell::{self, is_in, words};
+use crate::error::ReadError;
 use crate::sheet::Row;
 use crate::table::{Table, Vocabulary, letter};
-use crate::{Result, date, money};
+use crate::{date, money};
 
 /// A table needs one of these roles.
 pub(super) const PREFIX_ROLES: &[&str] = &["prefix", "country_code", "area_code", "npanxx", "npa"];
@@ -83,7 +84,7 @@ fn named(name: &str) -> Option<(&'static str, u8)> {
 }
 
 /// Headings such as `Destination` and `Country code` have different meanings in different decks; the values decide.
-fn refine(table: &mut Table) -> Result<()> {
+fn refine(table: &mut Table) -> Result<(), ReadError> {
     if !table.has_header() {
         headless::infer_roles(table);
     }
@@ -195,7 +196,7 @@ fn price_columns(table: &mut Table) {
 }
 
 /// Decides whether the prefix column repeats the country code, or follows it.
-fn codes(table: &mut Table) -> Result<()> {
+fn codes(table: &mut Table) -> Result<(), ReadError> {
     let Some(code) = table.column("country_code") else {
         return Ok(());
     };
@@ -220,11 +221,10 @@ fn codes(table: &mut Table) -> Result<()> {
             table.set(other, Some("area_code"));
             Ok(())
         }
-        _ => Err(format!(
-            "{} may include the country code or follow it: decide with --column prefix={1} or --column area_code={1}",
-            table.describe(other),
-            letter(other)
-        )),
+        _ => Err(ReadError::AmbiguousPrefixColumn {
+            column: table.describe(other),
+            letter: letter(other),
+        }),
     }
 }
 

@@ -1,32 +1,27 @@
 //! Billing increments: `60/1` in one cell, or the first and the further ones in two.
 
-use crate::Result;
 use crate::cell::{self, shown};
+use crate::error::RowError;
 
 /// The increments of one cell: `60/1`, `60+1`, `30-6`, or `60` for both. `None` if it is empty or zero.
-pub(super) fn pair(text: &str) -> Result<Option<[u32; 2]>> {
+pub(super) fn pair(text: &str) -> Result<Option<[u32; 2]>, RowError> {
     let (first, next) = match text.split_once(SEPARATORS) {
         Some(pair) if !cell::is_blank(text) => pair,
         _ => (text, text),
     };
-    let wrong = |_| {
-        let cause = if crate::date::is_date(text) {
-            "; a spreadsheet has turned it into a date: format the column as text"
+    let invalid = || {
+        if crate::date::is_date(text) {
+            RowError::IncrementsAsDate { text: shown(text) }
         } else {
-            ""
-        };
-        format!(
-            "{} is not a pair of increments such as 60/1{cause}",
-            shown(text)
-        )
+            RowError::NotIncrements { text: shown(text) }
+        }
     };
-    match (
-        seconds(first).map_err(wrong)?,
-        seconds(next).map_err(wrong)?,
-    ) {
+    let first = seconds(first).map_err(|_| invalid())?;
+    let next = seconds(next).map_err(|_| invalid())?;
+    match (first, next) {
         (None, None) => Ok(None),
         (first, Some(next)) => Ok(Some([first.unwrap_or(next), next])),
-        (Some(_), None) => Err(wrong(String::new())),
+        (Some(_), None) => Err(invalid()),
     }
 }
 
@@ -35,7 +30,7 @@ pub(super) fn of_two(
     first: &str,
     next: &str,
     default: Option<[u32; 2]>,
-) -> Result<Option<[u32; 2]>> {
+) -> Result<Option<[u32; 2]>, RowError> {
     if cell::is_blank(first) {
         return pair(next);
     }
@@ -48,9 +43,7 @@ pub(super) fn of_two(
     ) {
         (None, None) => Ok(None),
         (first, Some(next)) => Ok(Some([first.unwrap_or(next), next])),
-        (Some(first), None) => Err(format!(
-            "the row has a first increment and no further one: give it with --increments {first}/SECONDS"
-        )),
+        (Some(first), None) => Err(RowError::MissingNextIncrement { first }),
     }
 }
 
@@ -71,7 +64,7 @@ pub(super) fn is_usual(text: &str) -> bool {
 }
 
 /// The seconds in a cell. `None` if it is empty or zero.
-pub(super) fn seconds(text: &str) -> Result<Option<u32>> {
+pub(super) fn seconds(text: &str) -> Result<Option<u32>, RowError> {
     if let Ok(seconds @ 1..=SECONDS_MAX) = text.parse() {
         return Ok(Some(seconds));
     }
@@ -99,10 +92,10 @@ pub(super) fn seconds(text: &str) -> Result<Option<u32>> {
     match number {
         Some(0) => Ok(None),
         Some(seconds) if seconds <= SECONDS_MAX => Ok(Some(seconds)),
-        _ => Err(format!(
-            "{} is not an increment of 1 to {SECONDS_MAX} seconds",
-            shown(text)
-        )),
+        _ => Err(RowError::NotAnIncrement {
+            text: shown(text),
+            seconds_max: SECONDS_MAX,
+        }),
     }
 }
 

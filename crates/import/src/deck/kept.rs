@@ -3,10 +3,11 @@
 use trunk::DeckOptions;
 
 use super::{headings, settled};
+use crate::error::{OptionError, ReadError};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::table::{Table, letter};
-use crate::{Reserve, Result, cell};
+use crate::{Reserve, cell};
 
 /// A deck's table, with the options that apply to it.
 pub(super) struct Found {
@@ -24,7 +25,7 @@ pub(super) fn find_table(
     kept: Option<&DeckOptions>,
     reading: &mut Reading,
     reserve: Reserve<'_>,
-) -> Result<Found> {
+) -> Result<Found, ReadError> {
     let kept = if given.forget_options { None } else { kept };
     let vocabulary = headings::vocabulary();
     if let Some(kept) = kept {
@@ -92,7 +93,7 @@ fn completed(
     given: &RateOptions,
     kept: &DeckOptions,
     omitted: &str,
-) -> Result<(RateOptions, Vec<(String, String)>)> {
+) -> Result<(RateOptions, Vec<(String, String)>), OptionError> {
     let mut options = given.clone();
     let mut used = Vec::new();
     for (name, option) in lasting(&mut options) {
@@ -127,7 +128,7 @@ fn completed(
 }
 
 /// The given origin groups, and the kept ones of other names.
-fn with_other_groups(given: &str, kept: &str) -> Result<String> {
+fn with_other_groups(given: &str, kept: &str) -> Result<String, OptionError> {
     let mut groups = options::pairs("--origin-group", Some(kept))?;
     let given = options::pairs("--origin-group", Some(given))?;
     groups.retain(|(name, _)| {

@@ -3,12 +3,12 @@
 use trunk::{NationalPlan, Rate, UnitPrice};
 
 use super::{Deck, Target};
-use crate::Result;
 use crate::cell::is_in;
+use crate::error::ReadError;
 use crate::merge::predecessor;
 
 /// Stops if the median price of a minute is [`FACTOR`] times higher or lower than expected.
-pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<()> {
+pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<(), ReadError> {
     let is_charged = |rate: &Rate| !rate.blocked && rate.per_minute.0 > 0;
     let rates = deck
         .entries
@@ -81,12 +81,12 @@ pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<(
     }
 }
 
-fn stop(median: u64, currency: &str, expected: &str) -> String {
-    format!(
-        "the median price of a minute would be {} {currency}, and {expected}: decide with --unit cents, --unit per-second, \
-         or --unit whole if it is right",
-        UnitPrice(median)
-    )
+fn stop(median: u64, currency: &str, expected: &str) -> ReadError {
+    ReadError::UnusualMedian {
+        median: UnitPrice(median),
+        currency: currency.to_owned(),
+        expected: expected.to_owned(),
+    }
 }
 
 /// The lower median.

@@ -22,11 +22,12 @@ use std::collections::BTreeSet;
 use machine::WallTime;
 use trunk::{DeckOptions, Rate, SmolStr, Tariff};
 
+use crate::error::ReadError;
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::Table;
-use crate::{Progress, Reserve, Result, cell, money};
+use crate::{Progress, Reserve, cell, money};
 use assumptions::Assumptions;
 use destinations::Destinations;
 use duplicates::Keep;
@@ -94,7 +95,7 @@ pub fn read_deck(
     reading: &mut Reading,
     progress: Progress<'_>,
     reserve: Reserve<'_>,
-) -> Result<Deck> {
+) -> Result<Deck, ReadError> {
     let stored = target.tariff.and_then(Tariff::deck_options);
     let kept::Found {
         table,
@@ -139,7 +140,7 @@ pub fn read_deck(
     });
     let (mut deck, findings) = reader.finish()?;
     if reading.rows == 0 {
-        return Err("the file has no rows with rates".to_owned());
+        return Err(ReadError::NoRates);
     }
     duplicates::resolve(&mut deck.entries, keep, reading);
     assumptions.check_notes_against_options(&findings, &mut settled)?;

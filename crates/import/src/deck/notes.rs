@@ -6,9 +6,10 @@ use machine::WallTime;
 use super::{increments, unit};
 use crate::cell::{self, is_in, shown};
 use crate::date::{self, Dates};
+use crate::error::ReadError;
+use crate::money;
 use crate::sheet::Row;
 use crate::table::Table;
-use crate::{Result, money};
 
 /// The rows above the header, and those below it without data.
 #[derive(Debug)]
@@ -167,14 +168,12 @@ impl Notes {
     }
 
     /// The date in a title, behind words such as `effective` or `gültig ab`.
-    pub(super) fn effective(&self, dates: &Dates) -> Result<Option<WallTime>> {
+    pub(super) fn effective(&self, dates: &Dates) -> Result<Option<WallTime>, ReadError> {
         for note in self.0.iter().filter(|note| note.is_title) {
             if let Some(text) = note.start_date() {
-                let unclear = |why| {
-                    format!(
-                        "the title {}: {why}, or give the date with --effective",
-                        shown(&note.text)
-                    )
+                let unclear = |why| ReadError::InvalidTitleDate {
+                    title: shown(&note.text),
+                    cause: why,
                 };
                 return dates.start(&text).map_err(unclear);
             }
@@ -183,16 +182,15 @@ impl Notes {
     }
 
     /// Stops if a note below the header may give a start in the future.
-    pub(super) fn check_start(&self, dates: &Dates, now: WallTime) -> Result<()> {
+    pub(super) fn check_start(&self, dates: &Dates, now: WallTime) -> Result<(), ReadError> {
         for note in self.0.iter().filter(|note| !note.is_title) {
             let Some(text) = note.start_date() else {
                 continue;
             };
             if !dates.start(&text).is_ok_and(|start| start <= Some(now)) {
-                return Err(format!(
-                    "{} may say when the rates begin: decide with --effective DATE or --effective now",
-                    note.describe()
-                ));
+                return Err(ReadError::NoteMayGiveStart {
+                    note: note.describe(),
+                });
             }
         }
         Ok(())
@@ -316,7 +314,7 @@ impl Note {
 }
 
 /// Refuses to read dates as UTC if a heading or a title names another zone.
-pub(super) fn check_zone<'a>(mut texts: impl Iterator<Item = &'a str>) -> Result<()> {
+pub(super) fn check_zone<'a>(mut texts: impl Iterator<Item = &'a str>) -> Result<(), ReadError> {
     let has_offset = |text: &str| {
         let text = text.to_uppercase().replace(' ', "");
         let mut offsets = ["GMT+", "GMT-", "UTC+", "UTC-"]
@@ -332,10 +330,7 @@ pub(super) fn check_zone<'a>(mut texts: impl Iterator<Item = &'a str>) -> Result
             .any(|word| is_in(ZONES, word))
     };
     match texts.find(|text| has_offset(text) || has_name(text)) {
-        Some(text) => Err(format!(
-            "{} names a time zone: give it with --time-zone, such as Europe/Berlin or UTC+1",
-            shown(text)
-        )),
+        Some(text) => Err(ReadError::NamedTimeZone { text: shown(text) }),
         None => Ok(()),
     }
 }

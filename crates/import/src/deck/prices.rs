@@ -3,8 +3,8 @@
 use trunk::UnitPrice;
 
 use super::unit::{self, PRICE_ROLES, Period, Units};
-use crate::Result;
 use crate::cell::{self, is_blank, shown};
+use crate::error::{ReadError, RowError};
 use crate::money::{self, Prices};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
@@ -65,7 +65,7 @@ impl<'a> PriceReader<'a> {
         table: &'a Table,
         options: &RateOptions,
         units: Units,
-    ) -> Result<PriceReader<'a>> {
+    ) -> Result<PriceReader<'a>, ReadError> {
         let columns = PRICE_ROLES.map(|role| table.column(role));
         let decimals = [("point", '.'), ("comma", ','), (".", '.'), (",", ',')];
         let decimal = options::word("--decimal", options.decimal.as_deref(), &decimals)?;
@@ -105,7 +105,7 @@ impl<'a> PriceReader<'a> {
         row: Row<'a>,
         is_priced: bool,
         reading: &mut Reading,
-    ) -> Result<RowPrices> {
+    ) -> Result<RowPrices, RowError> {
         let unit = self.unit(row)?;
         let mut read = [None; 5];
         for (price, column) in read.iter_mut().zip(self.columns) {
@@ -128,9 +128,7 @@ impl<'a> PriceReader<'a> {
         self.findings.has_other_periods |= unit.period != Period::MINUTE;
         let Period::Seconds(seconds) = unit.period else {
             if intrastate.or(indeterminate).or(next_per_minute).is_some() {
-                return Err(
-                    "a price of a call can't depend on the jurisdiction or the duration".to_owned(),
-                );
+                return Err(RowError::VaryingCallPrice);
             }
             let setup = UnitPrice(setup.0.saturating_add(per_minute.unwrap_or_default().0));
             return Ok(RowPrices {
@@ -151,7 +149,7 @@ impl<'a> PriceReader<'a> {
     }
 
     /// The unit by the row's own cells of currency and unit.
-    fn unit(&mut self, row: Row<'a>) -> Result<RowUnit> {
+    fn unit(&mut self, row: Row<'a>) -> Result<RowUnit, RowError> {
         let cells = (row.get(self.currency_column), row.get(self.unit_column));
         if let Some((last_cells, unit)) = self.last_unit
             && last_cells == cells
@@ -173,7 +171,9 @@ impl<'a> PriceReader<'a> {
             if code == "$" || (super::is_code(&code) && code != "CTS") {
                 self.note_currency(Some(&code), at)?;
             } else if !unit.is_in_cents {
-                return Err(format!("{} is not a currency such as EUR", shown(cells.0)));
+                return Err(RowError::NotACurrency {
+                    text: shown(cells.0),
+                });
             }
             if unit.is_in_cents {
                 self.findings.unit_source = Some(self.table.describe(at));
@@ -198,14 +198,15 @@ impl<'a> PriceReader<'a> {
         at: usize,
         unit: RowUnit,
         reading: &mut Reading,
-    ) -> Result<UnitPrice> {
+    ) -> Result<UnitPrice, RowError> {
         let text = row.get(at);
         let behind = row.get(at + 1);
         let is_split = self.width.is_some_and(|width| row.width() > width) && cell::is_digits(text);
         if is_split && behind.len() > 2 && cell::is_digits(behind) {
-            return Err(format!(
-                "the row has more cells than the header: put the price `{text},{behind}` in quotes"
-            ));
+            return Err(RowError::SplitPrice {
+                whole: text.to_owned(),
+                decimals: behind.to_owned(),
+            });
         }
         let is_setup = Some(at) == self.columns[1];
         let follows_row = unit.is_in_cents && !self.units.has_own_unit(at);
@@ -215,18 +216,13 @@ impl<'a> PriceReader<'a> {
         let mut amount = self.prices.read(text, is_in_cents)?;
         let is_bare = amount.currency.is_none() && !amount.names_cents;
         if is_unclear && is_bare && !is_in_cents && !self.units.is_given && amount.price.0 > 0 {
-            return Err(format!(
-                "{} may be in cents like the price: {}",
-                self.table.describe(at),
-                unit::CENTS
-            ));
+            return Err(RowError::MaybeInCents {
+                column: self.table.describe(at),
+            });
         }
         if is_in_cents && amount.currency.is_some() && !amount.names_cents {
             if self.units.is_headed_in_cents(at) || (follows_row && !is_setup) {
-                return Err(format!(
-                    "{} is in whole units, and its heading or row says cents: correct one",
-                    shown(text)
-                ));
+                return Err(RowError::WholeUnitsAmongCents { text: shown(text) });
             }
             is_in_cents = false;
             amount = self.prices.read(text, false)?;
@@ -247,14 +243,15 @@ impl<'a> PriceReader<'a> {
         Ok(amount.price)
     }
 
-    fn note_currency(&mut self, named: Option<&str>, column: usize) -> Result<()> {
+    fn note_currency(&mut self, named: Option<&str>, column: usize) -> Result<(), RowError> {
         let Some(named) = named else { return Ok(()) };
         match &self.findings.currency {
             Some((known, _)) if money::fits(named, known) => {}
             Some((known, _)) if !money::fits(known, named) => {
-                return Err(format!(
-                    "this price is in {named}, and those before it are in {known}"
-                ));
+                return Err(RowError::MixedCurrencies {
+                    currency: named.to_owned(),
+                    earlier: known.clone(),
+                });
             }
             _ => self.findings.currency = Some((named.to_owned(), self.table.describe(column))),
         }
@@ -269,7 +266,7 @@ impl RowPrices {
         &mut self,
         increments: Option<[u32; 2]>,
         reading: &mut Reading,
-    ) -> Result<()> {
+    ) -> Result<(), RowError> {
         let (Some(first), Some(next)) = (self.per_minute, self.next_per_minute) else {
             return Ok(());
         };
@@ -277,18 +274,12 @@ impl RowPrices {
             return Ok(());
         }
         let Some([seconds, _]) = increments else {
-            return Err(
-                "the first increment has its own price, and no length: give it with --increments"
-                    .to_owned(),
-            );
+            return Err(RowError::FirstPriceWithoutLength);
         };
         let with_first = self.setup.0.saturating_add(scaled(first, seconds, 60)?.0);
         let setup = with_first.checked_sub(scaled(next, seconds, 60)?.0);
         let (Some(setup), None) = (setup, self.intrastate.or(self.indeterminate)) else {
-            return Err(format!(
-                "a tariff can't have {first} for the first increment and {next} for the others: choose one price with \
-                 --column per_minute=COLUMN, and ignore the other"
-            ));
+            return Err(RowError::UnsupportedSteps { first, next });
         };
         self.setup = UnitPrice(setup);
         self.per_minute = Some(next);
@@ -298,10 +289,10 @@ impl RowPrices {
 }
 
 /// A price times a fraction, rounded half up.
-fn scaled(price: UnitPrice, times: u32, divisor: u32) -> Result<UnitPrice> {
+fn scaled(price: UnitPrice, times: u32, divisor: u32) -> Result<UnitPrice, RowError> {
     let divisor = u128::from(divisor.max(1));
     let units = (u128::from(price.0) * u128::from(times) + divisor / 2) / divisor;
     u64::try_from(units)
         .map(UnitPrice)
-        .map_err(|_| format!("{price} is too large for a price"))
+        .map_err(|_| RowError::ScaledPriceTooLarge { price })
 }

@@ -10,10 +10,10 @@ use super::notes::{self, Notes};
 use super::prices::{Findings, PriceReader};
 use super::status::{self, State, States};
 use super::{Deck, Entry, EntryKind, increments};
-use crate::Result;
 use crate::budget::{Reserve, memory_of_rate};
 use crate::cell::{self, is_blank};
 use crate::date::{Dates, Order};
+use crate::error::{FileError, OptionError, ReadError, RowError};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::sheet::Row;
@@ -35,7 +35,7 @@ pub(super) struct RowReader<'a> {
     size: usize,
     reserve: Reserve<'a>,
     /// An error once the deck is too large; no more rows are read then.
-    room: Result<()>,
+    room: Result<(), ReadError>,
     deck: Deck,
 }
 
@@ -65,7 +65,7 @@ impl<'a> RowReader<'a> {
         destinations: Destinations,
         prices: PriceReader<'a>,
         reserve: Reserve<'a>,
-    ) -> Result<RowReader<'a>> {
+    ) -> Result<RowReader<'a>, ReadError> {
         let columns = Columns::of(table);
         let orders = [("dmy", Order::DayFirst), ("mdy", Order::MonthFirst)];
         let order = options::word("--date-order", options.date_order.as_deref(), &orders)?;
@@ -82,7 +82,10 @@ impl<'a> RowReader<'a> {
             states: States::new(table),
             checked_starts: BTreeSet::new(),
             last_start: (String::new(), None),
-            increments: increments.map_err(|why| format!("--increments: {why}"))?,
+            increments: increments.map_err(|cause| OptionError::InvalidValue {
+                option: "--increments",
+                cause,
+            })?,
             size: 0,
             reserve,
             room: Ok(()),
@@ -102,16 +105,19 @@ impl<'a> RowReader<'a> {
         notes: &Notes,
         now: WallTime,
         reading: &mut Reading,
-    ) -> Result<()> {
+    ) -> Result<(), ReadError> {
         let date_column = self.columns.dates[0];
         if let (Some(at), None) = (date_column, &options.time_zone) {
             notes::check_zone(notes.titles().chain([table.heading(at)]))?;
         }
         if let Some(given) = &options.effective {
-            self.deck.effective = self
-                .dates
-                .start(given)
-                .map_err(|why| format!("--effective: {why}"))?;
+            self.deck.effective =
+                self.dates
+                    .start(given)
+                    .map_err(|cause| OptionError::InvalidValue {
+                        option: "--effective",
+                        cause,
+                    })?;
         } else if date_column.is_none() {
             self.deck.effective = notes.effective(&self.dates)?;
             match self.deck.effective.map(crate::export::time) {
@@ -125,12 +131,12 @@ impl<'a> RowReader<'a> {
     }
 
     /// The deck, with the price information from its table.
-    pub(super) fn finish(self) -> Result<(Deck, Findings)> {
+    pub(super) fn finish(self) -> Result<(Deck, Findings), ReadError> {
         self.room?;
         Ok((self.deck, self.prices.finish()))
     }
 
-    pub(super) fn read(&mut self, row: Row<'a>, reading: &mut Reading) -> Result<()> {
+    pub(super) fn read(&mut self, row: Row<'a>, reading: &mut Reading) -> Result<(), RowError> {
         if self.room.is_err() {
             return Ok(());
         }
@@ -146,20 +152,24 @@ impl<'a> RowReader<'a> {
     fn make_room(&mut self, rates: usize, origins: usize) -> bool {
         self.size += rates * (1 + origins / 8);
         self.room = if self.size > SIZE_MAX {
-            Err(format!(
-                "the deck has more than {SIZE_MAX} rates, with eight origins counted as one: import it in parts"
-            ))
+            Err(ReadError::TooManyRates { max: SIZE_MAX })
         } else {
             (self.reserve)(rates * memory_of_rate(origins))
+                .map_err(|reason| FileError::Memory(reason).into())
         };
         self.room.is_ok()
     }
 
-    fn add(&mut self, row: Row<'a>, prefixes: &[SmolStr], reading: &mut Reading) -> Result<()> {
+    fn add(
+        &mut self,
+        row: Row<'a>,
+        prefixes: &[SmolStr],
+        reading: &mut Reading,
+    ) -> Result<(), RowError> {
         let (rate, kind) = self.rate(row, reading)?;
         let directions = status::directions(row.get(self.columns.direction))?;
         if rate.blocked && directions == [true] {
-            return Err("an incoming rate can't be blocked".to_owned());
+            return Err(RowError::BlockedIncoming);
         }
         let origins = self.destinations.origins(row)?;
         self.deck.increments =
@@ -223,14 +233,14 @@ impl<'a> RowReader<'a> {
     }
 
     /// The rate of a row, without its prefix, direction and origins.
-    fn rate(&mut self, row: Row<'a>, reading: &mut Reading) -> Result<(Rate, EntryKind)> {
+    fn rate(&mut self, row: Row<'a>, reading: &mut Reading) -> Result<(Rate, EntryKind), RowError> {
         let state = self.states.of(row, reading)?;
         if state == State::Disabled {
             return Ok((Rate::default(), EntryKind::Removal { has_price: false }));
         }
         let mut prices = self.prices.read(row, state == State::Priced, reading)?;
         if prices.per_minute.is_none() && state == State::Priced {
-            return Err("the price is missing: write 0 if calls are free, or `blocked`".to_owned());
+            return Err(RowError::MissingPrice);
         }
         let increments = self.increments(row)?;
         if state != State::Blocked {
@@ -269,12 +279,12 @@ impl<'a> RowReader<'a> {
             .zip(effective_until)
             .is_some_and(|(from, until)| until <= from)
         {
-            return Err("the rate ends before it begins".to_owned());
+            return Err(RowError::EndBeforeStart);
         }
         Ok((rate, EntryKind::Rate))
     }
 
-    fn increments(&self, row: Row<'_>) -> Result<Option<[u32; 2]>> {
+    fn increments(&self, row: Row<'_>) -> Result<Option<[u32; 2]>, RowError> {
         let [pair, first, next, _] = self.columns.increments.map(|at| row.get(at));
         let mut default = self.increments;
         if self.columns.continues_by_the_second && increments::seconds(first)?.is_some() {
@@ -290,7 +300,7 @@ impl<'a> RowReader<'a> {
         Ok(own.or(self.increments))
     }
 
-    fn period(&mut self, row: Row<'_>) -> Result<(Option<WallTime>, Option<WallTime>)> {
+    fn period(&mut self, row: Row<'_>) -> Result<(Option<WallTime>, Option<WallTime>), RowError> {
         let [day, time, end] = self.columns.dates.map(|at| row.get(at));
         let joined = (!is_blank(time) && !is_blank(day)).then(|| format!("{day} {time}"));
         let start = joined.as_deref().unwrap_or(day);

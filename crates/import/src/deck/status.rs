@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::Result;
 use crate::cell::{self, is_in, shown};
+use crate::error::RowError;
 use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::{Table, letter};
@@ -70,7 +70,7 @@ impl States {
         }
     }
 
-    pub(super) fn of(&mut self, row: Row<'_>, reading: &mut Reading) -> Result<State> {
+    pub(super) fn of(&mut self, row: Row<'_>, reading: &mut Reading) -> Result<State, RowError> {
         let enabled = row.get(self.enabled);
         if !cell::is_blank(enabled) && !flag(enabled, Status::Priced)? {
             return Ok(State::Disabled);
@@ -92,20 +92,17 @@ impl States {
             let status = match remembered(&mut self.known, text) {
                 Phrase::Whole(status) => status,
                 Phrase::Leading(_) if is_comment => {
-                    return Err(format!(
-                        "the remark {} may be a state: decide with --column status={1} or --column comment={1}",
-                        shown(text),
-                        letter(at)
-                    ));
+                    return Err(RowError::RemarkMayBeStatus {
+                        text: shown(text),
+                        letter: letter(at),
+                    });
                 }
                 Phrase::Leading(status) => status,
                 Phrase::Mention if self.statuses.contains(&at) => {
-                    return Err(format!(
-                        "the status {} is unclear: write `blocked` or `deleted`, or take the column as remarks with \
-                         --column comment={}",
-                        shown(text),
-                        letter(at)
-                    ));
+                    return Err(RowError::UnclearStatus {
+                        text: shown(text),
+                        letter: letter(at),
+                    });
                 }
                 Phrase::Mention if is_comment => {
                     reading.warn(&format!(
@@ -145,7 +142,7 @@ pub(super) fn of_whole_text(text: &str) -> Status {
 }
 
 /// A cell that is a boolean, or names a status; `meaning` is the one that stands for yes.
-fn flag(text: &str, meaning: Status) -> Result<bool> {
+fn flag(text: &str, meaning: Status) -> Result<bool, RowError> {
     cell::truth(text).or_else(|why| match phrase(text) {
         Phrase::Whole(status) | Phrase::Leading(status) if status == meaning => Ok(true),
         Phrase::Whole(Status::Blocked) if meaning == Status::Priced => Ok(false),
@@ -212,7 +209,7 @@ fn phrase(text: &str) -> Phrase {
 }
 
 /// The values of `incoming` that a cell stands for.
-pub(super) fn directions(text: &str) -> Result<&'static [bool]> {
+pub(super) fn directions(text: &str) -> Result<&'static [bool], RowError> {
     if text.is_empty() || text == "outbound" {
         return Ok(&[false]);
     }
@@ -234,10 +231,7 @@ pub(super) fn directions(text: &str) -> Result<&'static [bool]> {
         word if is_in("both inboundoutbound outboundinbound beide ambos", word) => {
             Ok(&[false, true])
         }
-        _ => Err(format!(
-            "{} is not a direction: write inbound or outbound",
-            shown(text)
-        )),
+        _ => Err(RowError::NotADirection { text: shown(text) }),
     }
 }
 

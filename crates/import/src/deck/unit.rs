@@ -2,9 +2,10 @@
 
 use super::notes::Notes;
 use crate::cell::{self, is_in, shown};
+use crate::error::{ReadError, RowError};
+use crate::money;
 use crate::options::{self, RateOptions};
 use crate::table::{Table, letter};
-use crate::{Result, money};
 
 /// The billing unit of a price.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +49,7 @@ impl Units {
         options: &RateOptions,
         notes: &Notes,
         currency: Option<&str>,
-    ) -> Result<Units> {
+    ) -> Result<Units, ReadError> {
         let words = [
             ("whole", Given::Whole),
             ("cents", Given::Cents),
@@ -91,10 +92,9 @@ impl Units {
                 units.with_own_unit.push(at);
             }
             if is_in_pence && has_p_as_unit(heading) && money::currency(heading).is_some() {
-                return Err(format!(
-                    "{} may be in pence or in pounds: {CENTS}",
-                    table.describe(at)
-                ));
+                return Err(ReadError::PenceOrPounds {
+                    column: table.describe(at),
+                });
             }
             let source = if names_cents(heading, currency) || (is_in_pence && names_pence(heading))
             {
@@ -117,21 +117,26 @@ impl Units {
     }
 
     /// Stops if something suggests another unit than the one that would be used.
-    fn check(&self, table: &Table, notes: &Notes, main: usize, prices: &[usize]) -> Result<()> {
+    fn check(
+        &self,
+        table: &Table,
+        notes: &Notes,
+        main: usize,
+        prices: &[usize],
+    ) -> Result<(), ReadError> {
         let heading = table.heading(main);
         let words = cell::words(heading);
         let has_unit_column = table.column("unit").is_some();
         if words.iter().any(|word| is_in(SECOND, word)) && !has_unit_column {
-            return Err(format!(
-                "{} may have prices of a second: {PER_SECOND}",
-                table.describe(main)
-            ));
+            return Err(ReadError::MaybePerSecond {
+                column: table.describe(main),
+            });
         }
         if !names_minutes(heading)
             && !has_unit_column
             && let Some(note) = notes.about_seconds().next()
         {
-            return Err(format!("{}: {PER_SECOND}", note.text));
+            return Err(ReadError::NoteSuggestsPerSecond { note: note.text });
         }
         let is_plain = |at: usize| {
             let is_charged =
@@ -145,10 +150,9 @@ impl Units {
         };
         if self.is_in_cents(main) {
             return match prices.iter().find(|at| is_plain(**at)) {
-                Some(at) => Err(format!(
-                    "{} may be in cents like the price: {CENTS}",
-                    table.describe(*at)
-                )),
+                Some(at) => Err(ReadError::MaybeInCents {
+                    column: table.describe(*at),
+                }),
                 None => Ok(()),
             };
         }
@@ -163,7 +167,7 @@ impl Units {
                     && !names_cents("unit")
                     && !names_cents("per_minute") =>
             {
-                Err(format!("{}: {CENTS}", note.text))
+                Err(ReadError::NoteSuggestsCents { note: note.text })
             }
             _ => Ok(()),
         }
@@ -185,7 +189,7 @@ impl Units {
 /// The period in a cell of the column `unit`, such as `per call`, `ct/min` or `60s`.
 ///
 /// `is_for_a_minute`: the price's heading says so.
-pub(super) fn period(text: &str, column: usize, is_for_a_minute: bool) -> Result<Period> {
+pub(super) fn period(text: &str, column: usize, is_for_a_minute: bool) -> Result<Period, RowError> {
     let mut words = cell::words(text);
     let is_per = |word: &String| is_in("per pro par por", word);
     let has_per = text.contains('/') || words.iter().any(is_per);
@@ -214,13 +218,9 @@ pub(super) fn period(text: &str, column: usize, is_for_a_minute: bool) -> Result
         }
         _ => None,
     };
-    period.ok_or_else(|| {
-        format!(
-            "{} is not a unit for this price, such as `per minute`, `60s` or `per call`: --column ignore={} leaves the \
-             column out",
-            shown(text),
-            letter(column)
-        )
+    period.ok_or_else(|| RowError::NotAUnit {
+        text: shown(text),
+        letter: letter(column),
     })
 }
 
@@ -277,5 +277,3 @@ pub(super) const PRICE_ROLES: [&str; 5] = [
 pub(super) const SECOND: &str =
     "sec secs second seconds sek sekunde sekunden seconde secondes segundo";
 const MINUTE: &str = "min mins minute minutes minuten minuut minuto";
-pub(super) const CENTS: &str = "decide with --unit cents or --unit whole";
-const PER_SECOND: &str = "decide with --unit per-second or --unit whole";

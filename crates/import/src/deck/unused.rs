@@ -7,10 +7,11 @@ use super::settled::Settled;
 use super::status::{self, Status};
 use super::unit::PRICE_ROLES;
 use crate::cell::{self, is_in};
+use crate::error::ReadError;
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::table::{Table, letter};
-use crate::{Result, date, money};
+use crate::{date, money};
 
 /// Checks all unused columns, and names the first that needs a decision. `options` are `given` and the kept ones.
 pub(super) fn check(
@@ -19,7 +20,7 @@ pub(super) fn check(
     options: &RateOptions,
     settled: &mut Settled,
     reading: &mut Reading,
-) -> Result<()> {
+) -> Result<(), ReadError> {
     // A cell beyond a CSV file's header makes its row bad.
     let width = table.csv_width().unwrap_or(usize::MAX);
     for at in table.unused().into_iter().filter(|at| *at < width) {
@@ -42,7 +43,11 @@ pub(super) fn check(
                     choices.join(", ")
                 ),
             };
-            return Err(format!("{} {what}{choices}", table.describe(at)));
+            return Err(ReadError::UnusedColumn {
+                column: table.describe(at),
+                what,
+                choices,
+            });
         }
     }
     for at in table.all("status").filter(|at| !table.is_given(*at)) {
@@ -50,9 +55,10 @@ pub(super) fn check(
         if !column.has_word("change changes") && column.has_both_flags() {
             let name = table.describe(at);
             let letter = letter(at);
-            return Err(format!(
-                "{name} has flags: give the column a role with --column enabled={letter}, blocked={letter} or ignore={letter}"
-            ));
+            return Err(ReadError::StatusWithFlags {
+                column: name,
+                letter,
+            });
         }
     }
     Ok(())

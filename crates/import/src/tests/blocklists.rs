@@ -2,19 +2,19 @@
 
 use super::files::zipped;
 use super::some;
-use crate::{BlocklistOptions, Reading, read_blocklist};
+use crate::{BlocklistOptions, Reading};
 
 /// The entries of a file, or its problems.
 fn read_with(file: &[u8], options: &BlocklistOptions) -> String {
     let mut reading = Reading::default();
-    match read_blocklist(file, options, &mut reading, &|_| Ok(())) {
+    match crate::blocklist::read_blocklist(file, options, &mut reading, &|_| Ok(())) {
         Ok(_) if reading.bad_rows > 0 => reading.problems.join("\n"),
         Ok(entries) => entries
             .iter()
             .map(ToString::to_string)
             .collect::<Vec<_>>()
             .join(" "),
-        Err(why) => why,
+        Err(error) => error.to_string(),
     }
 }
 

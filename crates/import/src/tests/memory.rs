@@ -34,6 +34,7 @@ fn expanded_rows_count_against_the_memory_budget() {
             &budget(),
         )
         .err()
+        .map(|error| error.to_string())
     };
     assert_eq!(read(b"Prefix,Rate\n31000-31099,1"), None);
     let long_format = format!(
@@ -69,7 +70,7 @@ fn each_number_of_a_range_counts_with_its_settings() {
     let read = |note: &str| {
         let file = format!("Number,Note\n+312055501xx,{note}");
         let known = (&["e164", "note"][..], &trunk::Resources::default());
-        crate::read_numbers(
+        crate::numbers::read_numbers(
             file.as_bytes(),
             &Default::default(),
             known,
@@ -78,6 +79,7 @@ fn each_number_of_a_range_counts_with_its_settings() {
             &budget(),
         )
         .err()
+        .map(|error| error.to_string())
     };
     assert_eq!(
         (read("a"), read(&"a".repeat(4_000))),

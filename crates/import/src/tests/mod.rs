@@ -14,8 +14,10 @@ mod numbers;
 use machine::WallTime;
 use trunk::{Rate, Tariff};
 
+use crate::deck::read_deck;
 use crate::export::time;
-use crate::{RateChanges, RateOptions, Reading, Target, merge, read_deck};
+use crate::merge::merge;
+use crate::{RateChanges, RateOptions, Reading, Target};
 
 fn options() -> RateOptions {
     RateOptions {
@@ -76,10 +78,11 @@ fn import(
         &mut reading,
         &|_, _| {},
         &|_| Ok(()),
-    )?;
+    )
+    .map_err(|error| error.to_string())?;
     match reading.problems.into_iter().next() {
         Some(problem) if !options.skip_bad_rows => Err(problem),
-        _ => merge(old, &deck, options, at(now)),
+        _ => merge(old, &deck, options, at(now)).map_err(|error| error.to_string()),
     }
 }
 

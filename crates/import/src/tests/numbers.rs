@@ -3,7 +3,8 @@
 use trunk::{Name, Resource, Resources, Tenant, Trunk};
 
 use super::some;
-use crate::{NumberOptions, Reading, read_numbers};
+use crate::numbers::read_numbers;
+use crate::{NumberOptions, Reading};
 
 /// The tenant `shop` has the trunks `north` and `south`; `bakery` has `oven`.
 fn resources() -> Resources {
@@ -180,7 +181,12 @@ fn a_list_of_north_american_numbers_without_a_country_is_refused() {
         &|_, _| {},
         &|_| Ok(()),
     );
-    assert!(outcome.unwrap_err().contains("decide with --country US"));
+    assert!(
+        outcome
+            .unwrap_err()
+            .to_string()
+            .contains("decide with --country US")
+    );
     assert_eq!(read(file, Some("US")), "+13235550142; +16465550143");
 }
 
