@@ -10,9 +10,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use machine::WallTime;
+use thiserror::Error;
 
-use crate::BlockingSink;
 use crate::batch::{Batch, HOUR, number_of};
+use crate::{BlockingSink, SinkError};
 
 /// The files of one sink, as one node writes them.
 pub(crate) struct Files {
@@ -88,11 +89,11 @@ impl Files {
     }
 
     /// Finishes this node's parts, because another node delivers now.
-    pub(crate) fn leave(mut self) -> Result<(), String> {
-        let own = self.parts().map_err(|error| self.explain(&error))?;
+    pub(crate) fn leave(mut self) -> Result<(), FilesError> {
+        let own = self.parts().map_err(|error| self.explain(error))?;
 
         for name in own.into_iter().filter(|name| name.node == self.node) {
-            self.finish(&name).map_err(|error| self.explain(&error))?;
+            self.finish(&name).map_err(|error| self.explain(error))?;
         }
         Ok(())
     }
@@ -255,61 +256,93 @@ impl Files {
         Ok(())
     }
 
-    fn explain(&self, error: &io::Error) -> String {
-        let directory = self.directory.display();
+    fn explain(&self, error: io::Error) -> FilesError {
+        let directory = self.directory.clone();
+        let node = self.node;
         match error.kind() {
-            io::ErrorKind::NotFound => {
-                format!(
-                    "{directory}: {error}; create its parent directory on node {}",
-                    self.node
-                )
-            }
-            io::ErrorKind::PermissionDenied => {
-                format!(
-                    "{directory}: {error}; let the node's user write there, on node {}",
-                    self.node
-                )
-            }
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-                format!(
-                    "{directory}: {error}; free disk space on node {}: records wait until then",
-                    self.node
-                )
-            }
-            _ => format!("{directory} on node {}: {error}", self.node),
+            io::ErrorKind::NotFound => FilesError::NoParent {
+                directory,
+                node,
+                error,
+            },
+            io::ErrorKind::PermissionDenied => FilesError::Denied {
+                directory,
+                node,
+                error,
+            },
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => FilesError::DiskFull {
+                directory,
+                node,
+                error,
+            },
+            _ => FilesError::Other {
+                directory,
+                node,
+                error,
+            },
         }
     }
 }
 
 impl BlockingSink for Files {
-    fn deliver(&mut self, batch: &Batch, _: WallTime) -> Result<(), String> {
-        self.write(batch).map_err(|error| {
+    fn deliver(&mut self, batch: &Batch, _: WallTime) -> Result<(), SinkError> {
+        if let Err(error) = self.write(batch) {
             // A partial line may have been written, so the next delivery must reopen.
             self.is_open = false;
-            self.explain(&error)
-        })
+            return Err(self.explain(error).into());
+        }
+        Ok(())
     }
 
-    fn rest(&mut self, now: WallTime) -> Result<(), String> {
-        self.open().map_err(|error| self.explain(&error))?;
-        let before = WallTime(now.0 - LATE.as_millis() as i64).to_rfc3339();
+    fn rest(&mut self, now: WallTime) -> Result<(), SinkError> {
+        self.open().map_err(|error| self.explain(error))?;
+        let cutoff = WallTime(now.0 - LATE.as_millis() as i64).to_rfc3339();
         let is_over = |part: &mut Part| {
-            before
+            cutoff
                 .get(..HOUR)
                 .is_some_and(|hour| hour > part.name.hour.as_str())
         };
-        match self.part.take_if(is_over) {
-            Some(part) => self.finish(&part.name).map_err(|error| {
-                self.is_open = false;
-                self.explain(&error)
-            }),
-            None => Ok(()),
+        if let Some(part) = self.part.take_if(is_over)
+            && let Err(error) = self.finish(&part.name)
+        {
+            self.is_open = false;
+            return Err(self.explain(error).into());
         }
+        Ok(())
     }
 
-    fn reach(&mut self) -> Result<(), String> {
-        self.open().map_err(|error| self.explain(&error))
+    fn reach(&mut self) -> Result<(), SinkError> {
+        self.open().map_err(|error| self.explain(error).into())
     }
+}
+
+/// Why a node can't write to a sink's directory.
+#[derive(Debug, Error)]
+pub(crate) enum FilesError {
+    #[error("{directory}: {error}; create its parent directory on node {node}")]
+    NoParent {
+        directory: PathBuf,
+        node: u64,
+        error: io::Error,
+    },
+    #[error("{directory}: {error}; let the node's user write there, on node {node}")]
+    Denied {
+        directory: PathBuf,
+        node: u64,
+        error: io::Error,
+    },
+    #[error("{directory}: {error}; free disk space on node {node}: records wait until then")]
+    DiskFull {
+        directory: PathBuf,
+        node: u64,
+        error: io::Error,
+    },
+    #[error("{directory} on node {node}: {error}")]
+    Other {
+        directory: PathBuf,
+        node: u64,
+        error: io::Error,
+    },
 }
 
 /// Truncates a partial line left by a crash or a full disk, and seeks to the end; returns the number of the last
@@ -517,7 +550,8 @@ mod tests {
             .expect("delivered");
         let why = files(directory, 1)
             .deliver(&new, wall(2, 0, 0))
-            .expect_err("it is another record");
+            .expect_err("it is another record")
+            .to_string();
         assert!(
             why.ends_with("of another cluster: name another directory"),
             "{why}"
@@ -572,7 +606,8 @@ mod tests {
         let mut sink = files(&place.path().join("a/b"), 3);
         let why = sink
             .deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0))
-            .expect_err("there is no a");
+            .expect_err("there is no a")
+            .to_string();
         assert!(
             why.contains("/a/b: ") && why.ends_with("create its parent directory on node 3"),
             "{why}"

@@ -10,6 +10,9 @@ use trunk::Sink;
 use crate::batch::Batch;
 use crate::delivery::Limit;
 
+/// The error of a sink's client. Each kind of sink has its own type, whose text gives the operator the cause and a remedy.
+pub type SinkError = Box<dyn std::error::Error + Send + Sync>;
+
 /// The environment of one node's deliveries.
 pub trait Host: Send + Sync + 'static {
     /// The node's clock.
@@ -40,7 +43,7 @@ pub trait Worker: Send + Sync {
     fn is_finished(&self) -> bool;
 }
 
-/// The client of one sink. An error is a message for the operator.
+/// The client of one sink.
 pub trait Client: Send {
     /// Writes records. After `Ok` all are durable in the sink; after an error it may have any of them.
     fn deliver<'a>(

@@ -6,14 +6,16 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use machine::WallTime;
+use thiserror::Error;
+use ureq::http::StatusCode;
 
 use trunk::BodyFormat;
 
 use crate::batch::Batch;
 use crate::delivery::Limit;
 use crate::retry_after::retry_after;
-use crate::tls::Trust;
-use crate::{BlockingSink, PATIENCE};
+use crate::tls::{TlsError, Trust};
+use crate::{BlockingSink, PATIENCE, SinkError};
 
 /// A webhook.
 pub(crate) struct Webhook {
@@ -55,7 +57,7 @@ impl Webhook {
         }
     }
 
-    fn take_agent(&mut self) -> Result<ureq::Agent, String> {
+    fn take_agent(&mut self) -> Result<ureq::Agent, TlsError> {
         if let Some(agent) = self.agent.take() {
             return Ok(agent);
         }
@@ -72,6 +74,11 @@ impl Webhook {
     /// The part of the URL that may be shown; the rest may contain a secret.
     fn host(&self) -> &str {
         self.url.split('/').nth(2).unwrap_or_default()
+    }
+
+    fn request_failed(&self, error: ureq::Error) -> WebhookError {
+        let host = self.host().to_owned();
+        WebhookError::Request { host, error }
     }
 
     fn post(
@@ -106,12 +113,11 @@ impl Webhook {
 }
 
 impl BlockingSink for Webhook {
-    fn deliver(&mut self, batch: &Batch, now: WallTime) -> Result<(), String> {
+    fn deliver(&mut self, batch: &Batch, now: WallTime) -> Result<(), SinkError> {
         let agent = self.take_agent()?;
-        let host = self.host().to_owned();
         let mut answer = self
             .post(&agent, batch, now)
-            .map_err(|error| format!("{host}: {error}"))?;
+            .map_err(|error| self.request_failed(error))?;
         let status = answer.status();
         if status.is_success() {
             // The connection is used again only if its body was read to the end.
@@ -122,6 +128,7 @@ impl BlockingSink for Webhook {
             self.agent = Some(agent);
             return Ok(());
         }
+        let host = self.host().to_owned();
         self.limit = match retry_after(answer.headers(), now) {
             Some(pause) => Some(Limit::Pause(pause)),
             None => (status == 413 && batch.len() > 1).then(|| Limit::Size(batch.as_lines().len())),
@@ -133,9 +140,13 @@ impl BlockingSink for Webhook {
         if status.is_redirection()
             && let Some(location) = location
         {
-            return Err(format!(
-                "{host} answered {status}: write {location} into `http`"
-            ));
+            let location = location.to_owned();
+            return Err(WebhookError::Redirected {
+                host,
+                status,
+                location,
+            }
+            .into());
         }
         let mut excerpt = Vec::new();
         // The body is only diagnostic; if it can't be read, the status is enough.
@@ -144,40 +155,62 @@ impl BlockingSink for Webhook {
             .as_reader()
             .take(EXCERPT_MAX)
             .read_to_end(&mut excerpt);
-        Err(format!(
-            "{host} answered {status} {}",
-            String::from_utf8_lossy(&excerpt)
-        ))
+        let excerpt = String::from_utf8_lossy(&excerpt).into_owned();
+        Err(WebhookError::Rejected {
+            host,
+            status,
+            excerpt,
+        }
+        .into())
     }
 
     fn take_limit(&mut self) -> Option<Limit> {
         self.limit.take()
     }
 
-    fn reach(&mut self) -> Result<(), String> {
+    fn reach(&mut self) -> Result<(), SinkError> {
         let agent = self.take_agent()?;
         let mut request = agent.options(&self.url);
         if let Some(authorization) = &self.authorization {
             request = request.header("Authorization", authorization);
         }
-        let host = self.host();
         let answer = request
             .config()
             .timeout_global(Some(PROBE_TIMEOUT))
             .build()
             .call();
-        let status = answer.map_err(|error| format!("{host}: {error}"))?.status();
+        let status = answer.map_err(|error| self.request_failed(error))?.status();
         // Rejecting OPTIONS still proves reachability. These statuses come from a proxy whose backend is down.
-        let is_down = [502, 503, 504].contains(&status.as_u16());
-        if is_down {
-            Err(format!("{host} answered {status}"))
-        } else {
-            Ok(())
+        if [502, 503, 504].contains(&status.as_u16()) {
+            let host = self.host().to_owned();
+            return Err(WebhookError::Unavailable { host, status }.into());
         }
+        Ok(())
     }
 }
 
-/// The address without the user that it names.
+/// Why a webhook has not accepted a request.
+#[derive(Debug, Error)]
+enum WebhookError {
+    #[error("{host}: {error}")]
+    Request { host: String, error: ureq::Error },
+    #[error("{host} answered {status}: write {location} into `http`")]
+    Redirected {
+        host: String,
+        status: StatusCode,
+        location: String,
+    },
+    #[error("{host} answered {status} {excerpt}")]
+    Rejected {
+        host: String,
+        status: StatusCode,
+        excerpt: String,
+    },
+    #[error("{host} answered {status}")]
+    Unavailable { host: String, status: StatusCode },
+}
+
+/// Splits a URL into the same without its user, and that user.
 fn without_user(url: &str) -> (String, Option<String>) {
     let Some((scheme, rest)) = url.split_once("://") else {
         return (url.to_owned(), None);
@@ -242,13 +275,14 @@ mod tests {
         );
         let reached = hook
             .reach()
-            .map_err(|why| why.replace(&at.to_string(), "HOST"));
+            .map_err(|why| why.to_string().replace(&at.to_string(), "HOST"));
         assert_eq!(
             server.join().expect("it has answered"),
             "OPTIONS /calls HTTP/1.1\r\n"
         );
         assert!(
-            hook.reach().is_err_and(|why| why.contains("refused")),
+            hook.reach()
+                .is_err_and(|why| why.to_string().contains("refused")),
             "it is gone"
         );
         reached
@@ -313,10 +347,8 @@ mod tests {
     fn a_connection_is_used_again_after_a_2xx_with_a_body() {
         let mut hook = webhook(&["200 OK", "201 Created", "200 OK"]);
         for number in 1..=3 {
-            assert_eq!(
-                hook.deliver(&batch(&[(number, "02:00:00")]), WallTime(0)),
-                Ok(())
-            );
+            hook.deliver(&batch(&[(number, "02:00:00")]), WallTime(0))
+                .expect("it is delivered");
         }
     }
 

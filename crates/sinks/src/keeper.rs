@@ -9,12 +9,13 @@ use cluster::{SinkReport, SinkStep};
 use machine::museum::planted;
 use machine::{Instant, Machine};
 use node::NodeHandle;
+use thiserror::Error;
 use trunk::{Destination, Name, Sink};
 
 use crate::batch::Batch;
 use crate::delivery::{Delivery, Input, Output};
 use crate::files::Files;
-use crate::{Client, Host, Worker};
+use crate::{Client, Host, SinkError, Worker};
 
 /// Starts and stops the deliveries of one node.
 pub struct Keeper {
@@ -162,7 +163,8 @@ impl Keeper {
         }
         if let Destination::Files { directory } = &sink.to {
             let files = Files::new(directory, &sink.name, self.node.cluster().node().0);
-            if let Err(why) = files.leave() {
+            if let Err(error) = files.leave() {
+                let why = error.to_string();
                 tracing::warn!(sink = %sink.name, why, "cannot finish a .part file of this node");
             }
         }
@@ -242,11 +244,10 @@ impl Work {
         if self.stop.load(Ordering::Relaxed) {
             return None;
         }
-        Some(
-            self.put(after, max_bytes)
-                .await
-                .unwrap_or_else(|why| self.failed(&why)),
-        )
+        match self.put(after, max_bytes).await {
+            Ok(input) => Some(input),
+            Err(error) => Some(self.failed(&error.to_string())),
+        }
     }
 
     fn failed(&mut self, why: &str) -> Input {
@@ -272,16 +273,21 @@ impl Work {
         let Some(client) = &mut self.client else {
             return Input::Reached;
         };
-        let reached = client.reach().await;
-        reached.map_or_else(|why| Input::Failed(clean(&why)), |()| Input::Reached)
+        match client.reach().await {
+            Ok(()) => Input::Reached,
+            Err(error) => Input::Failed(clean(&error.to_string())),
+        }
     }
 
-    async fn put(&mut self, after: u64, max_bytes: usize) -> Result<Input, String> {
+    async fn put(&mut self, after: u64, max_bytes: usize) -> Result<Input, SinkError> {
         let cluster = self.node.cluster();
         let client = match &mut self.client {
             Some(client) => client,
             None => {
-                let sink = self.node.open_sink(&self.assignment.sink).ok_or(SEALED)?;
+                let sink = self
+                    .node
+                    .open_sink(&self.assignment.sink)
+                    .ok_or(UnreadablePassword)?;
                 self.client.insert(self.host.open(&sink, cluster.node().0)?)
             }
         };
@@ -289,22 +295,20 @@ impl Work {
         let lines = if self.assignment.sink.is_for_alerts() {
             cluster.read(|state| state.alerts_after(after, max_bytes))
         } else if cluster.read(cluster::State::cdrs_made) > after {
-            cluster
-                .cdrs_after(after, max_bytes)
-                .map_err(|error| error.to_string())?
+            cluster.cdrs_after(after, max_bytes)?
         } else {
             Vec::new()
         };
-        match Batch::new(lines) {
-            Some(batch) => {
-                let result = client.deliver(&batch, now).await;
-                if planted("failed-batch-skipped") {
-                    return Ok(Input::Delivered(batch.last));
-                }
-                result.map(|()| Input::Delivered(batch.last))
-            }
-            None => client.rest(now).map(|()| Input::Nothing),
+        let Some(batch) = Batch::new(lines) else {
+            client.rest(now)?;
+            return Ok(Input::Nothing);
+        };
+        let result = client.deliver(&batch, now).await;
+        if planted("failed-batch-skipped") {
+            return Ok(Input::Delivered(batch.last));
         }
+        result?;
+        Ok(Input::Delivered(batch.last))
     }
 
     /// Reports to the cluster, and logs changes.
@@ -347,7 +351,12 @@ pub(crate) fn clean(why: &str) -> String {
     line.chars().take(WHY_MAX).collect()
 }
 
-const SEALED: &str = "its password was encrypted under another cluster's secret: apply the sink again, with its password";
+/// The sink's password can't be decrypted.
+#[derive(Debug, Error)]
+#[error(
+    "its password was encrypted under another cluster's secret: apply the sink again, with its password"
+)]
+struct UnreadablePassword;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const STEP: Duration = Duration::from_millis(50);
 /// The time allowed for running deliveries to finish.

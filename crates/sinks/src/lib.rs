@@ -24,7 +24,7 @@ use trunk::{Destination, Secret, Sink};
 
 pub use crate::batch::Batch;
 use crate::delivery::Limit;
-pub use crate::host::{Client, Host, Worker};
+pub use crate::host::{Client, Host, SinkError, Worker};
 pub use crate::keeper::Keeper;
 pub use crate::threads::{Deliveries, Options};
 use crate::tls::Trust;
@@ -35,13 +35,13 @@ trait BlockingSink: Send {
     ///
     /// # Errors
     /// The sink may have none or some of them. The message gives the cause and a remedy.
-    fn deliver(&mut self, batch: &Batch, now: WallTime) -> Result<(), String>;
+    fn deliver(&mut self, batch: &Batch, now: WallTime) -> Result<(), SinkError>;
 
     /// Called several times a second while idle, to finish completed work. Does not probe the sink.
     ///
     /// # Errors
     /// A fault was noticed that would make the next delivery fail.
-    fn rest(&mut self, _now: WallTime) -> Result<(), String> {
+    fn rest(&mut self, _now: WallTime) -> Result<(), SinkError> {
         Ok(())
     }
 
@@ -59,11 +59,11 @@ trait BlockingSink: Send {
     ///
     /// # Errors
     /// The next records would not be taken, as far as that can be known without any.
-    fn reach(&mut self) -> Result<(), String>;
+    fn reach(&mut self) -> Result<(), SinkError>;
 }
 
 /// Opens a sink whose passwords are decrypted.
-fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn BlockingSink>, String> {
+fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn BlockingSink>, SinkError> {
     let clear =
         |secret: &Option<Secret>| secret.as_ref().and_then(Secret::reveal).map(str::to_owned);
     let trust = Trust::new(sink.tls_files.clone().unwrap_or_default(), authorities);

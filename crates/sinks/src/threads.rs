@@ -81,11 +81,9 @@ impl Host for Threads {
     }
 
     fn open(&self, sink: &Sink, node: u64) -> Result<Box<dyn Client>, String> {
-        Ok(Box::new(BlockingClient(crate::open(
-            sink,
-            node,
-            &self.0.authorities,
-        )?)))
+        let client =
+            crate::open(sink, node, &self.0.authorities).map_err(|error| error.to_string())?;
+        Ok(Box::new(BlockingClient(client)))
     }
 }
 
@@ -107,15 +105,19 @@ impl Client for BlockingClient {
         batch: &'a Batch,
         now: WallTime,
     ) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(async move { self.0.deliver(batch, now) })
+        Box::pin(async move {
+            self.0
+                .deliver(batch, now)
+                .map_err(|error| error.to_string())
+        })
     }
 
     fn reach(&mut self) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move { self.0.reach() })
+        Box::pin(async move { self.0.reach().map_err(|error| error.to_string()) })
     }
 
     fn rest(&mut self, now: WallTime) -> Result<(), String> {
-        self.0.rest(now)
+        self.0.rest(now).map_err(|error| error.to_string())
     }
 
     fn take_newest(&mut self) -> Option<u64> {

@@ -1,8 +1,8 @@
 //! The client side of TLS for sinks: which servers are accepted, and the client certificate. Files are read for each new
 //! connection, so a renewed certificate needs no restart.
 
-use std::fs;
 use std::sync::Arc;
+use std::{fs, io};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -38,6 +38,25 @@ pub(crate) enum Check {
     Name,
 }
 
+/// Why the TLS files of a sink can't be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TlsError {
+    #[error("{path}: {error}; every node needs this file")]
+    Unreadable { path: String, error: io::Error },
+    #[error("{path} has no certificate in PEM form")]
+    NoCertificate { path: String },
+    #[error("{path} has no unencrypted RSA, ECDSA or Ed25519 key in PEM form")]
+    NoKey { path: String },
+    #[error("the key in {key_path} does not belong to the first certificate in {path}")]
+    KeyMismatch { key_path: String, path: String },
+    #[error("`certificate` can't be used: {0}")]
+    UnusableCertificate(Error),
+    #[error("`certificate` can't be used: {0}")]
+    UnusableKey(ureq::Error),
+    #[error(transparent)]
+    ProtocolVersions(Error),
+}
+
 /// A client certificate.
 struct Identity {
     certified: CertifiedKey,
@@ -54,7 +73,7 @@ impl Trust {
     }
 
     /// The configuration for a database or a broker.
-    pub(crate) fn rustls(&self, check: Check) -> Result<ClientConfig, String> {
+    pub(crate) fn rustls(&self, check: Check) -> Result<ClientConfig, TlsError> {
         let provider = Arc::new(ring::default_provider());
         let authorities = if check == Check::Nothing {
             Vec::new()
@@ -76,7 +95,7 @@ impl Trust {
         };
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
+            .map_err(TlsError::ProtocolVersions)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
         Ok(match self.identity()? {
@@ -87,19 +106,19 @@ impl Trust {
     }
 
     /// The configuration for a webhook.
-    pub(crate) fn ureq(&self) -> Result<TlsConfig, String> {
+    pub(crate) fn ureq(&self) -> Result<TlsConfig, TlsError> {
         let owned = |all: &[CertificateDer<'_>]| -> Vec<Certificate<'static>> {
             all.iter()
                 .map(|der| Certificate::from_der(der).to_owned())
                 .collect()
         };
         let client = self.identity()?.map(|Identity { certified, key_pem }| {
-            let unusable =
-                |error: &dyn std::fmt::Display| format!("`certificate` can't be used: {error}");
             // ureq panics on a certificate that fails this check.
-            certified.keys_match().map_err(|error| unusable(&error))?;
-            let key = PrivateKey::from_pem(&key_pem).map_err(|error| unusable(&error))?;
-            Ok::<_, String>(ClientCert::new_with_certs(&owned(&certified.cert), key))
+            certified
+                .keys_match()
+                .map_err(TlsError::UnusableCertificate)?;
+            let key = PrivateKey::from_pem(&key_pem).map_err(TlsError::UnusableKey)?;
+            Ok::<_, TlsError>(ClientCert::new_with_certs(&owned(&certified.cert), key))
         });
         let roots = RootCerts::Specific(Arc::new(owned(&self.authorities()?)));
         Ok(TlsConfig::builder()
@@ -108,7 +127,7 @@ impl Trust {
             .build())
     }
 
-    fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, String> {
+    fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         match &self.files.ca {
             Some(path) => certificates(path),
             None => Ok(CertificateDer::pem_slice_iter(&self.system)
@@ -117,7 +136,7 @@ impl Trust {
         }
     }
 
-    fn identity(&self) -> Result<Option<Identity>, String> {
+    fn identity(&self) -> Result<Option<Identity>, TlsError> {
         let Some(path) = &self.files.certificate else {
             return Ok(None);
         };
@@ -127,13 +146,14 @@ impl Trust {
         let key = PrivateKeyDer::from_pem_slice(&key_pem)
             .ok()
             .and_then(|key| ring::sign::any_supported_type(&key).ok());
-        let key = key.ok_or_else(|| {
-            format!("{key_path} has no unencrypted RSA, ECDSA or Ed25519 key in PEM form")
+        let key = key.ok_or_else(|| TlsError::NoKey {
+            path: key_path.clone(),
         })?;
         if chain.first().and_then(|first| public_key(first).ok()) != key.public_key() {
-            return Err(format!(
-                "the key in {key_path} does not belong to the first certificate in {path}"
-            ));
+            return Err(TlsError::KeyMismatch {
+                key_path: key_path.clone(),
+                path: path.clone(),
+            });
         }
         Ok(Some(Identity {
             certified: CertifiedKey::new(chain, key),
@@ -142,16 +162,21 @@ impl Trust {
     }
 }
 
-fn read(path: &str) -> Result<Vec<u8>, String> {
-    fs::read(path).map_err(|error| format!("{path}: {error}; every node needs this file"))
+fn read(path: &str) -> Result<Vec<u8>, TlsError> {
+    fs::read(path).map_err(|error| TlsError::Unreadable {
+        path: path.to_owned(),
+        error,
+    })
 }
 
-fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let all: Vec<_> = CertificateDer::pem_slice_iter(&read(path)?)
         .filter_map(Result::ok)
         .collect();
     if all.is_empty() {
-        Err(format!("{path} has no certificate in PEM form"))
+        Err(TlsError::NoCertificate {
+            path: path.to_owned(),
+        })
     } else {
         Ok(all)
     }

@@ -147,8 +147,11 @@ fn an_oversized_batch_is_split_and_an_oversized_record_is_named() {
     // 6 bytes of its key, and 61 of the record.
     let expected = "record 1 has 67 bytes, and calls takes no message of that size: raise its `max.message.bytes`";
     assert_eq!(
-        topic(&broker.address).deliver(&records(2), NOW),
-        Err(expected.to_owned())
+        topic(&broker.address)
+            .deliver(&records(2), NOW)
+            .expect_err("it is too large")
+            .to_string(),
+        expected
     );
     assert!(broker.taken().is_empty());
 }
@@ -157,7 +160,10 @@ fn an_oversized_batch_is_split_and_an_oversized_record_is_named() {
 fn a_refusal_or_timeout_is_explained_with_advice() {
     #[track_caller]
     fn check(topic: &mut Topic, expected: &str) {
-        let why = topic.deliver(&records(1), NOW).expect_err("it is refused");
+        let why = topic
+            .deliver(&records(1), NOW)
+            .expect_err("it is refused")
+            .to_string();
         assert!(why.contains(expected), "{why}");
     }
     let few = Broker::start(|_, _| Manner::Answer(NOT_ENOUGH_REPLICAS));
@@ -176,7 +182,7 @@ fn a_refusal_or_timeout_is_explained_with_advice() {
     );
     let mut other = topic(&few.address);
     "other".clone_into(&mut other.name);
-    let why = other.reach().expect_err("there is none");
+    let why = other.reach().expect_err("there is none").to_string();
     assert_eq!(
         why,
         "the broker answered UnknownTopicOrPartition for other: create the topic, or correct `topic`"
@@ -208,7 +214,9 @@ fn a_user_authenticates_over_tls_to_a_trusted_broker() {
             login,
             Some(Trust::new(SinkTls::default(), authorities.as_bytes())),
         );
-        topic.deliver(&records(1), NOW)
+        topic
+            .deliver(&records(1), NOW)
+            .map_err(|error| error.to_string())
     };
     for sasl in [Sasl::Plain, Sasl::Scram256] {
         assert_eq!(open(sasl, PASSWORD, &broker.authority), Ok(()));
@@ -225,7 +233,10 @@ fn a_user_authenticates_over_tls_to_a_trusted_broker() {
         ),
         "{why}"
     );
-    let why = topic(&broker.address).reach().expect_err("it wants TLS");
+    let why = topic(&broker.address)
+        .reach()
+        .expect_err("it wants TLS")
+        .to_string();
     assert!(
         why.ends_with("check whether its port requires `tls`, and a `user`"),
         "{why}"
@@ -254,7 +265,10 @@ fn a_broker_with_its_own_ca_gets_the_client_certificate_that_is_in_the_files_at_
         certificate: path("crt"),
         key: path("key"),
     });
-    let mut why = || topic.deliver(&records(1), NOW).err().unwrap_or_default();
+    let mut why = || match topic.deliver(&records(1), NOW) {
+        Ok(()) => String::new(),
+        Err(error) => error.to_string(),
+    };
     assert!(
         why().ends_with("/ca: No such file or directory (os error 2); every node needs this file")
     );

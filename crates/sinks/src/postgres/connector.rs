@@ -11,7 +11,7 @@ use tokio_postgres::config::{LoadBalanceHosts, SslMode as Attempt, SslNegotiatio
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, Error};
 
-use super::error_message;
+use super::error::{ConnectError, OpenError, ServerError};
 use super::stream::Secure;
 use crate::tls::{Check, Trust};
 
@@ -31,21 +31,18 @@ impl Connector {
         connection: &str,
         password: Option<String>,
         system: &[u8],
-    ) -> Result<Connector, String> {
+    ) -> Result<Connector, OpenError> {
         let Connection {
             servers,
             ssl_mode: mode,
             files,
             parameters,
-        } = Connection::parse(connection)?;
+        } = Connection::parse(connection).map_err(|error| OpenError::Connection(error.into()))?;
         let pairs: Vec<String> = parameters
             .iter()
             .filter_map(|(key, value)| driver_parameter(key, value))
             .collect();
-        let mut config: Config = pairs
-            .join(" ")
-            .parse()
-            .map_err(|error| error_message(&error))?;
+        let mut config: Config = pairs.join(" ").parse().map_err(OpenError::Parameters)?;
         if let Some(password) = password {
             config.password(password);
         }
@@ -80,7 +77,7 @@ impl Connector {
     ///
     /// # Errors
     /// Why each server failed.
-    pub(super) async fn connect(&self) -> Result<Client, String> {
+    pub(super) async fn connect(&self) -> Result<Client, ConnectError> {
         let mut tls = self.trust.rustls(self.check)?;
         if self.config.get_ssl_negotiation() == SslNegotiation::Direct {
             tls.alpn_protocols = vec![b"postgresql".to_vec()];
@@ -96,20 +93,18 @@ impl Connector {
         }
         let mut failures = Vec::new();
         for server in servers {
-            match tokio::time::timeout(CONNECT, self.connect_to(server, &secure)).await {
+            let error = match tokio::time::timeout(CONNECT, self.connect_to(server, &secure)).await
+            {
                 Ok(Ok(client)) => return Ok(client),
-                Ok(Err(why)) => failures.push(format!("{}: {why}", server.host)),
-                Err(_) => failures.push(format!(
-                    "{}: no connection within {} s",
-                    server.host,
-                    CONNECT.as_secs()
-                )),
-            }
+                Ok(Err(error)) => error,
+                Err(_) => ServerError::Timeout(CONNECT),
+            };
+            failures.push((server.host.clone(), error));
         }
-        Err(failures.join("; "))
+        Err(ConnectError::NoServer(failures))
     }
 
-    async fn connect_to(&self, server: &Server, secure: &Secure) -> Result<Client, String> {
+    async fn connect_to(&self, server: &Server, secure: &Secure) -> Result<Client, ServerError> {
         let mut config = self.config.clone();
         config.host(&server.host).port(server.port);
         if let Some(address) = server.address {
@@ -127,10 +122,14 @@ impl Connector {
         };
         match (attempt(config.ssl_mode(first), secure).await, second) {
             (Err(error), Some((second, how))) if may_depend_on_tls(&error) => {
-                let again = attempt(config.ssl_mode(second), secure).await;
-                again.map_err(|again| format!("{}; {how}: {}", explain(&error), explain(&again)))
+                let retry = attempt(config.ssl_mode(second), secure).await;
+                retry.map_err(|second| ServerError::BothAttempts {
+                    first: error,
+                    how,
+                    second,
+                })
             }
-            (result, _) => result.map_err(|error| explain(&error)),
+            (result, _) => result.map_err(ServerError::Attempt),
         }
     }
 }
@@ -158,17 +157,6 @@ fn may_depend_on_tls(error: &Error) -> bool {
         || cause.is_some_and(|cause| cause.is::<rustls::Error>())
         // The driver shows the kind of an error only in its text.
         || error.to_string().contains("TLS handshake")
-}
-
-fn explain(error: &Error) -> String {
-    let message = error_message(error);
-    if message.contains("UnknownIssuer") || message.contains("CaUsedAsEndEntity") {
-        format!("{message}: name the server's CA in `sslrootcert`")
-    } else if message.contains("UnsupportedCertVersion") {
-        format!("{message}: issue the server's certificate with a subjectAltName")
-    } else {
-        message
-    }
 }
 
 /// A parameter in the form of `tokio-postgres`; `None` if the driver needs none.

@@ -2,6 +2,7 @@
 //! however often it is delivered.
 
 mod connector;
+mod error;
 mod stream;
 
 use std::collections::BTreeSet;
@@ -16,9 +17,10 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Error};
 
 use self::connector::Connector;
+use self::error::{Fault, OpenError, TableError};
 use crate::batch::Batch;
 
-use crate::{BlockingSink, PATIENCE};
+use crate::{BlockingSink, PATIENCE, SinkError};
 
 /// A table, and the connection to its database.
 pub(crate) struct Table {
@@ -57,20 +59,6 @@ const COLUMNS: [(&str, &str, &str); 20] = [
     ("call_id", "text", "call_id_a"),
 ];
 
-/// Why a batch is not in the table.
-enum Fault {
-    /// No server accepted a connection.
-    Connect(String),
-    /// An error from the database or from the connection.
-    Database(Error),
-    /// The database did not respond in time.
-    Timeout,
-    /// This record number already exists, for another call.
-    Taken(i64),
-    /// The table ends with this record, and the batch does not follow it.
-    Gap(u64),
-}
-
 impl Table {
     /// Nothing is connected yet.
     pub(crate) fn new(
@@ -78,12 +66,12 @@ impl Table {
         table: &str,
         password: Option<String>,
         authorities: &[u8],
-    ) -> Result<Table, String> {
+    ) -> Result<Table, OpenError> {
         let connector = Connector::new(connection, password, authorities)?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
-            .build();
-        let runtime = runtime.map_err(|error| error.to_string())?;
+            .build()
+            .map_err(OpenError::Runtime)?;
         let quoted = table
             .split('.')
             .map(|part| format!("\"{}\"", part.replace('"', "\"\"")));
@@ -147,51 +135,22 @@ impl Table {
         }
     }
 
-    fn explain(&self, fault: Fault) -> String {
-        let name = &self.name;
-        let error = match fault {
-            Fault::Connect(why) => return why,
-            Fault::Timeout => {
-                return format!(
-                    "the database did not answer within {} s",
-                    PATIENCE.as_secs()
-                );
-            }
-            Fault::Taken(number) => {
-                return format!(
-                    "record {number} is in {name} already, and is another call's: the table belongs to another \
-                     cluster; name another `table`"
-                );
-            }
-            Fault::Gap(number) => {
-                return format!(
-                    "{name} lacks records after {number}, which the cluster does not keep any more"
-                );
-            }
-            Fault::Database(error) => error,
-        };
-        let message = error_message(&error);
-        match error.code() {
-            Some(code) if FOREIGN.contains(code) => format!(
-                "{name} is not a table of call detail records ({message}): name another `table`, which is made if it \
-                 is missing, or rename this one"
-            ),
-            Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => format!(
-                "{message}: grant the user SELECT and INSERT on {name}, or CREATE on its schema if it is missing"
-            ),
-            _ => message,
-        }
+    fn explain(&self, fault: Fault) -> SinkError {
+        Box::new(TableError {
+            table: self.name.clone(),
+            fault,
+        })
     }
 }
 
 impl BlockingSink for Table {
-    fn deliver(&mut self, batch: &Batch, _: WallTime) -> Result<(), String> {
+    fn deliver(&mut self, batch: &Batch, _: WallTime) -> Result<(), SinkError> {
         let records = without_nul(batch.to_array());
         self.with_client(Some((&records, batch)))
             .map_err(|fault| self.explain(fault))
     }
 
-    fn rest(&mut self, _: WallTime) -> Result<(), String> {
+    fn rest(&mut self, _: WallTime) -> Result<(), SinkError> {
         if self.client.is_none() {
             return Ok(());
         }
@@ -206,7 +165,7 @@ impl BlockingSink for Table {
         self.newest.take()
     }
 
-    fn reach(&mut self) -> Result<(), String> {
+    fn reach(&mut self) -> Result<(), SinkError> {
         self.with_client(None).map_err(|fault| self.explain(fault))
     }
 }
@@ -356,31 +315,6 @@ fn without_nul(json: Vec<u8>) -> String {
     text
 }
 
-/// A one-sentence message for a database or connection error.
-fn error_message(error: &Error) -> String {
-    match error.as_db_error() {
-        Some(message) => message.message().to_owned(),
-        None => {
-            let source = std::error::Error::source(error).map(|why| format!(": {why}"));
-            format!(
-                "{error}{}",
-                source
-                    .filter(|why| !error.to_string().contains(why))
-                    .unwrap_or_default()
-            )
-        }
-    }
-}
-
-/// The errors that indicate a table with a different schema.
-const FOREIGN: [SqlState; 5] = [
-    SqlState::UNDEFINED_COLUMN,
-    SqlState::DATATYPE_MISMATCH,
-    SqlState::INVALID_COLUMN_REFERENCE,
-    SqlState::NOT_NULL_VIOLATION,
-    SqlState::WRONG_OBJECT_TYPE,
-];
-
 /// The primary keys that a table may have. That of a partitioned table must include the column that it is partitioned by.
 const KEYS: [&str; 2] = ["seq", "seq, ended_at"];
 const MOMENT: Duration = Duration::from_millis(1);
@@ -401,11 +335,12 @@ mod tests {
 
     #[test]
     fn a_name_is_quoted_as_it_is_written() {
-        let name = |table: &str| Table::new("host=h", table, None, b"").map(|table| table.name);
-        assert_eq!(name("calls"), Ok("\"calls\"".to_owned()));
-        assert_eq!(
-            name("Billing.a\"; DROP"),
-            Ok("\"Billing\".\"a\"\"; DROP\"".to_owned())
-        );
+        let name = |table: &str| {
+            Table::new("host=h", table, None, b"")
+                .expect("it is valid")
+                .name
+        };
+        assert_eq!(name("calls"), "\"calls\"");
+        assert_eq!(name("Billing.a\"; DROP"), "\"Billing\".\"a\"\"; DROP\"");
     }
 }

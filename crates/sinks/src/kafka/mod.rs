@@ -1,27 +1,30 @@
 //! A topic on Kafka or a compatible broker. Each record is one message, whose key is the call's id; the key determines
 //! the partition.
 
+mod error;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use machine::WallTime;
+use rskafka::BackoffConfig;
 use rskafka::chrono::DateTime;
 use rskafka::client::error::{Error, ProtocolError};
 use rskafka::client::partition::{Compression, PartitionClient, UnknownTopicHandling};
 use rskafka::client::{Client, ClientBuilder, Credentials, SaslConfig};
 use rskafka::record::Record;
-use rskafka::{BackoffConfig, BackoffError};
 
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use trunk::Sasl;
 
+use self::error::{Fault, TopicError, cause};
 use crate::batch::Batch;
 use crate::tls::{Check, Trust};
-use crate::{BlockingSink, PATIENCE};
+use crate::{BlockingSink, PATIENCE, SinkError};
 
 /// A topic, and the connections to its brokers.
 pub(crate) struct Topic {
@@ -48,29 +51,6 @@ struct Partitions {
 struct Message {
     number: u64,
     record: Record,
-}
-
-/// Why records are not in the topic.
-#[derive(Debug)]
-enum Fault {
-    /// An error from a broker or from the connection.
-    Client(Error),
-    /// The broker did not respond in time.
-    Timeout,
-    /// The brokers list no partition of the topic.
-    NoPartitions,
-    /// A single record is more than a message may be.
-    TooLarge { number: u64, bytes: usize },
-    /// The system gives nothing to connect with.
-    System(std::io::Error),
-    /// A TLS file can't be used.
-    File(String),
-}
-
-impl From<Error> for Fault {
-    fn from(error: Error) -> Fault {
-        Fault::Client(error)
-    }
 }
 
 impl Topic {
@@ -150,7 +130,7 @@ impl Topic {
             .as_ref()
             .map(|trust| trust.rustls(Check::Name).map(Arc::new))
             .transpose()
-            .map_err(Fault::File)?;
+            .map_err(Fault::Tls)?;
         for broker in &self.brokers {
             let builder = tls
                 .iter()
@@ -215,53 +195,17 @@ impl Topic {
         Ok(Partitions { client, all })
     }
 
-    fn explain(&self, fault: Fault) -> String {
-        let name = &self.name;
-        let error = match &fault {
-            Fault::Timeout => {
-                return format!(
-                    "the brokers of {name} did not answer within {} s: check that they are up, and that \
-                     this node reaches the addresses that they advertise",
-                    self.time_limit.as_secs()
-                );
-            }
-            Fault::TooLarge { number, bytes } => {
-                return format!(
-                    "record {number} has {bytes} bytes, and {name} takes no message of that size: raise its \
-                     `max.message.bytes`"
-                );
-            }
-            Fault::NoPartitions => {
-                return format!(
-                    "the brokers list no partition of {name}: for a new topic this is temporary"
-                );
-            }
-            Fault::System(error) => return error.to_string(),
-            Fault::File(why) => return why.clone(),
-            Fault::Client(error) => cause(error),
-        };
-        let Error::ServerError { protocol_error, .. } = error else {
-            return explain_connection(error);
-        };
-        let advice = match protocol_error {
-            ProtocolError::UnknownTopicOrPartition => "create the topic, or correct `topic`",
-            ProtocolError::TopicAuthorizationFailed | ProtocolError::ClusterAuthorizationFailed => {
-                "grant the user Describe and Write on the topic"
-            }
-            ProtocolError::NotEnoughReplicas | ProtocolError::NotEnoughReplicasAfterAppend => {
-                "fewer replicas are in sync than its `min.insync.replicas`; start the brokers that are down"
-            }
-            ProtocolError::LeaderNotAvailable | ProtocolError::NotLeaderOrFollower => {
-                "a partition has no leader now; if that lasts, start the brokers that are down"
-            }
-            _ => "see the brokers' logs",
-        };
-        format!("the broker answered {protocol_error} for {name}: {advice}")
+    fn explain(&self, fault: Fault) -> SinkError {
+        Box::new(TopicError {
+            topic: self.name.clone(),
+            time_limit: self.time_limit,
+            fault,
+        })
     }
 }
 
 impl BlockingSink for Topic {
-    fn deliver(&mut self, batch: &Batch, now: WallTime) -> Result<(), String> {
+    fn deliver(&mut self, batch: &Batch, now: WallTime) -> Result<(), SinkError> {
         let timestamp = DateTime::from_timestamp_millis(now.0).unwrap_or_default();
         let message = |record: crate::batch::Record<'_>| Message {
             number: record.number,
@@ -282,7 +226,7 @@ impl BlockingSink for Topic {
             .map_err(|fault| self.explain(fault))
     }
 
-    fn reach(&mut self) -> Result<(), String> {
+    fn reach(&mut self) -> Result<(), SinkError> {
         self.put(&[], true).map_err(|fault| self.explain(fault))
     }
 }
@@ -353,29 +297,6 @@ async fn partition_numbers(client: &Client, topic: &str) -> Result<Vec<i32>, Err
         .unwrap_or_default())
 }
 
-/// Why no broker was reached. The client keeps the reason in its text alone.
-fn explain_connection(error: &Error) -> String {
-    let text = error.to_string();
-    let reason = text.rsplit("Source: ").next().unwrap_or_default();
-    match ADVICE
-        .iter()
-        .find(|(fragment, _)| reason.contains(fragment))
-    {
-        Some((_, advice)) => format!("{reason}: {advice}"),
-        None => reason.to_owned(),
-    }
-}
-
-/// The underlying error, without the client's retry wrapper.
-fn cause(error: &Error) -> &Error {
-    match error {
-        Error::RetryFailed(BackoffError::DeadlineExceded { source, .. }) => {
-            source.downcast_ref::<Error>().map_or(error, cause)
-        }
-        _ => error,
-    }
-}
-
 /// The partition of a key, computed as in Kafka's own producer, so that other producers choose the same one for that
 /// key.
 fn partition_of(key: &[u8], partitions: usize) -> usize {
@@ -400,42 +321,6 @@ fn murmur2(key: &[u8]) -> u32 {
     hash ^ hash >> 15
 }
 
-/// Substrings of the client's connection errors, each with advice. The first match is used.
-const ADVICE: [(&str, &str); 9] = [
-    (
-        "CertificateRequired",
-        "the broker wants a client certificate: add `certificate` and `key`",
-    ),
-    (
-        "received fatal alert",
-        "check whether the broker requires a `certificate`, and trusts its CA",
-    ),
-    (
-        "SaslAuthenticationFailed",
-        "the broker does not accept `user` and `password`",
-    ),
-    (
-        "UnsupportedSaslMechanism",
-        "the broker does not know this `sasl`; write another",
-    ),
-    (
-        "unsupported sasl mechanism",
-        "the broker does not know this `sasl`; write another",
-    ),
-    ("eof", "check whether its port requires `tls`, and a `user`"),
-    (
-        "reset by peer",
-        "check whether its port requires `tls`, and a `user`",
-    ),
-    (
-        "invalid peer certificate",
-        "it must have the broker's name, and be signed by a CA in `ca` or, without that, of the node's system",
-    ),
-    (
-        "error connecting",
-        "check that it is up, and that this node can reach it",
-    ),
-];
 /// The errors with which brokers reject an oversized request.
 const TOO_LARGE: [ProtocolError; 2] = [
     ProtocolError::MessageTooLarge,
