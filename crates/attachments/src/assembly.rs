@@ -4,14 +4,12 @@ use std::io::{self, BufWriter, Read, Seek, Write};
 use std::ops::Range;
 use std::path::Path;
 
-use codec::StereoOpus;
-use ogg::{PacketWriteEndInfo, PacketWriter};
-
 use crate::audio::{Audio, FRAME_BYTES, Source, Span, WAVE_HEADER_BYTES};
 use crate::checksum::{Checksum, HashingReader};
 use crate::erasure;
 use crate::frame_set::FrameSet;
 use crate::names::{final_name, folder_of, late_name, span_of};
+use crate::ogg_opus::OggOpus;
 use crate::spool::{Segment, Spool};
 use crate::store::Store;
 
@@ -103,11 +101,12 @@ impl Assembly<'_> {
     /// Writes the existing file of `length` bytes again, unless it has all of these spans.
     fn complete_wave(&self, length: u64, spans: &[Span]) -> io::Result<()> {
         let frames = length.saturating_sub(WAVE_HEADER_BYTES) / FRAME_BYTES;
-        if self.has_all(frames, spans)? {
+        if self.wave_contains(frames, spans)? {
             return self.complete_checksum(length);
         }
         let mut merged = Vec::new();
         let mut position = 0;
+        // The existing file fills the gap before each span. The final `None` stands for the gap after the last one.
         for span in spans.iter().map(Some).chain([None]) {
             let gap_end = span.map_or(frames, |span| span.frames.start.min(frames));
             while position < gap_end {
@@ -138,17 +137,18 @@ impl Assembly<'_> {
             .save(self.store, self.name)
     }
 
-    fn has_all(&self, frames: u64, spans: &[Span]) -> io::Result<bool> {
+    fn wave_contains(&self, frames: u64, spans: &[Span]) -> io::Result<bool> {
         for span in spans {
             let stored = Span {
                 frames: span.frames.clone(),
                 source: Source::Wave(self.name.to_owned()),
             };
-            if span.frames.end > frames
-                || !stored
-                    .read(self.store, self.spool)?
-                    .starts_with(&span.read(self.store, self.spool)?)
-            {
+            if span.frames.end > frames {
+                return Ok(false);
+            }
+            let stored_audio = stored.read(self.store, self.spool)?;
+            let audio = span.read(self.store, self.spool)?;
+            if !stored_audio.starts_with(&audio) {
                 return Ok(false);
             }
         }
@@ -164,7 +164,7 @@ impl Assembly<'_> {
             self.store.get(self.name, Some(0..length.min(HEAD_BYTES)))?
         };
         let mut present = FrameSet::default();
-        present.extend(read_ranges(&head));
+        present.extend(parse_ranges(&head));
         let mut missing = Vec::new();
         for span in spans {
             for frames in present.missing(&span.frames) {
@@ -208,7 +208,7 @@ impl Assembly<'_> {
         mut file: impl Read + Write + Seek,
     ) -> io::Result<()> {
         let mut out = BufWriter::new(&mut file);
-        let mut opus = OggOpus::new(&mut out, &write_ranges(spans))?;
+        let mut opus = OggOpus::new(&mut out, &format_ranges(spans))?;
         io::copy(&mut Audio::new(self.store, self.spool, spans), &mut opus)?;
         opus.finish(Span::end_of(spans))?;
         out.into_inner().map_err(io::IntoInnerError::into_error)?;
@@ -246,7 +246,7 @@ pub fn unassembled_audio(store: &dyn Store, spool: &dyn Spool, name: &str) -> io
 }
 
 /// The comment of an Opus file that says which frames it has: `BANYAN_FRAMES=0-8000,16000-24000;`.
-fn write_ranges(spans: &[Span]) -> String {
+fn format_ranges(spans: &[Span]) -> String {
     let mut ranges: Vec<Range<u64>> = Vec::new();
     for span in spans {
         match ranges.last_mut() {
@@ -263,7 +263,7 @@ fn write_ranges(spans: &[Span]) -> String {
 }
 
 /// The frames in that comment; none in a file of release 0.4 or earlier.
-fn read_ranges(head: &[u8]) -> Vec<Range<u64>> {
+fn parse_ranges(head: &[u8]) -> Vec<Range<u64>> {
     let text = String::from_utf8_lossy(head);
     let Some((list, _)) = text
         .split_once(RANGES_KEY)
@@ -297,87 +297,6 @@ fn wave_header(frames: u64) -> Vec<u8> {
     .concat()
 }
 
-/// Encodes the frames that are written to it (RFC 7845).
-struct OggOpus<W: Write> {
-    writer: PacketWriter<'static, W>,
-    encoder: StereoOpus,
-    pending: Vec<u8>,
-    packets: u64,
-}
-
-impl<W: Write> OggOpus<W> {
-    fn new(out: W, comment: &str) -> io::Result<OggOpus<W>> {
-        let mut writer = PacketWriter::new(out);
-        let head = [
-            &b"OpusHead\x01\x02"[..],
-            &(PRE_SKIP as u16).to_le_bytes(),
-            &8_000_u32.to_le_bytes(),
-            &[0; 3],
-        ]
-        .concat();
-        writer.write_packet(head, 1, PacketWriteEndInfo::EndPage, 0)?;
-        let length = (comment.len() as u32).to_le_bytes();
-        let tags = [
-            &b"OpusTags\x06\0\0\0Banyan\x01\0\0\0"[..],
-            &length,
-            comment.as_bytes(),
-        ]
-        .concat();
-        writer.write_packet(tags, 1, PacketWriteEndInfo::EndPage, 0)?;
-        Ok(OggOpus {
-            writer,
-            encoder: StereoOpus::default(),
-            pending: Vec::new(),
-            packets: 0,
-        })
-    }
-
-    fn encode(&mut self) -> Vec<u8> {
-        let mut samples = [0; 320];
-        let taken = self.pending.len().min(640);
-        let pairs = self.pending[..taken].as_chunks().0;
-        for (sample, bytes) in samples.iter_mut().zip(pairs) {
-            *sample = i16::from_le_bytes(*bytes);
-        }
-        self.pending.drain(..taken);
-        self.packets += 1;
-        self.encoder.encode(&samples)
-    }
-
-    fn finish(mut self, frames: u64) -> io::Result<()> {
-        let last = self.encode();
-        self.writer.write_packet(
-            last,
-            1,
-            PacketWriteEndInfo::EndStream,
-            (frames * 6 + PRE_SKIP).min(self.packets * 960),
-        )
-    }
-}
-
-impl<W: Write> Write for OggOpus<W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.pending.extend_from_slice(bytes);
-        while self.pending.len() >= 640 {
-            let packet = self.encode();
-            let end = if self.packets.is_multiple_of(50) {
-                PacketWriteEndInfo::EndPage
-            } else {
-                PacketWriteEndInfo::NormalPacket
-            };
-            self.writer
-                .write_packet(packet, 1, end, self.packets * 960)?;
-        }
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-/// The encoder's delay of 2.5 ms, at 48 kHz.
-const PRE_SKIP: u64 = 120;
 const RANGES_KEY: &str = "BANYAN_FRAMES=";
 /// The number of ranges that fit into `HEAD_BYTES`.
 const RANGES_MAX: usize = 500;

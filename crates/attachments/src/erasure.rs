@@ -14,13 +14,11 @@ pub(crate) fn erase(store: &dyn Store, recording: &str) -> io::Result<()> {
     store.put(&marker, &mut MARKER.as_bytes(), MARKER.len() as u64)?;
     let result = remove_files(store, recording);
     // The recording stays, so its late audio must still be stored. An empty marker does not count.
-    if result
-        .as_ref()
-        .is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+    if let Err(error) = &result
+        && error.kind() == io::ErrorKind::PermissionDenied
+        && store.delete(&marker).is_err()
     {
-        store
-            .delete(&marker)
-            .or_else(|_| store.put(&marker, &mut io::empty(), 0))?;
+        store.put(&marker, &mut io::empty(), 0)?;
     }
     result?;
     remove_parts(store, recording)

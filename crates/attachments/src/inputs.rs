@@ -155,6 +155,7 @@ impl Inputs {
             Start::Unknown(_) | Start::Found => {
                 input.end = input.end.max(spooled_end);
                 // If this node's clock is behind, its audio is moved, so that it replaces none and the gap is reported.
+                // A frame lasts 125 µs.
                 let first = u64::try_from(input.file.offset.as_micros() / 125).unwrap_or(0);
                 if input.end > 0 {
                     (input.end + 2 * GAP_MIN).saturating_sub(first)

@@ -14,6 +14,7 @@ mod job;
 #[cfg(test)]
 mod management_tests;
 mod names;
+mod ogg_opus;
 mod playback;
 mod pool;
 mod probe;
@@ -55,7 +56,7 @@ impl Services {
     /// Starts the thread of the streams. They trust the CAs in PEM form; those of tenants may also lead into `allowed`.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// The thread can't be created.
     pub fn start(
         authorities: &[u8],
         allowed: Vec<IpNet>,

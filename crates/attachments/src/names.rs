@@ -18,7 +18,7 @@ pub const PROVIDER: &str = "_provider";
 pub(crate) const DAY_MS: i64 = 86_400_000;
 
 /// The end of the name of a file that is being written: `.NAME.RANDOM.banyan-tmp`.
-pub(crate) const TEMPORARY: &str = ".banyan-tmp";
+pub(crate) const TEMPORARY_SUFFIX: &str = ".banyan-tmp";
 
 /// The start of the day in a name that begins with `YYYY-MM-DD/`.
 pub(crate) fn day_of(name: &str) -> Option<WallTime> {
@@ -40,10 +40,10 @@ pub(crate) fn call_of(name: &str) -> Option<&str> {
         && call
             .bytes()
             .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    (is_id
-        && (tenant == PROVIDER
-            || TenantId::parse(tenant).is_some_and(|id| id.key().as_str() == tenant)))
-    .then_some(call)
+    let is_tenant_folder = || {
+        tenant == PROVIDER || TenantId::parse(tenant).is_some_and(|id| id.key().as_str() == tenant)
+    };
+    (is_id && is_tenant_folder()).then_some(call)
 }
 
 /// The tenant's folder in a name of `DATE/TENANT/CALL.wav` or `.opus`, unless the recording is the provider's.
@@ -128,7 +128,7 @@ pub(crate) fn span_of(name: &str) -> Option<(u64, u64)> {
 /// The name that a temporary file would have got; any other name unchanged.
 pub(crate) fn final_name(name: &str) -> String {
     match name
-        .strip_suffix(TEMPORARY)
+        .strip_suffix(TEMPORARY_SUFFIX)
         .and_then(|rest| rest.rsplit_once('.'))
     {
         // Releases up to 0.4 wrote no dot before the name.

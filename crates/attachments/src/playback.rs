@@ -104,7 +104,7 @@ impl Playback {
     /// # Errors
     /// The storage fails.
     pub fn existing(&self, names: Vec<String>, limit: usize) -> io::Result<Vec<StoredFile>> {
-        let _reader = self.admit()?;
+        let _reader = self.acquire_reader()?;
         self.keep_existing(names, limit)
     }
 
@@ -120,7 +120,7 @@ impl Playback {
         day: Option<&str>,
         limit: usize,
     ) -> Result<Vec<StoredFile>, FindError> {
-        let _reader = self.admit()?;
+        let _reader = self.acquire_reader()?;
         let mut days = match day {
             Some(day) => vec![format!("{day}/")],
             None => self.store.list("")?,
@@ -160,7 +160,7 @@ impl Playback {
         after: Option<&Cursor>,
         limit: usize,
     ) -> io::Result<(Vec<ListedFile>, Option<Cursor>)> {
-        let _reader = self.admit()?;
+        let _reader = self.acquire_reader()?;
         let (objects, next) = Catalog::new(&self.store, filter).page(after, limit)?;
         Ok((self.with_checksums(objects)?, next))
     }
@@ -170,7 +170,7 @@ impl Playback {
     /// # Errors
     /// The storage fails.
     pub fn files_of(&self, recording: &str) -> io::Result<Vec<ListedFile>> {
-        let _reader = self.admit()?;
+        let _reader = self.acquire_reader()?;
         self.with_checksums(erasure::files_of(&self.store, recording)?)
     }
 
@@ -179,7 +179,7 @@ impl Playback {
     /// # Errors
     /// The storage fails.
     pub fn stored_checksum(&self, name: &str) -> io::Result<Option<Checksum>> {
-        let _reader = self.admit()?;
+        let _reader = self.acquire_reader()?;
         Checksum::load(&self.store, name)
     }
 
@@ -188,7 +188,7 @@ impl Playback {
     /// # Errors
     /// The storage fails.
     pub fn calculate_checksum(&self, file: &StoredFile) -> io::Result<Checksum> {
-        let _reader = self.admit()?;
+        let _reader = self.acquire_reader()?;
         Checksum::calculate(&self.store, &file.name, file.length)
     }
 
@@ -197,7 +197,7 @@ impl Playback {
     /// # Errors
     /// The storage fails, or refuses with `PermissionDenied`.
     pub fn delete(&self, recording: &str) -> io::Result<()> {
-        let _reader = self.admit()?;
+        let _reader = self.acquire_reader()?;
         erasure::erase(&self.store, recording)
     }
 
@@ -206,7 +206,7 @@ impl Playback {
     /// # Errors
     /// The storage fails, or the file is shorter.
     pub fn read(&self, file: &StoredFile, range: Range<u64>) -> io::Result<Vec<u8>> {
-        let _reader = self.admit()?;
+        let _reader = self.acquire_reader()?;
         let wanted = range.end - range.start;
         let bytes = self
             .store
@@ -250,7 +250,7 @@ impl Playback {
         objects.into_iter().map(listed).collect()
     }
 
-    fn admit(&self) -> io::Result<SemaphorePermit<'_>> {
+    fn acquire_reader(&self) -> io::Result<SemaphorePermit<'_>> {
         self.readers.try_acquire().map_err(|_| {
             io::Error::other("too many requests are waiting for the storage; try again later")
         })

@@ -13,7 +13,7 @@ use crate::recordings::{Recordings, SendFrame};
 /// Starts the threads. Those that assemble and encode files call `lower_priority` first.
 ///
 /// # Errors
-/// The system gives no thread.
+/// A thread can't be created.
 pub fn start_pool(
     recordings: &Arc<Recordings>,
     clock: &Arc<dyn Clock>,

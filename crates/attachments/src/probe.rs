@@ -61,9 +61,9 @@ impl Prober {
     pub fn poll(&mut self, now: Instant) -> Option<ProbeSteps> {
         let is_older =
             |at: Option<Instant>, age: Duration| at.is_none_or(|at| now.since(at) >= age);
-        let is_in_doubt = self.is_requested || self.failure.is_some();
-        let interval = match (is_in_doubt, self.is_paid_by_request) {
-            (true, _) => INTERVAL_IN_DOUBT,
+        let is_suspect = self.is_requested || self.failure.is_some();
+        let interval = match (is_suspect, self.is_paid_by_request) {
+            (true, _) => SUSPECT_INTERVAL,
             (false, true) => PAID_INTERVAL,
             (false, false) => INTERVAL,
         };
@@ -74,7 +74,7 @@ impl Prober {
         self.began_at = Some(now);
         self.is_requested = false;
         Some(ProbeSteps {
-            writes: is_in_doubt
+            writes: is_suspect
                 || !self.is_paid_by_request
                 || is_older(self.written_at, PAID_WRITE_INTERVAL),
             searches: is_older(self.searched_at, SEARCH_INTERVAL),
@@ -182,7 +182,7 @@ const CONTENT: &str = "A Banyan node writes this file to test its storage of rec
 pub(crate) const OUTAGE_GRACE: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(5);
 const INTERVAL: Duration = Duration::from_secs(10);
-const INTERVAL_IN_DOUBT: Duration = Duration::from_secs(1);
+const SUSPECT_INTERVAL: Duration = Duration::from_secs(1);
 const PAID_INTERVAL: Duration = Duration::from_secs(60);
 /// A bucket with versioning keeps each write.
 const PAID_WRITE_INTERVAL: Duration = Duration::from_secs(3_600);

@@ -131,7 +131,7 @@ pub(crate) struct Segment {
     pub is_sealed: bool,
 }
 
-/// The process whose audio a copy has. A node's next process may have lost that audio, so it does not speak for the copy.
+/// The process whose audio a copy has. A node's next process may have lost that audio, so it cannot release the copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Owner {
     pub node: u64,
@@ -151,7 +151,7 @@ impl Segment {
     /// An empty segment, which is a copy if it has an `owner`. No other segment of its kind has its `number`.
     pub fn new(owner: Option<Owner>, recording: &str, offset: u64, number: u64) -> Segment {
         let prefix = owner
-            .map(|Owner { node, boot }| format!("{COPY}{node}-{boot}~"))
+            .map(|Owner { node, boot }| format!("{COPY_PREFIX}{node}-{boot}~"))
             .unwrap_or_default();
         let file = format!(
             "{prefix}{}@{offset:012}.{number}",
@@ -169,7 +169,7 @@ impl Segment {
     pub fn recover(file: String, length: u64) -> Option<Recovered> {
         let (name, rest) = file.rsplit_once('@')?;
         let (owner, recording) = match name
-            .strip_prefix(COPY)
+            .strip_prefix(COPY_PREFIX)
             .and_then(|name| name.split_once('~'))
         {
             Some((owner, recording)) => {
@@ -256,10 +256,9 @@ impl Segment {
 
     /// What its file still has. Waiting for a file that was deleted or cut would only hold up the rest of the recording.
     pub fn intact_part(&self, spool: &dyn Spool) -> io::Result<Segment> {
-        let frames = match self.read_frames(
-            spool,
-            &(self.offset.max(self.end().saturating_sub(1))..self.end()),
-        ) {
+        // If the last frame is there, so are all others.
+        let last_frame = self.offset.max(self.end().saturating_sub(1))..self.end();
+        let frames = match self.read_frames(spool, &last_frame) {
             Ok(last) if last.len() as u64 == FRAME_BYTES => self.frames,
             Ok(_) => self.read(spool)?.len() as u64 / FRAME_BYTES,
             Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
@@ -286,4 +285,4 @@ impl Segment {
     }
 }
 
-const COPY: &str = "copy-";
+const COPY_PREFIX: &str = "copy-";

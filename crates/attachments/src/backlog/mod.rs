@@ -154,6 +154,10 @@ impl Backlog {
 
     /// An input has spooled its last audio.
     pub fn close(&mut self, recording: &str) {
+        debug_assert!(
+            self.is_open(recording),
+            "an input is opened before its last batch"
+        );
         if let Some(entry) = self.entries.get_mut(recording) {
             entry.open_inputs = entry.open_inputs.saturating_sub(1);
         }
@@ -190,6 +194,7 @@ impl Backlog {
 
     /// Takes the segment back, which ended at `old_end` before. It is shorter now if its file was torn.
     pub fn end_append(&mut self, recording: &str, segment: Segment, old_end: u64) {
+        debug_assert!(self.is_open(recording), "only an open input appends");
         let policy = self.parts_policy();
         let Some(entry) = self.entries.get_mut(recording) else {
             return;
@@ -229,7 +234,7 @@ impl Backlog {
         self.is_replicated = !membership.replicating.is_empty();
         let policy = self.parts_policy();
         for (recording, entry) in &mut self.entries {
-            entry.watch_call(now, || call_of(recording).is_some_and(has_ended));
+            entry.update_call_state(now, || call_of(recording).is_some_and(has_ended));
             if entry.activity != Activity::Idle || now < entry.retry_at {
                 continue;
             }
@@ -297,6 +302,10 @@ impl Backlog {
             return None;
         }
         let recording = self.files_due.pop_front()?;
+        debug_assert!(
+            self.entries.contains_key(&recording),
+            "an entry stays while its job is queued"
+        );
         let entry = self.entries.get_mut(&recording)?;
         entry.activity = Activity::Running(Lane::Files, now);
         entry.uploading = entry.segments.drain(..).collect();
@@ -313,8 +322,12 @@ impl Backlog {
 
     /// A job has moved its segments to the storage, or what was left of them if the spool `is_torn`.
     pub fn succeeded(&mut self, lane: Lane, recording: &str, is_torn: bool) {
+        debug_assert!(
+            self.entries.contains_key(recording),
+            "an entry stays while its job runs"
+        );
         let policy = self.parts_policy();
-        self.release(lane);
+        self.release_thread(lane);
         let Some(entry) = self.entries.get_mut(recording) else {
             return;
         };
@@ -348,7 +361,11 @@ impl Backlog {
 
     /// A job has failed, and its segments stay in the spool. Returns the number of failures in a row.
     pub fn failed(&mut self, now: Instant, lane: Lane, recording: &str) -> u32 {
-        self.release(lane);
+        debug_assert!(
+            self.entries.contains_key(recording),
+            "an entry stays while its job runs"
+        );
+        self.release_thread(lane);
         let Some(entry) = self.entries.get_mut(recording) else {
             return 0;
         };
@@ -356,17 +373,15 @@ impl Backlog {
             entry.segments.push_front(segment);
         }
         entry.activity = Activity::Idle;
-        entry.retry_at = now
-            + RETRY_MIN
-                .saturating_mul(1 << entry.failures.min(16))
-                .min(RETRY_MAX);
+        let backoff = RETRY_MIN.saturating_mul(1 << entry.failures.min(16));
+        entry.retry_at = now + backoff.min(RETRY_MAX);
         entry.failures = entry.failures.saturating_add(1);
         let failures = entry.failures;
         self.discard_stored(recording);
         failures
     }
 
-    const fn release(&mut self, lane: Lane) {
+    const fn release_thread(&mut self, lane: Lane) {
         match lane {
             Lane::Parts => self.parts_running -= 1,
             Lane::Files => self.files_running -= 1,
@@ -399,12 +414,10 @@ impl Backlog {
                 .filter(is_own)
                 .filter_map(|entry| entry.ended_at)
         };
-        (
-            ends().count() as u64,
-            ends()
-                .min()
-                .map_or(Duration::ZERO, |first| now.since(first)),
-        )
+        let longest_wait = ends()
+            .min()
+            .map_or(Duration::ZERO, |first| now.since(first));
+        (ends().count() as u64, longest_wait)
     }
 
     /// Whether a job for a closed recording is running, or will run soon.
@@ -442,7 +455,7 @@ impl PartsPolicy {
 
 impl Entry {
     /// Notes when the recording was closed, and when its call has ended.
-    fn watch_call(&mut self, now: Instant, has_ended: impl Fn() -> bool) {
+    fn update_call_state(&mut self, now: Instant, has_ended: impl Fn() -> bool) {
         if self.open_inputs > 0 || self.ended_at.is_some() {
             return;
         }
@@ -458,12 +471,12 @@ impl Entry {
 
     /// The time from which its file may be written.
     fn assembly_at(&self, is_shared: bool, recovered_at: Option<Instant>) -> Option<Instant> {
-        let after_call = self.ended_at?
-            + if is_shared {
-                self.grace
-            } else {
-                Duration::ZERO
-            };
+        let grace = if is_shared {
+            self.grace
+        } else {
+            Duration::ZERO
+        };
+        let after_call = self.ended_at? + grace;
         match recovered_at {
             // The call's other owners are emptying their spools.
             Some(at) if is_shared => Some(after_call.max(at + self.grace.max(OUTAGE_GRACE))),

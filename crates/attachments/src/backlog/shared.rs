@@ -55,7 +55,7 @@ impl Backlog {
         self.torn.contains(recording)
     }
 
-    /// The same, for the last time.
+    /// The same, and clears the mark.
     pub fn take_torn(&mut self, recording: &str) -> bool {
         self.torn.remove(recording)
     }

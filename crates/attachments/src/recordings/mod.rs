@@ -1,4 +1,4 @@
-//! The recordings of a node: their way from the relay through the spool to the storage.
+//! The recordings of a node: their path from the relay through the spool to the storage.
 //!
 //! This file has no thread and no clock. `pool.rs` drives it in production, and tasks do in the simulation.
 
@@ -64,7 +64,7 @@ struct Queues {
     single_copies: u64,
 }
 
-/// What the node file says about recordings, besides the storage.
+/// The node file's settings for recordings, besides the storage.
 #[derive(Clone, Debug)]
 pub struct RecordingSettings {
     /// This node's id.
@@ -172,8 +172,8 @@ impl Recordings {
         })
     }
 
-    /// Checks the deadlines, queues the jobs that are due, and tells calls of delays. It waits for no disk and no storage.
-    /// `has_ended` tells whether the call with an id is known to be over.
+    /// Checks the deadlines, queues the jobs that are due, and reports delays to calls. It waits for no disk and no storage.
+    /// `has_ended` returns whether the call with an id is known to be over.
     pub fn maintain(
         &self,
         now: Instant,

@@ -18,7 +18,7 @@ pub(super) struct Claims {
 }
 
 struct Claim {
-    /// Tells its grants from those of an earlier claim, which was withdrawn.
+    /// Distinguishes its grants from those of an earlier claim, which was withdrawn.
     round: u64,
     granted_by: BTreeSet<u64>,
     deadline: Instant,
@@ -82,14 +82,18 @@ impl Claims {
 
     /// Ends a claim if it has all grants, or has waited too long for them. Returns whether the file may be written.
     pub fn take_complete(&mut self, now: Instant, peers: &Peers, recording: &str) -> bool {
-        let is_complete = |claim: &Claim| {
-            now >= claim.deadline
-                || peers
-                    .reachable(now)
-                    .iter()
-                    .all(|node| claim.granted_by.contains(node))
+        let Some(claim) = self.all.get(recording) else {
+            return false;
         };
-        self.all.get(recording).is_some_and(is_complete) && self.all.remove(recording).is_some()
+        let is_complete = now >= claim.deadline
+            || peers
+                .reachable(now)
+                .iter()
+                .all(|node| claim.granted_by.contains(node));
+        if is_complete {
+            self.all.remove(recording);
+        }
+        is_complete
     }
 }
 

@@ -56,7 +56,7 @@ impl Copies {
         hands_over: bool,
     ) {
         let mut inherited = Vec::new();
-        for ((_, earlier), copy) in self.all.range_mut(of(recording)) {
+        for ((_, earlier), copy) in self.all.range_mut(keys_of(recording)) {
             if earlier.node == owner.node && *earlier != owner {
                 inherited.extend(
                     copy.segments
@@ -147,7 +147,7 @@ impl Copies {
     pub fn end(&self, recording: &str) -> u64 {
         let segments = self
             .all
-            .range(of(recording))
+            .range(keys_of(recording))
             .flat_map(|(_, copy)| &copy.segments);
         segments.map(Segment::end).max().unwrap_or(0)
     }
@@ -155,7 +155,7 @@ impl Copies {
     /// The nodes from which it has audio of a recording, or had.
     pub fn owners(&self, recording: &str) -> Vec<u64> {
         self.all
-            .range(of(recording))
+            .range(keys_of(recording))
             .map(|((_, owner), _)| owner.node)
             .collect()
     }
@@ -163,7 +163,7 @@ impl Copies {
     /// Whether it has audio of a recording from another owner than this one.
     pub fn has_audio_except_of(&self, excepted: Owner, recording: &str) -> bool {
         self.all
-            .range(of(recording))
+            .range(keys_of(recording))
             .any(|((_, owner), copy)| *owner != excepted && !copy.segments.is_empty())
     }
 
@@ -184,7 +184,7 @@ impl Copies {
     pub fn take(&mut self, recording: &str) -> Vec<Segment> {
         let segments: Vec<Segment> = self
             .all
-            .range_mut(of(recording))
+            .range_mut(keys_of(recording))
             .flat_map(|(_, copy)| copy.segments.drain(..))
             .collect();
         self.bytes -= segments.iter().map(Segment::bytes).sum::<u64>();
@@ -231,15 +231,13 @@ impl SecondCopy {
 }
 
 /// The keys of a recording's copies.
-fn of(recording: &str) -> Range<(String, Owner)> {
-    (recording.to_owned(), Owner { node: 0, boot: 0 })
-        ..(
-            recording.to_owned(),
-            Owner {
-                node: u64::MAX,
-                boot: 0,
-            },
-        )
+fn keys_of(recording: &str) -> Range<(String, Owner)> {
+    let first = Owner { node: 0, boot: 0 };
+    let last = Owner {
+        node: u64::MAX,
+        boot: 0,
+    };
+    (recording.to_owned(), first)..(recording.to_owned(), last)
 }
 
 /// An owner renews its copies every second. Taking one too early loses nothing: the audio is uploaded twice.

@@ -184,9 +184,12 @@ impl Replication {
                     .ranges()
                     .iter()
                     .find_map(|range| Some(held.missing(range).first()?.start));
-                if let Some(position) = missing.filter(|frame| *frame < position) {
+                // Frames from `position` on have not been sent yet, so they are not lost.
+                if let Some(missing) = missing
+                    && missing < position
+                {
                     self.peers
-                        .send(from.node, recording, Body::Rewind { position });
+                        .send(from.node, recording, Body::Rewind { position: missing });
                 }
             }
             Body::Rewind { position } => self.sender.rewind(from.node, recording, position),
@@ -196,16 +199,16 @@ impl Replication {
             }
             Body::Claim { round, has_audio } => {
                 match self.response_to_claim(now, backlog, from, recording, has_audio) {
-                    Response::Refuse => {}
-                    Response::Busy => self.peers.send(from.node, recording, Body::Busy),
-                    Response::StoreParts => {
+                    ClaimResponse::Refuse => {}
+                    ClaimResponse::Busy => self.peers.send(from.node, recording, Body::Busy),
+                    ClaimResponse::StoreParts => {
                         self.withdraw_claim(backlog, recording);
                         backlog.require_parts(recording);
                         if !backlog.has_failed(recording) {
                             self.peers.send(from.node, recording, Body::Busy);
                         }
                     }
-                    Response::Grant => {
+                    ClaimResponse::Grant => {
                         self.withdraw_claim(backlog, recording);
                         self.peers.send(from.node, recording, Body::Grant { round });
                     }
@@ -236,21 +239,21 @@ impl Replication {
         claimant: Owner,
         recording: &str,
         claimant_has_audio: bool,
-    ) -> Response {
+    ) -> ClaimResponse {
         if planted("file-written-without-consent") {
-            return Response::Grant;
+            return ClaimResponse::Grant;
         }
         let has_audio = backlog.has_audio(recording);
         let is_writing = backlog.is_writing_file(recording);
         let is_lower = claimant.node < self.peers.own().node;
         if has_audio && claimant_has_audio && is_lower && !is_writing && !self.is_store_failing {
-            return Response::StoreParts;
+            return ClaimResponse::StoreParts;
         }
         if !self.is_store_failing && (is_writing || has_audio && !backlog.has_failed(recording)) {
-            return Response::Busy;
+            return ClaimResponse::Busy;
         }
         if backlog.is_open(recording) || self.copies.has_audio_except_of(claimant, recording) {
-            return Response::Refuse;
+            return ClaimResponse::Refuse;
         }
         let may_grant = if self.is_store_failing {
             // Its second node objects for it, unless that is the claimant.
@@ -260,9 +263,9 @@ impl Replication {
             !has_audio && !comes_first
         };
         if may_grant {
-            Response::Grant
+            ClaimResponse::Grant
         } else {
-            Response::Refuse
+            ClaimResponse::Refuse
         }
     }
 
@@ -289,10 +292,10 @@ impl Replication {
         self.peers.set_members(now, members);
         self.is_store_failing = prober.failure().is_some();
         let spare_bytes = (backlog.capacity() / 4).saturating_sub(backlog.used());
-        for (recording, segments) in self
+        let due = self
             .copies
-            .take_due(now, prober.worked_at(now), spare_bytes)
-        {
+            .take_due(now, prober.worked_at(now), spare_bytes);
+        for (recording, segments) in due {
             let offset = segments
                 .iter()
                 .map(|segment| segment.offset)
@@ -304,10 +307,10 @@ impl Replication {
         if self.copies.has_due() {
             prober.request_probe();
         }
-        self.single_copies = self
+        let uncopied = self
             .sender
-            .tick(now, &mut self.peers, backlog, self.is_store_failing)
-            + self.copies.orphans();
+            .tick(now, &mut self.peers, backlog, self.is_store_failing);
+        self.single_copies = uncopied + self.copies.orphans();
         for recording in self.claims.recordings() {
             self.finish_claim(now, backlog, &recording);
             self.claims.send(now, &mut self.peers, backlog, &recording);
@@ -374,7 +377,7 @@ impl Replication {
 }
 
 /// A node's response to another node's claim.
-enum Response {
+enum ClaimResponse {
     Grant,
     /// It stores its audio as parts, and can grant the claim afterwards.
     StoreParts,

@@ -19,8 +19,8 @@ pub(super) struct Sender {
     /// The recordings with new audio. They come first.
     live: BTreeSet<String>,
     /// Those with older audio that their second node lacks.
-    behind: BTreeSet<String>,
-    /// The bytes that `behind` may still send until the next tick.
+    catching_up: BTreeSet<String>,
+    /// The bytes that `catching_up` may still send until the next tick.
     catch_up_bytes: u64,
 }
 
@@ -55,7 +55,7 @@ impl Sender {
             && stream.second == Some(from)
         {
             stream.position = stream.position.min(position);
-            self.behind.insert(recording.to_owned());
+            self.catching_up.insert(recording.to_owned());
         }
     }
 
@@ -116,7 +116,7 @@ impl Sender {
             }
             let unsent = stream.unsent_frames(backlog, recording);
             if unsent > 0 {
-                self.behind.insert(recording.clone());
+                self.catching_up.insert(recording.clone());
             } else if stream.is_second_reachable(now, peers) {
                 stream.release_former(now, peers, recording);
             }
@@ -155,7 +155,7 @@ impl Sender {
             }
         }
         while self.catch_up_bytes > 0
-            && let Some(recording) = self.behind.first().cloned()
+            && let Some(recording) = self.catching_up.first().cloned()
         {
             match self.next_transmit(now, peers, backlog, &recording, WINDOW_BYTES / 2) {
                 Next::Transmit(transmit) => {
@@ -164,7 +164,7 @@ impl Sender {
                 }
                 Next::Blocked => break,
                 Next::Nothing => {
-                    self.behind.remove(&recording);
+                    self.catching_up.remove(&recording);
                 }
             }
         }
@@ -204,7 +204,7 @@ impl Sender {
         stream.position = transmit.frames.end;
         peers.count_sent(to, transmit.bytes());
         if stream.next_segment(backlog, recording).is_some() {
-            self.behind.insert(recording.to_owned());
+            self.catching_up.insert(recording.to_owned());
         }
         Next::Transmit(transmit)
     }

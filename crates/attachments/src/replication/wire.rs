@@ -17,7 +17,7 @@ pub(crate) struct Frame {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Header {
-    /// Tells the sender's process from earlier ones.
+    /// Distinguishes the sender's process from earlier ones.
     pub boot: u64,
     /// The bytes of audio that the sender's process has sent to this node so far.
     pub sent: u64,

@@ -85,7 +85,7 @@ impl Bucket {
             retry_timeout: RETRY_TIME_MAX,
             ..RetryConfig::default()
         };
-        let mut builder = locate(settings.url)
+        let mut builder = builder_for_url(settings.url)
             .ok_or(BucketError::Url)?
             .with_region(settings.region)
             .with_allow_http(true)
@@ -136,13 +136,13 @@ impl Bucket {
         length: u64,
         may_complete: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
-        let mut upload = wait(self.client.put_multipart(&self.path(name)?))?;
+        let mut upload = block_on(self.client.put_multipart(&self.path(name)?))?;
         let result = send_parts(&mut *upload, body, length)
             .and_then(|()| may_complete())
-            .and_then(|()| wait(upload.complete()));
+            .and_then(|()| block_on(upload.complete()));
         if result.is_err() {
             // If this fails too, only a lifecycle rule of the bucket frees the space.
-            let _ = wait(upload.abort());
+            let _ = block_on(upload.abort());
         }
         result.map(drop)
     }
@@ -153,7 +153,7 @@ impl Store for Bucket {
         if length > UPLOAD_PART_BYTES {
             return self.put_in_parts(name, body, length, || Ok(()));
         }
-        wait(
+        block_on(
             self.client
                 .put(&self.path(name)?, read_exactly(body, length)?.into()),
         )
@@ -171,7 +171,7 @@ impl Store for Bucket {
         let path = self.path(name)?;
         let payload = PutPayload::from(read_exactly(body, length)?);
         if !self.lacks_conditions.load(Ordering::Relaxed) {
-            match wait(
+            match block_on(
                 self.client
                     .put_opts(&path, payload.clone(), PutMode::Create.into()),
             ) {
@@ -179,13 +179,13 @@ impl Store for Bucket {
                 result => return result.map(drop),
             }
         }
-        wait(self.client.put(&path, payload))?;
+        block_on(self.client.put(&path, payload))?;
         self.lacks_conditions.store(true, Ordering::Relaxed);
         Ok(())
     }
 
     fn length(&self, name: &str) -> io::Result<Option<u64>> {
-        match wait(self.client.head(&self.path(name)?)) {
+        match block_on(self.client.head(&self.path(name)?)) {
             Ok(object) => Ok(Some(object.size)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
@@ -198,12 +198,12 @@ impl Store for Bucket {
             range: range.map(Into::into),
             ..GetOptions::default()
         };
-        let bytes = wait(async { self.client.get_opts(&path, options).await?.bytes().await })?;
+        let bytes = block_on(async { self.client.get_opts(&path, options).await?.bytes().await })?;
         Ok(bytes.into())
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        let listing = wait(self.client.list_with_delimiter(Some(&self.path(folder)?)))?;
+        let listing = block_on(self.client.list_with_delimiter(Some(&self.path(folder)?)))?;
         let objects = listing
             .objects
             .iter()
@@ -224,7 +224,7 @@ impl Store for Bucket {
         };
         let mut objects = Vec::new();
         loop {
-            let page = wait(self.client.list_paginated(Some(&prefix), options.clone()))?;
+            let page = block_on(self.client.list_paginated(Some(&prefix), options.clone()))?;
             for object in page.result.objects {
                 let name = self.name(&object.location).to_owned();
                 if name.as_str() > after {
@@ -245,7 +245,7 @@ impl Store for Bucket {
     }
 
     fn delete(&self, name: &str) -> io::Result<()> {
-        match wait(self.single_deletes.delete(&self.path(name)?)) {
+        match block_on(self.single_deletes.delete(&self.path(name)?)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             // Some servers answer 409 for a locked object.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -263,7 +263,7 @@ impl Store for Bucket {
         let deleted = self
             .client
             .delete_stream(futures::stream::iter(paths).map(Ok).boxed());
-        if wait(deleted.try_collect::<Vec<Path>>()).is_err() {
+        if block_on(deleted.try_collect::<Vec<Path>>()).is_err() {
             for name in names {
                 self.delete(name)?;
             }
@@ -277,7 +277,7 @@ impl Store for Bucket {
 }
 
 /// The bucket is the last name of the URL's path or, if it has none, the first label of its host.
-fn locate(url: &str) -> Option<AmazonS3Builder> {
+fn builder_for_url(url: &str) -> Option<AmazonS3Builder> {
     let url = url.trim_end_matches('/');
     let uri: Uri = url.parse().ok()?;
     if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.query().is_some() {
@@ -309,7 +309,7 @@ fn send_parts(
     let mut left = length;
     while left > 0 {
         let part = left.min(UPLOAD_PART_BYTES);
-        wait(upload.put_part(read_exactly(body, part)?.into()))?;
+        block_on(upload.put_part(read_exactly(body, part)?.into()))?;
         left -= part;
     }
     Ok(())
@@ -329,7 +329,7 @@ fn read_exactly(body: &mut dyn Read, length: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Runs a request on this thread. The runtime only times the pauses between its attempts.
-fn wait<T>(request: impl Future<Output = object_store::Result<T>>) -> io::Result<T> {
+fn block_on<T>(request: impl Future<Output = object_store::Result<T>>) -> io::Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build()?;

@@ -1,4 +1,4 @@
-//! Counts the responses of a storage, which tells a long task from a storage that hangs.
+//! Counts the responses of a storage, which distinguishes a long task from a storage that hangs.
 
 use std::io::{self, Read};
 use std::ops::Range;

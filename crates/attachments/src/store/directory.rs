@@ -10,7 +10,7 @@ use machine::WallTime;
 use tempfile::NamedTempFile;
 
 use super::{GET_BYTES_MAX, Object, Store, walk};
-use crate::names::{PARTS, PROBES, TEMPORARY};
+use crate::names::{PARTS, PROBES, TEMPORARY_SUFFIX};
 
 /// A directory. It is written only while it has the folder `.banyan`, which an empty mount point lacks.
 pub struct Directory {
@@ -22,7 +22,7 @@ pub struct Directory {
 
 impl Directory {
     /// The storage at `root`. If it `is_shared` with other nodes, its parent must exist. The file `last_used` is on the node's
-    /// own disk, and tells a new directory from one that has disappeared.
+    /// own disk, and distinguishes a new directory from one that has disappeared.
     pub const fn new(root: PathBuf, last_used: PathBuf, is_shared: bool) -> Directory {
         Directory {
             root,
@@ -37,7 +37,7 @@ impl Directory {
 
     /// Whether this node has used the directory before.
     fn was_used(&self) -> io::Result<bool> {
-        Ok(found(fs::read(&self.last_used))?
+        Ok(if_exists(fs::read(&self.last_used))?
             .is_some_and(|last| last == self.root.as_os_str().as_encoded_bytes()))
     }
 
@@ -75,7 +75,7 @@ impl Directory {
         let prefix = format!(".{}.", name.rsplit('/').next().unwrap_or_default());
         let mut file = tempfile::Builder::new()
             .prefix(&prefix)
-            .suffix(TEMPORARY)
+            .suffix(TEMPORARY_SUFFIX)
             .tempfile_in(folder)?;
         io::copy(
             &mut io::BufReader::with_capacity(256 << 10, body),
@@ -111,7 +111,7 @@ impl Store for Directory {
     }
 
     fn length(&self, name: &str) -> io::Result<Option<u64>> {
-        let Some(metadata) = found(fs::metadata(self.root.join(name)))? else {
+        let Some(metadata) = if_exists(fs::metadata(self.root.join(name)))? else {
             self.check_still_mounted()?;
             return Ok(None);
         };
@@ -135,7 +135,7 @@ impl Store for Directory {
             Err(error) if error.kind() == io::ErrorKind::NotADirectory && !folder.is_empty() => {
                 None
             }
-            result => found(result)?,
+            result => if_exists(result)?,
         };
         for entry in entries.into_iter().flatten() {
             let entry = entry?;
@@ -153,7 +153,7 @@ impl Store for Directory {
 
     fn scan(&self, prefix: &str, after: &str, limit: usize) -> io::Result<Vec<Object>> {
         walk(self, prefix, after, limit, |name| {
-            let Some(metadata) = found(fs::metadata(self.root.join(name)))? else {
+            let Some(metadata) = if_exists(fs::metadata(self.root.join(name)))? else {
                 return Ok(None);
             };
             let ms = metadata
@@ -165,7 +165,7 @@ impl Store for Directory {
     }
 
     fn delete(&self, name: &str) -> io::Result<()> {
-        found(fs::remove_file(self.root.join(name)))?;
+        if_exists(fs::remove_file(self.root.join(name)))?;
         // Empty folders go too. Those at the top stay while other calls write there.
         for folder in Path::new(name).ancestors().skip(1) {
             let is_top = ["", PARTS, PROBES].map(Path::new).contains(&folder);
@@ -196,7 +196,7 @@ impl Store for Directory {
     }
 }
 
-fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

@@ -11,7 +11,7 @@ use super::{Bucket, BucketError, BucketSettings, Credentials, Store as _};
 use crate::lock;
 
 /// The status and the body for a request's head.
-type Answer = fn(&str) -> (u16, &'static str);
+type ScriptedResponse = fn(&str) -> (u16, &'static str);
 
 /// Answers each request by its head, which is in lower case.
 struct Server {
@@ -21,7 +21,7 @@ struct Server {
 }
 
 impl Server {
-    fn start(answer: Answer) -> Server {
+    fn start(answer: ScriptedResponse) -> Server {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
         let heads: Arc<Mutex<Vec<String>>> = Arc::default();
@@ -205,7 +205,7 @@ fn a_new_file_does_not_replace_an_object() {
 
 #[test]
 fn a_server_without_conditional_writes_is_asked_for_them_once() {
-    let answers: [Answer; 2] = [
+    let answers: [ScriptedResponse; 2] = [
         |head| {
             (
                 if head.contains("if-none-match") {

@@ -1,8 +1,10 @@
 //! The client of a WebSocket in Twilio's Media Streams format.
 
+mod stall;
+
 use std::io;
 use std::net::SocketAddr;
-use std::pin::pin;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,10 +19,11 @@ use ipnet::IpNet;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use serde_json::{Value, json};
+use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
@@ -28,6 +31,8 @@ use tokio_tungstenite::tungstenite::handshake::client::Request;
 use tokio_tungstenite::tungstenite::http::Uri;
 use tokio_tungstenite::tungstenite::{Message, protocol::WebSocketConfig};
 use trunk::ServiceUrl;
+
+pub use stall::StallWatch;
 
 /// All streams of a node, on one thread.
 pub(crate) struct Streams {
@@ -93,10 +98,11 @@ impl Streams {
                 .await
             {
                 Ok(Ok(socket)) => client.run(socket, watch).await,
-                Ok(Err(why)) => Err(why),
-                Err(_) => Err("timeout"),
+                Ok(Err(error)) => Err(error),
+                Err(_) => Err(StreamError::Timeout),
             };
-            if let Err(why) = result {
+            if let Err(error) = result {
+                let why = error.reason();
                 tracing::warn!(
                     call = client.stream.call,
                     why,
@@ -109,6 +115,48 @@ impl Streams {
     }
 }
 
+/// Why a stream has failed.
+#[derive(Clone, Copy, Debug, Error)]
+#[error("{}", self.reason())]
+enum StreamError {
+    /// The URL is malformed.
+    BadUrl,
+    /// A tenant's URL resolves to an address that it may not reach.
+    PrivateAddress,
+    /// The TCP connection failed.
+    Unreachable,
+    /// The TLS handshake failed.
+    Tls,
+    /// The WebSocket handshake failed.
+    Refused,
+    /// The peer did not accept in time, or has stopped responding.
+    Timeout,
+    /// The peer sends more than a bot may.
+    Flood,
+    /// A write took too long.
+    Slow,
+    /// The connection ended without a Close frame.
+    ConnectionLost,
+}
+
+impl StreamError {
+    /// The reason in the call's event.
+    const fn reason(self) -> &'static str {
+        match self {
+            StreamError::BadUrl => "bad-url",
+            StreamError::PrivateAddress => "private-address",
+            StreamError::Unreachable => "unreachable",
+            StreamError::Tls => "tls",
+            StreamError::Refused => "refused",
+            StreamError::Timeout => "timeout",
+            StreamError::Flood => "flood",
+            StreamError::Slow => "slow",
+            StreamError::ConnectionLost => "connection-lost",
+        }
+    }
+}
+
+/// The relay's end of a stream.
 struct Queue(mpsc::Sender<AttachmentOutput>);
 
 impl Consumer for Queue {
@@ -123,8 +171,8 @@ async fn connect(
     tls: TlsConnector,
     allowed: &[IpNet],
     hosts: &dyn Hosts,
-) -> Result<Socket, &'static str> {
-    let request = upgrade_request(stream).ok_or("bad-url")?;
+) -> Result<Socket, StreamError> {
+    let request = upgrade_request(stream).ok_or(StreamError::BadUrl)?;
     let uri = request.uri();
     let is_secure = stream.url.starts_with("wss:");
     let host = uri
@@ -144,15 +192,15 @@ async fn connect(
             .iter()
             .all(|address| trunk::may_reach(address.ip(), allowed))
     {
-        return Err("private-address");
+        return Err(StreamError::PrivateAddress);
     }
     let tcp = TcpStream::connect(&found[..])
         .await
-        .map_err(|_| "unreachable")?;
+        .map_err(|_| StreamError::Unreachable)?;
     let _ = tcp.set_nodelay(true);
     let connection: Box<dyn Connection> = if is_secure {
-        let name = ServerName::try_from(host).map_err(|_| "bad-url")?;
-        Box::new(tls.connect(name, tcp).await.map_err(|_| "tls")?)
+        let name = ServerName::try_from(host).map_err(|_| StreamError::BadUrl)?;
+        Box::new(tls.connect(name, tcp).await.map_err(|_| StreamError::Tls)?)
     } else {
         Box::new(tcp)
     };
@@ -161,7 +209,7 @@ async fn connect(
         .max_message_size(Some(MESSAGE_MAX))
         .max_frame_size(Some(MESSAGE_MAX));
     let handshake = tokio_tungstenite::client_async_with_config(request, connection, Some(config));
-    let (socket, _) = handshake.await.map_err(|_| "refused")?;
+    let (socket, _) = handshake.await.map_err(|_| StreamError::Refused)?;
     Ok(socket)
 }
 
@@ -196,14 +244,9 @@ struct Client {
 }
 
 impl Client {
-    async fn run(&mut self, mut socket: Socket, mut watch: StallWatch) -> Result<(), &'static str> {
-        send(
-            &mut socket,
-            Message::text(
-                json!({ "event": "connected", "protocol": "Call", "version": "1.0.0" }).to_string(),
-            ),
-        )
-        .await?;
+    async fn run(&mut self, mut socket: Socket, mut watch: StallWatch) -> Result<(), StreamError> {
+        let connected = json!({ "event": "connected", "protocol": "Call", "version": "1.0.0" });
+        send(&mut socket, Message::text(connected.to_string())).await?;
         send(&mut socket, self.start()).await?;
         let mut received_at = Instant::now();
         let mut received_bytes = 0;
@@ -228,11 +271,11 @@ impl Client {
                                         watch.confirmed(received_at);
                                     }
                                     if received_bytes > RECEIVED_MAX || !self.execute(&message) {
-                                        return Err("flood");
+                                        return Err(StreamError::Flood);
                                     }
                                     tokio::task::yield_now().await;
                                 }
-                                Some(Err(_)) | None => return Err("connection-lost"),
+                                Some(Err(_)) | None => return Err(StreamError::ConnectionLost),
                             },
                             () = sleep_until(deadline.unwrap_or(received_at)), if deadline.is_some() => {
                                 if watch.handle_timeout(Instant::now()) {
@@ -241,7 +284,7 @@ impl Client {
                             }
                             _ = pings.tick() => {
                                 if received_at.elapsed() > SILENCE_MAX {
-                                    return Err("timeout");
+                                    return Err(StreamError::Timeout);
                                 }
                                 received_bytes = 0;
                                 send(&mut socket, Message::Ping(Vec::new().into())).await?;
@@ -313,13 +356,17 @@ impl Client {
 
     /// Executes a bot's message; a malformed one is ignored. False if its queue is full.
     fn execute(&self, message: &Message) -> bool {
-        let value = if self.stream.is_two_way {
-            let json = message.to_text().ok();
-            json.and_then(|json| serde_json::from_str::<Value>(json).ok())
-        } else {
-            None
+        if !self.stream.is_two_way {
+            // A listener has no commands.
+            return true;
+        }
+        let Ok(json) = message.to_text() else {
+            return true;
         };
-        let text = |pointer| value.as_ref()?.pointer(pointer)?.as_str();
+        let Ok(value) = serde_json::from_str::<Value>(json) else {
+            return true;
+        };
+        let text = |pointer| value.pointer(pointer)?.as_str();
         let command = match text("/event") {
             Some("media") => text("/media/payload")
                 .and_then(|payload| BASE64.decode(payload).ok())
@@ -328,80 +375,9 @@ impl Client {
             Some("clear") => Some(BotCommand::Clear),
             _ => None,
         };
-        command.is_none_or(|command| self.feedback.command(command))
-    }
-}
-
-/// Reports, once, that a listener does not take its audio.
-///
-/// A write succeeds for as long as TCP has buffers, and the call may end long before [`SILENCE_MAX`]. But a pong shows that the
-/// peer has read everything before its ping (RFC 6455 §5.5.2).
-pub struct StallWatch {
-    state: WatchState,
-    feedback: Arc<dyn Feedback>,
-}
-
-enum WatchState {
-    /// The handshake or a ping must be answered by then.
-    Waiting(Instant),
-    /// The next ping is due then.
-    Confirmed(Instant),
-    /// The stream is a bot's, or its stall has been reported.
-    Off,
-}
-
-impl StallWatch {
-    /// The watch of a stream that begins to connect.
-    pub fn new(now: Instant, stream: &MediaStream, feedback: Arc<dyn Feedback>) -> StallWatch {
-        let state = if stream.is_two_way {
-            WatchState::Off
-        } else {
-            WatchState::Waiting(now + STALL)
-        };
-        StallWatch { state, feedback }
-    }
-
-    /// Waits for the connection. Audio is queued meanwhile, so a slow handshake is a stall too.
-    pub async fn handshake<T>(&mut self, connecting: impl Future<Output = T>) -> T {
-        let mut connecting = pin!(connecting);
-        if let Some(deadline) = self.poll_timeout() {
-            if let Ok(result) = timeout_at(deadline, &mut connecting).await {
-                self.confirmed(Instant::now());
-                return result;
-            }
-            self.handle_timeout(deadline);
-        }
-        connecting.await
-    }
-
-    /// The peer has answered a ping.
-    pub fn confirmed(&mut self, now: Instant) {
-        if matches!(self.state, WatchState::Waiting(_)) {
-            self.state = WatchState::Confirmed(now + LISTENER_PING);
-        }
-    }
-
-    /// When [`StallWatch::handle_timeout`] is due.
-    pub const fn poll_timeout(&self) -> Option<Instant> {
-        match self.state {
-            WatchState::Waiting(at) | WatchState::Confirmed(at) => Some(at),
-            WatchState::Off => None,
-        }
-    }
-
-    /// Reports a stall if a response is overdue. Returns whether a ping must be sent.
-    pub fn handle_timeout(&mut self, now: Instant) -> bool {
-        match self.state {
-            WatchState::Confirmed(at) if at <= now => {
-                self.state = WatchState::Waiting(now + STALL);
-                true
-            }
-            WatchState::Waiting(at) if at <= now => {
-                self.state = WatchState::Off;
-                self.feedback.report(AttachmentEvent::Delayed);
-                false
-            }
-            WatchState::Confirmed(_) | WatchState::Waiting(_) | WatchState::Off => false,
+        match command {
+            Some(command) => self.feedback.command(command),
+            None => true,
         }
     }
 }
@@ -415,20 +391,16 @@ pub fn report_close(stream: &MediaStream, feedback: &dyn Feedback) {
     }
 }
 
-async fn send(socket: &mut Socket, message: Message) -> Result<(), &'static str> {
+async fn send(socket: &mut Socket, message: Message) -> Result<(), StreamError> {
     timeout(PING, socket.send(message))
         .await
-        .map_err(|_| "slow")?
-        .map_err(|_| "connection-lost")
+        .map_err(|_| StreamError::Slow)?
+        .map_err(|_| StreamError::ConnectionLost)
 }
 
 const TRACKS: [&str; 2] = ["inbound", "outbound"];
 /// The interval between pings, and the longest time that a write may take.
 pub const PING: Duration = Duration::from_secs(5);
-/// The time from a listener's pong to its next ping.
-const LISTENER_PING: Duration = Duration::from_millis(200);
-/// A listener that takes longer to answer has stalled.
-const STALL: Duration = Duration::from_secs(1);
 /// A stream fails at the first ping after its peer has sent nothing for this long.
 pub const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// The outputs that may wait to be sent: two tracks for longer than a write may take.
