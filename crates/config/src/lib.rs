@@ -45,7 +45,7 @@ pub use syntax::memory::Reserve;
 pub use syntax::problem::{Problem, Severity, Source};
 pub use syntax::text::{NotText, text};
 
-use checks::{cluster, emergency, flows, routes, weak_passwords, without_effect};
+use checks::{cluster, emergency, flows, names, routes, weak_passwords, without_effect};
 use load::omitted::Omitted;
 use load::{Loaded, load};
 use syntax::problem::Problems;
@@ -77,7 +77,7 @@ impl Checked {
 pub fn check(sources: &[Source]) -> Checked {
     let mut problems = Problems::new(sources);
     let loaded = load(sources, Notation::Toml, &Passwords::Ignore, &mut problems);
-    let unresolved = checks::unresolved(&loaded);
+    let unresolved = names::unresolved(&loaded);
     run_checks(&loaded, &mut problems);
     for finding in flows::findings(&loaded) {
         finding.report(Severity::Error, &mut problems);
@@ -87,7 +87,7 @@ pub fn check(sources: &[Source]) -> Checked {
         emergency::check(&loaded, &mut problems);
     }
     let resources: Vec<Resource> = loaded.items.into_iter().map(|item| item.resource).collect();
-    checks::report_unresolved(unresolved.iter(), &resources, &mut problems);
+    names::report_unresolved(unresolved.iter(), &resources, &mut problems);
     Checked {
         node: loaded.nodes.first().map(|(_, node, _)| node.clone()),
         resources,
@@ -103,7 +103,7 @@ pub struct ResourceSet {
     /// Warnings about likely mistakes.
     pub warnings: Vec<Problem>,
     /// References that the cluster has to meet.
-    external: Vec<checks::Unresolved>,
+    external: Vec<names::Unresolved>,
     /// Mistakes in the steps of flows. The stored flows decide whether they are errors.
     findings: Vec<flows::Finding>,
     /// The files, if there is any of either.
@@ -156,7 +156,7 @@ impl ResourceSet {
             .external
             .iter()
             .filter(|unresolved| !exists(unresolved.kind, &unresolved.name));
-        checks::report_unresolved(unresolved, &self.resources, &mut problems);
+        names::report_unresolved(unresolved, &self.resources, &mut problems);
         problems.finish()
     }
 
@@ -247,7 +247,7 @@ pub fn read_resources_within(
         }
         return Err(problems.finish());
     }
-    let external = checks::unresolved(&loaded);
+    let external = names::unresolved(&loaded);
     Ok(ResourceSet {
         omitted: Omitted::of(&loaded.items),
         sources: if external.is_empty() && findings.is_empty() {
@@ -347,15 +347,15 @@ pub fn fuzz(bytes: &[u8]) {
 }
 
 fn run_checks(loaded: &Loaded, problems: &mut Problems<'_>) {
-    checks::duplicates(loaded, problems);
-    checks::resources(loaded, problems);
+    names::duplicates(loaded, problems);
+    checks::resources::check(loaded, problems);
     routes::check(loaded, problems);
     flows::check_numbers(loaded, problems);
     weak_passwords::check(loaded, problems);
     without_effect::check(loaded, problems);
     postgres::check_verification(loaded, problems);
     for (file, node, tree) in &loaded.nodes {
-        checks::node(*file, node, tree, problems);
+        checks::node::check(*file, node, tree, problems);
     }
     cluster::alike(loaded, problems);
 }

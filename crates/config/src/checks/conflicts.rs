@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use trunk::{Kind, Name, Number, Resource, Resources};
 
-use crate::checks::{by_address, overlap, trunk_by_address};
+use crate::checks::source_addresses::{by_address, overlap, trunk_by_address};
 
 /// Warnings about applying `set` to a cluster that has `all`: a source that another trunk or gateway already claims,
 /// and a number that changes tenant.

@@ -113,6 +113,14 @@ impl Item {
         };
         self.node.span_at(&[key], None)
     }
+
+    /// The span of a key's value, or that of the name if the key is not written.
+    pub(crate) fn span_or_name(&self, path: &[&str]) -> Range<usize> {
+        match self.node.key_span_at(path) {
+            Some(_) => self.node.span_at(path, None),
+            None => self.name_span(),
+        }
+    }
 }
 
 /// A set of files, read.
