@@ -10,11 +10,11 @@ use trunk::declare::{
 use trunk::{FlowValue, Name, SmolStr, Word};
 
 use crate::schema::consistency::Consistent;
-use crate::schema::field::{self, Field, Worded};
+use crate::schema::field::{self, Field};
 use crate::schema::numbers::{self, E164};
-use crate::schema::prefixes;
-use crate::schema::rules;
+use crate::schema::textual::Worded;
 use crate::schema::visit::{Rule, Visit};
+use crate::schema::{prefixes, rules};
 
 /// The walker. A gateway prints two keys of its tables at its top level.
 pub(crate) struct Keys<const OF_GATEWAY: bool = false>;

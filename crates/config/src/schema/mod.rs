@@ -5,6 +5,7 @@
 pub(crate) mod amounts;
 pub(crate) mod consistency;
 pub(crate) mod declared;
+mod embedded_password;
 pub(crate) mod field;
 pub(crate) mod header_rules;
 pub(crate) mod numbers;
@@ -16,6 +17,7 @@ pub(crate) mod rules;
 pub(crate) mod schedule;
 pub(crate) mod sink;
 pub(crate) mod suggestion;
+pub(crate) mod textual;
 pub(crate) mod visit;
 
 use trunk::{Account, Gateway, Rate, Resource, Secret, Settings, Tariff};

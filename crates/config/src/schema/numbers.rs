@@ -2,8 +2,9 @@
 
 use trunk::{Name, Number};
 
-use crate::schema::field::{Field, Sink, Textual, clip};
+use crate::schema::field::{Field, Sink, clip};
 use crate::schema::rules;
+use crate::schema::textual::Textual;
 use crate::schema::visit::{Complaint, Visit};
 use crate::syntax::output_tree::Out;
 use crate::syntax::tree::{Node, Value};

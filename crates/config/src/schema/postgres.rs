@@ -7,9 +7,9 @@ use std::net::IpAddr;
 use trunk::{Destination, Resource, SinkTls};
 
 use crate::load::Loaded;
+use crate::schema::embedded_password::unescape;
 use crate::schema::field::clip;
-use crate::schema::rules;
-use crate::schema::sink::{no, unescape};
+use crate::schema::rules::{self, no};
 use crate::schema::suggestion;
 use crate::schema::visit::Complaint;
 use crate::syntax::problem::Problems;

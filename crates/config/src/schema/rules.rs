@@ -1,9 +1,8 @@
 //! Validation rules for text values.
 
-use trunk::{Quirk, Word as _};
+use trunk::Quirk;
 
 use crate::schema::field::clip;
-use crate::schema::sink;
 use crate::schema::visit::Complaint;
 
 /// Any text but an empty one.
@@ -345,12 +344,12 @@ pub(crate) fn connection(text: &str) -> Option<Complaint> {
 
 /// A file that whichever node needs it reads from its own disk.
 pub(crate) fn node_file(text: &str) -> Option<Complaint> {
-    (!text.starts_with('/')).then(|| sink::no(text, "absolute path", "of a file on every node"))
+    (!text.starts_with('/')).then(|| no(text, "absolute path", "of a file on every node"))
 }
 
 /// A DNS name or an address, with a port.
 pub(crate) fn host_and_port(text: &str) -> Option<Complaint> {
-    broker(text, false).map(|_| sink::no(text, "host and port", "such as homer.example.net:9060"))
+    broker(text, false).map(|_| no(text, "host and port", "such as homer.example.net:9060"))
 }
 
 /// A table, perhaps after its schema.
@@ -359,7 +358,7 @@ pub(crate) fn table(text: &str) -> Option<Complaint> {
     let is_name = |part: &str| !part.is_empty() && part.len() <= 63;
     let good = text.split('.').count() <= 2 && text.split('.').all(is_name);
     (!good).then(|| {
-        sink::no(
+        no(
             text,
             "table",
             "a name such as calls, or billing.calls with its schema",
@@ -376,7 +375,7 @@ pub(crate) fn broker(text: &str, is_secured: bool) -> Option<Complaint> {
     let is_ipv6 = address.is_some_and(|address| address.parse::<std::net::Ipv6Addr>().is_ok());
     let is_host = is_ipv6 || host.parse::<std::net::Ipv4Addr>().is_ok() || trunk::is_dns_name(host);
     if !is_host || !port.parse::<u16>().is_ok_and(|port| port > 0) {
-        return Some(sink::no(
+        return Some(no(
             text,
             "broker",
             "its host and port, such as kafka.example.net:9092",
@@ -395,13 +394,12 @@ pub(crate) fn topic(text: &str) -> Option<Complaint> {
         && text.bytes().all(is_letter)
         && ![".", ".."].contains(&text);
     let hint = "up to 249 letters, digits, dots, dashes and underscores, such as calls";
-    (!good).then(|| sink::no(text, "topic", hint))
+    (!good).then(|| no(text, "topic", hint))
 }
 
 /// A directory that means the same from everywhere.
 pub(crate) fn directory(text: &str) -> Option<Complaint> {
-    (!text.starts_with('/'))
-        .then(|| sink::no(text, "absolute path", "such as /var/lib/banyan/records"))
+    (!text.starts_with('/')).then(|| no(text, "absolute path", "such as /var/lib/banyan/records"))
 }
 
 /// A quirk.
@@ -413,4 +411,9 @@ pub(crate) fn quirk(text: &str) -> Option<Complaint> {
             &crate::schema::suggestion::hint(text, &known),
         )
     })
+}
+
+/// The error that `text` is not a valid `what`.
+pub(crate) fn no(text: &str, what: &str, hint: &str) -> Complaint {
+    Complaint::new(format!("`{}` is not a valid {what}", clip(text)), hint)
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 use trunk::{Holiday, Hours, Quality, Schedule, ScheduleError, Zone};
 
 use crate::schema::consistency::Consistent;
-use crate::schema::field::{Textual, clip};
+use crate::schema::field::clip;
+use crate::schema::textual::Textual;
 use crate::schema::visit::{Complaint, Visit};
 
 /// Implements [`Textual`] by a type's own `parse` and `Display`.

@@ -2,7 +2,7 @@
 
 use trunk::{BodyFormat, Destination, Sasl, Secret, SinkTls, Start};
 
-use crate::schema::field::clip;
+use crate::schema::embedded_password::split_password;
 use crate::schema::rules;
 use crate::schema::visit::{Complaint, Visit};
 
@@ -327,103 +327,6 @@ fn one_password(
     }
 }
 
-/// Takes the password out of an address: `scheme://user:password@host`, or `password=…` among words.
-fn split_password(address: &str) -> (String, Option<String>) {
-    let Some((scheme, rest)) = address.split_once("://") else {
-        return split_words(address);
-    };
-    let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    let (authority, path) = rest.split_at(end);
-    if scheme.starts_with("postgres")
-        && let Some((before, value)) = path.split_once("password=")
-        && before.ends_with(['?', '&'])
-    {
-        let (value, after) = value.split_once('&').unwrap_or((value, ""));
-        let kept = format!("{scheme}://{authority}{before}{after}");
-        return (
-            kept.trim_end_matches(['?', '&']).to_owned(),
-            Some(unescape(value)),
-        );
-    }
-    match authority
-        .rsplit_once('@')
-        .and_then(|(user, host)| Some((user.split_once(':')?, host)))
-    {
-        Some(((user, password), host)) if !password.is_empty() => (
-            format!("{scheme}://{user}@{host}{path}"),
-            Some(unescape(password)),
-        ),
-        _ => (address.to_owned(), None),
-    }
-}
-
-/// The same in libpq's words: `key=value`, or `key='a value'` with backslashes before `'` and `\\`.
-fn split_words(address: &str) -> (String, Option<String>) {
-    let mut rest = address;
-    let mut kept = Vec::new();
-    let mut password = None;
-    while let Some((key, after)) = rest.trim_start().split_once('=') {
-        let after = after.trim_start();
-        let quoted = after.starts_with('\'');
-        let mut value = String::new();
-        let mut escaped = false;
-        let mut end = after.len();
-        for (at, letter) in after.char_indices().skip(usize::from(quoted)) {
-            match letter {
-                _ if escaped => {
-                    value.push(letter);
-                    escaped = false;
-                }
-                '\\' => escaped = true,
-                '\'' if quoted => {
-                    end = at + 1;
-                    break;
-                }
-                _ if !quoted && letter.is_whitespace() => {
-                    end = at;
-                    break;
-                }
-                _ => value.push(letter),
-            }
-        }
-        let (written, next) = after.split_at(end);
-        if key.trim_end() == "password" {
-            password = Some(value);
-        } else {
-            kept.push(format!("{}={written}", key.trim_end()));
-        }
-        rest = next;
-    }
-    match password {
-        Some(_) => (kept.join(" "), password),
-        None => (address.to_owned(), None),
-    }
-}
-
-/// Decodes percent-encoding (RFC 3986 §2.1).
-pub(crate) fn unescape(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let digits = if *first == b'%' { after.get(..2) } else { None };
-        // `from_str_radix` alone would accept a sign, as in `%+1`.
-        let digits = digits
-            .filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))
-            .and_then(|digits| std::str::from_utf8(digits).ok());
-        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.unwrap_or(*first));
-        rest = after
-            .get(if byte.is_some() { 2 } else { 0 }..)
-            .unwrap_or_default();
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-/// A complaint that `text` is not a valid `what`.
-pub(crate) fn no(text: &str, what: &str, hint: &str) -> Complaint {
-    Complaint::new(format!("`{}` is not a valid {what}", clip(text)), hint)
-}
-
 /// The keys that select a sink's kind.
 const KINDS: &str = "`http`, `postgres`, `kafka` and `files`";
 /// The table, where none is named.
@@ -431,7 +334,6 @@ const TABLE: &str = "calls";
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::{Source, check};
 
     /// Asserts the problems reported for a file. Expected locations and hints are written out literally.
@@ -447,41 +349,6 @@ mod tests {
             expected,
             "\n{text}"
         );
-    }
-
-    #[test]
-    fn a_password_is_split_from_its_address() {
-        let check = |address: &str, expected: &str, password: Option<&str>| {
-            assert_eq!(
-                split_password(address),
-                (expected.to_owned(), password.map(str::to_owned))
-            );
-        };
-        check(
-            "postgres://u:p%40%3a%@h:5432/d?x=1",
-            "postgres://u@h:5432/d?x=1",
-            Some("p@:%"),
-        );
-        check("postgres://u@h/d", "postgres://u@h/d", None);
-        check(
-            "postgresql://h/d?user=u&password=p%20q&x=1",
-            "postgresql://h/d?user=u&x=1",
-            Some("p q"),
-        );
-        check("postgresql://h/d?password=p", "postgresql://h/d", Some("p"));
-        check("https://h/a?password=p", "https://h/a?password=p", None);
-        check("https://h/a:b@c", "https://h/a:b@c", None);
-        check("host=h password=p user=u", "host=h user=u", Some("p"));
-        check(r"password = 'a \'b\\ c' host=h", "host=h", Some(r"a 'b\ c"));
-        check("host=h  user=u", "host=h  user=u", None);
-    }
-
-    #[test]
-    fn only_two_hex_digits_are_a_percent_escape() {
-        assert_eq!(unescape("%41%2b%2B"), "A++");
-        for text in ["a%+1", "%-1", "%1+", "%4", "%"] {
-            assert_eq!(unescape(text), text);
-        }
     }
 
     #[test]

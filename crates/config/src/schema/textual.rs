@@ -1,0 +1,499 @@
+//! Value types that are written as text: names, addresses, time spans, targets and keywords.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use ipnet::IpNet;
+use trunk::settings::{HostPattern, PortRange, StirSign, parse_network};
+use trunk::{
+    BodyFormat, FalloutVia, Host, Name, Sasl, SipTarget, Start, TargetSpec, Transport, Word,
+};
+
+use crate::node_file::node::{
+    HomePort, KernelPath, Listen, LogFormat, OnQuorumLoss, Peer, UnknownSources,
+};
+use crate::schema::field::{Field, Sink, clip};
+use crate::schema::suggestion;
+use crate::schema::visit::Complaint;
+use crate::syntax::output_tree::Out;
+use crate::syntax::tree::{Node, Value};
+
+/// A type that is written as text.
+pub(crate) trait Textual: Sized {
+    /// The type's description, used after "expected".
+    const WHAT: &'static str;
+
+    fn parse(text: &str) -> Result<Self, Complaint>;
+
+    fn print(&self) -> String;
+
+    /// The accepted values, for the reference page.
+    fn what() -> String {
+        Self::WHAT
+            .trim_start_matches("a ")
+            .trim_start_matches("an ")
+            .to_owned()
+    }
+}
+
+fn read_text<T: Textual>(node: &Node, sink: &mut Sink<'_, '_>) -> Option<T> {
+    let Value::Text(text) = &node.value else {
+        sink.wrong_type(node, T::WHAT, "in quotes");
+        return None;
+    };
+    match T::parse(text) {
+        Ok(value) => Some(value),
+        Err(complaint) => {
+            sink.error(&node.span, complaint);
+            None
+        }
+    }
+}
+
+macro_rules! textual {
+    ($($type:ty),+ $(,)?) => {$(
+        impl Field for $type {
+            fn what() -> String {
+                <$type as Textual>::what()
+            }
+
+            fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+                read_text(node, sink)
+            }
+
+            fn write(&self) -> Out {
+                Out::Text(Textual::print(self))
+            }
+        }
+    )+};
+}
+
+textual!(
+    String,
+    PathBuf,
+    Name,
+    Duration,
+    IpAddr,
+    SocketAddr,
+    IpNet,
+    Host,
+    PortRange,
+    HostPattern
+);
+textual!(crate::schema::numbers::Note);
+textual!(trunk::Zone, trunk::Hours, trunk::Holiday);
+textual!(
+    TargetSpec,
+    SipTarget,
+    trunk::RecorderUri,
+    FalloutVia,
+    Listen,
+    Peer,
+    HomePort
+);
+
+/// A value that files name by a word.
+pub(crate) struct Worded<T>(pub(crate) T);
+
+impl<T: Word> Textual for Worded<T> {
+    const WHAT: &'static str = "text";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        T::from_word(text).map(Worded).ok_or_else(|| {
+            let words: Vec<&str> = T::ALL.iter().map(|value| value.word()).collect();
+            suggestion::no_such_word(text, &words)
+        })
+    }
+
+    fn print(&self) -> String {
+        self.0.word().to_owned()
+    }
+}
+
+impl<T: Word> Field for Worded<T> {
+    fn what() -> String {
+        let words: Vec<String> = T::ALL
+            .iter()
+            .map(|value| format!("`{}`", value.word()))
+            .collect();
+        words.join(", ")
+    }
+
+    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+        read_text(node, sink)
+    }
+
+    fn write(&self) -> Out {
+        Out::Text(self.print())
+    }
+}
+
+/// Words of keys that no `settings!` declares.
+macro_rules! words {
+    ($($type:ty),+) => {$(
+        impl Field for $type {
+            fn what() -> String {
+                <Worded<$type> as Field>::what()
+            }
+
+            fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+                Worded::read(node, sink).map(|word| word.0)
+            }
+
+            fn write(&self) -> Out {
+                Worded(*self).write()
+            }
+        }
+    )+};
+}
+
+words!(
+    StirSign,
+    UnknownSources,
+    KernelPath,
+    OnQuorumLoss,
+    LogFormat,
+    Start,
+    BodyFormat,
+    Sasl
+);
+
+const TEXT_BYTES_MAX: usize = 64 << 10;
+
+impl Textual for String {
+    const WHAT: &'static str = "text";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(Complaint::new(
+                format!("a text of {} bytes is too long", text.len()),
+                "at most 65536",
+            ));
+        }
+        if text.chars().any(char::is_control) {
+            return Err(Complaint::new("a control character in text", ""));
+        }
+        Ok(text.to_owned())
+    }
+
+    fn print(&self) -> String {
+        self.clone()
+    }
+}
+
+impl Textual for PathBuf {
+    const WHAT: &'static str = "a path";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        if text.is_empty() || text.contains('\0') {
+            return Err(Complaint::new("not a path", ""));
+        }
+        Ok(PathBuf::from(text))
+    }
+
+    fn print(&self) -> String {
+        self.display().to_string()
+    }
+}
+
+impl Textual for Name {
+    const WHAT: &'static str = "a name";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        Name::new(text).map_err(|error| {
+            Complaint::new(
+                format!("`{}` is not a valid name", clip(text)),
+                &error.to_string(),
+            )
+        })
+    }
+
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Textual for Duration {
+    const WHAT: &'static str = "a time span";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        trunk::span::parse(text).ok_or_else(|| {
+            Complaint::new(
+                format!("`{}` is not a valid time span", clip(text)),
+                "such as 500ms, 10s, 2m or 4h",
+            )
+        })
+    }
+
+    fn print(&self) -> String {
+        trunk::span::print(*self)
+    }
+}
+
+impl Textual for IpAddr {
+    const WHAT: &'static str = "an address";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        text.parse().map_err(|_| {
+            Complaint::new(
+                format!("`{}` is not an IP address", clip(text)),
+                "such as 192.0.2.10 or 2001:db8::1",
+            )
+        })
+    }
+
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Textual for SocketAddr {
+    const WHAT: &'static str = "an address and port";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        let hint = "such as 127.0.0.1:8080 or [::1]:8080";
+        let complaint = || {
+            Complaint::new(
+                format!("`{}` is not an address with a port", clip(text)),
+                hint,
+            )
+        };
+        let address: SocketAddr = text.parse().map_err(|_| complaint())?;
+        if address.port() == 0 {
+            Err(Complaint::new("0 is not a valid port", "1 to 65535"))
+        } else {
+            Ok(address)
+        }
+    }
+
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Textual for IpNet {
+    const WHAT: &'static str = "a network";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        let hint = "such as 192.0.2.0/24, 192.0.2.10 or 2001:db8::/32";
+        let network = parse_network(text).ok_or_else(|| {
+            Complaint::new(format!("`{}` is not a valid network", clip(text)), hint)
+        })?;
+        match text.parse::<IpNet>() {
+            Ok(written) if written.addr() != network.network() => {
+                let message = format!("`{}` has bits set beyond its prefix length", clip(text));
+                Err(Complaint::new(
+                    message,
+                    &format!("the network is {network}"),
+                ))
+            }
+            _ => Ok(network),
+        }
+    }
+
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Textual for Host {
+    const WHAT: &'static str = "a host";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        let bare_v6 = text
+            .parse::<std::net::Ipv6Addr>()
+            .ok()
+            .map(|ip| Host::Ip(ip.into()));
+        bare_v6.or_else(|| Host::parse(text)).ok_or_else(|| {
+            Complaint::new(
+                format!("`{}` is neither an address nor a DNS name", clip(text)),
+                "",
+            )
+        })
+    }
+
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Textual for PortRange {
+    const WHAT: &'static str = "a range of ports";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        PortRange::parse(text).ok_or_else(|| {
+            Complaint::new(
+                format!("`{}` is not a port range", clip(text)),
+                "such as 10000-20000, the lower first",
+            )
+        })
+    }
+
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Textual for HostPattern {
+    const WHAT: &'static str = "an address, a network or a domain";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        HostPattern::parse(text).ok_or_else(|| {
+            Complaint::new(
+                format!("`{}` is not an address, network or domain", clip(text)),
+                "",
+            )
+        })
+    }
+
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Textual for TargetSpec {
+    const WHAT: &'static str = "a target";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        TargetSpec::parse(text).map_err(|error| not_a_target(text, &error))
+    }
+
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Textual for trunk::RecorderUri {
+    const WHAT: &'static str = "a SIP URI";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        Ok(trunk::RecorderUri {
+            target: Textual::parse(text)?,
+            is_restricted: false,
+        })
+    }
+
+    fn print(&self) -> String {
+        self.target.to_string()
+    }
+}
+
+impl Textual for SipTarget {
+    const WHAT: &'static str = "a SIP URI";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        SipTarget::parse(text).map_err(|error| not_a_target(text, &error))
+    }
+
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
+
+fn not_a_target(text: &str, error: &trunk::TargetError) -> Complaint {
+    Complaint::new(
+        format!("`{}` is not a valid target", clip(text)),
+        &error.to_string(),
+    )
+}
+
+impl Textual for FalloutVia {
+    const WHAT: &'static str = "text";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        match text.split_once(':') {
+            None if text == "trunk" => Ok(FalloutVia::Trunk),
+            Some(("gateway", name)) => Name::parse(name).map(FalloutVia::Gateway),
+            _ => Err(Complaint::new(
+                format!("`{}` is not a valid fallout route", clip(text)),
+                "`trunk` or `gateway:NAME`",
+            )),
+        }
+    }
+
+    fn print(&self) -> String {
+        match self {
+            FalloutVia::Trunk => "trunk".to_owned(),
+            FalloutVia::Gateway(name) => format!("gateway:{name}"),
+        }
+    }
+}
+
+impl Textual for Listen {
+    const WHAT: &'static str = "a socket";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        let complaint = || {
+            Complaint::new(
+                format!("`{}` is not a valid listen address", clip(text)),
+                "such as udp://127.0.0.1:5060",
+            )
+        };
+        let (word, address) = text.split_once("://").ok_or_else(complaint)?;
+        let transport = Worded::<Transport>::parse(word)?.0;
+        let address = SocketAddr::parse(address)?;
+        Ok(Listen { transport, address })
+    }
+
+    fn print(&self) -> String {
+        format!("{}://{}", self.transport, self.address)
+    }
+}
+
+impl Textual for HomePort {
+    const WHAT: &'static str = "a transport and port";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        let complaint = || {
+            Complaint::new(
+                format!("`{}` is not TRANSPORT:PORT", clip(text)),
+                "such as udp:5060",
+            )
+        };
+        let (word, port) = text.split_once(':').ok_or_else(complaint)?;
+        let transport = Worded::<Transport>::parse(word)?.0;
+        let port = port
+            .parse()
+            .ok()
+            .filter(|port| *port > 0)
+            .ok_or_else(complaint)?;
+        Ok(HomePort { transport, port })
+    }
+
+    fn print(&self) -> String {
+        format!("{}:{}", self.transport, self.port)
+    }
+}
+
+impl Textual for Peer {
+    const WHAT: &'static str = "a node and its address";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        let complaint = || {
+            Complaint::new(
+                format!("`{}` is not ID@ADDRESS:PORT", clip(text)),
+                "such as 1@127.0.0.1:7000",
+            )
+        };
+        let (id, address) = text.split_once('@').ok_or_else(complaint)?;
+        let id = id.parse().map_err(|_| complaint())?;
+        let is_name = |address: &str| {
+            address.rsplit_once(':').is_some_and(|(host, port)| {
+                trunk::is_dns_name(host) && port.parse::<u16>().is_ok_and(|port| port > 0)
+            })
+        };
+        if address.parse::<SocketAddr>().is_ok() || is_name(address) {
+            Ok(Peer {
+                id,
+                address: address.to_owned(),
+            })
+        } else {
+            Err(complaint())
+        }
+    }
+
+    fn print(&self) -> String {
+        format!("{}@{}", self.id, self.address)
+    }
+}
