@@ -144,7 +144,7 @@ impl ResourceSet {
         self.omitted.intersect(&original.omitted);
     }
 
-    /// The set as a file in JSON, with its passwords: for the way from `banyan apply` to the cluster alone.
+    /// The set as a file in JSON, with its passwords: only for sending it to the cluster.
     pub fn to_wire_json(&self) -> String {
         print::wire_json(&self.resources, &self.omitted)
     }
@@ -264,7 +264,7 @@ pub fn read_resources_within(
 
 /// The top-level keys that [`resource_to_json`] prints for every resource of a kind.
 pub fn printed_keys(kind: Kind) -> Vec<String> {
-    let blank = resource_to_json(&load::blank_of(kind));
+    let blank = resource_to_json(&load::empty_resource(kind));
     blank
         .as_object()
         .into_iter()
@@ -305,10 +305,10 @@ pub fn problem_at(source: &Source, keys: &[&str], message: String) -> Option<Pro
     problems.finish().pop()
 }
 
-/// Problems with the audio files that flows play, each located at its step. `look` checks one file.
+/// Problems with the audio files that flows play, each located at its step. `check_file` checks one file.
 pub fn prompts(
     sources: &[Source],
-    look: &dyn Fn(&str) -> Option<(Severity, String)>,
+    check_file: &dyn Fn(&str) -> Option<(Severity, String)>,
 ) -> Vec<Problem> {
     let loaded = load(
         sources,
@@ -317,7 +317,7 @@ pub fn prompts(
         &mut Problems::new(sources),
     );
     let mut problems = Problems::new(sources);
-    flows::check_prompts(&loaded, look, &mut problems);
+    flows::check_prompts(&loaded, check_file, &mut problems);
     problems.finish()
 }
 
@@ -357,5 +357,5 @@ fn run_checks(loaded: &Loaded, problems: &mut Problems<'_>) {
     for (file, node, tree) in &loaded.nodes {
         checks::node::check(*file, node, tree, problems);
     }
-    cluster::alike(loaded, problems);
+    cluster::check_agreement(loaded, problems);
 }

@@ -13,8 +13,13 @@ use crate::node_file::node::{ClusterSection, Home, NodeFile, OnQuorumLoss};
 use crate::syntax::problem::Problems;
 use crate::syntax::tree::{Node, Value};
 
-/// `[cluster]`.
-pub(crate) fn section(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_>) {
+/// Checks `[cluster]`.
+pub(crate) fn check_section(
+    file: usize,
+    node: &NodeFile,
+    tree: &Node,
+    problems: &mut Problems<'_>,
+) {
     let Some(cluster) = &node.cluster else { return };
     let span = |key: &str| tree.span_at(&["cluster", key], None);
     if !(DETECT_MIN..=DETECT_MAX).contains(&cluster.detect) {
@@ -51,11 +56,11 @@ pub(crate) fn section(file: usize, node: &NodeFile, tree: &Node, problems: &mut 
             hint,
         );
     }
-    peers(file, node, cluster, tree, problems);
-    identity(file, cluster, tree, problems);
+    check_peers(file, node, cluster, tree, problems);
+    check_identity(file, cluster, tree, problems);
 }
 
-fn peers(
+fn check_peers(
     file: usize,
     node: &NodeFile,
     cluster: &ClusterSection,
@@ -117,8 +122,8 @@ fn peers(
     }
 }
 
-/// A secret, and with it all three files of certificates or none.
-fn identity(file: usize, cluster: &ClusterSection, tree: &Node, problems: &mut Problems<'_>) {
+/// Requires a secret, and either all three certificate files or none.
+fn check_identity(file: usize, cluster: &ClusterSection, tree: &Node, problems: &mut Problems<'_>) {
     let files = [
         ("certificate", &cluster.certificate),
         ("key", &cluster.key),
@@ -163,10 +168,10 @@ fn identity(file: usize, cluster: &ClusterSection, tree: &Node, problems: &mut P
     }
 }
 
-/// `[[home]]`.
-pub(crate) fn homes(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_>) {
+/// Checks each `[[home]]`.
+pub(crate) fn check_homes(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_>) {
     for (at, home) in node.homes.iter().enumerate() {
-        let table = table_of(tree, at);
+        let table = home_table(tree, at);
         let before = node.homes.get(..at).unwrap_or_default();
         let is_same =
             |other: &&Home| other.address.addr() == home.address.addr() || other.name == home.name;
@@ -215,13 +220,19 @@ pub(crate) fn homes(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
                 None,
             );
         }
-        holders(file, node, home, table, problems);
-        ports(file, node, home, table, problems);
+        check_holders(file, node, home, table, problems);
+        check_ports(file, node, home, table, problems);
     }
 }
 
 /// Checks the nodes that may hold a home.
-fn holders(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut Problems<'_>) {
+fn check_holders(
+    file: usize,
+    node: &NodeFile,
+    home: &Home,
+    table: &Node,
+    problems: &mut Problems<'_>,
+) {
     let distinct: BTreeSet<u64> = home.nodes.iter().copied().collect();
     if distinct.len() == 1 {
         let message = format!(
@@ -262,7 +273,13 @@ fn holders(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &m
 }
 
 /// A home's SIP ports, against each other and against the node's own.
-fn ports(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut Problems<'_>) {
+fn check_ports(
+    file: usize,
+    node: &NodeFile,
+    home: &Home,
+    table: &Node,
+    problems: &mut Problems<'_>,
+) {
     if home.sip.is_empty() {
         let span = table.span_at(&["sip"], None);
         let message = format!("home `{}` has no port", home.name);
@@ -332,14 +349,14 @@ fn ports(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut
 }
 
 /// Checks that the node files of a set have distinct ids, and agree on the cluster-wide settings.
-pub(crate) fn alike(loaded: &Loaded, problems: &mut Problems<'_>) {
+pub(crate) fn check_agreement(loaded: &Loaded, problems: &mut Problems<'_>) {
     let mut ids: BTreeMap<u64, (usize, Range<usize>)> = BTreeMap::new();
     for (file, node, tree) in &loaded.nodes {
         let span = tree.span_at(&["node", "id"], None);
         if let Some((first, first_span)) = ids.get(&node.node.id) {
-            let place = problems.place(*first, first_span);
+            let location = problems.location(*first, first_span);
             let message = format!("node {} appears twice", node.node.id);
-            problems.error(*file, &span, message, Some(format!("first at {place}")));
+            problems.error(*file, &span, message, Some(format!("first at {location}")));
         }
         ids.entry(node.node.id).or_insert((*file, span));
     }
@@ -395,7 +412,7 @@ fn keeps_floating(cluster: &ClusterSection) -> bool {
     cluster.on_quorum_loss == OnQuorumLoss::KeepFloating
 }
 
-fn table_of(tree: &Node, at: usize) -> &Node {
+fn home_table(tree: &Node, at: usize) -> &Node {
     let Value::Table(top) = &tree.value else {
         return tree;
     };

@@ -10,15 +10,20 @@ use crate::checks::source_addresses::{by_address, overlap, trunk_by_address};
 /// and a number that changes tenant.
 pub fn conflicts(set: &[Resource], all: &Resources) -> Vec<String> {
     let mut warnings = shared_sources(set, all);
-    warnings.extend(
-        set.iter().filter_map(|resource| {
-            resumed(resource, all).or_else(|| block_replaced(resource, all))
-        }),
-    );
+    warnings.extend(set.iter().filter_map(|resource| {
+        resume_warning(resource, all).or_else(|| block_warning(resource, all))
+    }));
     warnings.extend(
         set.iter()
-            .filter_map(|resource| rates_at_risk(resource, all)),
+            .filter_map(|resource| rates_warning(resource, all)),
     );
+    warnings.extend(moved_numbers(set, all));
+    warnings
+}
+
+/// Warnings about numbers that move to another trunk or tenant.
+fn moved_numbers(set: &[Resource], all: &Resources) -> Vec<String> {
+    // The tenant of each trunk of the set.
     let in_set: BTreeMap<&Name, Option<&Name>> = set
         .iter()
         .filter_map(|resource| match resource {
@@ -27,25 +32,25 @@ pub fn conflicts(set: &[Resource], all: &Resources) -> Vec<String> {
         })
         .collect();
     let before = |trunk: &Name| all.trunks.get(trunk).map(|trunk| trunk.tenant.as_ref());
-    let whose = |tenant: Option<&Name>| {
+    let describe = |tenant: Option<&Name>| {
         tenant.map_or_else(
             || "no tenant".to_owned(),
             |tenant| format!("tenant `{tenant}`"),
         )
     };
-    let moved = set.iter().filter_map(|resource| match resource {
-        Resource::Number(new) => all
-            .numbers
-            .get(&new.e164)
-            .filter(|old| old.trunk != new.trunk),
-        _ => None,
-    });
-    let moved = moved.filter(|old| {
-        old.trunk
-            .as_ref()
-            .is_some_and(|trunk| !in_set.contains_key(trunk))
-    });
-    warnings.extend(moved.flat_map(|old| stale_caller_ids(old, all)));
+    let mut warnings = Vec::new();
+    for resource in set {
+        if let Resource::Number(new) = resource
+            && let Some(old) = all.numbers.get(&new.e164)
+            && old.trunk != new.trunk
+            && old
+                .trunk
+                .as_ref()
+                .is_some_and(|trunk| !in_set.contains_key(trunk))
+        {
+            warnings.extend(stale_caller_ids(old, all));
+        }
+    }
     for resource in set {
         let (what, from, to) = match resource {
             Resource::Number(new) => {
@@ -62,15 +67,14 @@ pub fn conflicts(set: &[Resource], all: &Resources) -> Vec<String> {
             ),
             _ => continue,
         };
-        if let Some((from, to)) = from
-            .zip(to)
-            .filter(|(from, to)| from.is_some() && from != to)
+        if let (Some(from @ Some(_)), Some(to)) = (from, to)
+            && from != to
         {
             warnings.push(format!(
                 "{what} {} moves from {} to {}",
                 resource.name(),
-                whose(from),
-                whose(to)
+                describe(from),
+                describe(to)
             ));
         }
     }
@@ -108,7 +112,7 @@ pub fn stale_caller_ids(number: &Number, all: &Resources) -> Vec<String> {
 }
 
 /// A warning if a resource replaces one that is suspended, and is not.
-fn resumed(new: &Resource, all: &Resources) -> Option<String> {
+fn resume_warning(new: &Resource, all: &Resources) -> Option<String> {
     let is_resumed = match new {
         Resource::Trunk(new) => !new.suspended && all.trunks.get(&new.name)?.suspended,
         Resource::Tenant(new) => !new.suspended && all.tenants.get(&new.name)?.suspended,
@@ -124,7 +128,7 @@ fn resumed(new: &Resource, all: &Resources) -> Option<String> {
 }
 
 /// A warning if a tariff loses all its rates, or keeps them in another currency.
-fn rates_at_risk(new: &Resource, all: &Resources) -> Option<String> {
+fn rates_warning(new: &Resource, all: &Resources) -> Option<String> {
     let Resource::Tariff(new) = new else {
         return None;
     };
@@ -148,7 +152,7 @@ fn rates_at_risk(new: &Resource, all: &Resources) -> Option<String> {
 }
 
 /// A warning if a single number has the name of a block, and so replaces all of it.
-fn block_replaced(new: &Resource, all: &Resources) -> Option<String> {
+fn block_warning(new: &Resource, all: &Resources) -> Option<String> {
     let Resource::Number(number @ Number { e164, .. }) = new else {
         return None;
     };

@@ -20,13 +20,13 @@ pub(crate) fn check(
         return;
     }
     let mut numbers = BTreeMap::new();
-    let mut exits = Vec::new();
+    let mut egresses = Vec::new();
     for item in &loaded.items {
         match &item.resource {
             Resource::Number(number) => {
-                numbers.insert(digits(&number.e164), number);
+                numbers.insert(sort_key(&number.e164), number);
             }
-            Resource::Gateway(_) | Resource::Route(_) => exits.push(&item.resource),
+            Resource::Gateway(_) | Resource::Route(_) => egresses.push(&item.resource),
             _ => {}
         }
     }
@@ -50,7 +50,9 @@ pub(crate) fn check(
             continue;
         }
         for (at, entry) in entries.iter().enumerate() {
-            if trunk::is_extension(entry) && !exits.iter().any(|exit| takes(exit, trunk, entry)) {
+            if trunk::is_extension(entry)
+                && !egresses.iter().any(|egress| carries(egress, trunk, entry))
+            {
                 let span = item.node.span_at(&["destinations", "fallout"], Some(at));
                 let hint =
                     "add the queue's number, which a trunk of this tenant must have, to the list";
@@ -66,20 +68,20 @@ pub(crate) fn check(
 }
 
 /// A number as a key that sorts numerically.
-fn digits(number: &str) -> (usize, &str) {
+fn sort_key(number: &str) -> (usize, &str) {
     let digits = number.trim_start_matches('+');
     (digits.len(), digits)
 }
 
 /// The number or block that has an entry.
 fn find<'a>(numbers: &BTreeMap<(usize, &str), &'a Number>, entry: &str) -> Option<&'a Number> {
-    let (_, number) = numbers.range(..=digits(entry)).next_back()?;
-    (digits(entry) <= digits(number.last.as_ref().unwrap_or(&number.e164))).then_some(*number)
+    let (_, number) = numbers.range(..=sort_key(entry)).next_back()?;
+    (sort_key(entry) <= sort_key(number.last.as_ref().unwrap_or(&number.e164))).then_some(*number)
 }
 
 /// Whether a gateway or route carries a trunk's calls to an extension.
-fn takes(exit: &Resource, trunk: &Trunk, extension: &str) -> bool {
-    let (tenant, prefixes, takes_extensions) = match exit {
+fn carries(egress: &Resource, trunk: &Trunk, extension: &str) -> bool {
+    let (tenant, prefixes, takes_extensions) = match egress {
         Resource::Gateway(gateway) => {
             (&gateway.tenant, &gateway.prefixes, gateway.takes_extensions)
         }

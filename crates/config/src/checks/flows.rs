@@ -116,10 +116,10 @@ pub(crate) fn check_numbers(loaded: &Loaded, problems: &mut Problems<'_>) {
     }
 }
 
-/// Reports what `look` finds wrong with each prompt that a flow plays.
+/// Reports what `check_file` finds wrong with each prompt that a flow plays.
 pub(crate) fn check_prompts(
     loaded: &Loaded,
-    look: &dyn Fn(&str) -> Option<(Severity, String)>,
+    check_file: &dyn Fn(&str) -> Option<(Severity, String)>,
     problems: &mut Problems<'_>,
 ) {
     for item in &loaded.items {
@@ -127,7 +127,7 @@ pub(crate) fn check_prompts(
             continue;
         };
         for (field, name) in flow.outline().prompts {
-            if let Some((severity, message)) = look(&name) {
+            if let Some((severity, message)) = check_file(&name) {
                 problems.add(
                     severity,
                     item.file,

@@ -35,12 +35,12 @@ pub(crate) fn duplicates(loaded: &Loaded, problems: &mut Problems<'_>) {
             } else {
                 format!("{kind} `{name}`")
             };
-            let place = problems.place(first.file, &first.name_span());
+            let location = problems.location(first.file, &first.name_span());
             problems.error(
                 item.file,
                 &item.name_span(),
                 format!("{what} appears twice"),
-                Some(format!("first at {place}")),
+                Some(format!("first at {location}")),
             );
             continue;
         }
@@ -51,9 +51,14 @@ pub(crate) fn duplicates(loaded: &Loaded, problems: &mut Problems<'_>) {
             let span = account_span(&item.node, at);
             if let Some((first, first_span)) = users.insert(&account.username, (item, span.clone()))
             {
-                let place = problems.place(first.file, &first_span);
+                let location = problems.location(first.file, &first_span);
                 let message = format!("two accounts have the username `{}`", account.username);
-                problems.error(item.file, &span, message, Some(format!("first at {place}")));
+                problems.error(
+                    item.file,
+                    &span,
+                    message,
+                    Some(format!("first at {location}")),
+                );
             }
         }
     }

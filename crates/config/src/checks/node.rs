@@ -59,8 +59,8 @@ pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
             None,
         );
     }
-    cluster::section(file, node, tree, problems);
-    cluster::homes(file, node, tree, problems);
+    cluster::check_section(file, node, tree, problems);
+    cluster::check_homes(file, node, tree, problems);
     interface::check(file, node, tree, problems);
 }
 

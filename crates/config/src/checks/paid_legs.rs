@@ -7,7 +7,7 @@ use crate::load::Item;
 use crate::syntax::problem::Problems;
 
 /// A transfer frees the transferor's channel, so `limits.concurrent` does not bound the legs that such a trunk pays for.
-pub(crate) fn advise(item: &Item, trunk: &Trunk, problems: &mut Problems<'_>) {
+pub(crate) fn check(item: &Item, trunk: &Trunk, problems: &mut Problems<'_>) {
     let may_refer = trunk
         .access
         .methods

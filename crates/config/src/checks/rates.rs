@@ -40,8 +40,8 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
             .filter(|first| *first < at)
             .and_then(|first| rows.get(first))
         {
-            let place = problems.place(item.file, &first.span_at(&["prefix"], None));
-            let hint = format!("first at {place}; a later price needs `effective_from`");
+            let location = problems.location(item.file, &first.span_at(&["prefix"], None));
+            let hint = format!("first at {location}; a later price needs `effective_from`");
             problems.error(
                 item.file,
                 &span,

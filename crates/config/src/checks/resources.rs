@@ -34,7 +34,7 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
         match &item.resource {
             Resource::Trunk(trunk) => {
                 check_peak(item, problems);
-                paid_legs::advise(item, trunk, problems);
+                paid_legs::check(item, trunk, problems);
                 check_auth_methods(
                     item,
                     &trunk.settings.access,

@@ -7,7 +7,7 @@ use trunk::{Gateway, Name, Resource, Route, RouteOrder};
 use crate::load::{Item, Loaded};
 use crate::syntax::problem::Problems;
 
-/// Looks at all routes, and at the tariffs of gateways.
+/// Checks all routes, and the tariffs of gateways.
 pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
     let gateways: BTreeMap<&Name, &Gateway> = loaded
         .items
@@ -22,7 +22,7 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
         let Resource::Route(route) = &item.resource else {
             continue;
         };
-        named(item, route, &gateways, problems);
+        check_gateways(item, route, &gateways, problems);
         for (at, prefix) in route.table_prefixes().enumerate() {
             let Some(first) = owners.insert((route.scope(), prefix), item) else {
                 continue;
@@ -43,15 +43,20 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
                 prefix
             };
             let message = format!("route `{}` also matches {what}", first.resource.name());
-            let place = problems.place(first.file, &first.name_span());
-            problems.error(item.file, &span, message, Some(format!("it is at {place}")));
+            let location = problems.location(first.file, &first.name_span());
+            problems.error(
+                item.file,
+                &span,
+                message,
+                Some(format!("it is at {location}")),
+            );
         }
     }
-    currencies(loaded, problems);
+    check_currencies(loaded, problems);
 }
 
-/// The gateways of a route.
-fn named(
+/// Checks the gateways and schedules of a route.
+fn check_gateways(
     item: &Item,
     route: &Route,
     gateways: &BTreeMap<&Name, &Gateway>,
@@ -112,8 +117,8 @@ fn named(
     }
 }
 
-/// Prices in two currencies: none is the lower one.
-fn currencies(loaded: &Loaded, problems: &mut Problems<'_>) {
+/// Reports gateway tariffs in different currencies, whose prices can't be compared.
+fn check_currencies(loaded: &Loaded, problems: &mut Problems<'_>) {
     let currency = |tariff: &Name| {
         loaded.items.iter().find_map(|item| match &item.resource {
             Resource::Tariff(found) if found.name == *tariff => Some(found.currency.as_str()),

@@ -31,7 +31,7 @@ pub(super) fn check_ambiguous_networks(loaded: &Loaded, problems: &mut Problems<
             if let Some((other, other_at)) = tied {
                 let kind = other.resource.kind();
                 let name = other.resource.name();
-                let place = problems.place(other.file, &network_span(other, *other_at));
+                let location = problems.location(other.file, &network_span(other, *other_at));
                 let message = format!(
                     "{network} is also {kind} `{name}`: the source address alone can't distinguish them"
                 );
@@ -40,7 +40,7 @@ pub(super) fn check_ambiguous_networks(loaded: &Loaded, problems: &mut Problems<
                     item.file,
                     &span,
                     message,
-                    Some(format!("the other is at {place}")),
+                    Some(format!("the other is at {location}")),
                 );
             }
             others.push((item, at));

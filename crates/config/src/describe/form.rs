@@ -6,10 +6,10 @@ use serde_json::Value;
 use trunk::{FlowValue, Kind, Secret, Word as _};
 
 use crate::describe::reference::{Meanings, meaning, meanings};
-use crate::load::blank_of;
+use crate::load::empty_resource;
 use crate::schema;
 use crate::schema::field::Field;
-use crate::schema::visit::{Complaint, Rule, Visit};
+use crate::schema::visit::{Diagnostic, Rule, Visit};
 
 /// One setting, or a table of them.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -41,7 +41,7 @@ pub fn form(kind: Kind) -> FormField {
         fields: Vec::new(),
     };
     top.table_of(kind.word(), "table", |v| {
-        schema::resource(&mut blank_of(kind), v)
+        schema::resource(&mut empty_resource(kind), v)
     })
 }
 
@@ -130,7 +130,7 @@ impl Visit for Collector<'_> {
         self.add(key, described(value));
     }
 
-    fn needed<T: Field>(&mut self, key: &'static str, value: &mut T) {
+    fn required<T: Field>(&mut self, key: &'static str, value: &mut T) {
         self.add(
             key,
             FormField {
@@ -234,7 +234,7 @@ impl Visit for Collector<'_> {
         );
     }
 
-    fn report(&mut self, _key: &'static str, _complaint: Complaint) {}
+    fn report(&mut self, _key: &'static str, _diagnostic: Diagnostic) {}
 }
 
 #[cfg(test)]

@@ -6,16 +6,16 @@ use serde_json::{Map, Value, json};
 use trunk::{FlowValue, Kind, Secret, Word as _};
 
 use crate::describe::reference::{Meanings, meaning, meanings};
-use crate::load::blank_of;
+use crate::load::empty_resource;
 use crate::schema;
 use crate::schema::field::Field;
-use crate::schema::visit::{Complaint, Rule, Visit};
+use crate::schema::visit::{Diagnostic, Rule, Visit};
 
 /// The schema of a resource of this kind.
 pub fn resource_schema(kind: Kind) -> Value {
     let meanings = meanings();
     let mut shape = Shape::new(kind.word().to_owned(), &meanings);
-    schema::resource(&mut blank_of(kind), &mut shape);
+    schema::resource(&mut empty_resource(kind), &mut shape);
     shape.finish()
 }
 
@@ -80,7 +80,7 @@ impl Visit for Shape<'_> {
         self.put(key, T::schema(), &T::what());
     }
 
-    fn needed<T: Field>(&mut self, key: &'static str, _value: &mut T) {
+    fn required<T: Field>(&mut self, key: &'static str, _value: &mut T) {
         self.put(key, T::schema(), &T::what());
         self.required.push(key);
     }
@@ -162,7 +162,7 @@ impl Visit for Shape<'_> {
         );
     }
 
-    fn report(&mut self, _key: &'static str, _complaint: Complaint) {}
+    fn report(&mut self, _key: &'static str, _diagnostic: Diagnostic) {}
 }
 
 #[cfg(test)]
@@ -212,7 +212,7 @@ mod tests {
         for kind in Kind::ALL {
             fits(
                 &resource_schema(*kind),
-                &crate::resource_to_json(&blank_of(*kind)),
+                &crate::resource_to_json(&empty_resource(*kind)),
                 kind.word(),
             );
         }

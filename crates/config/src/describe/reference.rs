@@ -8,12 +8,12 @@ use std::ops::RangeInclusive;
 use trunk::{FlowValue, Kind, Resource, Secret, Word as _};
 
 use crate::checks::without_effect;
-use crate::load::blank_of;
+use crate::load::empty_resource;
 use crate::node_file::node::NodeFile;
 use crate::schema;
 use crate::schema::field::Field;
-use crate::schema::visit::{Complaint, Rule, Visit};
-use crate::syntax::output_tree::{Out, inline};
+use crate::schema::visit::{Diagnostic, Rule, Visit};
+use crate::syntax::output_tree::{Output, inline};
 
 const MEANINGS: &str = include_str!("meanings.toml");
 
@@ -26,7 +26,7 @@ struct Row {
     key: &'static str,
     what: String,
     /// `None`: it must be written.
-    default: Option<Out>,
+    default: Option<Output>,
 }
 
 impl Row {
@@ -59,7 +59,7 @@ struct Lister {
 }
 
 impl Lister {
-    fn add(&mut self, key: &'static str, what: String, default: Option<Out>) {
+    fn add(&mut self, key: &'static str, what: String, default: Option<Output>) {
         self.rows.push(Row {
             table: self.path.clone(),
             key,
@@ -91,7 +91,7 @@ impl Visit for Lister {
         self.add(key, T::what(), Some(value.write()));
     }
 
-    fn needed<T: Field>(&mut self, key: &'static str, _value: &mut T) {
+    fn required<T: Field>(&mut self, key: &'static str, _value: &mut T) {
         self.add(key, T::what(), None);
     }
 
@@ -157,15 +157,19 @@ impl Visit for Lister {
         self.add(
             clear,
             format!("text; or `{env}`, `{file}`"),
-            Some(Out::Absent),
+            Some(Output::Absent),
         );
     }
 
     fn steps(&mut self, key: &'static str, _steps: &mut Vec<FlowValue>) {
-        self.add(key, "list of steps".to_owned(), Some(Out::List(Vec::new())));
+        self.add(
+            key,
+            "list of steps".to_owned(),
+            Some(Output::List(Vec::new())),
+        );
     }
 
-    fn report(&mut self, _key: &'static str, _complaint: Complaint) {}
+    fn report(&mut self, _key: &'static str, _diagnostic: Diagnostic) {}
 }
 
 /// A key that a file may have.
@@ -211,7 +215,7 @@ pub fn settings_page() -> String {
 /// The keys of a resource. The tables that a gateway shares with a trunk stand with the trunk.
 fn rows_of(kind: Kind) -> Vec<Row> {
     let mut lister = Lister::default();
-    let mut resource: Resource = blank_of(kind);
+    let mut resource: Resource = empty_resource(kind);
     lister.within(kind.word(), |v| schema::resource(&mut resource, v));
     if kind == Kind::Gateway {
         lister
@@ -278,8 +282,10 @@ fn is_repeated(table: &str) -> bool {
     .contains(&table)
 }
 
-fn shown(value: &Out) -> String {
-    if *value == Out::Absent || *value == Out::List(Vec::new()) || *value == Out::Inline(Vec::new())
+fn shown(value: &Output) -> String {
+    if *value == Output::Absent
+        || *value == Output::List(Vec::new())
+        || *value == Output::Inline(Vec::new())
     {
         return "none".to_owned();
     }
@@ -306,7 +312,9 @@ pub(crate) fn meanings() -> Meanings {
         ..Lister::default()
     };
     for kind in Kind::ALL {
-        lister.within(kind.word(), |v| schema::resource(&mut blank_of(*kind), v));
+        lister.within(kind.word(), |v| {
+            schema::resource(&mut empty_resource(*kind), v)
+        });
     }
     lister
         .meanings

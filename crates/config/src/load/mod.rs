@@ -1,6 +1,6 @@
 //! Loads files, with the defaults of profiles and the stored values of omitted keys.
 //!
-//! Files into resources and a node: each table read on its own, so that one mistake hides no other.
+//! Each table is read on its own, so that one mistake hides no other.
 
 pub(crate) mod omitted;
 pub(crate) mod printed_json;
@@ -17,9 +17,9 @@ use trunk::{
 use crate::load::reader::read;
 use crate::node_file::node::NodeFile;
 use crate::schema;
-use crate::schema::field::Sink;
+use crate::schema::field::Reporter;
 use crate::schema::suggestion;
-use crate::schema::visit::Complaint;
+use crate::schema::visit::Diagnostic;
 use crate::syntax::json;
 use crate::syntax::problem::{Problems, Severity, Source};
 use crate::syntax::toml;
@@ -56,13 +56,13 @@ pub enum Passwords<'a> {
 }
 
 impl Passwords<'_> {
-    pub(crate) fn read_env(&self, key: &str, name: &str) -> Result<Secret, Complaint> {
+    pub(crate) fn read_env(&self, key: &str, name: &str) -> Result<Secret, Diagnostic> {
         match self {
             Passwords::Ignore => Ok(Secret::Keep),
             Passwords::Refuse => Err(refused(key)),
             Passwords::Read { env, .. } => match env(name).filter(|text| !text.is_empty()) {
                 Some(text) => Ok(Secret::given(text)),
-                None => Err(Complaint::new(
+                None => Err(Diagnostic::new(
                     format!("the variable {name} is not set"),
                     "",
                 )),
@@ -70,16 +70,16 @@ impl Passwords<'_> {
         }
     }
 
-    pub(crate) fn read_file(&self, key: &str, path: &str) -> Result<Secret, Complaint> {
+    pub(crate) fn read_file(&self, key: &str, path: &str) -> Result<Secret, Diagnostic> {
         match self {
             Passwords::Ignore => Ok(Secret::Keep),
             Passwords::Refuse => Err(refused(key)),
             Passwords::Read { file, .. } => match file(path) {
                 Ok(text) if text.trim_end().is_empty() => {
-                    Err(Complaint::new(format!("{path} is empty"), ""))
+                    Err(Diagnostic::new(format!("{path} is empty"), ""))
                 }
                 Ok(text) => Ok(Secret::given(text.trim_end_matches(['\r', '\n']))),
-                Err(reason) => Err(Complaint::new(
+                Err(reason) => Err(Diagnostic::new(
                     format!("{path} can't be read: {reason}"),
                     "",
                 )),
@@ -88,8 +88,8 @@ impl Passwords<'_> {
     }
 }
 
-fn refused(key: &str) -> Complaint {
-    Complaint::new(
+fn refused(key: &str) -> Diagnostic {
+    Diagnostic::new(
         format!("{key} is read by `banyan apply`, not by the cluster"),
         "send the password itself",
     )
@@ -128,7 +128,7 @@ impl Item {
 pub(crate) struct Loaded {
     pub(crate) items: Vec<Item>,
     pub(crate) nodes: Vec<(usize, NodeFile, Node)>,
-    /// Resources whose names are known although they could not be read: nothing that names them is at fault.
+    /// Resources whose names are known although they could not be read: a reference to them is no error.
     pub(crate) broken: Vec<(Kind, String)>,
 }
 
@@ -146,20 +146,20 @@ pub(crate) fn load(
             Notation::Toml if !is_json => toml::read(&source.text, file, problems),
             _ => json::read(&source.text, file, problems),
         };
-        let mut sink = Sink { problems, file };
+        let mut reporter = Reporter { problems, file };
         if is_json && printed_json::is_bare(&root) {
-            for (kind, node) in printed_json::resources(root, &mut sink) {
-                load_one(kind, node, &mut sink, passwords, &mut loaded);
+            for (kind, node) in printed_json::resources(root, &mut reporter) {
+                load_one(kind, node, &mut reporter, passwords, &mut loaded);
             }
             continue;
         }
         let Value::Table(table) = &root.value else {
-            sink.wrong_type(&root, "a table", "");
+            reporter.wrong_type(&root, "a table", "");
             continue;
         };
         if table.get("node").is_some() {
             let mut node = NodeFile::new(1);
-            read(&root, "", &mut sink, passwords, |v| node.visit(v));
+            read(&root, "", &mut reporter, passwords, |v| node.visit(v));
             loaded.nodes.push((file, node, root.clone()));
             continue;
         }
@@ -167,10 +167,10 @@ pub(crate) fn load(
             continue;
         };
         for entry in table.entries {
-            if sink.problems.is_full(Severity::Error) {
+            if reporter.problems.is_full(Severity::Error) {
                 break;
             }
-            load_entry(entry, &mut sink, passwords, &mut loaded);
+            load_entry(entry, &mut reporter, passwords, &mut loaded);
         }
     }
     loaded
@@ -178,85 +178,85 @@ pub(crate) fn load(
 
 fn load_entry(
     entry: Entry,
-    sink: &mut Sink<'_, '_>,
+    reporter: &mut Reporter<'_, '_>,
     passwords: &Passwords<'_>,
     loaded: &mut Loaded,
 ) {
     let Some(kind) = Kind::from_word(&entry.key) else {
         let mut known: Vec<&str> = Kind::ALL.iter().map(|kind| kind.word()).collect();
         known.push("node");
-        let complaint = if [
+        let diagnostic = if [
             "sip", "media", "cluster", "home", "overload", "records", "http", "log",
         ]
         .contains(&entry.key.as_str())
         {
-            Complaint::new(
+            Diagnostic::new(
                 format!("`{}` belongs in a node file", entry.key),
                 "which has [node]",
             )
         } else {
             suggestion::unknown_key(&entry.key, "", &known)
         };
-        sink.error(&entry.key_span, complaint);
+        reporter.error(&entry.key_span, diagnostic);
         return;
     };
     if kind.is_single() {
-        load_one(kind, entry.node, sink, passwords, loaded);
+        load_one(kind, entry.node, reporter, passwords, loaded);
         return;
     }
     match entry.node.value {
         Value::List(items) => {
             for item in items {
-                load_one(kind, item, sink, passwords, loaded);
+                load_one(kind, item, reporter, passwords, loaded);
             }
         }
         Value::Table(_) => {
             let message = format!("[{kind}] needs double brackets, because there may be several");
-            sink.error(
+            reporter.error(
                 &entry.key_span,
-                Complaint::new(message, &format!("write [[{kind}]]")),
+                Diagnostic::new(message, &format!("write [[{kind}]]")),
             );
         }
-        _ => sink.wrong_type(&entry.node, "tables", &format!("[[{kind}]]")),
+        _ => reporter.wrong_type(&entry.node, "tables", &format!("[[{kind}]]")),
     }
 }
 
 fn load_one(
     kind: Kind,
     node: Node,
-    sink: &mut Sink<'_, '_>,
+    reporter: &mut Reporter<'_, '_>,
     passwords: &Passwords<'_>,
     loaded: &mut Loaded,
 ) {
-    if !sink
+    if !reporter
         .problems
-        .reserve(sink.file, crate::syntax::memory::of_resource(kind))
+        .reserve(reporter.file, crate::syntax::memory::of_resource(kind))
     {
         return;
     }
-    let before = sink.problems.count();
-    let mut resource = blank_of(kind);
+    let before = reporter.problems.count();
+    let mut resource = empty_resource(kind);
     if let Resource::Trunk(trunk) = &mut resource {
-        start_from_profile(trunk, &node, sink);
+        start_from_profile(trunk, &node, reporter);
     }
-    read(&node, kind.word(), sink, passwords, |v| {
+    read(&node, kind.word(), reporter, passwords, |v| {
         schema::resource(&mut resource, v)
     });
     if resource.name() == PLACEHOLDER {
         return;
     }
-    if sink.problems.count() > before {
+    if reporter.problems.count() > before {
         loaded.broken.push((kind, resource.name().to_owned()));
     }
     loaded.items.push(Item {
         resource,
-        file: sink.file,
+        file: reporter.file,
         node,
     });
 }
 
 /// A trunk's defaults are those of the profile that it names.
-fn start_from_profile(trunk: &mut Trunk, node: &Node, sink: &mut Sink<'_, '_>) {
+fn start_from_profile(trunk: &mut Trunk, node: &Node, reporter: &mut Reporter<'_, '_>) {
     let Value::Table(table) = &node.value else {
         return;
     };
@@ -268,9 +268,9 @@ fn start_from_profile(trunk: &mut Trunk, node: &Node, sink: &mut Sink<'_, '_>) {
     };
     match profiles::profile(name) {
         Some(settings) => trunk.settings = settings.clone(),
-        None => sink.error(
+        None => reporter.error(
             &node.span,
-            suggestion::no_such_word(name, &profiles::names()),
+            suggestion::unknown_keyword(name, &profiles::names()),
         ),
     }
 }
@@ -278,8 +278,8 @@ fn start_from_profile(trunk: &mut Trunk, node: &Node, sink: &mut Sink<'_, '_>) {
 /// The name of a resource that has none yet.
 const PLACEHOLDER: &str = "0-unnamed-0";
 
-/// A resource of which nothing is written.
-pub(crate) fn blank_of(kind: Kind) -> Resource {
+/// A resource with a placeholder name and only defaults.
+pub(crate) fn empty_resource(kind: Kind) -> Resource {
     let name = Name::new(PLACEHOLDER).expect("letters, digits and dashes make a name");
     match kind {
         Kind::Region => Resource::Region(Region {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use trunk::{Kind, Word};
 
-use crate::schema::field::Sink;
-use crate::schema::visit::Complaint;
+use crate::schema::field::Reporter;
+use crate::schema::visit::Diagnostic;
 use crate::syntax::tree::{Node, Table, Value};
 
 /// Whether a text is JSON. No TOML document begins with `{`, `[{` or `[]`.
@@ -36,13 +36,13 @@ pub(crate) fn is_bare(root: &Node) -> bool {
 }
 
 /// The resources of such a document, each with its kind. Those whose keys fit no kind, or several, are reported.
-pub(crate) fn resources(root: Node, sink: &mut Sink<'_, '_>) -> Vec<(Kind, Node)> {
+pub(crate) fn resources(root: Node, reporter: &mut Reporter<'_, '_>) -> Vec<(Kind, Node)> {
     let nodes = match root.value {
         Value::List(nodes) => nodes,
         Value::Table(table) if table.get("items").is_some() => {
             let items = table.entries.into_iter().find(|entry| entry.key == "items");
             return items
-                .map(|entry| resources(entry.node, sink))
+                .map(|entry| resources(entry.node, reporter))
                 .unwrap_or_default();
         }
         _ => vec![root],
@@ -50,7 +50,7 @@ pub(crate) fn resources(root: Node, sink: &mut Sink<'_, '_>) -> Vec<(Kind, Node)
     let keys = Keys::new();
     let with_kind = |node: Node| {
         let Value::Table(table) = &node.value else {
-            sink.wrong_type(&node, "a resource", "");
+            reporter.wrong_type(&node, "a resource", "");
             return None;
         };
         let message = match keys.kinds(table).as_slice() {
@@ -58,9 +58,9 @@ pub(crate) fn resources(root: Node, sink: &mut Sink<'_, '_>) -> Vec<(Kind, Node)
             [] => "no kind of resource has all these keys".to_owned(),
             [first, second, ..] => format!("this may be a {first} or a {second}"),
         };
-        sink.error(
+        reporter.error(
             &node.span,
-            Complaint::new(message, "name its kind, as in {\"trunk\": [{…}]}"),
+            Diagnostic::new(message, "name its kind, as in {\"trunk\": [{…}]}"),
         );
         None
     };

@@ -10,8 +10,8 @@ use crate::load::Passwords;
 use crate::load::reader::read;
 use crate::print::writer::Writer;
 use crate::schema;
-use crate::schema::field::Sink;
-use crate::syntax::output_tree::{Out, Shown, to_toml};
+use crate::schema::field::Reporter;
+use crate::syntax::output_tree::{Output, TableStyle, to_toml};
 use crate::syntax::problem::{Problems, Source};
 use crate::syntax::toml;
 use crate::syntax::tree::Value;
@@ -36,7 +36,7 @@ pub fn profiles_to_toml() -> String {
     for (name, settings) in all() {
         let mut writer = Writer::default();
         schema::settings(&mut settings.clone(), &mut writer);
-        to_toml(name, Shown::WithAbsent, &writer.finish(), &mut text);
+        to_toml(name, TableStyle::WithAbsent, &writer.finish(), &mut text);
     }
     text
 }
@@ -46,9 +46,9 @@ pub fn profile_to_json(name: &str) -> Option<serde_json::Value> {
     let settings = profile(name)?;
     let mut writer = Writer::default();
     schema::settings(&mut settings.clone(), &mut writer);
-    let mut entries = vec![("name".to_owned(), Out::Text(name.to_owned()))];
+    let mut entries = vec![("name".to_owned(), Output::Text(name.to_owned()))];
     entries.extend(writer.finish());
-    Some(Out::Table(entries).to_json())
+    Some(Output::Table(entries).to_json())
 }
 
 /// The key that a trunk's profile has gained since release 0.3.
@@ -87,16 +87,17 @@ pub(crate) fn keep(resource: &mut Resource, key: &str, stored: Option<&Resource>
 }
 
 /// Prints an absent `timers.progress` as `"off"` if the profile has one, which a reader would fill in.
-pub(crate) fn print_cleared(resource: &Resource, entries: &mut [(String, Out)]) {
+pub(crate) fn print_cleared(resource: &Resource, entries: &mut [(String, Output)]) {
     let Resource::Trunk(trunk) = resource else {
         return;
     };
     if trunk.timers.progress.is_none()
         && profile(&trunk.profile).is_some_and(|profile| profile.timers.progress.is_some())
-        && let Some((_, Out::Table(timers))) = entries.iter_mut().find(|(key, _)| key == "timers")
+        && let Some((_, Output::Table(timers))) =
+            entries.iter_mut().find(|(key, _)| key == "timers")
         && let Some((_, progress)) = timers.iter_mut().find(|(key, _)| key == "progress")
     {
-        *progress = Out::Text("off".to_owned());
+        *progress = Output::Text("off".to_owned());
     }
 }
 
@@ -116,14 +117,14 @@ fn load(text: &str) -> Result<BTreeMap<String, Settings>, Vec<String>> {
     if let Value::Table(table) = &root.value {
         for entry in &table.entries {
             let mut settings = Settings::default();
-            let mut sink = Sink {
+            let mut reporter = Reporter {
                 problems: &mut problems,
                 file: 0,
             };
             read(
                 &entry.node,
                 &entry.key,
-                &mut sink,
+                &mut reporter,
                 &Passwords::Refuse,
                 |v| {
                     schema::settings(&mut settings, v);

@@ -5,10 +5,10 @@ use std::ops::{Range, RangeInclusive};
 use trunk::{FlowValue, Kind, Secret, Word};
 
 use crate::load::Passwords;
-use crate::schema::field::{Field, Sink};
+use crate::schema::field::{Field, Reporter};
 use crate::schema::sink::PASSWORD;
 use crate::schema::suggestion;
-use crate::schema::visit::{Complaint, Rule, Visit};
+use crate::schema::visit::{Diagnostic, Rule, Visit};
 use crate::syntax::problem::Severity;
 use crate::syntax::tree::{Entry, Node, Table, Value};
 
@@ -20,7 +20,7 @@ pub(crate) struct Reader<'t, 'r, 'p, 's> {
     path: String,
     /// Keys asked for so far: any other is unknown.
     known: Vec<&'static str>,
-    sink: &'r mut Sink<'p, 's>,
+    reporter: &'r mut Reporter<'p, 's>,
     passwords: &'r Passwords<'r>,
 }
 
@@ -31,12 +31,12 @@ const STEPS_DEPTH_MAX: usize = 16;
 pub(crate) fn read(
     node: &Node,
     path: &str,
-    sink: &mut Sink<'_, '_>,
+    reporter: &mut Reporter<'_, '_>,
     passwords: &Passwords<'_>,
     visit: impl FnOnce(&mut Reader<'_, '_, '_, '_>),
 ) {
     let Value::Table(table) = &node.value else {
-        sink.wrong_type(node, "a table", "");
+        reporter.wrong_type(node, "a table", "");
         return;
     };
     let span = node.span.clone();
@@ -45,7 +45,7 @@ pub(crate) fn read(
         span,
         path: path.to_owned(),
         known: Vec::new(),
-        sink,
+        reporter,
         passwords,
     };
     visit(&mut reader);
@@ -60,7 +60,7 @@ impl<'t> Reader<'t, '_, '_, '_> {
 
     fn report_unknown(&mut self) {
         for entry in &self.table.entries {
-            if self.sink.problems.is_full(Severity::Error) {
+            if self.reporter.problems.is_full(Severity::Error) {
                 return;
             }
             if !self.known.contains(&entry.key.as_str()) {
@@ -70,13 +70,13 @@ impl<'t> Reader<'t, '_, '_, '_> {
                     format!("[{}]", self.path)
                 };
                 let is_resource = self.path.is_empty() && Kind::from_word(&entry.key).is_some();
-                let complaint = if is_resource {
+                let diagnostic = if is_resource {
                     let message = format!("`{}` belongs in a resource file", entry.key);
-                    Complaint::new(message, "which has no [node]")
+                    Diagnostic::new(message, "which has no [node]")
                 } else {
                     suggestion::unknown_key(&entry.key, &place, &self.known)
                 };
-                self.sink.error(&entry.key_span, complaint);
+                self.reporter.error(&entry.key_span, diagnostic);
             }
         }
     }
@@ -85,7 +85,7 @@ impl<'t> Reader<'t, '_, '_, '_> {
     fn within(&mut self, key: &str, node: &'t Node, visit: impl FnOnce(&mut Self)) {
         let Value::Table(table) = &node.value else {
             let hint = format!("[{}]", self.join(key));
-            self.sink.wrong_type(node, "a table", &hint);
+            self.reporter.wrong_type(node, "a table", &hint);
             return;
         };
         let path = self.join(key);
@@ -116,15 +116,15 @@ impl<'t> Reader<'t, '_, '_, '_> {
             format!("[{}]", self.path)
         };
         let span = self.span.clone();
-        self.sink
-            .error(&span, Complaint::new(format!("{place} needs `{key}`"), ""));
+        self.reporter
+            .error(&span, Diagnostic::new(format!("{place} needs `{key}`"), ""));
     }
 
     /// A password in one of its forms; `None` where none is written, or what is written is wrong.
     fn read_secret(
         &mut self,
         forms: &'static [&'static str; 4],
-        is_needed: bool,
+        is_required: bool,
     ) -> Option<Secret> {
         let [clear, env, file, stored] = forms;
         let written: Vec<(&str, &Entry)> = forms
@@ -135,28 +135,28 @@ impl<'t> Reader<'t, '_, '_, '_> {
             let hint = format!("one of {clear}, {env}, {file}");
             if let Some((_, second)) = written.get(1) {
                 let span = second.key_span.clone();
-                self.sink.error(
+                self.reporter.error(
                     &span,
-                    Complaint::new(format!("the {clear} is given twice"), &hint),
+                    Diagnostic::new(format!("the {clear} is given twice"), &hint),
                 );
-            } else if is_needed {
+            } else if is_required {
                 let span = self.span.clone();
-                self.sink
-                    .error(&span, Complaint::new("the account has no password", &hint));
+                self.reporter
+                    .error(&span, Diagnostic::new("the account has no password", &hint));
             }
             return None;
         };
         if form == stored {
-            if bool::read(&entry.node, self.sink) == Some(false) {
+            if bool::read(&entry.node, self.reporter) == Some(false) {
                 let message = format!("{stored} can only be true");
-                self.sink.error(
+                self.reporter.error(
                     &entry.node.span,
-                    Complaint::new(message, "it keeps the stored one"),
+                    Diagnostic::new(message, "it keeps the stored one"),
                 );
             }
             return Some(Secret::Keep);
         }
-        let text = self.read_checked(&entry.node, crate::schema::rules::something)?;
+        let text = self.read_checked(&entry.node, crate::schema::rules::non_empty)?;
         let read = match *form {
             _ if form == clear => Ok(Secret::given(text)),
             _ if form == env => self.passwords.read_env(form, &text),
@@ -164,19 +164,19 @@ impl<'t> Reader<'t, '_, '_, '_> {
         };
         match read {
             Ok(secret) => Some(secret),
-            Err(complaint) => {
-                self.sink.error(&entry.node.span, complaint);
+            Err(diagnostic) => {
+                self.reporter.error(&entry.node.span, diagnostic);
                 None
             }
         }
     }
 
     fn read_checked(&mut self, node: &Node, rule: Rule) -> Option<String> {
-        let text = String::read(node, self.sink)?;
+        let text = String::read(node, self.reporter)?;
         match rule(&text) {
             None => Some(text),
-            Some(complaint) => {
-                self.sink.error(&node.span, complaint);
+            Some(diagnostic) => {
+                self.reporter.error(&node.span, diagnostic);
                 None
             }
         }
@@ -186,17 +186,17 @@ impl<'t> Reader<'t, '_, '_, '_> {
 impl Visit for Reader<'_, '_, '_, '_> {
     fn field<T: Field>(&mut self, key: &'static str, value: &mut T) {
         if let Some(entry) = self.entry(key)
-            && let Some(read) = T::read(&entry.node, self.sink)
+            && let Some(read) = T::read(&entry.node, self.reporter)
         {
             *value = read;
         }
     }
 
-    fn needed<T: Field>(&mut self, key: &'static str, value: &mut T) {
+    fn required<T: Field>(&mut self, key: &'static str, value: &mut T) {
         match self.entry(key) {
             None => self.missing(key),
             Some(entry) => {
-                if let Some(read) = T::read(&entry.node, self.sink) {
+                if let Some(read) = T::read(&entry.node, self.reporter) {
                     *value = read;
                 }
             }
@@ -214,7 +214,7 @@ impl Visit for Reader<'_, '_, '_, '_> {
     fn texts(&mut self, key: &'static str, value: &mut Vec<String>, rule: Rule) {
         let Some(entry) = self.entry(key) else { return };
         let Value::List(items) = &entry.node.value else {
-            self.sink
+            self.reporter
                 .wrong_type(&entry.node, "a list", "in square brackets");
             return;
         };
@@ -241,11 +241,11 @@ impl Visit for Reader<'_, '_, '_, '_> {
                     bounds.start(),
                     bounds.end()
                 );
-                self.sink
-                    .error(&entry.node.span, Complaint::new(message, ""));
+                self.reporter
+                    .error(&entry.node.span, Diagnostic::new(message, ""));
             }
             _ => {
-                if let Some(read) = T::read(&entry.node, self.sink) {
+                if let Some(read) = T::read(&entry.node, self.reporter) {
                     *value = read;
                 }
             }
@@ -299,12 +299,13 @@ impl Visit for Reader<'_, '_, '_, '_> {
         let Some(entry) = self.entry(key) else { return };
         let Value::List(items) = &entry.node.value else {
             let hint = format!("[[{}]], in two brackets", self.join(key));
-            self.sink.wrong_type(&entry.node, "a list of tables", &hint);
+            self.reporter
+                .wrong_type(&entry.node, "a list of tables", &hint);
             return;
         };
         values.clear();
         for item in items {
-            if self.sink.problems.is_full(Severity::Error) {
+            if self.reporter.problems.is_full(Severity::Error) {
                 return;
             }
             let mut read = new();
@@ -328,16 +329,16 @@ impl Visit for Reader<'_, '_, '_, '_> {
     fn steps(&mut self, key: &'static str, steps: &mut Vec<FlowValue>) {
         let Some(entry) = self.entry(key) else { return };
         let Value::List(items) = &entry.node.value else {
-            self.sink
+            self.reporter
                 .wrong_type(&entry.node, "a list", "in square brackets");
             return;
         };
         steps.clear();
         for item in items {
             let step = if matches!(item.value, Value::Table(_)) {
-                flow_value(item, 0, self.sink)
+                flow_value(item, 0, self.reporter)
             } else {
-                self.sink
+                self.reporter
                     .wrong_type(item, "a table", "such as { play = \"welcome.wav\" }");
                 None
             };
@@ -348,27 +349,27 @@ impl Visit for Reader<'_, '_, '_, '_> {
         }
     }
 
-    fn report(&mut self, key: &'static str, complaint: Complaint) {
+    fn report(&mut self, key: &'static str, diagnostic: Diagnostic) {
         // Only a value that is written here can be wrong here; a profile's are checked with the profile.
         if let Some(entry) = self.table.get(key) {
-            self.sink.error(&entry.node.span, complaint);
+            self.reporter.error(&entry.node.span, diagnostic);
         }
     }
 }
 
-fn flow_value(node: &Node, depth: usize, sink: &mut Sink<'_, '_>) -> Option<FlowValue> {
+fn flow_value(node: &Node, depth: usize, reporter: &mut Reporter<'_, '_>) -> Option<FlowValue> {
     if depth > STEPS_DEPTH_MAX {
-        sink.error(&node.span, Complaint::new("nested too deeply", ""));
+        reporter.error(&node.span, Diagnostic::new("nested too deeply", ""));
         return None;
     }
     match &node.value {
-        Value::Text(_) => String::read(node, sink).map(FlowValue::Text),
+        Value::Text(_) => String::read(node, reporter).map(FlowValue::Text),
         Value::Integer(number) => Some(FlowValue::Number(*number)),
-        Value::Truth(truth) => Some(FlowValue::Truth(*truth)),
+        Value::Boolean(flag) => Some(FlowValue::Truth(*flag)),
         Value::List(items) => {
             let read: Vec<_> = items
                 .iter()
-                .map(|item| flow_value(item, depth + 1, sink))
+                .map(|item| flow_value(item, depth + 1, reporter))
                 .collect();
             read.into_iter().collect::<Option<_>>().map(FlowValue::List)
         }
@@ -376,14 +377,19 @@ fn flow_value(node: &Node, depth: usize, sink: &mut Sink<'_, '_>) -> Option<Flow
             let read: Vec<_> = table
                 .entries
                 .iter()
-                .map(|entry| Some((entry.key.clone(), flow_value(&entry.node, depth + 1, sink)?)))
+                .map(|entry| {
+                    Some((
+                        entry.key.clone(),
+                        flow_value(&entry.node, depth + 1, reporter)?,
+                    ))
+                })
                 .collect();
             read.into_iter()
                 .collect::<Option<_>>()
                 .map(FlowValue::Table)
         }
-        Value::Float(_) | Value::Moment(_) | Value::Null => {
-            sink.wrong_type(node, "text, a number, true or false, a list or a table", "");
+        Value::Float(_) | Value::Datetime(_) | Value::Null => {
+            reporter.wrong_type(node, "text, a number, true or false, a list or a table", "");
             None
         }
     }

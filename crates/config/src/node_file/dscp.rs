@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use crate::schema::field::{Field, Sink};
-use crate::schema::visit::Complaint;
-use crate::syntax::output_tree::Out;
+use crate::schema::field::{Field, Reporter};
+use crate::schema::visit::Diagnostic;
+use crate::syntax::output_tree::Output;
 use crate::syntax::tree::{Node, Value};
 
 /// A code point, from 0 to 63.
@@ -43,7 +43,7 @@ impl Dscp {
 }
 
 impl Field for Dscp {
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Dscp> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Dscp> {
         let message = match &node.value {
             Value::Integer(number) => match u8::try_from(*number) {
                 Ok(number @ ..=MAX) => return Some(Dscp(number)),
@@ -55,12 +55,13 @@ impl Field for Dscp {
             },
             _ => format!("expected a DSCP, found {}", node.kind()),
         };
-        sink.error(&node.span, Complaint::new(message, HINT));
+        reporter.error(&node.span, Diagnostic::new(message, HINT));
         None
     }
 
-    fn write(&self) -> Out {
-        self.name().map_or(Out::Integer(self.0.into()), Out::Text)
+    fn write(&self) -> Output {
+        self.name()
+            .map_or(Output::Integer(self.0.into()), Output::Text)
     }
 
     fn what() -> String {

@@ -68,12 +68,12 @@ impl Interface {
     }
 
     pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.needed("name", &mut self.name);
-        v.needed("listen", &mut self.listen);
+        v.required("name", &mut self.name);
+        v.required("listen", &mut self.listen);
         v.field("media", &mut self.media);
         self.advertised.visit(v);
         v.field("home", &mut self.home);
-        v.text("device", &mut self.device, rules::something);
+        v.text("device", &mut self.device, rules::non_empty);
     }
 
     /// The addresses that its sockets are bound to.
@@ -164,7 +164,7 @@ pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
             }
             _ => None,
         };
-        for (key, message, hint) in faults(
+        for (key, message, hint) in errors_of(
             node,
             node.interfaces.get(..at).unwrap_or_default(),
             interface,
@@ -180,7 +180,7 @@ pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
 }
 
 /// The key, the message and the hint of each fault of an interface that follows `before`.
-fn faults(
+fn errors_of(
     node: &NodeFile,
     before: &[Interface],
     interface: &Interface,

@@ -465,7 +465,7 @@ impl NodeFile {
 
     pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
         v.table("node", |v| {
-            v.needed("id", &mut self.node.id);
+            v.required("id", &mut self.node.id);
             self.node.name = default_name(self.node.id);
             v.field("name", &mut self.node.name);
             v.field("data_dir", &mut self.node.data_dir);
@@ -538,7 +538,7 @@ impl NodeFile {
             );
         });
         v.table("log", |v| {
-            v.checked("filter", &mut self.log.filter, rules::something);
+            v.checked("filter", &mut self.log.filter, rules::non_empty);
             v.field("format", &mut self.log.format);
         });
     }
@@ -586,7 +586,7 @@ impl TlsSection {
 
 impl StirSection {
     fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.needed("authorities", &mut self.authorities);
+        v.required("authorities", &mut self.authorities);
         v.field("crl_authorities", &mut self.crl_authorities);
         v.texts("hosts", &mut self.hosts, rules::domain);
     }
@@ -608,14 +608,14 @@ impl AcmeSection {
     }
 
     fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.checked("directory", &mut self.directory, rules::authority);
-        v.texts("names", &mut self.names, rules::certified);
-        v.text("contact", &mut self.contact, rules::mail);
+        v.checked("directory", &mut self.directory, rules::acme_directory);
+        v.texts("names", &mut self.names, rules::certificate_name);
+        v.text("contact", &mut self.contact, rules::email);
         v.field("listen", &mut self.listen);
         v.field("hook", &mut self.hook);
         v.field("ca", &mut self.ca);
-        v.text("profile", &mut self.profile, rules::something);
-        v.text("eab_id", &mut self.eab_id, rules::something);
+        v.text("profile", &mut self.profile, rules::non_empty);
+        v.text("eab_id", &mut self.eab_id, rules::non_empty);
         v.field("eab_key_file", &mut self.eab_key_file);
         if self.eab_id.is_some() != self.eab_key_file.is_some() {
             let key = if self.eab_id.is_some() {
@@ -625,7 +625,7 @@ impl AcmeSection {
             };
             v.report(
                 key,
-                crate::schema::visit::Complaint::new(
+                crate::schema::visit::Diagnostic::new(
                     "an external account needs both eab_id and eab_key_file",
                     "",
                 ),
@@ -637,12 +637,12 @@ impl AcmeSection {
 impl ClientSection {
     fn visit<V: Visit>(&mut self, v: &mut V) {
         v.checked("name", &mut self.name, rules::token);
-        v.needed("certificate", &mut self.certificate);
-        v.needed("key", &mut self.key);
+        v.required("certificate", &mut self.certificate);
+        v.required("key", &mut self.key);
         if ["auto", "node", "none"].contains(&self.name.as_str()) {
             v.report(
                 "name",
-                crate::schema::visit::Complaint::new(
+                crate::schema::visit::Diagnostic::new(
                     "this name is reserved in tls.client_certificate",
                     "choose another name",
                 ),
@@ -712,9 +712,9 @@ impl Home {
     }
 
     fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.needed("name", &mut self.name);
-        v.needed("address", &mut self.address);
-        v.text("interface", &mut self.interface, rules::something);
+        v.required("name", &mut self.name);
+        v.required("address", &mut self.address);
+        v.text("interface", &mut self.interface, rules::non_empty);
         v.field("hook", &mut self.hook);
         self.advertised.visit(v);
         v.field("hook_timeout", &mut self.hook_timeout);

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::schema::visit::{Complaint, Visit};
+use crate::schema::visit::{Diagnostic, Visit};
 
 /// `[overload]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +60,7 @@ fn visit_delay<V: Visit>(v: &mut V, key: &'static str, delay: &mut Duration) {
         let message = format!("`{key}` must be from 10ms to 1h");
         v.report(
             key,
-            Complaint::new(message, "leave it out to get the default"),
+            Diagnostic::new(message, "leave it out to get the default"),
         );
     }
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::schema::rules;
-use crate::schema::visit::{Complaint, Visit};
+use crate::schema::visit::{Diagnostic, Visit};
 
 /// `[recording]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,20 +35,20 @@ pub struct RecordingSection {
 impl RecordingSection {
     pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
         v.field("directory", &mut self.directory);
-        v.text("s3", &mut self.s3, rules::something);
-        v.text("s3_region", &mut self.s3_region, rules::something);
+        v.text("s3", &mut self.s3, rules::non_empty);
+        v.text("s3_region", &mut self.s3_region, rules::non_empty);
         v.field("s3_key_file", &mut self.s3_key_file);
         v.field("s3_role", &mut self.s3_role);
-        v.text("s3_prefix", &mut self.s3_prefix, rules::something);
-        v.text("s3_encryption", &mut self.s3_encryption, rules::something);
+        v.text("s3_prefix", &mut self.s3_prefix, rules::non_empty);
+        v.text("s3_encryption", &mut self.s3_encryption, rules::non_empty);
         v.field("s3_checksum", &mut self.s3_checksum);
         v.number("spool_mib", &mut self.spool_mib, 1..=100_000_000);
         v.number("keep_days", &mut self.keep_days, 0..=36_500);
-        v.texts("playback", &mut self.playback, rules::something);
+        v.texts("playback", &mut self.playback, rules::non_empty);
         if self.directory.is_some() == self.s3.is_some() {
             v.report(
                 "directory",
-                Complaint::new(
+                Diagnostic::new(
                     "recordings go to either `directory` or `s3`",
                     "write one of the two",
                 ),
@@ -56,7 +56,7 @@ impl RecordingSection {
         } else if self.s3.is_some() && self.s3_key_file.is_some() == self.s3_role {
             v.report(
                 "s3",
-                Complaint::new(
+                Diagnostic::new(
                     "`s3` needs `s3_key_file` or `s3_role = true`",
                     "write one of the two; the file has the access key id and the secret key",
                 ),

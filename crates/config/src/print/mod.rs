@@ -5,12 +5,12 @@ pub(crate) mod writer;
 
 use trunk::{Kind, Resource};
 
-use crate::load::blank_of;
+use crate::load::empty_resource;
 use crate::load::omitted::{Omitted, kept_keys};
 use crate::load::profiles;
 use crate::print::writer::Writer;
 use crate::schema;
-use crate::syntax::output_tree::{Out, Shown, inline, to_toml};
+use crate::syntax::output_tree::{Output, TableStyle, inline, to_toml};
 
 /// A resource as TOML: what differs from its profile, and the keys that would otherwise keep their stored value. Passwords
 /// are printed as `password_stored = true`.
@@ -21,14 +21,14 @@ pub fn resource_to_toml(resource: &Resource) -> String {
 /// The same without some keys.
 pub(crate) fn toml_without(resource: &Resource, omitted: &[&str]) -> String {
     let mut text = String::new();
-    if let Out::Table(entries) = for_file(resource, omitted, false) {
+    if let Output::Table(entries) = for_file(resource, omitted, false) {
         let kind = resource.kind();
-        let shown = if kind.is_single() {
-            Shown::Present
+        let style = if kind.is_single() {
+            TableStyle::Present
         } else {
-            Shown::Repeated
+            TableStyle::Repeated
         };
-        to_toml(&kind.to_string(), shown, &entries, &mut text);
+        to_toml(&kind.to_string(), style, &entries, &mut text);
         if text.is_empty() {
             text = format!("[{kind}]\n");
         }
@@ -44,12 +44,12 @@ pub fn resources_to_toml<'r>(resources: impl IntoIterator<Item = &'r Resource>) 
 
 /// A resource as JSON, with every key: what it is, defaults included.
 pub fn resource_to_json(resource: &Resource) -> serde_json::Value {
-    whole(resource, false).to_json()
+    full_tree(resource, false).to_json()
 }
 
 /// A resource as JSON, with the keys that differ from its defaults and its profile.
 pub fn resource_to_brief_json(resource: &Resource) -> serde_json::Value {
-    whole(resource, false)
+    full_tree(resource, false)
         .without(&defaults(resource))
         .to_json()
 }
@@ -64,7 +64,7 @@ pub(crate) fn wire_json(resources: &[Resource], omitted: &Omitted) -> String {
             Resource::Tariff(_) if omitted.is_empty() => {
                 rates::json_parts(resource.clone()).collect()
             }
-            Resource::Tariff(_) => without_keys(whole(resource, true), omitted)
+            Resource::Tariff(_) => without_keys(full_tree(resource, true), omitted)
                 .to_json()
                 .to_string(),
             _ => for_file(resource, omitted, true).to_json().to_string(),
@@ -105,11 +105,11 @@ pub fn diff(old: Option<&Resource>, new: &Resource) -> Vec<Difference> {
     let old = old.as_ref();
     let new = &new;
     let base = match old {
-        Some(old) => whole(old, false),
-        None => Out::Table(Vec::new()),
+        Some(old) => full_tree(old, false),
+        None => Output::Table(Vec::new()),
     };
     let mut found = Vec::new();
-    compare("", &base, &whole(new, false), &mut found);
+    compare("", &base, &full_tree(new, false), &mut found);
     found.extend(rates);
     for key in old.map(|old| new_passwords(old, new)).unwrap_or_default() {
         let hidden = Some("***".to_owned());
@@ -148,8 +148,8 @@ fn passwords(resource: &Resource) -> Vec<(&'static str, &trunk::Secret)> {
         .collect()
 }
 
-fn compare(path: &str, old: &Out, new: &Out, found: &mut Vec<Difference>) {
-    let (Out::Table(before), Out::Table(after)) = (old, new) else {
+fn compare(path: &str, old: &Output, new: &Output, found: &mut Vec<Difference>) {
+    let (Output::Table(before), Output::Table(after)) = (old, new) else {
         return;
     };
     let join = |key: &str| {
@@ -159,11 +159,11 @@ fn compare(path: &str, old: &Out, new: &Out, found: &mut Vec<Difference>) {
             format!("{path}.{key}")
         }
     };
-    let value = |entries: &[(String, Out)], key: &str| {
+    let value = |entries: &[(String, Output)], key: &str| {
         entries
             .iter()
             .find(|(known, _)| known == key)
-            .map_or(Out::Absent, |(_, value)| value.clone())
+            .map_or(Output::Absent, |(_, value)| value.clone())
     };
     let mut keys: Vec<&String> = after.iter().map(|(key, _)| key).collect();
     keys.extend(
@@ -179,9 +179,9 @@ fn compare(path: &str, old: &Out, new: &Out, found: &mut Vec<Difference>) {
             continue;
         }
         match (&was, &is) {
-            (Out::Table(_), Out::Table(_)) => compare(&join(key), &was, &is, found),
-            (Out::Absent, Out::Table(_)) => {
-                compare(&join(key), &Out::Table(Vec::new()), &is, found)
+            (Output::Table(_), Output::Table(_)) => compare(&join(key), &was, &is, found),
+            (Output::Absent, Output::Table(_)) => {
+                compare(&join(key), &Output::Table(Vec::new()), &is, found)
             }
             _ => found.push(Difference {
                 key: join(key),
@@ -192,8 +192,8 @@ fn compare(path: &str, old: &Out, new: &Out, found: &mut Vec<Difference>) {
     }
 }
 
-fn text(value: &Out) -> Option<String> {
-    if *value == Out::Absent {
+fn text(value: &Output) -> Option<String> {
+    if *value == Output::Absent {
         return None;
     }
     let mut text = String::new();
@@ -202,25 +202,25 @@ fn text(value: &Out) -> Option<String> {
 }
 
 /// The whole tree of a resource.
-fn whole(resource: &Resource, reveals: bool) -> Out {
-    let mut writer = Writer::new(reveals);
+fn full_tree(resource: &Resource, reveals_passwords: bool) -> Output {
+    let mut writer = Writer::new(reveals_passwords);
     schema::resource(&mut resource.clone(), &mut writer);
     let mut entries = writer.finish();
     profiles::print_cleared(resource, &mut entries);
-    Out::Table(entries)
+    Output::Table(entries)
 }
 
 /// The values that differ from their defaults, and all kept keys but the `omitted` ones.
-fn for_file(resource: &Resource, omitted: &[&str], is_wire: bool) -> Out {
+fn for_file(resource: &Resource, omitted: &[&str], is_wire: bool) -> Output {
     // Only the cluster must learn that a file has written the value of its profile, or an empty forward.
     let is_implied =
         |key: &str| !is_wire && (profiles::added_key(resource) == Some(key) || key == "forward");
     let kept: Vec<&str> = kept_keys(resource).filter(|key| !is_implied(key)).collect();
     let implied = without_keys(defaults(resource), &kept);
-    without_keys(whole(resource, is_wire), omitted).without(&implied)
+    without_keys(full_tree(resource, is_wire), omitted).without(&implied)
 }
 
-fn without_keys(mut tree: Out, keys: &[&str]) -> Out {
+fn without_keys(mut tree: Output, keys: &[&str]) -> Output {
     for key in keys {
         tree.remove(key);
     }
@@ -228,8 +228,8 @@ fn without_keys(mut tree: Out, keys: &[&str]) -> Out {
 }
 
 /// The defaults of the resource's kind and profile.
-fn defaults(resource: &Resource) -> Out {
-    let mut base = blank_of(resource.kind());
+fn defaults(resource: &Resource) -> Output {
+    let mut base = empty_resource(resource.kind());
     if let (Resource::Trunk(trunk), Resource::Trunk(base)) = (resource, &mut base)
         && let Some(settings) = profiles::profile(&trunk.profile)
     {
@@ -237,5 +237,5 @@ fn defaults(resource: &Resource) -> Out {
     }
     let mut writer = Writer::of_defaults();
     schema::resource(&mut base, &mut writer);
-    Out::Table(writer.finish())
+    Output::Table(writer.finish())
 }

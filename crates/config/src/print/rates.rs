@@ -5,7 +5,7 @@ use trunk::{Rate, Rates, Resource, Tariff};
 use crate::print::writer::Writer;
 use crate::print::{Difference, resource_to_json, toml_without};
 use crate::schema;
-use crate::syntax::output_tree::{Out, Shown, inline, to_toml};
+use crate::syntax::output_tree::{Output, TableStyle, inline, to_toml};
 
 /// The text of [`resource_to_json`], in parts of bounded size.
 pub fn json_parts(mut resource: Resource) -> impl Iterator<Item = String> + Send {
@@ -23,7 +23,7 @@ pub fn json_parts(mut resource: Resource) -> impl Iterator<Item = String> + Send
 
 /// One rate as JSON.
 pub fn rate_to_json(rate: Rate) -> serde_json::Value {
-    Out::Inline(entries(rate)).to_json()
+    Output::Inline(entries(rate)).to_json()
 }
 
 /// The text of [`resource_to_toml`](crate::resource_to_toml), in parts of bounded size.
@@ -37,7 +37,12 @@ pub fn toml_parts(mut resource: Resource) -> impl Iterator<Item = String> + Send
         .filter(move |rate| rates.same(rate) == Some(rate))
         .map(|rate| {
             let mut text = String::new();
-            to_toml("tariff.rates", Shown::Repeated, &entries(rate), &mut text);
+            to_toml(
+                "tariff.rates",
+                TableStyle::Repeated,
+                &entries(rate),
+                &mut text,
+            );
             format!("\n{text}")
         });
     std::iter::once(head).chain(rows)
@@ -102,11 +107,11 @@ fn prices(rate: &Rate) -> String {
         !["prefix", "incoming", "origins", "effective_from"].contains(&key.as_str())
     });
     let mut text = String::new();
-    inline(&Out::Inline(entries), &mut text);
+    inline(&Output::Inline(entries), &mut text);
     text
 }
 
-fn entries(mut rate: Rate) -> Vec<(String, Out)> {
+fn entries(mut rate: Rate) -> Vec<(String, Output)> {
     let mut writer = Writer::new(false);
     schema::rate(&mut rate, &mut writer);
     writer.finish()

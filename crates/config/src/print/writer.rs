@@ -5,45 +5,45 @@ use std::ops::RangeInclusive;
 use trunk::{FlowValue, Secret};
 
 use crate::schema::field::Field;
-use crate::schema::visit::{Complaint, Rule, Visit};
-use crate::syntax::output_tree::Out;
+use crate::schema::visit::{Diagnostic, Rule, Visit};
+use crate::syntax::output_tree::Output;
 
 /// Collects the keys of one table.
 #[derive(Default)]
 pub(crate) struct Writer {
-    entries: Vec<(String, Out)>,
-    /// Whether passwords are written out, for the way from `banyan apply` to the cluster.
-    reveals: bool,
+    entries: Vec<(String, Output)>,
+    /// Whether passwords are written out, as in the request of `banyan apply`.
+    reveals_passwords: bool,
     /// Whether the keys that a file must have are left out.
-    skips_needed: bool,
+    skips_required: bool,
 }
 
 impl Writer {
-    pub(crate) fn new(reveals: bool) -> Writer {
+    pub(crate) fn new(reveals_passwords: bool) -> Writer {
         Writer {
             entries: Vec::new(),
-            reveals,
-            skips_needed: false,
+            reveals_passwords,
+            skips_required: false,
         }
     }
 
     /// A writer of the keys that have a default.
     pub(crate) fn of_defaults() -> Writer {
         Writer {
-            skips_needed: true,
+            skips_required: true,
             ..Writer::default()
         }
     }
 
-    pub(crate) fn finish(self) -> Vec<(String, Out)> {
+    pub(crate) fn finish(self) -> Vec<(String, Output)> {
         self.entries
     }
 
-    fn put(&mut self, key: &str, value: Out) {
+    fn put(&mut self, key: &str, value: Output) {
         self.entries.push((key.to_owned(), value));
     }
 
-    fn within(&self, visit: impl FnOnce(&mut Writer)) -> Vec<(String, Out)> {
+    fn within(&self, visit: impl FnOnce(&mut Writer)) -> Vec<(String, Output)> {
         let mut below = Writer {
             entries: Vec::new(),
             ..*self
@@ -62,9 +62,9 @@ impl Visit for Writer {
             .map_or(self.entries.len(), |at| at + 1);
         let mut rest = self.entries.split_off(kept);
         rest.retain(|(_, value)| match value {
-            Out::Absent | Out::Truth(false) => false,
-            Out::Text(text) => !text.is_empty(),
-            Out::List(items) => !items.is_empty(),
+            Output::Absent | Output::Boolean(false) => false,
+            Output::Text(text) => !text.is_empty(),
+            Output::List(items) => !items.is_empty(),
             _ => true,
         });
         self.entries.extend(rest);
@@ -74,8 +74,8 @@ impl Visit for Writer {
         self.put(key, value.write());
     }
 
-    fn needed<T: Field>(&mut self, key: &'static str, value: &mut T) {
-        if !self.skips_needed {
+    fn required<T: Field>(&mut self, key: &'static str, value: &mut T) {
+        if !self.skips_required {
             self.put(key, value.write());
         }
     }
@@ -99,7 +99,7 @@ impl Visit for Writer {
 
     fn table(&mut self, key: &'static str, visit: impl FnOnce(&mut Self)) {
         let entries = self.within(visit);
-        self.put(key, Out::Table(entries));
+        self.put(key, Output::Table(entries));
     }
 
     fn checked(&mut self, key: &'static str, value: &mut String, _rule: Rule) {
@@ -116,8 +116,8 @@ impl Visit for Writer {
         visit: impl FnOnce(&mut T, &mut Self),
     ) {
         let out = match value {
-            Some(value) => Out::Table(self.within(|v| visit(value, v))),
-            None => Out::Absent,
+            Some(value) => Output::Table(self.within(|v| visit(value, v))),
+            None => Output::Absent,
         };
         self.put(key, out);
     }
@@ -133,39 +133,43 @@ impl Visit for Writer {
             .iter_mut()
             .map(|value| self.within(|v| visit(value, v)))
             .collect();
-        self.put(key, Out::Tables(tables));
+        self.put(key, Output::Tables(tables));
     }
 
     fn password(&mut self, password: &mut Secret) {
         match password.reveal() {
-            Some(text) if self.reveals => self.put("password", Out::Text(text.to_owned())),
-            _ => self.put("password_stored", Out::Truth(true)),
+            Some(text) if self.reveals_passwords => {
+                self.put("password", Output::Text(text.to_owned()))
+            }
+            _ => self.put("password_stored", Output::Boolean(true)),
         }
     }
 
     fn secret(&mut self, keys: &'static [&'static str; 4], secret: &mut Option<Secret>) {
         let [clear, _, _, stored] = keys;
         match secret.as_ref().map(Secret::reveal) {
-            Some(Some(text)) if self.reveals => self.put(clear, Out::Text(text.to_owned())),
-            Some(_) => self.put(stored, Out::Truth(true)),
+            Some(Some(text)) if self.reveals_passwords => {
+                self.put(clear, Output::Text(text.to_owned()))
+            }
+            Some(_) => self.put(stored, Output::Boolean(true)),
             None => {}
         }
     }
 
     fn steps(&mut self, key: &'static str, steps: &mut Vec<FlowValue>) {
-        self.put(key, Out::List(steps.iter().map(flow_value).collect()));
+        self.put(key, Output::List(steps.iter().map(flow_value).collect()));
     }
 
-    fn report(&mut self, _key: &'static str, _complaint: Complaint) {}
+    fn report(&mut self, _key: &'static str, _diagnostic: Diagnostic) {}
 }
 
-fn flow_value(value: &FlowValue) -> Out {
+fn flow_value(value: &FlowValue) -> Output {
     match value {
-        FlowValue::Text(text) => Out::Text(text.clone()),
-        FlowValue::Number(number) => Out::Integer(*number),
-        FlowValue::Truth(truth) => Out::Truth(*truth),
-        FlowValue::List(items) => Out::List(items.iter().map(flow_value).collect()),
-        FlowValue::Table(entries) => Out::Inline(
+        FlowValue::Text(text) => Output::Text(text.clone()),
+        FlowValue::Number(number) => Output::Integer(*number),
+        FlowValue::Truth(flag) => Output::Boolean(*flag),
+        FlowValue::List(items) => Output::List(items.iter().map(flow_value).collect()),
+        FlowValue::Table(entries) => Output::Inline(
             entries
                 .iter()
                 .map(|(key, value)| (key.clone(), flow_value(value)))

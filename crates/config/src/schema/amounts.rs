@@ -3,9 +3,9 @@
 use machine::WallTime;
 use trunk::{Money, SmolStr, UnitPrice};
 
-use crate::schema::field::{Field, Sink, clip};
-use crate::schema::visit::Complaint;
-use crate::syntax::output_tree::Out;
+use crate::schema::field::{Field, Reporter, clip};
+use crate::schema::visit::Diagnostic;
+use crate::syntax::output_tree::Output;
 use crate::syntax::tree::{Node, Value};
 
 /// The most bytes of a destination's name.
@@ -14,24 +14,24 @@ const NAME_BYTES_MAX: usize = 200;
 /// Reads a value from its text. A number or date without quotes is taken as it is written, so no digit is lost.
 fn read<T>(
     node: &Node,
-    sink: &mut Sink<'_, '_>,
+    reporter: &mut Reporter<'_, '_>,
     what: [&str; 3],
     parse: fn(&str) -> Option<T>,
 ) -> Option<T> {
     let [expected, noun, hint] = what;
     let text = match &node.value {
-        Value::Text(text) | Value::Float(text) | Value::Moment(text) => text.clone(),
+        Value::Text(text) | Value::Float(text) | Value::Datetime(text) => text.clone(),
         Value::Integer(number) => number.to_string(),
         _ => {
-            sink.wrong_type(node, expected, hint);
+            reporter.wrong_type(node, expected, hint);
             return None;
         }
     };
     let value = parse(&text);
     if value.is_none() {
-        sink.error(
+        reporter.error(
             &node.span,
-            Complaint::new(format!("`{}` is not a valid {noun}", clip(&text)), hint),
+            Diagnostic::new(format!("`{}` is not a valid {noun}", clip(&text)), hint),
         );
     }
     value
@@ -42,10 +42,10 @@ impl Field for Money {
         "amount".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Money> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Money> {
         read(
             node,
-            sink,
+            reporter,
             [
                 "an amount",
                 "amount",
@@ -55,8 +55,8 @@ impl Field for Money {
         )
     }
 
-    fn write(&self) -> Out {
-        Out::Text(self.to_string())
+    fn write(&self) -> Output {
+        Output::Text(self.to_string())
     }
 }
 
@@ -65,10 +65,10 @@ impl Field for UnitPrice {
         "amount".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<UnitPrice> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<UnitPrice> {
         read(
             node,
-            sink,
+            reporter,
             [
                 "an amount",
                 "amount",
@@ -78,8 +78,8 @@ impl Field for UnitPrice {
         )
     }
 
-    fn write(&self) -> Out {
-        Out::Text(self.to_string())
+    fn write(&self) -> Output {
+        Output::Text(self.to_string())
     }
 }
 
@@ -88,18 +88,18 @@ impl Field for WallTime {
         "date or time".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<WallTime> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<WallTime> {
         let hint = "such as 2027-01-08, which is midnight in UTC, or 2027-01-08T00:00:00+01:00";
         read(
             node,
-            sink,
+            reporter,
             ["a date or time", "date or time", hint],
             trunk::parse_time,
         )
     }
 
-    fn write(&self) -> Out {
-        Out::Text(self.to_rfc3339().replace(".000Z", "Z"))
+    fn write(&self) -> Output {
+        Output::Text(self.to_rfc3339().replace(".000Z", "Z"))
     }
 }
 
@@ -108,12 +108,12 @@ impl Field for SmolStr {
         "text".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<SmolStr> {
-        let text = String::read(node, sink)?;
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<SmolStr> {
+        let text = String::read(node, reporter)?;
         if text.len() > NAME_BYTES_MAX {
-            sink.error(
+            reporter.error(
                 &node.span,
-                Complaint::new(
+                Diagnostic::new(
                     format!("this name has more than {NAME_BYTES_MAX} bytes"),
                     "",
                 ),
@@ -123,7 +123,7 @@ impl Field for SmolStr {
         Some(text.into())
     }
 
-    fn write(&self) -> Out {
-        Out::Text(self.to_string())
+    fn write(&self) -> Output {
+        Output::Text(self.to_string())
     }
 }

@@ -11,7 +11,7 @@ use trunk::{
 
 use crate::load::profiles;
 use crate::schema::header_rules::RULES_MAX;
-use crate::schema::visit::{Complaint, Visit};
+use crate::schema::visit::{Diagnostic, Visit};
 
 /// A table of settings.
 pub(crate) trait Consistent {
@@ -54,7 +54,7 @@ impl Consistent for Trunk {
         {
             v.report(
                 key,
-                Complaint::new(format!("`{key}` needs a tariff"), "add `tariff`"),
+                Diagnostic::new(format!("`{key}` needs a tariff"), "add `tariff`"),
             );
         }
     }
@@ -65,7 +65,7 @@ impl Consistent for Access {
         if self.ports.contains(&0) {
             v.report(
                 "ports",
-                Complaint::new("0 is not a valid port", "1 to 65535"),
+                Diagnostic::new("0 is not a valid port", "1 to 65535"),
             );
         }
         // A file may lower the maximum alone. Its export, which has every key, must be valid too.
@@ -73,7 +73,7 @@ impl Consistent for Access {
         {
             v.report(
                 "expires_min",
-                Complaint::new("expires_min is above expires_max", ""),
+                Diagnostic::new("expires_min is above expires_max", ""),
             );
         }
     }
@@ -84,13 +84,13 @@ impl Consistent for Headers {
         if self.rule.len() > RULES_MAX {
             v.report(
                 "rule",
-                Complaint::new(format!("more than {RULES_MAX} header rules"), ""),
+                Diagnostic::new(format!("more than {RULES_MAX} header rules"), ""),
             );
         }
         if let Some(name) = self.add.keys().find(|name| trunk::is_hidden(name)) {
             v.report(
                 "add",
-                Complaint::new(format!("`{name}` is written by the node itself"), ""),
+                Diagnostic::new(format!("`{name}` is written by the node itself"), ""),
             );
         }
     }
@@ -101,7 +101,7 @@ impl Consistent for Media {
         if self.codecs.is_empty() {
             v.report(
                 "codecs",
-                Complaint::new("`codecs` must list at least one codec", ""),
+                Diagnostic::new("`codecs` must list at least one codec", ""),
             );
         }
     }
@@ -119,11 +119,11 @@ impl Consistent for Timers {
         if self.min_se > self.session_expires && !is_inherited() {
             v.report(
                 "min_se",
-                Complaint::new("min_se is above session_expires", ""),
+                Diagnostic::new("min_se is above session_expires", ""),
             );
         }
         if self.ring.is_zero() {
-            v.report("ring", Complaint::new("`ring` must be longer than 0s", ""));
+            v.report("ring", Diagnostic::new("`ring` must be longer than 0s", ""));
         }
     }
 }
@@ -133,13 +133,13 @@ impl Consistent for Delivery {
         if self.max_duration.is_zero() {
             v.report(
                 "max_duration",
-                Complaint::new("`max_duration` must be longer than 0s", ""),
+                Diagnostic::new("`max_duration` must be longer than 0s", ""),
             );
         }
         if self.stream_timeout.is_zero() || self.stream_timeout > Delivery::STREAM_TIMEOUT_MAX {
             v.report(
                 "stream_timeout",
-                Complaint::new("the timeout is out of range", "1ms to 20s"),
+                Diagnostic::new("the timeout is out of range", "1ms to 20s"),
             );
         }
     }
@@ -157,7 +157,7 @@ pub(crate) fn contact_name(tls: &Tls, v: &mut impl Visit) {
         let hint = "the name by which the peer calls this cluster";
         v.report(
             "name",
-            Complaint::new("tls.requires_contact_name needs tls.contact_name", hint),
+            Diagnostic::new("tls.requires_contact_name needs tls.contact_name", hint),
         );
     }
 }

@@ -12,7 +12,7 @@ use trunk::{FlowValue, Name, SmolStr, Word};
 use crate::schema::consistency::Consistent;
 use crate::schema::field::{self, Field};
 use crate::schema::numbers::{self, E164};
-use crate::schema::textual::Worded;
+use crate::schema::textual::Keyword;
 use crate::schema::visit::{Rule, Visit};
 use crate::schema::{prefixes, rules};
 
@@ -40,7 +40,7 @@ macro_rules! walker {
 }
 
 walker!(where T: Field; T, Any, |v, key, value, _| v.field(key, value));
-walker!(where T: Field; T, Needed, |v, key, value, _| v.needed(key, value));
+walker!(where T: Field; T, Needed, |v, key, value, _| v.required(key, value));
 walker!(where T: Field; T, AtGatewayTop, |v, key, value, _| if OF_GATEWAY { v.alias(key, value) } else { v.field(key, value) });
 walker!(where T: Field, Copy, Into<i64>; T, Within, |v, key, value, Within(least, most)| v.number(key, value, least..=most));
 walker!(String, Text, |v, key, value, Text(kind)| v.checked(
@@ -67,9 +67,9 @@ walker!(SmolStr, Text, |v, key, value, Text(kind)| {
     v.checked(key, &mut text, rule(kind));
     *value = text.into();
 });
-walker!(where T: Word; T, OneOf, |v, key, value, _| *value = visited(v, key, Worded(*value)).0);
+walker!(where T: Word; T, OneOf, |v, key, value, _| *value = visited(v, key, Keyword(*value)).0);
 walker!(where T: Word; Vec<T>, SomeOf, |v, key, value, _| {
-    let words: Vec<_> = value.drain(..).map(Worded).collect();
+    let words: Vec<_> = value.drain(..).map(Keyword).collect();
     value.extend(visited(v, key, words).into_iter().map(|word| word.0));
 });
 walker!(Option<Duration>, OrOff, |v, key, value, _| *value =
@@ -87,7 +87,7 @@ walker!(BTreeMap<String, String>, SentPrefixes, |v, key, value, _| {
 });
 walker!(Name, Telephone, |v, key, value, _| {
     let mut number = E164(value.clone());
-    v.needed(key, &mut number);
+    v.required(key, &mut number);
     *value = number.0;
 });
 walker!(Option<Name>, Telephone, |v, key, value, _| *value =
@@ -126,7 +126,7 @@ fn visited<T: Field>(v: &mut impl Visit, key: &'static str, mut value: T) -> T {
 
 fn rule(kind: TextKind) -> Rule {
     match kind {
-        TextKind::NotEmpty => rules::something,
+        TextKind::NotEmpty => rules::non_empty,
         TextKind::Label => numbers::label,
         TextKind::Note => numbers::note,
         TextKind::Domain => rules::domain,

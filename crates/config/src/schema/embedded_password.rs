@@ -3,7 +3,7 @@
 /// Takes the password out of an address: `scheme://user:password@host`, or `password=…` among keywords.
 pub(super) fn split_password(address: &str) -> (String, Option<String>) {
     let Some((scheme, rest)) = address.split_once("://") else {
-        return split_words(address);
+        return split_keywords(address);
     };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, path) = rest.split_at(end);
@@ -31,7 +31,7 @@ pub(super) fn split_password(address: &str) -> (String, Option<String>) {
 }
 
 /// The same for libpq's keyword form: `key=value`, or `key='a value'` with backslashes before `'` and `\\`.
-fn split_words(address: &str) -> (String, Option<String>) {
+fn split_keywords(address: &str) -> (String, Option<String>) {
     let mut rest = address;
     let mut kept = Vec::new();
     let mut password = None;

@@ -8,37 +8,37 @@ use serde_json::json;
 use trunk::settings::{StatusPattern, StirPolicy, StirSign};
 
 use crate::schema::suggestion;
-use crate::schema::visit::Complaint;
-use crate::syntax::output_tree::Out;
+use crate::schema::visit::Diagnostic;
+use crate::syntax::output_tree::Output;
 use crate::syntax::problem::Problems;
 use crate::syntax::tree::{Node, Value};
 
 /// Collects the problems of one file.
-pub(crate) struct Sink<'p, 's> {
+pub(crate) struct Reporter<'p, 's> {
     pub(crate) problems: &'p mut Problems<'s>,
     pub(crate) file: usize,
 }
 
-impl Sink<'_, '_> {
-    pub(crate) fn error(&mut self, span: &Range<usize>, complaint: Complaint) {
+impl Reporter<'_, '_> {
+    pub(crate) fn error(&mut self, span: &Range<usize>, diagnostic: Diagnostic) {
         self.problems
-            .error(self.file, span, complaint.message, complaint.hint);
+            .error(self.file, span, diagnostic.message, diagnostic.hint);
     }
 
     /// Reports a value of the wrong type.
     pub(crate) fn wrong_type(&mut self, node: &Node, expected: &str, hint: &str) {
         let message = format!("expected {expected}, found {}", node.kind());
-        self.error(&node.span, Complaint::new(message, hint));
+        self.error(&node.span, Diagnostic::new(message, hint));
     }
 }
 
 /// A type that a key can have.
 pub(crate) trait Field: Sized {
-    /// Reads a value; reports and gives `None` if it can't be.
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self>;
+    /// Reads a value. Reports an invalid one, and returns `None` for it.
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self>;
 
-    /// Writes it.
-    fn write(&self) -> Out;
+    /// Converts the value for printing.
+    fn write(&self) -> Output;
 
     /// The accepted values, for the reference page.
     fn what() -> String;
@@ -58,34 +58,34 @@ impl Field for bool {
         "`true` or `false`".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
         match &node.value {
-            Value::Truth(truth) => Some(*truth),
+            Value::Boolean(flag) => Some(*flag),
             Value::Text(text) if text == "true" || text == "false" => {
-                sink.wrong_type(node, "true or false", "without quotes");
+                reporter.wrong_type(node, "true or false", "without quotes");
                 None
             }
             _ => {
-                sink.wrong_type(node, "true or false", "");
+                reporter.wrong_type(node, "true or false", "");
                 None
             }
         }
     }
 
-    fn write(&self) -> Out {
-        Out::Truth(*self)
+    fn write(&self) -> Output {
+        Output::Boolean(*self)
     }
 }
 
-fn read_number(node: &Node, sink: &mut Sink<'_, '_>) -> Option<i64> {
+fn read_number(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<i64> {
     match &node.value {
         Value::Integer(number) => Some(*number),
         Value::Text(text) if text.parse::<i64>().is_ok() => {
-            sink.wrong_type(node, "a number", "without quotes");
+            reporter.wrong_type(node, "a number", "without quotes");
             None
         }
         _ => {
-            sink.wrong_type(node, "a number", "");
+            reporter.wrong_type(node, "a number", "");
             None
         }
     }
@@ -102,19 +102,19 @@ macro_rules! numbers {
                 "number".to_owned()
             }
 
-            fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
-                let number = read_number(node, sink)?;
+            fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
+                let number = read_number(node, reporter)?;
                 let read = <$type>::try_from(number);
                 if read.is_err() {
                     let most = i64::try_from(<$type>::MAX).unwrap_or(i64::MAX);
                     let message = format!("{number} is not from 0 to {most}");
-                    sink.error(&node.span, Complaint::new(message, ""));
+                    reporter.error(&node.span, Diagnostic::new(message, ""));
                 }
                 read.ok()
             }
 
-            fn write(&self) -> Out {
-                Out::Integer(i64::try_from(*self).unwrap_or(i64::MAX))
+            fn write(&self) -> Output {
+                Output::Integer(i64::try_from(*self).unwrap_or(i64::MAX))
             }
         }
     )+};
@@ -135,7 +135,7 @@ impl<const TEXT: bool> Field for Status<TEXT> {
         "status, 400 to 699".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
         let number = match &node.value {
             Value::Text(text) => text.parse().ok(),
             Value::Integer(number) => Some(*number),
@@ -146,19 +146,19 @@ impl<const TEXT: bool> Field for Status<TEXT> {
             .filter(|status| (400..700).contains(status))
             .map(Status);
         if good.is_none() {
-            sink.error(
+            reporter.error(
                 &node.span,
-                Complaint::new("not a status that refuses a call", "400 to 699"),
+                Diagnostic::new("not a status that refuses a call", "400 to 699"),
             );
         }
         good
     }
 
-    fn write(&self) -> Out {
+    fn write(&self) -> Output {
         if TEXT {
-            Out::Text(self.0.to_string())
+            Output::Text(self.0.to_string())
         } else {
-            Out::Integer(i64::from(self.0))
+            Output::Integer(i64::from(self.0))
         }
     }
 }
@@ -168,7 +168,7 @@ impl Field for StatusPattern {
         "status or class, such as `408` or `5xx`".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
         let text = match &node.value {
             Value::Text(text) => text.clone(),
             Value::Integer(number) => number.to_string(),
@@ -176,9 +176,9 @@ impl Field for StatusPattern {
         };
         let read = StatusPattern::parse(&text);
         if read.is_none() {
-            sink.error(
+            reporter.error(
                 &node.span,
-                Complaint::new(
+                Diagnostic::new(
                     "not a status or a class of them",
                     "such as \"408\" or \"5xx\"",
                 ),
@@ -187,8 +187,8 @@ impl Field for StatusPattern {
         read
     }
 
-    fn write(&self) -> Out {
-        Out::Text(self.to_string())
+    fn write(&self) -> Output {
+        Output::Text(self.to_string())
     }
 }
 
@@ -201,12 +201,12 @@ impl<T: Field> Field for Option<T> {
         T::what()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
-        T::read(node, sink).map(Some)
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
+        T::read(node, reporter).map(Some)
     }
 
-    fn write(&self) -> Out {
-        self.as_ref().map_or(Out::Absent, Field::write)
+    fn write(&self) -> Output {
+        self.as_ref().map_or(Output::Absent, Field::write)
     }
 }
 
@@ -222,14 +222,14 @@ impl Field for OrOff {
         Option::<Duration>::what()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
         match &node.value {
             Value::Text(text) if text == "off" => Some(OrOff(None)),
-            _ => Option::read(node, sink).map(OrOff),
+            _ => Option::read(node, reporter).map(OrOff),
         }
     }
 
-    fn write(&self) -> Out {
+    fn write(&self) -> Output {
         self.0.write()
     }
 }
@@ -243,18 +243,18 @@ impl<T: Field> Field for Vec<T> {
         format!("list: {}", T::what())
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
         let Value::List(items) = &node.value else {
-            sink.wrong_type(node, "a list", "in square brackets");
+            reporter.wrong_type(node, "a list", "in square brackets");
             return None;
         };
         // Every bad item is reported, not only the first.
-        let read: Vec<Option<T>> = items.iter().map(|item| T::read(item, sink)).collect();
+        let read: Vec<Option<T>> = items.iter().map(|item| T::read(item, reporter)).collect();
         read.into_iter().collect()
     }
 
-    fn write(&self) -> Out {
-        Out::List(self.iter().map(Field::write).collect())
+    fn write(&self) -> Output {
+        Output::List(self.iter().map(Field::write).collect())
     }
 }
 
@@ -267,21 +267,21 @@ impl Field for [u32; 2] {
         "two numbers".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
-        let read = Vec::<u32>::read(node, sink)?;
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
+        let read = Vec::<u32>::read(node, reporter)?;
         let pair = <[u32; 2]>::try_from(read)
             .ok()
             .filter(|pair| !pair.contains(&0));
         if pair.is_none() {
-            sink.error(
+            reporter.error(
                 &node.span,
-                Complaint::new("expected two numbers, both above 0", "such as [60, 1]"),
+                Diagnostic::new("expected two numbers, both above 0", "such as [60, 1]"),
             );
         }
         pair
     }
 
-    fn write(&self) -> Out {
+    fn write(&self) -> Output {
         self.to_vec().write()
     }
 }
@@ -295,21 +295,21 @@ impl Field for BTreeMap<String, String> {
         "table of names and texts".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
         let Value::Table(table) = &node.value else {
-            sink.wrong_type(node, "a table", "such as { \"X-Name\" = \"value\" }");
+            reporter.wrong_type(node, "a table", "such as { \"X-Name\" = \"value\" }");
             return None;
         };
         let read: Vec<Option<(String, String)>> = table
             .entries
             .iter()
             .map(|entry| {
-                let value = String::read(&entry.node, sink)?;
-                let complaint = crate::schema::rules::header_name(&entry.key);
-                match complaint.or_else(|| crate::schema::rules::template(&value)) {
+                let value = String::read(&entry.node, reporter)?;
+                let diagnostic = crate::schema::rules::header_name(&entry.key);
+                match diagnostic.or_else(|| crate::schema::rules::template(&value)) {
                     None => Some((entry.key.clone(), value)),
-                    Some(complaint) => {
-                        sink.error(&entry.key_span, complaint);
+                    Some(diagnostic) => {
+                        reporter.error(&entry.key_span, diagnostic);
                         None
                     }
                 }
@@ -318,10 +318,10 @@ impl Field for BTreeMap<String, String> {
         read.into_iter().collect()
     }
 
-    fn write(&self) -> Out {
-        Out::Inline(
+    fn write(&self) -> Output {
+        Output::Inline(
             self.iter()
-                .map(|(key, value)| (key.clone(), Out::Text(value.clone())))
+                .map(|(key, value)| (key.clone(), Output::Text(value.clone())))
                 .collect(),
         )
     }
@@ -338,9 +338,9 @@ impl Field for StirPolicy {
         format!("table: `sign` ({}), `verify`", <StirSign as Field>::what())
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
         let Value::Table(table) = &node.value else {
-            sink.wrong_type(
+            reporter.wrong_type(
                 node,
                 "a table",
                 "such as { sign = \"auto\", verify = true }",
@@ -351,16 +351,16 @@ impl Field for StirPolicy {
         let mut is_good = true;
         for entry in &table.entries {
             match entry.key.as_str() {
-                "sign" => match StirSign::read(&entry.node, sink) {
+                "sign" => match StirSign::read(&entry.node, reporter) {
                     Some(sign) => policy.sign = sign,
                     None => is_good = false,
                 },
-                "verify" => match bool::read(&entry.node, sink) {
+                "verify" => match bool::read(&entry.node, reporter) {
                     Some(verify) => policy.verify = verify,
                     None => is_good = false,
                 },
                 key => {
-                    sink.error(
+                    reporter.error(
                         &entry.key_span,
                         suggestion::unknown_key(key, "stir", &["sign", "verify"]),
                     );
@@ -371,10 +371,10 @@ impl Field for StirPolicy {
         is_good.then_some(policy)
     }
 
-    fn write(&self) -> Out {
-        Out::Inline(vec![
+    fn write(&self) -> Output {
+        Output::Inline(vec![
             ("sign".to_owned(), self.sign.write()),
-            ("verify".to_owned(), Out::Truth(self.verify)),
+            ("verify".to_owned(), Output::Boolean(self.verify)),
         ])
     }
 }

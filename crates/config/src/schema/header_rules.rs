@@ -4,9 +4,9 @@ use trunk::PLACEHOLDERS;
 use trunk::settings::{HeaderRule, Pattern, RuleAction, RuleDirection, RuleMessage};
 
 use crate::schema::consistency::Consistent;
-use crate::schema::field::{Field, Sink, clip};
-use crate::schema::visit::{Complaint, Visit};
-use crate::syntax::output_tree::Out;
+use crate::schema::field::{Field, Reporter, clip};
+use crate::schema::visit::{Diagnostic, Visit};
+use crate::syntax::output_tree::Output;
 use crate::syntax::tree::Node;
 
 /// The most rules of one trunk or gateway.
@@ -19,22 +19,22 @@ impl Field for Pattern {
         "regular expression".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
-        let text = String::read(node, sink)?;
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
+        let text = String::read(node, reporter)?;
         let why = match (text.len() <= PATTERN_BYTES_MAX).then(|| Pattern::parse(&text)) {
             Some(Ok(pattern)) => return Some(pattern),
             Some(Err(error)) => error.to_string(),
             None => format!("at most {PATTERN_BYTES_MAX} bytes"),
         };
-        sink.error(
+        reporter.error(
             &node.span,
-            Complaint::new(format!("`{}` is not a usable pattern", clip(&text)), &why),
+            Diagnostic::new(format!("`{}` is not a usable pattern", clip(&text)), &why),
         );
         None
     }
 
-    fn write(&self) -> Out {
-        Out::Text(self.as_str().to_owned())
+    fn write(&self) -> Output {
+        Output::Text(self.as_str().to_owned())
     }
 }
 
@@ -42,7 +42,10 @@ impl Consistent for HeaderRule {
     fn validate(&self, v: &mut impl Visit) {
         if let Some(why) = HeaderRule::protection(&self.header) {
             let message = format!("no rule may change `{}`: it {why}", self.header);
-            v.report("header", Complaint::new(message, instead(&self.header)));
+            v.report(
+                "header",
+                Diagnostic::new(message, alternative_hint(&self.header)),
+            );
         }
         if let Some(from) = self
             .from
@@ -51,7 +54,7 @@ impl Consistent for HeaderRule {
         {
             v.report(
                 "from",
-                Complaint::new(
+                Diagnostic::new(
                     format!("no rule may read `{from}`: it holds credentials"),
                     "",
                 ),
@@ -61,13 +64,13 @@ impl Consistent for HeaderRule {
             (RuleAction::Set | RuleAction::Add, None) => {
                 v.report(
                     "header",
-                    Complaint::new(format!("`{}` needs a `value`", self.action), ""),
+                    Diagnostic::new(format!("`{}` needs a `value`", self.action), ""),
                 );
             }
             (RuleAction::Remove, Some(_)) => {
                 v.report(
                     "value",
-                    Complaint::new(
+                    Diagnostic::new(
                         "`remove` takes no `value`",
                         "to select lines, use `matches`",
                     ),
@@ -76,12 +79,12 @@ impl Consistent for HeaderRule {
             (RuleAction::Copy, _) if self.from.is_none() => {
                 v.report(
                     "action",
-                    Complaint::new("`copy` needs `from`", "the field that is copied"),
+                    Diagnostic::new("`copy` needs `from`", "the field that is copied"),
                 );
             }
             (_, Some(value)) => {
-                if let Some(complaint) = template(self, value) {
-                    v.report("value", complaint);
+                if let Some(diagnostic) = template(self, value) {
+                    v.report("value", diagnostic);
                 }
             }
             (_, None) => {}
@@ -89,20 +92,20 @@ impl Consistent for HeaderRule {
         if self.messages.is_empty() {
             v.report(
                 "messages",
-                Complaint::new("the rule applies to no message", "such as [\"invite\"]"),
+                Diagnostic::new("the rule applies to no message", "such as [\"invite\"]"),
             );
         }
         if self.direction == RuleDirection::In && self.messages.contains(&RuleMessage::Register) {
             v.report(
                 "messages",
-                Complaint::new("a received REGISTER is not passed on", "remove `register`"),
+                Diagnostic::new("a received REGISTER is not passed on", "remove `register`"),
             );
         }
     }
 }
 
 /// The setting that does what a rule for a protected field may have been meant for.
-fn instead(header: &str) -> &'static str {
+fn alternative_hint(header: &str) -> &'static str {
     let is = |name| trunk::is_same_header(header, name);
     if is("From") {
         "see outbound.from_user, from_domain and caller_prefixes"
@@ -116,9 +119,9 @@ fn instead(header: &str) -> &'static str {
 }
 
 /// Checks the placeholders of a rule's value.
-fn template(rule: &HeaderRule, value: &str) -> Option<Complaint> {
+fn template(rule: &HeaderRule, value: &str) -> Option<Diagnostic> {
     if value.len() > VALUE_BYTES_MAX {
-        return Some(Complaint::new(
+        return Some(Diagnostic::new(
             "the value is too long",
             &format!("at most {VALUE_BYTES_MAX} bytes"),
         ));
@@ -133,7 +136,7 @@ fn template(rule: &HeaderRule, value: &str) -> Option<Complaint> {
     let groups = rule.matches.as_ref().map_or(0, Pattern::groups);
     value.split('{').skip(1).find_map(|after| {
         let Some((key, _)) = after.split_once('}') else {
-            return Some(Complaint::new("`{` without `}`", ""));
+            return Some(Diagnostic::new("`{` without `}`", ""));
         };
         let (problem, hint) = match key.parse::<usize>() {
             Ok(0) if rule.matches.is_none() && rule.from.is_none() => {
@@ -148,7 +151,7 @@ fn template(rule: &HeaderRule, value: &str) -> Option<Complaint> {
             Err(_) if !has_call => ("has a value only in `out` rules for calls", String::new()),
             _ => return None,
         };
-        Some(Complaint::new(
+        Some(Diagnostic::new(
             format!("`{{{}}}` {problem}", clip(key)),
             &hint,
         ))

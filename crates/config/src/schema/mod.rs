@@ -23,7 +23,7 @@ pub(crate) mod visit;
 use trunk::{Account, Gateway, Rate, Resource, Secret, Settings, Tariff};
 
 use crate::schema::declared::{Keys, walk};
-use crate::schema::visit::{Complaint, Visit};
+use crate::schema::visit::{Diagnostic, Visit};
 
 /// Walks any resource.
 pub(crate) fn resource<V: Visit>(resource: &mut Resource, v: &mut V) {
@@ -72,7 +72,7 @@ fn visit_gateway<V: Visit>(gateway: &mut Gateway, v: &mut V) {
     if gateway.register && gateway.accounts.is_empty() {
         v.report(
             "register",
-            Complaint::new("`register` needs an account", "add [[gateway.account]]"),
+            Diagnostic::new("`register` needs an account", "add [[gateway.account]]"),
         );
     }
 }
@@ -84,20 +84,20 @@ fn accounts<V: Visit>(accounts: &mut Vec<Account>, of_gateway: bool, v: &mut V) 
         auth_username: None,
     };
     v.tables("account", accounts, new, |account, v| {
-        v.needed("username", &mut account.username);
+        v.required("username", &mut account.username);
         v.password(&mut account.password);
         if of_gateway {
             v.text(
                 "auth_username",
                 &mut account.auth_username,
-                crate::schema::rules::something,
+                crate::schema::rules::non_empty,
             );
         }
     });
     if accounts.len() > 2 {
         v.report(
             "account",
-            Complaint::new(
+            Diagnostic::new(
                 "more than two accounts",
                 "a trunk has a primary and a secondary",
             ),

@@ -2,29 +2,29 @@
 
 use trunk::{Name, Number};
 
-use crate::schema::field::{Field, Sink, clip};
+use crate::schema::field::{Field, Reporter, clip};
 use crate::schema::rules;
 use crate::schema::textual::Textual;
-use crate::schema::visit::{Complaint, Visit};
-use crate::syntax::output_tree::Out;
+use crate::schema::visit::{Diagnostic, Visit};
+use crate::syntax::output_tree::Output;
 use crate::syntax::tree::{Node, Value};
 
 /// An international number, which files may write with spaces and punctuation.
 pub(crate) struct E164(pub(crate) Name);
 
 impl Field for E164 {
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<E164> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<E164> {
         let Value::Text(written) = &node.value else {
-            sink.wrong_type(node, "a telephone number", "in quotes");
+            reporter.wrong_type(node, "a telephone number", "in quotes");
             return None;
         };
         let number = trunk::compact(written);
-        if let Some(complaint) = rules::e164(&number) {
-            sink.error(
+        if let Some(diagnostic) = rules::e164(&number) {
+            reporter.error(
                 &node.span,
-                Complaint {
+                Diagnostic {
                     message: format!("`{}` is not an E.164 number", clip(written)),
-                    ..complaint
+                    ..diagnostic
                 },
             );
             return None;
@@ -32,8 +32,8 @@ impl Field for E164 {
         Name::new(&number).ok().map(E164)
     }
 
-    fn write(&self) -> Out {
-        Out::Text(self.0.to_string())
+    fn write(&self) -> Output {
+        Output::Text(self.0.to_string())
     }
 
     fn what() -> String {
@@ -51,7 +51,7 @@ pub(crate) fn validate(number: &Number, v: &mut impl Visit) {
         let message = format!("a block that begins at {} can't end at {last}", number.e164);
         v.report(
             "last",
-            Complaint::new(
+            Diagnostic::new(
                 message,
                 "write its last number in full, with as many digits",
             ),
@@ -61,17 +61,17 @@ pub(crate) fn validate(number: &Number, v: &mut impl Visit) {
         if number.trunk.is_none() && !targets.is_empty() {
             v.report(
                 key,
-                Complaint::new("a number without a trunk gets no calls", "add `trunk`"),
+                Diagnostic::new("a number without a trunk gets no calls", "add `trunk`"),
             );
         }
     }
 }
 
 /// One line of free text.
-pub(crate) fn label(text: &str) -> Option<Complaint> {
+pub(crate) fn label(text: &str) -> Option<Diagnostic> {
     let lines = || {
         text.contains(['\n', '\r'])
-            .then(|| Complaint::new("more than one line", "`note` may have several"))
+            .then(|| Diagnostic::new("more than one line", "`note` may have several"))
     };
     free_text(text, 200).or_else(lines)
 }
@@ -82,7 +82,7 @@ pub(crate) struct Note(pub(crate) String);
 impl Textual for Note {
     const WHAT: &'static str = "text";
 
-    fn parse(text: &str) -> Result<Note, Complaint> {
+    fn parse(text: &str) -> Result<Note, Diagnostic> {
         note(text).map_or_else(|| Ok(Note(text.to_owned())), Err)
     }
 
@@ -92,12 +92,12 @@ impl Textual for Note {
 }
 
 /// The rule of a [`Note`].
-pub(crate) fn note(text: &str) -> Option<Complaint> {
+pub(crate) fn note(text: &str) -> Option<Diagnostic> {
     if text
         .chars()
         .any(|c| c.is_control() && !matches!(c, '\n' | '\r' | '\t'))
     {
-        return Some(Complaint::new(
+        return Some(Diagnostic::new(
             "a control character in text",
             "a note may have line breaks and tabs",
         ));
@@ -105,7 +105,7 @@ pub(crate) fn note(text: &str) -> Option<Complaint> {
     free_text(text, 2_000)
 }
 
-fn free_text(text: &str, most: usize) -> Option<Complaint> {
+fn free_text(text: &str, most: usize) -> Option<Diagnostic> {
     (text.chars().count() > most)
-        .then(|| Complaint::new(format!("more than {most} characters"), ""))
+        .then(|| Diagnostic::new(format!("more than {most} characters"), ""))
 }

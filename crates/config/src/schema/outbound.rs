@@ -5,7 +5,7 @@ use trunk::{Gateway, SipTarget, TargetSpec, Transport, Trunk};
 
 use crate::schema::consistency::Consistent;
 use crate::schema::field::clip;
-use crate::schema::visit::{Complaint, Visit};
+use crate::schema::visit::{Diagnostic, Visit};
 
 impl Consistent for Outbound {
     fn validate(&self, v: &mut impl Visit) {
@@ -13,12 +13,12 @@ impl Consistent for Outbound {
             (Some(_), None) => {
                 v.report(
                     "tgrp",
-                    Complaint::new("`tgrp` needs `trunk_context`", "the carrier's domain"),
+                    Diagnostic::new("`tgrp` needs `trunk_context`", "the carrier's domain"),
                 );
             }
             (None, Some(_)) => v.report(
                 "trunk_context",
-                Complaint::new("`trunk_context` needs `tgrp`", ""),
+                Diagnostic::new("`trunk_context` needs `tgrp`", ""),
             ),
             _ => {}
         }
@@ -26,12 +26,12 @@ impl Consistent for Outbound {
 }
 
 /// The user of a URI that we send, or a placeholder for it.
-pub(crate) fn sent_user(text: &str) -> Option<Complaint> {
-    let good =
+pub(crate) fn sent_user(text: &str) -> Option<Diagnostic> {
+    let is_valid =
         ["{caller}", "{account}"].contains(&text) || (trunk::is_user(text) && !text.contains('%'));
     let hint = "a number, a name, `{caller}` or `{account}`";
-    (!good).then(|| {
-        Complaint::new(
+    (!is_valid).then(|| {
+        Diagnostic::new(
             format!("`{}` is not a valid SIP user part", clip(text)),
             hint,
         )
@@ -39,15 +39,15 @@ pub(crate) fn sent_user(text: &str) -> Option<Complaint> {
 }
 
 /// The value of a number's parameter.
-pub(crate) fn parameter(text: &str) -> Option<Complaint> {
+pub(crate) fn parameter(text: &str) -> Option<Diagnostic> {
     let message = || format!("`{}` can't be the value of a parameter", clip(text));
     (!trunk::is_parameter(text))
-        .then(|| Complaint::new(message(), "letters, digits and + - . _ ( ) /"))
+        .then(|| Diagnostic::new(message(), "letters, digits and + - . _ ( ) /"))
 }
 
 /// Checks a gateway's table against its targets and accounts.
 pub(crate) fn of_gateway(gateway: &Gateway, v: &mut impl Visit) {
-    fits(
+    check_against_targets(
         &gateway.outbound,
         gateway.targets.iter(),
         !gateway.accounts.is_empty(),
@@ -66,10 +66,10 @@ pub(crate) fn of_trunk(trunk: &Trunk, v: &mut impl Visit) {
             TargetSpec::Sip(target) => Some(target),
             _ => None,
         });
-    fits(&trunk.outbound, targets, !trunk.accounts.is_empty(), v);
+    check_against_targets(&trunk.outbound, targets, !trunk.accounts.is_empty(), v);
 }
 
-fn fits<'a>(
+fn check_against_targets<'a>(
     outbound: &Outbound,
     mut targets: impl Iterator<Item = &'a SipTarget>,
     has_account: bool,
@@ -85,7 +85,7 @@ fn fits<'a>(
         let message = format!("`{target}` needs TLS, and the proxy is reached without it");
         v.report(
             "outbound",
-            Complaint::new(message, "add ;transport=tls to `proxy`"),
+            Diagnostic::new(message, "add ;transport=tls to `proxy`"),
         );
     }
     let users = [&outbound.from_user, &outbound.pai_user, &outbound.ppi_user];
@@ -96,7 +96,7 @@ fn fits<'a>(
     {
         v.report(
             "outbound",
-            Complaint::new(
+            Diagnostic::new(
                 "`{account}` has no value",
                 "add an account, or write the user",
             ),

@@ -3,14 +3,14 @@
 use trunk::settings::Portability;
 
 use crate::schema::consistency::Consistent;
-use crate::schema::visit::{Complaint, Visit};
+use crate::schema::visit::{Diagnostic, Visit};
 
 impl Consistent for Box<Portability> {
     fn validate(&self, v: &mut impl Visit) {
         if !self.servers.is_empty() && self.enum_domain.is_some() {
             v.report(
                 "enum_domain",
-                Complaint::new("both `servers` and `enum_domain` are set", "remove one"),
+                Diagnostic::new("both `servers` and `enum_domain` are set", "remove one"),
             );
         }
         if !self.is_on() && **self != Portability::default() {
@@ -23,7 +23,7 @@ impl Consistent for Box<Portability> {
             ] {
                 v.report(
                     key,
-                    Complaint::new(
+                    Diagnostic::new(
                         "no portability service is set",
                         "add `servers` or `enum_domain`",
                     ),
@@ -33,13 +33,13 @@ impl Consistent for Box<Portability> {
         if self.timeout.is_zero() || self.timeout > Portability::TIMEOUT_MAX {
             v.report(
                 "timeout",
-                Complaint::new("the timeout is out of range", "1ms to 2s"),
+                Diagnostic::new("the timeout is out of range", "1ms to 2s"),
             );
         }
         if let Some(prefix) = self.prefixes.iter().find(|prefix| !prefix.starts_with('+')) {
             v.report(
                 "prefixes",
-                Complaint::new(format!("`{prefix}` has no plus"), "such as +1"),
+                Diagnostic::new(format!("`{prefix}` has no plus"), "such as +1"),
             );
         }
     }

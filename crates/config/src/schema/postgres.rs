@@ -9,9 +9,9 @@ use trunk::{Destination, Resource, SinkTls};
 use crate::load::Loaded;
 use crate::schema::embedded_password::unescape;
 use crate::schema::field::clip;
-use crate::schema::rules::{self, no};
+use crate::schema::rules::{self, invalid_value};
 use crate::schema::suggestion;
-use crate::schema::visit::Complaint;
+use crate::schema::visit::Diagnostic;
 use crate::syntax::problem::Problems;
 
 /// A valid connection string, without its password.
@@ -58,7 +58,7 @@ pub enum SslMode {
 type Parameters = BTreeMap<String, String>;
 
 /// The values that a parameter takes.
-enum Takes {
+enum ValueKind {
     Text,
     Number,
     OneOf(&'static [&'static str]),
@@ -70,26 +70,26 @@ impl Connection {
     /// # Errors
     /// The first mistake, with a hint. It never has the password.
     pub fn parse(text: &str) -> Result<Connection, String> {
-        Connection::read(text).map_err(|Complaint { message, hint }| match hint {
+        Connection::read(text).map_err(|Diagnostic { message, hint }| match hint {
             Some(hint) => format!("{message} ({hint})"),
             None => message,
         })
     }
 
-    pub(crate) fn read(text: &str) -> Result<Connection, Complaint> {
+    pub(crate) fn read(text: &str) -> Result<Connection, Diagnostic> {
         let url = ["postgres://", "postgresql://"]
             .iter()
             .find_map(|scheme| text.strip_prefix(scheme));
         let mut parameters = match url {
             Some(rest) => url_parameters(rest)?,
             None if text.contains("://") && !text.contains(' ') => {
-                return Err(Complaint::new(
+                return Err(Diagnostic::new(
                     "the URL of a database begins with postgresql://",
                     EXAMPLE,
                 ));
             }
             None if !text.contains('=') => {
-                return Err(no(text, "connection to a database", EXAMPLE));
+                return Err(invalid_value(text, "connection to a database", EXAMPLE));
             }
             None => keyword_parameters(text)?,
         };
@@ -152,10 +152,10 @@ fn weakness(connection: &Connection) -> Option<&'static str> {
 }
 
 /// `key=value`, separated by white space. A value may stand in single quotes, and a backslash escapes any character.
-fn keyword_parameters(text: &str) -> Result<Parameters, Complaint> {
+fn keyword_parameters(text: &str) -> Result<Parameters, Diagnostic> {
     // The message shows no part of the text, which could be the rest of a password with a space.
     let hint = "write key=value, and a value with spaces in single quotes";
-    let malformed = || Complaint::new("the connection string is malformed", hint);
+    let malformed = || Diagnostic::new("the connection string is malformed", hint);
     let mut parameters = Parameters::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
@@ -184,9 +184,9 @@ fn keyword_parameters(text: &str) -> Result<Parameters, Complaint> {
 }
 
 /// `[user[:password]@][host[:port][,…]][/dbname][?key=value[&…]]`, each part percent-encoded.
-fn url_parameters(text: &str) -> Result<Parameters, Complaint> {
+fn url_parameters(text: &str) -> Result<Parameters, Diagnostic> {
     let hint = "write / ? @ & = in a user or password as %2F %3F %40 %26 %3D";
-    let malformed = || Complaint::new("the URL of the database is malformed", hint);
+    let malformed = || Diagnostic::new("the URL of the database is malformed", hint);
     let (before, query) = text.split_once('?').unwrap_or((text, ""));
     let (authority, dbname) = before.split_once('/').unwrap_or((before, ""));
     let (login, servers) = authority.rsplit_once('@').unwrap_or(("", authority));
@@ -227,24 +227,26 @@ fn url_parameters(text: &str) -> Result<Parameters, Complaint> {
         .collect())
 }
 
-fn check(key: &str, value: &str) -> Result<(), Complaint> {
+fn check(key: &str, value: &str) -> Result<(), Diagnostic> {
     let Some((_, takes)) = PARAMETERS.iter().find(|(known, _)| *known == key) else {
         let known = PARAMETERS.map(|(known, _)| known);
         let hint = suggestion::hint(key, &known);
-        return Err(Complaint::new(
+        return Err(Diagnostic::new(
             format!("the connection parameter `{}` is not supported", clip(key)),
             &hint,
         ));
     };
     let hint = match takes {
-        Takes::Number if value.parse::<u32>().is_err() => "a number".to_owned(),
-        Takes::OneOf(words) if !words.contains(&value) => format!("one of {}", words.join(", ")),
+        ValueKind::Number if value.parse::<u32>().is_err() => "a number".to_owned(),
+        ValueKind::OneOf(words) if !words.contains(&value) => {
+            format!("one of {}", words.join(", "))
+        }
         _ => return Ok(()),
     };
-    Err(no(value, &format!("`{key}`"), &hint))
+    Err(invalid_value(value, &format!("`{key}`"), &hint))
 }
 
-fn take_servers(parameters: &mut Parameters) -> Result<Vec<Server>, Complaint> {
+fn take_servers(parameters: &mut Parameters) -> Result<Vec<Server>, Diagnostic> {
     let lists = ["host", "hostaddr", "port"].map(|key| parameters.remove(key));
     let [hosts, addresses, ports] = lists.each_ref().map(|list| {
         list.iter()
@@ -255,7 +257,7 @@ fn take_servers(parameters: &mut Parameters) -> Result<Vec<Server>, Complaint> {
     let fits = |list: &[&str]| list.is_empty() || list.len() == count;
     if !fits(&hosts) || !fits(&addresses) || !(fits(&ports) || ports.len() == 1) {
         let hint = "one for each server; a single port counts for all";
-        return Err(Complaint::new(
+        return Err(Diagnostic::new(
             "`host`, `hostaddr` and `port` have different numbers of entries",
             hint,
         ));
@@ -269,14 +271,14 @@ fn take_servers(parameters: &mut Parameters) -> Result<Vec<Server>, Complaint> {
         });
         let host = host
             .or(address)
-            .ok_or_else(|| Complaint::new("the connection names no host", EXAMPLE))?;
+            .ok_or_else(|| Diagnostic::new("the connection names no host", EXAMPLE))?;
         let address = address.map(|text| {
             text.parse()
-                .map_err(|_| no(text, "`hostaddr`", "an IP address"))
+                .map_err(|_| invalid_value(text, "`hostaddr`", "an IP address"))
         });
         let port = port.map_or(Ok(PORT), |text| {
             text.parse()
-                .map_err(|_| no(text, "`port`", "a number up to 65535"))
+                .map_err(|_| invalid_value(text, "`port`", "a number up to 65535"))
         });
         Ok(Server {
             host: host.to_owned(),
@@ -287,7 +289,7 @@ fn take_servers(parameters: &mut Parameters) -> Result<Vec<Server>, Complaint> {
     (0..count).map(server).collect()
 }
 
-fn take_tls(parameters: &mut Parameters) -> Result<(SslMode, SinkTls), Complaint> {
+fn take_tls(parameters: &mut Parameters) -> Result<(SslMode, SinkTls), Diagnostic> {
     let [mode, mut ca, certificate, key] =
         ["sslmode", "sslrootcert", "sslcert", "sslkey"].map(|key| parameters.remove(key));
     let is_system = ca.take_if(|ca| ca == "system").is_some();
@@ -320,14 +322,14 @@ fn take_tls(parameters: &mut Parameters) -> Result<(SslMode, SinkTls), Complaint
         (key.is_some() && certificate.is_none(), "sslkey", "sslcert"),
     ];
     if let Some((_, given, needed)) = conflicts.into_iter().find(|(is_conflict, ..)| *is_conflict) {
-        return Err(Complaint::new(format!("`{given}` needs `{needed}`"), ""));
+        return Err(Diagnostic::new(format!("`{given}` needs `{needed}`"), ""));
     }
     let relative = [&ca, &certificate, &key]
         .into_iter()
         .flatten()
-        .find_map(|path| rules::node_file(path));
-    if let Some(complaint) = relative {
-        return Err(complaint);
+        .find_map(|path| rules::file_on_node(path));
+    if let Some(diagnostic) = relative {
+        return Err(diagnostic);
     }
     Ok((
         mode,
@@ -343,17 +345,17 @@ const PORT: u16 = 5432;
 const EXAMPLE: &str = "such as \"host=db.example.net user=banyan dbname=billing\"";
 
 /// The supported parameters, but for `password`.
-const PARAMETERS: [(&str, Takes); 23] = [
-    ("host", Takes::Text),
-    ("hostaddr", Takes::Text),
-    ("port", Takes::Text),
-    ("user", Takes::Text),
-    ("dbname", Takes::Text),
-    ("options", Takes::Text),
-    ("application_name", Takes::Text),
+const PARAMETERS: [(&str, ValueKind); 23] = [
+    ("host", ValueKind::Text),
+    ("hostaddr", ValueKind::Text),
+    ("port", ValueKind::Text),
+    ("user", ValueKind::Text),
+    ("dbname", ValueKind::Text),
+    ("options", ValueKind::Text),
+    ("application_name", ValueKind::Text),
     (
         "sslmode",
-        Takes::OneOf(&[
+        ValueKind::OneOf(&[
             "disable",
             "allow",
             "prefer",
@@ -362,27 +364,30 @@ const PARAMETERS: [(&str, Takes); 23] = [
             "verify-full",
         ]),
     ),
-    ("sslrootcert", Takes::Text),
-    ("sslcert", Takes::Text),
-    ("sslkey", Takes::Text),
-    ("sslnegotiation", Takes::OneOf(&["postgres", "direct"])),
-    ("gssencmode", Takes::OneOf(&["disable", "prefer"])),
+    ("sslrootcert", ValueKind::Text),
+    ("sslcert", ValueKind::Text),
+    ("sslkey", ValueKind::Text),
+    ("sslnegotiation", ValueKind::OneOf(&["postgres", "direct"])),
+    ("gssencmode", ValueKind::OneOf(&["disable", "prefer"])),
     (
         "channel_binding",
-        Takes::OneOf(&["disable", "prefer", "require"]),
+        ValueKind::OneOf(&["disable", "prefer", "require"]),
     ),
     (
         "target_session_attrs",
-        Takes::OneOf(&["any", "read-write", "read-only", "primary"]),
+        ValueKind::OneOf(&["any", "read-write", "read-only", "primary"]),
     ),
-    ("load_balance_hosts", Takes::OneOf(&["disable", "random"])),
-    ("connect_timeout", Takes::Number),
-    ("tcp_user_timeout", Takes::Number),
-    ("keepalives", Takes::Number),
-    ("keepalives_idle", Takes::Number),
-    ("keepalives_interval", Takes::Number),
-    ("keepalives_count", Takes::Number),
-    ("keepalives_retries", Takes::Number),
+    (
+        "load_balance_hosts",
+        ValueKind::OneOf(&["disable", "random"]),
+    ),
+    ("connect_timeout", ValueKind::Number),
+    ("tcp_user_timeout", ValueKind::Number),
+    ("keepalives", ValueKind::Number),
+    ("keepalives_idle", ValueKind::Number),
+    ("keepalives_interval", ValueKind::Number),
+    ("keepalives_count", ValueKind::Number),
+    ("keepalives_retries", ValueKind::Number),
 ];
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::schema::field::{Field, Sink};
+use crate::schema::field::{Field, Reporter};
 use crate::schema::visit::Rule;
-use crate::syntax::output_tree::Out;
+use crate::syntax::output_tree::Output;
 use crate::syntax::tree::{Node, Value};
 
 /// Prefix replacements for dialled numbers: `"00" = "+"`.
@@ -19,18 +19,21 @@ impl Field for DialPrefixes {
         "table of first digits and what they stand for".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
         let example = "such as { \"00\" = \"+\", \"0\" = \"+31\" }";
         read_prefixes(
             node,
-            sink,
+            reporter,
             example,
-            [crate::schema::rules::dialled, crate::schema::rules::meaning],
+            [
+                crate::schema::rules::dial_prefix,
+                crate::schema::rules::dial_replacement,
+            ],
         )
         .map(DialPrefixes)
     }
 
-    fn write(&self) -> Out {
+    fn write(&self) -> Output {
         write_prefixes(&self.0)
     }
 }
@@ -47,18 +50,21 @@ impl Field for SentPrefixes {
         "table of first digits and what they become".to_owned()
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
         let example = "such as { \"+31\" = \"0\", \"+\" = \"00\" }";
         read_prefixes(
             node,
-            sink,
+            reporter,
             example,
-            [crate::schema::rules::beginning, crate::schema::rules::sent],
+            [
+                crate::schema::rules::called_prefix,
+                crate::schema::rules::sent_prefix,
+            ],
         )
         .map(SentPrefixes)
     }
 
-    fn write(&self) -> Out {
+    fn write(&self) -> Output {
         write_prefixes(&self.0)
     }
 }
@@ -66,24 +72,24 @@ impl Field for SentPrefixes {
 /// A table of first digits, and the rules for its keys and values.
 fn read_prefixes(
     node: &Node,
-    sink: &mut Sink<'_, '_>,
+    reporter: &mut Reporter<'_, '_>,
     example: &str,
     [key, value]: [Rule; 2],
 ) -> Option<BTreeMap<String, String>> {
     let Value::Table(table) = &node.value else {
-        sink.wrong_type(node, "a table", example);
+        reporter.wrong_type(node, "a table", example);
         return None;
     };
     let mut prefixes = BTreeMap::new();
     let mut is_good = true;
     for entry in &table.entries {
-        if let Some(complaint) = key(&entry.key) {
-            sink.error(&entry.key_span, complaint);
+        if let Some(diagnostic) = key(&entry.key) {
+            reporter.error(&entry.key_span, diagnostic);
             is_good = false;
         }
-        let text = String::read(&entry.node, sink)?;
-        if let Some(complaint) = value(&text) {
-            sink.error(&entry.node.span, complaint);
+        let text = String::read(&entry.node, reporter)?;
+        if let Some(diagnostic) = value(&text) {
+            reporter.error(&entry.node.span, diagnostic);
             is_good = false;
         }
         prefixes.insert(entry.key.clone(), text);
@@ -91,11 +97,11 @@ fn read_prefixes(
     is_good.then_some(prefixes)
 }
 
-fn write_prefixes(prefixes: &BTreeMap<String, String>) -> Out {
-    Out::Inline(
+fn write_prefixes(prefixes: &BTreeMap<String, String>) -> Output {
+    Output::Inline(
         prefixes
             .iter()
-            .map(|(key, value)| (key.clone(), Out::Text(value.clone())))
+            .map(|(key, value)| (key.clone(), Output::Text(value.clone())))
             .collect(),
     )
 }

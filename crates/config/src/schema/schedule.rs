@@ -7,16 +7,16 @@ use trunk::{Holiday, Hours, Quality, Schedule, ScheduleError, Zone};
 use crate::schema::consistency::Consistent;
 use crate::schema::field::clip;
 use crate::schema::textual::Textual;
-use crate::schema::visit::{Complaint, Visit};
+use crate::schema::visit::{Diagnostic, Visit};
 
 /// Implements [`Textual`] by a type's own `parse` and `Display`.
-macro_rules! parsed {
+macro_rules! textual_by_parse {
     ($($type:ty: $what:literal),+) => {$(
         impl Textual for $type {
             const WHAT: &'static str = $what;
 
-            fn parse(text: &str) -> Result<Self, Complaint> {
-                <$type>::parse(text).map_err(|error| complaint(text, $what, error))
+            fn parse(text: &str) -> Result<Self, Diagnostic> {
+                <$type>::parse(text).map_err(|error| not_valid(text, $what, error))
             }
 
             fn print(&self) -> String {
@@ -26,10 +26,10 @@ macro_rules! parsed {
     )+};
 }
 
-parsed!(Zone: "a time zone", Hours: "a range of days and times", Holiday: "a holiday");
+textual_by_parse!(Zone: "a time zone", Hours: "a range of days and times", Holiday: "a holiday");
 
-fn complaint(text: &str, what: &str, error: ScheduleError) -> Complaint {
-    Complaint::new(
+fn not_valid(text: &str, what: &str, error: ScheduleError) -> Diagnostic {
+    Diagnostic::new(
         format!("`{}` is not {what}", clip(text)),
         &error.to_string(),
     )
@@ -44,7 +44,7 @@ impl Consistent for Schedule {
             if count > ENTRIES_MAX {
                 v.report(
                     key,
-                    Complaint::new(format!("more than {ENTRIES_MAX} entries"), "use ranges"),
+                    Diagnostic::new(format!("more than {ENTRIES_MAX} entries"), "use ranges"),
                 );
             }
         }
@@ -56,13 +56,13 @@ impl Consistent for Quality {
         if self.retry_after < Duration::from_secs(1) {
             v.report(
                 "retry_after",
-                Complaint::new("a demotion must last at least 1s", "such as 5m"),
+                Diagnostic::new("a demotion must last at least 1s", "such as 5m"),
             );
         }
         if self.pdd_max.is_some_and(|pdd_max| pdd_max.is_zero()) {
             v.report(
                 "pdd_max",
-                Complaint::new("every call has a PDD above 0s", "leave it out for no limit"),
+                Diagnostic::new("every call has a PDD above 0s", "leave it out for no limit"),
             );
         }
     }

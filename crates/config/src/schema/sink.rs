@@ -4,7 +4,7 @@ use trunk::{BodyFormat, Destination, Sasl, Secret, SinkTls, Start};
 
 use crate::schema::embedded_password::split_password;
 use crate::schema::rules;
-use crate::schema::visit::{Complaint, Visit};
+use crate::schema::visit::{Diagnostic, Visit};
 
 /// The forms in which a sink's password is written.
 pub(crate) const PASSWORD: [&str; 4] = [
@@ -36,7 +36,7 @@ struct Keys {
 
 /// Walks the table.
 pub(crate) fn visit<V: Visit>(sink: &mut trunk::Sink, v: &mut V) {
-    v.needed("name", &mut sink.name);
+    v.required("name", &mut sink.name);
     v.field::<Start>("start", &mut sink.start);
     let mut keys = Keys {
         alerts: sink.alerts,
@@ -57,15 +57,15 @@ pub(crate) fn visit<V: Visit>(sink: &mut trunk::Sink, v: &mut V) {
     v.secret(&PASSWORD, &mut keys.password);
     v.secret(&SECRET, &mut keys.secret);
     let mut files = sink.tls_files.take().unwrap_or_default();
-    v.text("ca", &mut files.ca, rules::node_file);
-    v.text("certificate", &mut files.certificate, rules::node_file);
-    v.text("key", &mut files.key, rules::node_file);
+    v.text("ca", &mut files.ca, rules::file_on_node);
+    v.text("certificate", &mut files.certificate, rules::file_on_node);
+    v.text("key", &mut files.key, rules::file_on_node);
     match keys
         .destination()
         .and_then(|to| check_tls_files(&to, &files).map(|()| to))
     {
         Ok(to) => sink.to = to,
-        Err((key, complaint)) => v.report(key, complaint),
+        Err((key, diagnostic)) => v.report(key, diagnostic),
     }
     sink.tls_files = Some(files).filter(|files| *files != SinkTls::default());
 }
@@ -75,7 +75,7 @@ fn check_tls_files(to: &Destination, files: &SinkTls) -> Result<(), KeyError> {
     if files.key.is_some() && files.certificate.is_none() {
         return Err((
             "key",
-            Complaint::new("`key` is set without a certificate", "add `certificate`"),
+            Diagnostic::new("`key` is set without a certificate", "add `certificate`"),
         ));
     }
     let key = match files {
@@ -98,14 +98,14 @@ fn check_tls_files(to: &Destination, files: &SinkTls) -> Result<(), KeyError> {
     };
     Err((
         key,
-        Complaint::new(
+        Diagnostic::new(
             format!("`{key}` is for sinks with `http` or `kafka` over TLS"),
             hint,
         ),
     ))
 }
 
-/// A destination of which nothing is written.
+/// The placeholder for a destination that has not been read.
 pub(crate) fn blank() -> Destination {
     Destination::Files {
         directory: String::new(),
@@ -173,13 +173,16 @@ impl Keys {
             (Some((kind, _)), None) => self.misplaced(kind).map_or(Ok(()), Err)?,
             (None, _) => {
                 let hint = format!("add one of {KINDS}");
-                return Err(("name", Complaint::new("the sink has no destination", &hint)));
+                return Err((
+                    "name",
+                    Diagnostic::new("the sink has no destination", &hint),
+                ));
             }
             (Some(_), Some(_)) => {
                 let hint = format!("one of {KINDS}; write a sink for each");
                 return Err((
                     "name",
-                    Complaint::new("the sink has more than one destination", &hint),
+                    Diagnostic::new("the sink has more than one destination", &hint),
                 ));
             }
         }
@@ -241,7 +244,7 @@ impl Keys {
         };
         Some((
             place,
-            Complaint::new(
+            Diagnostic::new(
                 format!("`{key}` is for sinks with {owners}"),
                 "leave it out",
             ),
@@ -257,7 +260,7 @@ impl Keys {
             "kafka",
             brokers
                 .is_empty()
-                .then(|| Complaint::new("no broker is named", hint)),
+                .then(|| Diagnostic::new("no broker is named", hint)),
         )?;
         reject_if(
             "kafka",
@@ -266,29 +269,29 @@ impl Keys {
         let no_topic = || {
             (
                 "kafka",
-                Complaint::new("the sink names no topic", "add `topic`, such as \"calls\""),
+                Diagnostic::new("the sink names no topic", "add `topic`, such as \"calls\""),
             )
         };
         let topic = self.topic.ok_or_else(no_topic)?;
         reject_if("topic", rules::topic(&topic))?;
         match (&self.user, &self.password) {
-            (Some(user), _) if user.is_empty() => reject_if("user", rules::something(user))?,
+            (Some(user), _) if user.is_empty() => reject_if("user", rules::non_empty(user))?,
             (Some(_), None) => {
                 let hint = "add `password`, `password_env` or `password_file`";
-                return Err(("user", Complaint::new("the user has no password", hint)));
+                return Err(("user", Diagnostic::new("the user has no password", hint)));
             }
             (None, Some(_)) => {
                 return Err((
                     "name",
-                    Complaint::new("a password without a user", "add `user`"),
+                    Diagnostic::new("a password without a user", "add `user`"),
                 ));
             }
             (None, None) if self.sasl.is_some() => {
-                let complaint = Complaint::new(
+                let diagnostic = Diagnostic::new(
                     "`sasl` is set without a user",
                     "add `user`, or leave `sasl` out",
                 );
-                return Err(("sasl", complaint));
+                return Err(("sasl", diagnostic));
             }
             _ => {}
         }
@@ -305,10 +308,10 @@ impl Keys {
 }
 
 /// A key, and what is wrong with it.
-type KeyError = (&'static str, Complaint);
+type KeyError = (&'static str, Diagnostic);
 
-fn reject_if(key: &'static str, found: Option<Complaint>) -> Result<(), KeyError> {
-    found.map_or(Ok(()), |complaint| Err((key, complaint)))
+fn reject_if(key: &'static str, found: Option<Diagnostic>) -> Result<(), KeyError> {
+    found.map_or(Ok(()), |diagnostic| Err((key, diagnostic)))
 }
 
 /// Separates the password from an address, because every reader of resources can see the address.
@@ -320,9 +323,9 @@ fn one_password(
         ((address, Some(within)), None) => Ok((address, Some(Secret::given(within)))),
         ((address, None), given) => Ok((address, given)),
         ((_, Some(_)), Some(_)) => {
-            let complaint =
-                Complaint::new("the password is given twice", "leave it out of the address");
-            Err(("name", complaint))
+            let diagnostic =
+                Diagnostic::new("the password is given twice", "leave it out of the address");
+            Err(("name", diagnostic))
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The nearest known word to one that is not known.
 
 use crate::schema::field::clip;
-use crate::schema::visit::Complaint;
+use crate::schema::visit::Diagnostic;
 
 /// The known word that is nearest to `word`, and whether it is near enough to be what was meant.
 pub(crate) fn nearest<'k>(word: &str, known: &[&'k str]) -> Option<(&'k str, bool)> {
@@ -27,7 +27,7 @@ pub fn hint(word: &str, known: &[&str]) -> String {
 }
 
 /// A key that the table does not have.
-pub(crate) fn unknown_key(key: &str, table: &str, known: &[&str]) -> Complaint {
+pub(crate) fn unknown_key(key: &str, table: &str, known: &[&str]) -> Diagnostic {
     let place = if table.is_empty() {
         String::new()
     } else {
@@ -46,7 +46,7 @@ pub(crate) fn unknown_key(key: &str, table: &str, known: &[&str]) -> Complaint {
         }
         (None, _) => hint(key, known),
     };
-    Complaint::new(format!("unknown key `{}`{place}", clip(key)), &hint)
+    Diagnostic::new(format!("unknown key `{}`{place}", clip(key)), &hint)
 }
 
 /// Keys, and what other products call them.
@@ -82,7 +82,7 @@ const SYNONYMS: [(&str, &[&str]); 5] = [
 ];
 
 /// A word that is none of those that a key takes.
-pub(crate) fn no_such_word(word: &str, known: &[&str]) -> Complaint {
+pub(crate) fn unknown_keyword(word: &str, known: &[&str]) -> Diagnostic {
     let all: Vec<String> = known.iter().map(|known| format!("`{known}`")).collect();
     let list = match all.split_last() {
         Some((last, rest)) if !rest.is_empty() => format!("{} or {last}", rest.join(", ")),
@@ -92,5 +92,5 @@ pub(crate) fn no_such_word(word: &str, known: &[&str]) -> Complaint {
         Some((best, true)) => format!("did you mean `{best}`?"),
         _ => String::new(),
     };
-    Complaint::new(format!("`{}` is not {list}", clip(word)), &hint)
+    Diagnostic::new(format!("`{}` is not {list}", clip(word)), &hint)
 }

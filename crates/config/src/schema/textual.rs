@@ -13,10 +13,10 @@ use trunk::{
 use crate::node_file::node::{
     HomePort, KernelPath, Listen, LogFormat, OnQuorumLoss, Peer, UnknownSources,
 };
-use crate::schema::field::{Field, Sink, clip};
+use crate::schema::field::{Field, Reporter, clip};
 use crate::schema::suggestion;
-use crate::schema::visit::Complaint;
-use crate::syntax::output_tree::Out;
+use crate::schema::visit::Diagnostic;
+use crate::syntax::output_tree::Output;
 use crate::syntax::tree::{Node, Value};
 
 /// A type that is written as text.
@@ -24,7 +24,7 @@ pub(crate) trait Textual: Sized {
     /// The type's description, used after "expected".
     const WHAT: &'static str;
 
-    fn parse(text: &str) -> Result<Self, Complaint>;
+    fn parse(text: &str) -> Result<Self, Diagnostic>;
 
     fn print(&self) -> String;
 
@@ -37,15 +37,15 @@ pub(crate) trait Textual: Sized {
     }
 }
 
-fn read_text<T: Textual>(node: &Node, sink: &mut Sink<'_, '_>) -> Option<T> {
+fn read_text<T: Textual>(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<T> {
     let Value::Text(text) = &node.value else {
-        sink.wrong_type(node, T::WHAT, "in quotes");
+        reporter.wrong_type(node, T::WHAT, "in quotes");
         return None;
     };
     match T::parse(text) {
         Ok(value) => Some(value),
-        Err(complaint) => {
-            sink.error(&node.span, complaint);
+        Err(diagnostic) => {
+            reporter.error(&node.span, diagnostic);
             None
         }
     }
@@ -58,12 +58,12 @@ macro_rules! textual {
                 <$type as Textual>::what()
             }
 
-            fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
-                read_text(node, sink)
+            fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
+                read_text(node, reporter)
             }
 
-            fn write(&self) -> Out {
-                Out::Text(Textual::print(self))
+            fn write(&self) -> Output {
+                Output::Text(Textual::print(self))
             }
         }
     )+};
@@ -93,16 +93,16 @@ textual!(
     HomePort
 );
 
-/// A value that files name by a word.
-pub(crate) struct Worded<T>(pub(crate) T);
+/// An enum value that is written as a keyword.
+pub(crate) struct Keyword<T>(pub(crate) T);
 
-impl<T: Word> Textual for Worded<T> {
+impl<T: Word> Textual for Keyword<T> {
     const WHAT: &'static str = "text";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
-        T::from_word(text).map(Worded).ok_or_else(|| {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
+        T::from_word(text).map(Keyword).ok_or_else(|| {
             let words: Vec<&str> = T::ALL.iter().map(|value| value.word()).collect();
-            suggestion::no_such_word(text, &words)
+            suggestion::unknown_keyword(text, &words)
         })
     }
 
@@ -111,7 +111,7 @@ impl<T: Word> Textual for Worded<T> {
     }
 }
 
-impl<T: Word> Field for Worded<T> {
+impl<T: Word> Field for Keyword<T> {
     fn what() -> String {
         let words: Vec<String> = T::ALL
             .iter()
@@ -120,35 +120,35 @@ impl<T: Word> Field for Worded<T> {
         words.join(", ")
     }
 
-    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
-        read_text(node, sink)
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
+        read_text(node, reporter)
     }
 
-    fn write(&self) -> Out {
-        Out::Text(self.print())
+    fn write(&self) -> Output {
+        Output::Text(self.print())
     }
 }
 
-/// Words of keys that no `settings!` declares.
-macro_rules! words {
+/// Implements [`Field`] for the keyword enums that no `settings!` declares.
+macro_rules! keywords {
     ($($type:ty),+) => {$(
         impl Field for $type {
             fn what() -> String {
-                <Worded<$type> as Field>::what()
+                <Keyword<$type> as Field>::what()
             }
 
-            fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
-                Worded::read(node, sink).map(|word| word.0)
+            fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self> {
+                Keyword::read(node, reporter).map(|word| word.0)
             }
 
-            fn write(&self) -> Out {
-                Worded(*self).write()
+            fn write(&self) -> Output {
+                Keyword(*self).write()
             }
         }
     )+};
 }
 
-words!(
+keywords!(
     StirSign,
     UnknownSources,
     KernelPath,
@@ -164,15 +164,15 @@ const TEXT_BYTES_MAX: usize = 64 << 10;
 impl Textual for String {
     const WHAT: &'static str = "text";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(Complaint::new(
+            return Err(Diagnostic::new(
                 format!("a text of {} bytes is too long", text.len()),
                 "at most 65536",
             ));
         }
         if text.chars().any(char::is_control) {
-            return Err(Complaint::new("a control character in text", ""));
+            return Err(Diagnostic::new("a control character in text", ""));
         }
         Ok(text.to_owned())
     }
@@ -185,9 +185,9 @@ impl Textual for String {
 impl Textual for PathBuf {
     const WHAT: &'static str = "a path";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         if text.is_empty() || text.contains('\0') {
-            return Err(Complaint::new("not a path", ""));
+            return Err(Diagnostic::new("not a path", ""));
         }
         Ok(PathBuf::from(text))
     }
@@ -200,9 +200,9 @@ impl Textual for PathBuf {
 impl Textual for Name {
     const WHAT: &'static str = "a name";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         Name::new(text).map_err(|error| {
-            Complaint::new(
+            Diagnostic::new(
                 format!("`{}` is not a valid name", clip(text)),
                 &error.to_string(),
             )
@@ -217,9 +217,9 @@ impl Textual for Name {
 impl Textual for Duration {
     const WHAT: &'static str = "a time span";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         trunk::span::parse(text).ok_or_else(|| {
-            Complaint::new(
+            Diagnostic::new(
                 format!("`{}` is not a valid time span", clip(text)),
                 "such as 500ms, 10s, 2m or 4h",
             )
@@ -234,9 +234,9 @@ impl Textual for Duration {
 impl Textual for IpAddr {
     const WHAT: &'static str = "an address";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         text.parse().map_err(|_| {
-            Complaint::new(
+            Diagnostic::new(
                 format!("`{}` is not an IP address", clip(text)),
                 "such as 192.0.2.10 or 2001:db8::1",
             )
@@ -251,17 +251,17 @@ impl Textual for IpAddr {
 impl Textual for SocketAddr {
     const WHAT: &'static str = "an address and port";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         let hint = "such as 127.0.0.1:8080 or [::1]:8080";
-        let complaint = || {
-            Complaint::new(
+        let diagnostic = || {
+            Diagnostic::new(
                 format!("`{}` is not an address with a port", clip(text)),
                 hint,
             )
         };
-        let address: SocketAddr = text.parse().map_err(|_| complaint())?;
+        let address: SocketAddr = text.parse().map_err(|_| diagnostic())?;
         if address.port() == 0 {
-            Err(Complaint::new("0 is not a valid port", "1 to 65535"))
+            Err(Diagnostic::new("0 is not a valid port", "1 to 65535"))
         } else {
             Ok(address)
         }
@@ -275,15 +275,15 @@ impl Textual for SocketAddr {
 impl Textual for IpNet {
     const WHAT: &'static str = "a network";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         let hint = "such as 192.0.2.0/24, 192.0.2.10 or 2001:db8::/32";
         let network = parse_network(text).ok_or_else(|| {
-            Complaint::new(format!("`{}` is not a valid network", clip(text)), hint)
+            Diagnostic::new(format!("`{}` is not a valid network", clip(text)), hint)
         })?;
         match text.parse::<IpNet>() {
             Ok(written) if written.addr() != network.network() => {
                 let message = format!("`{}` has bits set beyond its prefix length", clip(text));
-                Err(Complaint::new(
+                Err(Diagnostic::new(
                     message,
                     &format!("the network is {network}"),
                 ))
@@ -300,13 +300,13 @@ impl Textual for IpNet {
 impl Textual for Host {
     const WHAT: &'static str = "a host";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         let bare_v6 = text
             .parse::<std::net::Ipv6Addr>()
             .ok()
             .map(|ip| Host::Ip(ip.into()));
         bare_v6.or_else(|| Host::parse(text)).ok_or_else(|| {
-            Complaint::new(
+            Diagnostic::new(
                 format!("`{}` is neither an address nor a DNS name", clip(text)),
                 "",
             )
@@ -321,9 +321,9 @@ impl Textual for Host {
 impl Textual for PortRange {
     const WHAT: &'static str = "a range of ports";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         PortRange::parse(text).ok_or_else(|| {
-            Complaint::new(
+            Diagnostic::new(
                 format!("`{}` is not a port range", clip(text)),
                 "such as 10000-20000, the lower first",
             )
@@ -338,9 +338,9 @@ impl Textual for PortRange {
 impl Textual for HostPattern {
     const WHAT: &'static str = "an address, a network or a domain";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         HostPattern::parse(text).ok_or_else(|| {
-            Complaint::new(
+            Diagnostic::new(
                 format!("`{}` is not an address, network or domain", clip(text)),
                 "",
             )
@@ -355,7 +355,7 @@ impl Textual for HostPattern {
 impl Textual for TargetSpec {
     const WHAT: &'static str = "a target";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         TargetSpec::parse(text).map_err(|error| not_a_target(text, &error))
     }
 
@@ -367,7 +367,7 @@ impl Textual for TargetSpec {
 impl Textual for trunk::RecorderUri {
     const WHAT: &'static str = "a SIP URI";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         Ok(trunk::RecorderUri {
             target: Textual::parse(text)?,
             is_restricted: false,
@@ -382,7 +382,7 @@ impl Textual for trunk::RecorderUri {
 impl Textual for SipTarget {
     const WHAT: &'static str = "a SIP URI";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         SipTarget::parse(text).map_err(|error| not_a_target(text, &error))
     }
 
@@ -391,8 +391,8 @@ impl Textual for SipTarget {
     }
 }
 
-fn not_a_target(text: &str, error: &trunk::TargetError) -> Complaint {
-    Complaint::new(
+fn not_a_target(text: &str, error: &trunk::TargetError) -> Diagnostic {
+    Diagnostic::new(
         format!("`{}` is not a valid target", clip(text)),
         &error.to_string(),
     )
@@ -401,11 +401,11 @@ fn not_a_target(text: &str, error: &trunk::TargetError) -> Complaint {
 impl Textual for FalloutVia {
     const WHAT: &'static str = "text";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
         match text.split_once(':') {
             None if text == "trunk" => Ok(FalloutVia::Trunk),
             Some(("gateway", name)) => Name::parse(name).map(FalloutVia::Gateway),
-            _ => Err(Complaint::new(
+            _ => Err(Diagnostic::new(
                 format!("`{}` is not a valid fallout route", clip(text)),
                 "`trunk` or `gateway:NAME`",
             )),
@@ -423,15 +423,15 @@ impl Textual for FalloutVia {
 impl Textual for Listen {
     const WHAT: &'static str = "a socket";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
-        let complaint = || {
-            Complaint::new(
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
+        let diagnostic = || {
+            Diagnostic::new(
                 format!("`{}` is not a valid listen address", clip(text)),
                 "such as udp://127.0.0.1:5060",
             )
         };
-        let (word, address) = text.split_once("://").ok_or_else(complaint)?;
-        let transport = Worded::<Transport>::parse(word)?.0;
+        let (word, address) = text.split_once("://").ok_or_else(diagnostic)?;
+        let transport = Keyword::<Transport>::parse(word)?.0;
         let address = SocketAddr::parse(address)?;
         Ok(Listen { transport, address })
     }
@@ -444,20 +444,20 @@ impl Textual for Listen {
 impl Textual for HomePort {
     const WHAT: &'static str = "a transport and port";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
-        let complaint = || {
-            Complaint::new(
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
+        let diagnostic = || {
+            Diagnostic::new(
                 format!("`{}` is not TRANSPORT:PORT", clip(text)),
                 "such as udp:5060",
             )
         };
-        let (word, port) = text.split_once(':').ok_or_else(complaint)?;
-        let transport = Worded::<Transport>::parse(word)?.0;
+        let (word, port) = text.split_once(':').ok_or_else(diagnostic)?;
+        let transport = Keyword::<Transport>::parse(word)?.0;
         let port = port
             .parse()
             .ok()
             .filter(|port| *port > 0)
-            .ok_or_else(complaint)?;
+            .ok_or_else(diagnostic)?;
         Ok(HomePort { transport, port })
     }
 
@@ -469,15 +469,15 @@ impl Textual for HomePort {
 impl Textual for Peer {
     const WHAT: &'static str = "a node and its address";
 
-    fn parse(text: &str) -> Result<Self, Complaint> {
-        let complaint = || {
-            Complaint::new(
+    fn parse(text: &str) -> Result<Self, Diagnostic> {
+        let diagnostic = || {
+            Diagnostic::new(
                 format!("`{}` is not ID@ADDRESS:PORT", clip(text)),
                 "such as 1@127.0.0.1:7000",
             )
         };
-        let (id, address) = text.split_once('@').ok_or_else(complaint)?;
-        let id = id.parse().map_err(|_| complaint())?;
+        let (id, address) = text.split_once('@').ok_or_else(diagnostic)?;
+        let id = id.parse().map_err(|_| diagnostic())?;
         let is_name = |address: &str| {
             address.rsplit_once(':').is_some_and(|(host, port)| {
                 trunk::is_dns_name(host) && port.parse::<u16>().is_ok_and(|port| port > 0)
@@ -489,7 +489,7 @@ impl Textual for Peer {
                 address: address.to_owned(),
             })
         } else {
-            Err(complaint())
+            Err(diagnostic())
         }
     }
 

@@ -5,18 +5,18 @@ use std::ops::RangeInclusive;
 use crate::schema::field::Field;
 
 /// Validates a text; `None` if it is valid.
-pub(crate) type Rule = fn(&str) -> Option<Complaint>;
+pub(crate) type Rule = fn(&str) -> Option<Diagnostic>;
 
 /// An error message with an optional hint.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Complaint {
+pub(crate) struct Diagnostic {
     pub(crate) message: String,
     pub(crate) hint: Option<String>,
 }
 
-impl Complaint {
-    pub(crate) fn new(message: impl Into<String>, hint: &str) -> Complaint {
-        Complaint {
+impl Diagnostic {
+    pub(crate) fn new(message: impl Into<String>, hint: &str) -> Diagnostic {
+        Diagnostic {
             message: message.into(),
             hint: (!hint.is_empty()).then(|| hint.to_owned()),
         }
@@ -35,7 +35,7 @@ pub(crate) trait Visit: Sized {
     fn field<T: Field>(&mut self, key: &'static str, value: &mut T);
 
     /// A key that must be written.
-    fn needed<T: Field>(&mut self, key: &'static str, value: &mut T);
+    fn required<T: Field>(&mut self, key: &'static str, value: &mut T);
 
     /// A text, or none, under a rule.
     fn text(&mut self, key: &'static str, value: &mut Option<String>, rule: Rule);
@@ -88,5 +88,5 @@ pub(crate) trait Visit: Sized {
     fn steps(&mut self, key: &'static str, steps: &mut Vec<trunk::FlowValue>);
 
     /// Anything that is wrong with the table as a whole.
-    fn report(&mut self, key: &'static str, complaint: Complaint);
+    fn report(&mut self, key: &'static str, diagnostic: Diagnostic);
 }

@@ -14,9 +14,9 @@ pub(crate) fn read(text: &str, file: usize, problems: &mut Problems<'_>) -> Node
     }
     let mut reader = Reader { text, at: 0 };
     let result = reader.value(0).and_then(|node| {
-        reader.skip_blanks();
+        reader.skip_whitespace();
         if reader.at < text.len() {
-            Err(reader.complaint("nothing may follow the document"))
+            Err(reader.error_here("nothing may follow the document"))
         } else {
             Ok(node)
         }
@@ -30,7 +30,7 @@ pub(crate) fn read(text: &str, file: usize, problems: &mut Problems<'_>) -> Node
     }
 }
 
-type Complaint = (Range<usize>, &'static str);
+type SyntaxError = (Range<usize>, &'static str);
 
 struct Reader<'a> {
     text: &'a str,
@@ -38,10 +38,10 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn value(&mut self, depth: usize) -> Result<Node, Complaint> {
-        self.skip_blanks();
+    fn value(&mut self, depth: usize) -> Result<Node, SyntaxError> {
+        self.skip_whitespace();
         if depth > DEPTH_MAX {
-            return Err(self.complaint("nested too deeply"));
+            return Err(self.error_here("nested too deeply"));
         }
         let start = self.at;
         let value = match self.peek() {
@@ -49,10 +49,10 @@ impl Reader<'_> {
             Some(b'[') => self.list(depth)?,
             Some(b'"') => Value::Text(self.string()?),
             Some(b'-' | b'0'..=b'9') => self.number(),
-            Some(b't') => self.word("true", Value::Truth(true))?,
-            Some(b'f') => self.word("false", Value::Truth(false))?,
-            Some(b'n') => self.word("null", Value::Null)?,
-            _ => return Err(self.complaint("expected a value")),
+            Some(b't') => self.literal("true", Value::Boolean(true))?,
+            Some(b'f') => self.literal("false", Value::Boolean(false))?,
+            Some(b'n') => self.literal("null", Value::Null)?,
+            _ => return Err(self.error_here("expected a value")),
         };
         Ok(Node {
             span: start..self.at,
@@ -60,28 +60,28 @@ impl Reader<'_> {
         })
     }
 
-    fn table(&mut self, depth: usize) -> Result<Value, Complaint> {
+    fn table(&mut self, depth: usize) -> Result<Value, SyntaxError> {
         self.at += 1;
         let mut table = Table::default();
         let mut keys = BTreeSet::new();
-        self.skip_blanks();
-        if self.take(b'}') {
+        self.skip_whitespace();
+        if self.eat(b'}') {
             return Ok(Value::Table(table));
         }
         loop {
-            self.skip_blanks();
+            self.skip_whitespace();
             let start = self.at;
             if self.peek() != Some(b'"') {
-                return Err(self.complaint("expected a key in quotes"));
+                return Err(self.error_here("expected a key in quotes"));
             }
             let key = self.string()?;
             let key_span = start..self.at;
             if !keys.insert(key.clone()) {
                 return Err((key_span, "duplicate key"));
             }
-            self.skip_blanks();
-            if !self.take(b':') {
-                return Err(self.complaint("expected `:`"));
+            self.skip_whitespace();
+            if !self.eat(b':') {
+                return Err(self.error_here("expected `:`"));
             }
             let node = self.value(depth + 1)?;
             table.entries.push(Entry {
@@ -89,37 +89,37 @@ impl Reader<'_> {
                 key_span,
                 node,
             });
-            self.skip_blanks();
-            if self.take(b'}') {
+            self.skip_whitespace();
+            if self.eat(b'}') {
                 table.entries.shrink_to_fit();
                 return Ok(Value::Table(table));
             }
-            if !self.take(b',') {
-                return Err(self.complaint("expected `,` or `}`"));
+            if !self.eat(b',') {
+                return Err(self.error_here("expected `,` or `}`"));
             }
         }
     }
 
-    fn list(&mut self, depth: usize) -> Result<Value, Complaint> {
+    fn list(&mut self, depth: usize) -> Result<Value, SyntaxError> {
         self.at += 1;
         let mut items = Vec::new();
-        self.skip_blanks();
-        if self.take(b']') {
+        self.skip_whitespace();
+        if self.eat(b']') {
             return Ok(Value::List(items));
         }
         loop {
             items.push(self.value(depth + 1)?);
-            self.skip_blanks();
-            if self.take(b']') {
+            self.skip_whitespace();
+            if self.eat(b']') {
                 return Ok(Value::List(items));
             }
-            if !self.take(b',') {
-                return Err(self.complaint("expected `,` or `]`"));
+            if !self.eat(b',') {
+                return Err(self.error_here("expected `,` or `]`"));
             }
         }
     }
 
-    fn string(&mut self) -> Result<String, Complaint> {
+    fn string(&mut self) -> Result<String, SyntaxError> {
         let start = self.at;
         self.at += 1;
         let mut text = String::new();
@@ -140,7 +140,7 @@ impl Reader<'_> {
         }
     }
 
-    fn escape(&mut self) -> Result<char, Complaint> {
+    fn escape(&mut self) -> Result<char, SyntaxError> {
         let kind = self.peek();
         self.at += usize::from(kind.is_some());
         match kind {
@@ -155,27 +155,27 @@ impl Reader<'_> {
             Some(b'u') => self.unicode(),
             _ => {
                 self.at -= usize::from(kind.is_some());
-                Err(self.complaint("invalid escape sequence"))
+                Err(self.error_here("invalid escape sequence"))
             }
         }
     }
 
     /// `\uXXXX`, or two of them for a character beyond the first plane.
-    fn unicode(&mut self) -> Result<char, Complaint> {
+    fn unicode(&mut self) -> Result<char, SyntaxError> {
         let start = self.at.saturating_sub("\\u".len());
-        let wrong = |reader: &Self| (start..reader.at, "invalid Unicode escape");
-        let first = self.four_digits().ok_or_else(|| wrong(self))?;
+        let invalid = |reader: &Self| (start..reader.at, "invalid Unicode escape");
+        let first = self.four_digits().ok_or_else(|| invalid(self))?;
         let code = if (0xd800..0xdc00).contains(&first) {
-            let marked = self.take(b'\\') && self.take(b'u');
+            let marked = self.eat(b'\\') && self.eat(b'u');
             let second = if marked { self.four_digits() } else { None };
             let second = second
                 .filter(|low| (0xdc00..0xe000).contains(low))
-                .ok_or_else(|| wrong(self))?;
+                .ok_or_else(|| invalid(self))?;
             0x1_0000 + ((first - 0xd800) << 10) + (second - 0xdc00)
         } else {
             first
         };
-        char::from_u32(code).ok_or_else(|| wrong(self))
+        char::from_u32(code).ok_or_else(|| invalid(self))
     }
 
     fn four_digits(&mut self) -> Option<u32> {
@@ -198,20 +198,20 @@ impl Reader<'_> {
             .map_or_else(|_| Value::Float(digits.to_owned()), Value::Integer)
     }
 
-    fn word(&mut self, word: &'static str, value: Value) -> Result<Value, Complaint> {
+    fn literal(&mut self, word: &'static str, value: Value) -> Result<Value, SyntaxError> {
         if !self
             .text
             .get(self.at..)
             .unwrap_or_default()
             .starts_with(word)
         {
-            return Err(self.complaint("expected a value"));
+            return Err(self.error_here("expected a value"));
         }
         self.at += word.len();
         Ok(value)
     }
 
-    fn skip_blanks(&mut self) {
+    fn skip_whitespace(&mut self) {
         while matches!(self.peek(), Some(b' ' | b'\t' | b'\n' | b'\r')) {
             self.at += 1;
         }
@@ -221,13 +221,13 @@ impl Reader<'_> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    fn take(&mut self, byte: u8) -> bool {
+    fn eat(&mut self, byte: u8) -> bool {
         let is_next = self.peek() == Some(byte);
         self.at += usize::from(is_next);
         is_next
     }
 
-    fn complaint(&self, message: &'static str) -> Complaint {
+    fn error_here(&self, message: &'static str) -> SyntaxError {
         (self.at..self.at, message)
     }
 }

@@ -4,46 +4,46 @@ use serde_json::Value;
 
 /// A value to be written.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Out {
+pub(crate) enum Output {
     /// Not there: left out of TOML, null in JSON.
     Absent,
     Text(String),
     Integer(i64),
-    Truth(bool),
-    List(Vec<Out>),
+    Boolean(bool),
+    List(Vec<Output>),
     /// A table in one line.
-    Inline(Vec<(String, Out)>),
+    Inline(Vec<(String, Output)>),
     /// A table under a header of its own.
-    Table(Vec<(String, Out)>),
+    Table(Vec<(String, Output)>),
     /// Tables under a double header each.
-    Tables(Vec<Vec<(String, Out)>>),
+    Tables(Vec<Vec<(String, Output)>>),
 }
 
-impl Out {
+impl Output {
     /// The same without everything that equals `base`: what an operator has to write.
-    pub(crate) fn without(self, base: &Out) -> Out {
-        let (Out::Table(entries), Out::Table(base)) = (self, base) else {
-            return Out::Absent;
+    pub(crate) fn without(self, base: &Output) -> Output {
+        let (Output::Table(entries), Output::Table(base)) = (self, base) else {
+            return Output::Absent;
         };
         let kept = entries.into_iter().filter_map(|(key, value)| {
-            let usual = base
+            let default = base
                 .iter()
                 .find(|(known, _)| *known == key)
-                .map(|(_, usual)| usual);
-            match usual {
-                Some(usual) if *usual == value => None,
-                Some(usual @ Out::Table(_)) if matches!(value, Out::Table(_)) => {
-                    Some((key, value.without(usual)))
+                .map(|(_, default)| default);
+            match default {
+                Some(default) if *default == value => None,
+                Some(default @ Output::Table(_)) if matches!(value, Output::Table(_)) => {
+                    Some((key, value.without(default)))
                 }
                 _ => Some((key, value)),
             }
         });
-        Out::Table(kept.collect())
+        Output::Table(kept.collect())
     }
 
     /// Removes a key, which is written as `table.key`.
     pub(crate) fn remove(&mut self, key: &str) {
-        let Out::Table(entries) = self else { return };
+        let Output::Table(entries) = self else { return };
         let Some((table, rest)) = key.split_once('.') else {
             entries.retain(|(name, _)| name != key);
             return;
@@ -55,7 +55,7 @@ impl Out {
 
     /// As JSON.
     pub(crate) fn to_json(&self) -> Value {
-        let object = |entries: &[(String, Out)]| {
+        let object = |entries: &[(String, Output)]| {
             Value::Object(
                 entries
                     .iter()
@@ -64,13 +64,13 @@ impl Out {
             )
         };
         match self {
-            Out::Absent => Value::Null,
-            Out::Text(text) => Value::String(text.clone()),
-            Out::Integer(number) => Value::from(*number),
-            Out::Truth(truth) => Value::Bool(*truth),
-            Out::List(items) => Value::Array(items.iter().map(Out::to_json).collect()),
-            Out::Inline(entries) | Out::Table(entries) => object(entries),
-            Out::Tables(tables) => {
+            Output::Absent => Value::Null,
+            Output::Text(text) => Value::String(text.clone()),
+            Output::Integer(number) => Value::from(*number),
+            Output::Boolean(flag) => Value::Bool(*flag),
+            Output::List(items) => Value::Array(items.iter().map(Output::to_json).collect()),
+            Output::Inline(entries) | Output::Table(entries) => object(entries),
+            Output::Tables(tables) => {
                 Value::Array(tables.iter().map(|entries| object(entries)).collect())
             }
         }
@@ -79,7 +79,7 @@ impl Out {
 
 /// The TOML style of a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shown {
+pub(crate) enum TableStyle {
     /// Under `[header]`, with the keys that have a value.
     Present,
     /// Under `[header]`, every key; those without a value as comments, since TOML has no null.
@@ -89,30 +89,35 @@ pub(crate) enum Shown {
 }
 
 /// Writes a table as TOML: its own values, then the tables below it.
-pub(crate) fn to_toml(header: &str, shown: Shown, entries: &[(String, Out)], text: &mut String) {
-    let (open, close) = if shown == Shown::Repeated {
+pub(crate) fn to_toml(
+    header: &str,
+    style: TableStyle,
+    entries: &[(String, Output)],
+    text: &mut String,
+) {
+    let (open, close) = if style == TableStyle::Repeated {
         ("[[", "]]")
     } else {
         ("[", "]")
     };
-    let is_shown = |value: &Out| match value {
-        Out::Table(_) => false,
-        Out::Tables(tables) => tables.is_empty() && shown != Shown::WithAbsent,
-        Out::Absent => shown == Shown::WithAbsent,
+    let is_printed = |value: &Output| match value {
+        Output::Table(_) => false,
+        Output::Tables(tables) => tables.is_empty() && style != TableStyle::WithAbsent,
+        Output::Absent => style == TableStyle::WithAbsent,
         _ => true,
     };
-    let own: Vec<&(String, Out)> = entries
+    let own: Vec<&(String, Output)> = entries
         .iter()
-        .filter(|(_, value)| is_shown(value))
+        .filter(|(_, value)| is_printed(value))
         .collect();
-    if shown == Shown::Repeated || !own.is_empty() {
+    if style == TableStyle::Repeated || !own.is_empty() {
         if !text.is_empty() {
             text.push('\n');
         }
         text.push_str(&format!("{open}{header}{close}\n"));
     }
     for (key, value) in own {
-        if *value == Out::Absent {
+        if *value == Output::Absent {
             text.push_str(&format!("# {key} is not set\n"));
             continue;
         }
@@ -120,18 +125,18 @@ pub(crate) fn to_toml(header: &str, shown: Shown, entries: &[(String, Out)], tex
         inline(value, text);
         text.push('\n');
     }
-    let below = if shown == Shown::WithAbsent {
-        shown
+    let below = if style == TableStyle::WithAbsent {
+        style
     } else {
-        Shown::Present
+        TableStyle::Present
     };
     for (key, value) in entries {
         let header = format!("{header}.{}", quoted_key(key));
         match value {
-            Out::Table(entries) => to_toml(&header, below, entries, text),
-            Out::Tables(tables) => {
+            Output::Table(entries) => to_toml(&header, below, entries, text),
+            Output::Tables(tables) => {
                 for table in tables {
-                    to_toml(&header, Shown::Repeated, table, text);
+                    to_toml(&header, TableStyle::Repeated, table, text);
                 }
             }
             _ => {}
@@ -140,25 +145,25 @@ pub(crate) fn to_toml(header: &str, shown: Shown, entries: &[(String, Out)], tex
 }
 
 /// A value in one line, as TOML.
-pub(crate) fn inline(value: &Out, text: &mut String) {
+pub(crate) fn inline(value: &Output, text: &mut String) {
     match value {
-        Out::Absent => {}
-        Out::Text(string) => quote(string, text),
-        Out::Integer(number) => text.push_str(&number.to_string()),
-        Out::Truth(truth) => text.push_str(if *truth { "true" } else { "false" }),
-        Out::List(items) => {
+        Output::Absent => {}
+        Output::Text(string) => quote(string, text),
+        Output::Integer(number) => text.push_str(&number.to_string()),
+        Output::Boolean(flag) => text.push_str(if *flag { "true" } else { "false" }),
+        Output::List(items) => {
             text.push('[');
-            for (place, item) in items.iter().enumerate() {
-                text.push_str(if place == 0 { "" } else { ", " });
+            for (index, item) in items.iter().enumerate() {
+                text.push_str(if index == 0 { "" } else { ", " });
                 inline(item, text);
             }
             text.push(']');
         }
-        Out::Inline(entries) | Out::Table(entries) => inline_table(entries, text),
-        Out::Tables(tables) => {
+        Output::Inline(entries) | Output::Table(entries) => inline_table(entries, text),
+        Output::Tables(tables) => {
             text.push('[');
-            for (place, entries) in tables.iter().enumerate() {
-                text.push_str(if place == 0 { "" } else { ", " });
+            for (index, entries) in tables.iter().enumerate() {
+                text.push_str(if index == 0 { "" } else { ", " });
                 inline_table(entries, text);
             }
             text.push(']');
@@ -166,11 +171,11 @@ pub(crate) fn inline(value: &Out, text: &mut String) {
     }
 }
 
-fn inline_table(entries: &[(String, Out)], text: &mut String) {
+fn inline_table(entries: &[(String, Output)], text: &mut String) {
     text.push('{');
-    let written = entries.iter().filter(|(_, value)| *value != Out::Absent);
-    for (place, (key, value)) in written.enumerate() {
-        text.push_str(if place == 0 { " " } else { ", " });
+    let written = entries.iter().filter(|(_, value)| *value != Output::Absent);
+    for (index, (key, value)) in written.enumerate() {
+        text.push_str(if index == 0 { " " } else { ", " });
         text.push_str(&quoted_key(key));
         text.push_str(" = ");
         inline(value, text);

@@ -136,7 +136,7 @@ impl<'a> Problems<'a> {
     }
 
     /// `file:line:column` of a place, for messages that point at a second one.
-    pub(crate) fn place(&self, file: usize, span: &Range<usize>) -> String {
+    pub(crate) fn location(&self, file: usize, span: &Range<usize>) -> String {
         let Some(source) = self.sources.get(file) else {
             return String::new();
         };

@@ -26,10 +26,10 @@ impl fmt::Display for NotText {
 /// It is in another encoding. The message begins with `line:column`.
 pub fn text(bytes: &[u8]) -> Result<String, NotText> {
     let text = match bytes {
-        [0xFF, 0xFE, rest @ ..] => wide(rest, u16::from_le_bytes)?,
-        [0xFE, 0xFF, rest @ ..] => wide(rest, u16::from_be_bytes)?,
-        [0xEF, 0xBB, 0xBF, rest @ ..] => narrow(rest)?,
-        rest => narrow(rest)?,
+        [0xFF, 0xFE, rest @ ..] => decode_utf16(rest, u16::from_le_bytes)?,
+        [0xFE, 0xFF, rest @ ..] => decode_utf16(rest, u16::from_be_bytes)?,
+        [0xEF, 0xBB, 0xBF, rest @ ..] => decode_utf8(rest)?,
+        rest => decode_utf8(rest)?,
     };
     // A carriage return alone is no end of a line in TOML.
     Ok(if text.contains('\n') {
@@ -39,31 +39,31 @@ pub fn text(bytes: &[u8]) -> Result<String, NotText> {
     })
 }
 
-fn narrow(bytes: &[u8]) -> Result<String, NotText> {
+fn decode_utf8(bytes: &[u8]) -> Result<String, NotText> {
     let failed = |error: std::str::Utf8Error| {
         let before = bytes.get(..error.valid_up_to()).unwrap_or_default();
-        after(&String::from_utf8_lossy(before))
+        error_after(&String::from_utf8_lossy(before))
     };
     std::str::from_utf8(bytes)
         .map(str::to_owned)
         .map_err(failed)
 }
 
-fn wide(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
+fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let mut text = String::with_capacity(pairs.len());
     for decoded in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
-        text.push(decoded.map_err(|_| after(&text))?);
+        text.push(decoded.map_err(|_| error_after(&text))?);
     }
     if rest.is_empty() {
         Ok(text)
     } else {
-        Err(after(&text))
+        Err(error_after(&text))
     }
 }
 
-/// The place after what could be read.
-fn after(text: &str) -> NotText {
+/// The error at the position after the decoded text.
+fn error_after(text: &str) -> NotText {
     let last = text.rsplit('\n').next().unwrap_or_default();
     NotText {
         line: text.matches('\n').count() + 1,

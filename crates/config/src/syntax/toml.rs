@@ -94,8 +94,8 @@ fn node(span: Range<usize>, value: &DeValue<'_>) -> Node {
         DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
             .map_or_else(|_| Value::Float(number.to_string()), Value::Integer),
         DeValue::Float(number) => Value::Float(number.as_str().to_owned()),
-        DeValue::Boolean(truth) => Value::Truth(*truth),
-        DeValue::Datetime(moment) => Value::Moment(moment.to_string()),
+        DeValue::Boolean(flag) => Value::Boolean(*flag),
+        DeValue::Datetime(moment) => Value::Datetime(moment.to_string()),
         DeValue::Array(items) => Value::List(list(items)),
         DeValue::Table(entries) => Value::Table(table(entries)),
     };

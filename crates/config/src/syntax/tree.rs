@@ -18,9 +18,9 @@ pub(crate) enum Value {
     Integer(i64),
     /// A number that is no whole one of 64 bits, as it is written.
     Float(String),
-    Truth(bool),
+    Boolean(bool),
     /// TOML's dates and times, as they are written.
-    Moment(String),
+    Datetime(String),
     /// JSON's null: the same as leaving the key out.
     Null,
     List(Vec<Node>),
@@ -59,8 +59,8 @@ impl Node {
             Value::Text(_) => "text",
             Value::Integer(_) => "a number",
             Value::Float(_) => "a decimal number",
-            Value::Truth(_) => "true or false",
-            Value::Moment(_) => "a date or time",
+            Value::Boolean(_) => "true or false",
+            Value::Datetime(_) => "a date or time",
             Value::Null => "null",
             Value::List(_) => "a list",
             Value::Table(_) => "a table",
