@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// Some records, at least one.
+/// A batch of at least one record.
 #[derive(Debug)]
 pub struct Batch {
     lines: Vec<u8>,
@@ -12,19 +12,19 @@ pub struct Batch {
     pub(crate) last: u64,
 }
 
-/// One of them.
+/// One record of a batch.
 pub(crate) struct Record<'a> {
-    /// Its line, with its end.
+    /// Its line, including the newline.
     pub(crate) line: &'a [u8],
     pub(crate) number: u64,
-    /// Of its call.
+    /// The id of its call.
     pub(crate) id: String,
     /// The hour in which its call ended: `2026-12-20T02`.
     pub(crate) hour: String,
 }
 
 impl Batch {
-    /// Takes lines as the cluster gives them; `None` where there are none.
+    /// A batch of JSON lines from the cluster; `None` if there are none.
     pub(crate) fn new(lines: Vec<u8>) -> Option<Batch> {
         let mut numbers = lines
             .split_inclusive(|byte| *byte == b'\n')
@@ -49,7 +49,7 @@ impl Batch {
         let objects = self.lines.strip_suffix(b"\n").unwrap_or(&self.lines);
         let mut array = Vec::with_capacity(objects.len() + 2);
         array.push(b'[');
-        // A text in JSON has no line end of its own.
+        // A JSON string contains no raw newline.
         array.extend(
             objects
                 .iter()
@@ -65,7 +65,11 @@ impl Batch {
             .split_inclusive(|byte| *byte == b'\n')
             .filter_map(|line| {
                 let value: Value = serde_json::from_slice(line).ok()?;
-                let hour = value.get("ended_at")?.as_str()?.get(..HOUR)?.to_owned();
+                let hour = value
+                    .get("ended_at")?
+                    .as_str()?
+                    .get(..HOUR_PREFIX_LEN)?
+                    .to_owned();
                 let id = value
                     .get("id")
                     .and_then(Value::as_str)
@@ -81,7 +85,7 @@ impl Batch {
     }
 }
 
-/// The number of a line, which begins with it.
+/// The `seq` of a record, which is the first field of its line.
 pub(crate) fn number_of(line: &[u8]) -> Option<u64> {
     let digits = line
         .strip_prefix(b"{\"seq\":")?
@@ -91,7 +95,7 @@ pub(crate) fn number_of(line: &[u8]) -> Option<u64> {
 }
 
 /// The length of a timestamp's prefix up to the hour.
-pub(crate) const HOUR: usize = "2026-12-20T02".len();
+pub(crate) const HOUR_PREFIX_LEN: usize = "2026-12-20T02".len();
 
 #[cfg(test)]
 pub(crate) mod tests {

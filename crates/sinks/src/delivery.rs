@@ -31,9 +31,9 @@ pub struct Delivery {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
     /// There was nothing to deliver.
-    Nothing,
+    NoRecords,
     /// The sink can be reached.
-    Reached,
+    Reachable,
     /// The sink has the records up to this number.
     Delivered(u64),
     /// The sink has lost the records after this number.
@@ -47,7 +47,7 @@ pub enum Input {
 /// A limit that a sink names when it rejects records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
-    /// It takes nothing before this time has passed.
+    /// It accepts nothing before this time has passed.
     Pause(Duration),
     /// A batch of several records with this many bytes is too large.
     Size(usize),
@@ -64,7 +64,7 @@ pub enum Output {
         max_bytes: usize,
     },
     /// Find out whether the sink can be reached.
-    Reach,
+    Probe,
     /// Report to the cluster that the sink has the records up to this number.
     ReportDelivered(u64),
     /// Report to the cluster why the sink rejects records.
@@ -78,7 +78,7 @@ impl Delivery {
             delivered,
             reported: delivered,
             reported_at: now,
-            size: SIZE_MIN,
+            size: BATCH_BYTES_MIN,
             ceiling: None,
             failures: 0,
             is_busy: false,
@@ -103,13 +103,13 @@ impl Delivery {
         }
     }
 
-    /// Reports a failure, and waits for the back-off or for `asked`, whichever is longer.
-    fn fail(&mut self, now: Instant, why: String, asked: Duration) {
+    /// Reports a failure, and waits for the back-off or for `retry_after`, whichever is longer.
+    fn fail(&mut self, now: Instant, why: String, retry_after: Duration) {
         self.report(now);
         self.outputs.push_back(Output::ReportFailed(why));
-        let pause = PAUSE_MIN * 2u32.saturating_pow(self.failures);
+        let pause = BACKOFF_MIN * 2u32.saturating_pow(self.failures);
         self.failures = (self.failures + 1).min(DOUBLINGS_MAX);
-        self.due = now + pause.min(PAUSE_MAX).max(asked);
+        self.due = now + pause.min(BACKOFF_MAX).max(retry_after);
     }
 
     fn report(&mut self, now: Instant) {
@@ -133,17 +133,17 @@ impl Machine for Delivery {
         }
         match input {
             // An idle sink may have been stopped, so probe it.
-            Input::Nothing
+            Input::NoRecords
                 if self.failures > 0
                     || self
                         .reached_at
                         .is_none_or(|at| now.since(at) >= PROBE_INTERVAL) =>
             {
                 self.is_busy = true;
-                self.outputs.push_back(Output::Reach);
+                self.outputs.push_back(Output::Probe);
             }
-            Input::Nothing => self.due = now + POLL_INTERVAL,
-            Input::Reached => {
+            Input::NoRecords => self.due = now + POLL_INTERVAL,
+            Input::Reachable => {
                 self.reached_at = Some(now);
                 self.recover(now);
                 self.due = now + POLL_INTERVAL;
@@ -155,7 +155,7 @@ impl Machine for Delivery {
                 let ceiling = self
                     .ceiling
                     .filter(|(_, until)| now < *until)
-                    .map_or(SIZE_MAX, |(size, _)| size);
+                    .map_or(BATCH_BYTES_MAX, |(size, _)| size);
                 self.size = (self.size * 2).min(ceiling);
                 self.due = now;
             }
@@ -172,7 +172,7 @@ impl Machine for Delivery {
             // The sink works, so the next try needs no pause. The size shrinks until a batch has one record.
             Input::Limited(_, Limit::Size(bytes)) => {
                 self.size = (self.size.min(bytes) / 2).max(1);
-                self.ceiling = Some((self.size, now + CEILING));
+                self.ceiling = Some((self.size, now + CEILING_LIFETIME));
                 self.due = now;
             }
         }
@@ -210,15 +210,15 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 /// The minimum interval between progress reports. A successor delivers unreported records again.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a first failure. Each further one doubles it.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
+const BACKOFF_MAX: Duration = Duration::from_secs(60);
 /// The longest pause is reached by then.
 const DOUBLINGS_MAX: u32 = 6;
-/// A first delivery, and one after many that were taken.
-const SIZE_MIN: usize = 64 << 10;
-const SIZE_MAX: usize = 1 << 20;
+/// The size of the first batch, and the size up to which it grows.
+const BATCH_BYTES_MIN: usize = 64 << 10;
+const BATCH_BYTES_MAX: usize = 1 << 20;
 /// How long a sink's limit on the size is assumed to hold.
-const CEILING: Duration = Duration::from_secs(3_600);
+const CEILING_LIFETIME: Duration = Duration::from_secs(3_600);
 
 #[cfg(test)]
 mod tests {
@@ -272,7 +272,7 @@ mod tests {
             [deliver(92, 1_024)]
         );
         // No more records: it polls again after 250 ms, and reports pending progress when that is due.
-        assert_eq!(after(&mut delivery, at(1_300), Input::Nothing), []);
+        assert_eq!(after(&mut delivery, at(1_300), Input::NoRecords), []);
         assert_eq!(delivery.poll_timeout(), Some(at(1_550)));
         assert_eq!(due(&mut delivery, at(1_550)), [deliver(92, 1_024)]);
         assert_eq!(delivery.poll_timeout(), Some(at(2_000)));
@@ -329,7 +329,7 @@ mod tests {
             ]
         );
         after(&mut delivery, now, Input::Failed(String::new()));
-        assert_eq!(delivery.poll_timeout(), Some(now + PAUSE_MIN));
+        assert_eq!(delivery.poll_timeout(), Some(now + BACKOFF_MIN));
     }
 
     #[test]
@@ -339,30 +339,33 @@ mod tests {
         after(&mut delivery, at(0), Input::Failed(String::new()));
         assert_eq!(due(&mut delivery, at(1_000)), [deliver(4, 32)]);
         assert_eq!(
-            after(&mut delivery, at(1_001), Input::Nothing),
-            [Output::Reach]
+            after(&mut delivery, at(1_001), Input::NoRecords),
+            [Output::Probe]
         );
         assert_eq!(
-            after(&mut delivery, at(1_001), Input::Reached),
+            after(&mut delivery, at(1_001), Input::Reachable),
             [Output::ReportDelivered(4)]
         );
         assert_eq!(due(&mut delivery, at(1_251)), [deliver(4, 32)]);
-        assert_eq!(after(&mut delivery, at(1_252), Input::Nothing), []);
+        assert_eq!(after(&mut delivery, at(1_252), Input::NoRecords), []);
     }
 
     #[test]
-    fn a_sink_without_new_records_is_asked_at_the_start_and_every_30_seconds() {
+    fn an_idle_sink_is_probed_at_the_start_and_every_30_seconds() {
         let mut delivery = Delivery::start(at(0), 4);
         assert_eq!(due(&mut delivery, at(0)), [deliver(4, 64)]);
-        assert_eq!(after(&mut delivery, at(0), Input::Nothing), [Output::Reach]);
+        assert_eq!(
+            after(&mut delivery, at(0), Input::NoRecords),
+            [Output::Probe]
+        );
         assert_eq!(due(&mut delivery, at(5_000)), [], "it has not answered yet");
-        assert_eq!(after(&mut delivery, at(6_000), Input::Reached), []);
+        assert_eq!(after(&mut delivery, at(6_000), Input::Reachable), []);
         assert_eq!(due(&mut delivery, at(6_250)), [deliver(4, 64)]);
-        assert_eq!(after(&mut delivery, at(35_999), Input::Nothing), []);
+        assert_eq!(after(&mut delivery, at(35_999), Input::NoRecords), []);
         due(&mut delivery, at(36_249));
         assert_eq!(
-            after(&mut delivery, at(36_249), Input::Nothing),
-            [Output::Reach]
+            after(&mut delivery, at(36_249), Input::NoRecords),
+            [Output::Probe]
         );
         let why = "gone".to_owned();
         assert_eq!(
@@ -372,11 +375,11 @@ mod tests {
         // A successful delivery counts as a probe.
         due(&mut delivery, at(37_250));
         after(&mut delivery, at(37_250), Input::Delivered(5));
-        assert_eq!(after(&mut delivery, at(67_249), Input::Nothing), []);
+        assert_eq!(after(&mut delivery, at(67_249), Input::NoRecords), []);
         due(&mut delivery, at(67_499));
         assert_eq!(
-            after(&mut delivery, at(67_499), Input::Nothing),
-            [Output::Reach]
+            after(&mut delivery, at(67_499), Input::NoRecords),
+            [Output::Probe]
         );
     }
 
@@ -404,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_that_the_sink_asks_for_is_kept_and_is_never_shorter_than_the_back_off() {
+    fn retry_after_is_honoured_and_never_shortens_the_backoff() {
         let mut delivery = Delivery::start(at(0), 0);
         let busy =
             |seconds| Input::Limited("429".to_owned(), Limit::Pause(Duration::from_secs(seconds)));

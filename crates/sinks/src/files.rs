@@ -12,7 +12,7 @@ use std::time::Duration;
 use machine::WallTime;
 use thiserror::Error;
 
-use crate::batch::{Batch, HOUR, number_of};
+use crate::batch::{Batch, HOUR_PREFIX_LEN, number_of};
 use crate::{BlockingSink, SinkError};
 
 /// The files of one sink, as one node writes them.
@@ -53,19 +53,21 @@ impl PartName {
             .strip_prefix('-')?
             .rsplit_once("Z-")?;
         // Another sink's name may begin like this one's.
-        let hour = Some(hour).filter(|hour| hour.len() == HOUR)?.to_owned();
+        if hour.len() != HOUR_PREFIX_LEN {
+            return None;
+        }
         Some(PartName {
-            hour,
+            hour: hour.to_owned(),
             first: first.parse().ok()?,
             node: node.parse().ok()?,
         })
     }
 
-    fn part(&self, sink: &str) -> String {
+    fn part_name(&self, sink: &str) -> String {
         format!("{}.{}.part", self.stem(sink), self.node)
     }
 
-    fn whole(&self, sink: &str) -> String {
+    fn final_name(&self, sink: &str) -> String {
         format!("{}.jsonl", self.stem(sink))
     }
 
@@ -89,7 +91,7 @@ impl Files {
     }
 
     /// Finishes this node's parts, because another node delivers now.
-    pub(crate) fn leave(mut self) -> Result<(), FilesError> {
+    pub(crate) fn finish_own_parts(mut self) -> Result<(), FilesError> {
         let own = self.parts().map_err(|error| self.explain(error))?;
 
         for name in own.into_iter().filter(|name| name.node == self.node) {
@@ -106,18 +108,18 @@ impl Files {
             entries => entries?,
         };
         for entry in entries {
-            found.extend(
-                entry?
-                    .file_name()
-                    .to_str()
-                    .and_then(|name| PartName::parse(&self.sink, name)),
-            );
+            let file_name = entry?.file_name();
+            if let Some(name) = file_name.to_str()
+                && let Some(part) = PartName::parse(&self.sink, name)
+            {
+                found.push(part);
+            }
         }
         found.sort_by_key(|name| name.first);
         Ok(found)
     }
 
-    /// Goes on with this node's last part, and finishes all others.
+    /// Continues this node's last part, and finishes all others.
     fn open(&mut self) -> io::Result<()> {
         if self.is_open && self.is_in_place() {
             return Ok(());
@@ -140,7 +142,7 @@ impl Files {
             let mut file = File::options()
                 .read(true)
                 .write(true)
-                .open(self.directory.join(name.part(&self.sink)))?;
+                .open(self.directory.join(name.part_name(&self.sink)))?;
             let last = truncate_partial_line(&mut file)?.unwrap_or(0);
             self.part = Some(Part {
                 name,
@@ -158,19 +160,16 @@ impl Files {
         let Some(part) = &self.part else {
             return self.directory.is_dir();
         };
-        let there = fs::metadata(self.directory.join(part.name.part(&self.sink)));
-        let identity = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
-        there.map(identity).is_ok_and(|there| {
-            part.file
-                .metadata()
-                .map(identity)
-                .is_ok_and(|open| open == there)
-        })
+        let at_path = fs::metadata(self.directory.join(part.name.part_name(&self.sink)));
+        match (at_path, part.file.metadata()) {
+            (Ok(at_path), Ok(open)) => at_path.dev() == open.dev() && at_path.ino() == open.ino(),
+            _ => false,
+        }
     }
 
     /// Renames a part to its final name; an empty one is removed.
     fn finish(&self, name: &PartName) -> io::Result<()> {
-        let path = self.directory.join(name.part(&self.sink));
+        let path = self.directory.join(name.part_name(&self.sink));
         let mut file = match File::options().read(true).write(true).open(&path) {
             // Its own node has finished it meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -180,23 +179,25 @@ impl Files {
             return fs::remove_file(path);
         }
         file.sync_all()?;
-        let whole = self.directory.join(name.whole(&self.sink));
-        if whole.try_exists()? {
-            return Err(foreign());
+        let final_path = self.directory.join(name.final_name(&self.sink));
+        if final_path.try_exists()? {
+            return Err(foreign_records_error());
         }
-        fs::rename(path, whole)?;
-        sync_names(&self.directory)
+        fs::rename(path, final_path)?;
+        sync_directory(&self.directory)
     }
 
     fn write(&mut self, batch: &Batch) -> io::Result<()> {
         self.open()?;
         let mut lines = Vec::new();
         for record in batch.records() {
-            if let Some(part) = self.part.as_mut().filter(|part| record.number <= part.last) {
-                let path = self.directory.join(part.name.part(&self.sink));
-                // In a cluster that was made from a backup numbers begin anew.
-                if !part.is_ours && !holds(&path, record.number, record.line)? {
-                    return Err(foreign());
+            if let Some(part) = &mut self.part
+                && record.number <= part.last
+            {
+                let path = self.directory.join(part.name.part_name(&self.sink));
+                // The record is a repetition, unless this cluster was restored from a backup and has reused the number.
+                if !part.is_ours && !contains_record(&path, record.number, record.line)? {
+                    return Err(foreign_records_error());
                 }
                 part.is_ours = true;
                 continue;
@@ -228,14 +229,14 @@ impl Files {
             first,
             node: self.node,
         };
-        let path = self.directory.join(name.part(&self.sink));
+        let path = self.directory.join(name.part_name(&self.sink));
         // Callers' numbers are private, so the file is not world-readable.
         let file = OpenOptions::new()
             .write(true)
             .create_new(true)
             .mode(0o640)
             .open(path)?;
-        sync_names(&self.directory)?;
+        sync_directory(&self.directory)?;
         self.part = Some(Part {
             name,
             file,
@@ -294,12 +295,12 @@ impl BlockingSink for Files {
         Ok(())
     }
 
-    fn rest(&mut self, now: WallTime) -> Result<(), SinkError> {
+    fn on_idle(&mut self, now: WallTime) -> Result<(), SinkError> {
         self.open().map_err(|error| self.explain(error))?;
-        let cutoff = WallTime(now.0 - LATE.as_millis() as i64).to_rfc3339();
+        let cutoff = WallTime(now.0 - LATE_RECORD_GRACE.as_millis() as i64).to_rfc3339();
         let is_over = |part: &mut Part| {
             cutoff
-                .get(..HOUR)
+                .get(..HOUR_PREFIX_LEN)
                 .is_some_and(|hour| hour > part.name.hour.as_str())
         };
         if let Some(part) = self.part.take_if(is_over)
@@ -311,7 +312,7 @@ impl BlockingSink for Files {
         Ok(())
     }
 
-    fn reach(&mut self) -> Result<(), SinkError> {
+    fn probe(&mut self) -> Result<(), SinkError> {
         self.open().map_err(|error| self.explain(error).into())
     }
 }
@@ -349,7 +350,7 @@ pub(crate) enum FilesError {
 /// record.
 fn truncate_partial_line(file: &mut File) -> io::Result<Option<u64>> {
     let len = file.seek(SeekFrom::End(0))?;
-    let mut size = TAIL;
+    let mut size = TAIL_BYTES;
     loop {
         let at = len.saturating_sub(size);
         file.seek(SeekFrom::Start(at))?;
@@ -375,8 +376,8 @@ fn truncate_partial_line(file: &mut File) -> io::Result<Option<u64>> {
     }
 }
 
-/// Whether a file has this very record.
-fn holds(path: &Path, number: u64, record: &[u8]) -> io::Result<bool> {
+/// Whether a file has exactly this record.
+fn contains_record(path: &Path, number: u64, record: &[u8]) -> io::Result<bool> {
     let mut file = BufReader::new(File::open(path)?);
     let mut line = Vec::new();
     while file.read_until(b'\n', &mut line)? > 0 {
@@ -388,21 +389,21 @@ fn holds(path: &Path, number: u64, record: &[u8]) -> io::Result<bool> {
     Ok(false)
 }
 
-fn foreign() -> io::Error {
+fn foreign_records_error() -> io::Error {
     io::Error::other(
         "it has other records with the same numbers, of another cluster: name another directory",
     )
 }
 
-/// Makes names durable.
-fn sync_names(directory: &Path) -> io::Result<()> {
+/// Makes the creation and renaming of files durable.
+fn sync_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
 /// The time after its hour during which a file still takes records of calls that ended in that hour.
-const LATE: Duration = Duration::from_secs(60);
+const LATE_RECORD_GRACE: Duration = Duration::from_secs(60);
 /// The number of bytes read from the end of a file to find its last record.
-const TAIL: u64 = 64 << 10;
+const TAIL_BYTES: u64 = 64 << 10;
 
 #[cfg(test)]
 mod tests {
@@ -446,9 +447,9 @@ mod tests {
     }
 
     #[test]
-    fn a_file_has_its_last_name_when_its_hour_is_over() {
-        let place = tempfile::tempdir().expect("a directory");
-        let directory = place.path().join("records");
+    fn a_file_gets_its_final_name_when_its_hour_is_over() {
+        let temporary = tempfile::tempdir().expect("a directory");
+        let directory = temporary.path().join("records");
         let mut sink = files(&directory, 1);
         sink.deliver(&batch(&[(1, "02:10:00"), (2, "02:59:59")]), wall(2, 0, 0))
             .expect("delivered");
@@ -472,10 +473,10 @@ mod tests {
             (vec![1, 2], vec![3, 4, 5])
         );
         // Nothing more comes: it is whole a minute after its hour.
-        sink.rest(wall(4, 0, 59)).expect("nothing to do");
+        sink.on_idle(wall(4, 0, 59)).expect("nothing to do");
         assert_eq!(names(&directory).len(), 2);
         assert!(names(&directory).contains(&second.to_owned()));
-        sink.rest(wall(4, 1, 0)).expect("finished");
+        sink.on_idle(wall(4, 1, 0)).expect("finished");
         assert_eq!(
             names(&directory),
             [first, "billing-2026-12-20T03Z-000000000003.jsonl"]
@@ -490,9 +491,9 @@ mod tests {
     }
 
     #[test]
-    fn after_a_crash_a_torn_line_is_cut_off_and_no_record_is_there_twice() {
-        let place = tempfile::tempdir().expect("a directory");
-        let directory = place.path();
+    fn a_restart_truncates_a_torn_line_and_writes_no_duplicate() {
+        let temporary = tempfile::tempdir().expect("a directory");
+        let directory = temporary.path();
         files(directory, 1)
             .deliver(&batch(&[(1, "02:10:00"), (2, "02:11:00")]), wall(2, 0, 0))
             .expect("delivered");
@@ -511,8 +512,8 @@ mod tests {
 
     #[test]
     fn a_removed_part_gets_no_further_record() {
-        let place = tempfile::tempdir().expect("a directory");
-        let directory = place.path().join("records");
+        let temporary = tempfile::tempdir().expect("a directory");
+        let directory = temporary.path().join("records");
         let mut sink = files(&directory, 1);
         sink.deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0))
             .expect("delivered");
@@ -528,7 +529,7 @@ mod tests {
             (vec![1], vec![2])
         );
         fs::remove_dir_all(&directory).expect("removed");
-        sink.reach().expect("made again");
+        sink.probe().expect("made again");
         sink.deliver(&batch(&[(3, "02:12:00")]), wall(2, 0, 0))
             .expect("delivered");
         assert_eq!(
@@ -539,8 +540,8 @@ mod tests {
 
     #[test]
     fn records_of_another_cluster_are_neither_taken_for_ours_nor_replaced() {
-        let place = tempfile::tempdir().expect("a directory");
-        let directory = place.path();
+        let temporary = tempfile::tempdir().expect("a directory");
+        let directory = temporary.path();
         let [old, new] = [
             batch(&[(1, "02:10:00"), (2, "02:11:00")]),
             batch(&[(1, "02:30:00")]),
@@ -556,11 +557,11 @@ mod tests {
             why.ends_with("of another cluster: name another directory"),
             "{why}"
         );
-        files(directory, 1).leave().expect("finished");
+        files(directory, 1).finish_own_parts().expect("finished");
         let mut sink = files(directory, 1);
         sink.deliver(&new, wall(2, 0, 0))
             .expect("in a part of its own");
-        sink.rest(wall(4, 0, 0))
+        sink.on_idle(wall(4, 0, 0))
             .expect_err("its last name is taken");
         assert_eq!(
             numbers(directory, "billing-2026-12-20T02Z-000000000001.jsonl"),
@@ -570,8 +571,8 @@ mod tests {
 
     #[test]
     fn the_deliverer_finishes_all_parts_and_other_nodes_their_own() {
-        let place = tempfile::tempdir().expect("a directory");
-        let directory = place.path();
+        let temporary = tempfile::tempdir().expect("a directory");
+        let directory = temporary.path();
         files(directory, 1)
             .deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0))
             .expect("delivered");
@@ -590,10 +591,10 @@ mod tests {
             [other, whole, "billing-2026-12-20T02Z-000000000002.2.part"]
         );
         files(directory, 1)
-            .leave()
+            .finish_own_parts()
             .expect("there is nothing of its own");
         assert_eq!(names(directory).len(), 3);
-        files(directory, 2).leave().expect("finished");
+        files(directory, 2).finish_own_parts().expect("finished");
         assert_eq!(
             names(directory),
             [other, whole, "billing-2026-12-20T02Z-000000000002.jsonl"]
@@ -602,8 +603,8 @@ mod tests {
 
     #[test]
     fn a_failure_to_create_the_directory_has_advice() {
-        let place = tempfile::tempdir().expect("a directory");
-        let mut sink = files(&place.path().join("a/b"), 3);
+        let temporary = tempfile::tempdir().expect("a directory");
+        let mut sink = files(&temporary.path().join("a/b"), 3);
         let why = sink
             .deliver(&batch(&[(1, "02:10:00")]), wall(2, 0, 0))
             .expect_err("there is no a")

@@ -18,14 +18,14 @@ pub trait Host: Send + Sync + 'static {
     /// The node's clock.
     fn clock(&self) -> &dyn Clock;
 
-    /// Runs `work` beside everything else. It awaits only futures of this host and of its clients.
+    /// Runs `work` concurrently. It awaits only futures of this host and of its clients.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// The thread can't be created.
     fn spawn(&self, name: String, work: BoxFuture<'static, ()>) -> io::Result<Box<dyn Worker>>;
 
-    /// Waits until the calling worker is woken, for `at_most` at most. It may return earlier.
-    fn pause(&self, at_most: Duration) -> BoxFuture<'_, ()>;
+    /// Waits until the calling worker is woken, or `timeout` has passed. It may return earlier.
+    fn pause(&self, timeout: Duration) -> BoxFuture<'_, ()>;
 
     /// Opens a sink whose passwords are decrypted.
     ///
@@ -59,7 +59,7 @@ pub trait Client: Send {
     ///
     /// # Errors
     /// The next delivery would fail.
-    fn rest(&mut self, _now: WallTime) -> Result<(), String> {
+    fn on_idle(&mut self, _now: WallTime) -> Result<(), String> {
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! A webhook: records come as the body of a POST, signed, and are there once it has answered 2xx.
+//! A webhook: records are sent as the signed body of a POST, and count as delivered after a 2xx.
 
 use std::io::{self, Read};
 use std::time::Duration;
@@ -39,7 +39,7 @@ impl Webhook {
         secret: Option<String>,
         trust: Trust,
     ) -> Webhook {
-        let (url, user) = without_user(url);
+        let (url, user) = split_user(url);
         let authorization = user.map(|user| {
             format!(
                 "Basic {}",
@@ -115,25 +115,25 @@ impl Webhook {
 impl BlockingSink for Webhook {
     fn deliver(&mut self, batch: &Batch, now: WallTime) -> Result<(), SinkError> {
         let agent = self.take_agent()?;
-        let mut answer = self
+        let mut response = self
             .post(&agent, batch, now)
             .map_err(|error| self.request_failed(error))?;
-        let status = answer.status();
+        let status = response.status();
         if status.is_success() {
             // The connection is used again only if its body was read to the end.
             let _ = io::copy(
-                &mut answer.body_mut().as_reader().take(BODY_MAX),
+                &mut response.body_mut().as_reader().take(BODY_MAX),
                 &mut io::sink(),
             );
             self.agent = Some(agent);
             return Ok(());
         }
         let host = self.host().to_owned();
-        self.limit = match retry_after(answer.headers(), now) {
+        self.limit = match retry_after(response.headers(), now) {
             Some(pause) => Some(Limit::Pause(pause)),
             None => (status == 413 && batch.len() > 1).then(|| Limit::Size(batch.as_lines().len())),
         };
-        let location = answer
+        let location = response
             .headers()
             .get("location")
             .and_then(|value| value.to_str().ok());
@@ -150,7 +150,7 @@ impl BlockingSink for Webhook {
         }
         let mut excerpt = Vec::new();
         // The body is only diagnostic; if it can't be read, the status is enough.
-        let _ = answer
+        let _ = response
             .body_mut()
             .as_reader()
             .take(EXCERPT_MAX)
@@ -168,18 +168,20 @@ impl BlockingSink for Webhook {
         self.limit.take()
     }
 
-    fn reach(&mut self) -> Result<(), SinkError> {
+    fn probe(&mut self) -> Result<(), SinkError> {
         let agent = self.take_agent()?;
         let mut request = agent.options(&self.url);
         if let Some(authorization) = &self.authorization {
             request = request.header("Authorization", authorization);
         }
-        let answer = request
+        let response = request
             .config()
             .timeout_global(Some(PROBE_TIMEOUT))
             .build()
             .call();
-        let status = answer.map_err(|error| self.request_failed(error))?.status();
+        let status = response
+            .map_err(|error| self.request_failed(error))?
+            .status();
         // Rejecting OPTIONS still proves reachability. These statuses come from a proxy whose backend is down.
         if [502, 503, 504].contains(&status.as_u16()) {
             let host = self.host().to_owned();
@@ -211,7 +213,7 @@ enum WebhookError {
 }
 
 /// Splits a URL into the same without its user, and that user.
-fn without_user(url: &str) -> (String, Option<String>) {
+fn split_user(url: &str) -> (String, Option<String>) {
     let Some((scheme, rest)) = url.split_once("://") else {
         return (url.to_owned(), None);
     };
@@ -252,11 +254,11 @@ mod tests {
         );
     }
 
-    /// Whether a server that answers an OPTIONS so is there.
-    fn reach(answer: &str) -> Result<(), String> {
+    /// Probes a server that gives this response to OPTIONS.
+    fn probe(response: &str) -> Result<(), String> {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let at = listener.local_addr().expect("it is bound");
-        let head = format!("HTTP/1.1 {answer}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+        let head = format!("HTTP/1.1 {response}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
         let server = thread::spawn(move || {
             let (mut stream, _) = listener.accept().expect("a client");
             let mut line = String::new();
@@ -274,14 +276,14 @@ mod tests {
             Trust::default(),
         );
         let reached = hook
-            .reach()
+            .probe()
             .map_err(|why| why.to_string().replace(&at.to_string(), "HOST"));
         assert_eq!(
             server.join().expect("it has answered"),
             "OPTIONS /calls HTTP/1.1\r\n"
         );
         assert!(
-            hook.reach()
+            hook.probe()
                 .is_err_and(|why| why.to_string().contains("refused")),
             "it is gone"
         );
@@ -290,27 +292,27 @@ mod tests {
 
     #[test]
     fn any_response_but_502_503_and_504_passes_the_probe() {
-        for answer in [
+        for response in [
             "204 No Content",
             "405 Method Not Allowed",
             "401 Unauthorized",
             "500 Oops",
             "301 Moved",
         ] {
-            assert_eq!(reach(answer), Ok(()), "{answer}");
+            assert_eq!(probe(response), Ok(()), "{response}");
         }
         assert_eq!(
-            reach("502 Bad Gateway"),
+            probe("502 Bad Gateway"),
             Err("HOST answered 502 Bad Gateway".to_owned())
         );
-        assert!(reach("503 Service Unavailable").is_err());
+        assert!(probe("503 Service Unavailable").is_err());
     }
 
     #[test]
     fn a_user_is_no_part_of_the_host() {
         let check = |url: &str, expected: &str, user: Option<&str>| {
             assert_eq!(
-                without_user(url),
+                split_user(url),
                 (expected.to_owned(), user.map(str::to_owned))
             );
         };
@@ -324,18 +326,18 @@ mod tests {
     }
 
     /// A server that takes one connection, and answers its requests with these statuses and fields, each with a body.
-    fn webhook(answers: &'static [&'static str]) -> Webhook {
+    fn webhook(responses: &'static [&'static str]) -> Webhook {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let url = format!("http://{}/", listener.local_addr().expect("it is bound"));
         thread::spawn(move || {
             let (mut stream, _) = listener.accept().expect("a client");
             drop(listener);
             let mut request = BufReader::new(stream.try_clone().expect("a socket"));
-            for answer in answers {
+            for response in responses {
                 request.skip_until(b']').expect("the array of records");
                 stream
                     .write_all(
-                        format!("HTTP/1.1 {answer}\r\nContent-Length: 2\r\n\r\n{{}}").as_bytes(),
+                        format!("HTTP/1.1 {response}\r\nContent-Length: 2\r\n\r\n{{}}").as_bytes(),
                     )
                     .expect("it reads");
             }
@@ -354,8 +356,8 @@ mod tests {
 
     #[test]
     fn a_refusal_may_name_a_pause_or_a_size() {
-        let limit = |answers, count: usize| {
-            let mut hook = webhook(answers);
+        let limit = |responses, count: usize| {
+            let mut hook = webhook(responses);
             hook.deliver(&batch(&vec![(1, "02:00:00"); count]), WallTime(0))
                 .expect_err("it is refused");
             hook.take_limit()

@@ -12,10 +12,12 @@ mod files;
 mod host;
 mod http;
 mod kafka;
-mod keeper;
+
 pub mod otlp;
 mod postgres;
 mod retry_after;
+mod supervisor;
+mod task;
 mod threads;
 mod tls;
 
@@ -25,7 +27,7 @@ use trunk::{Destination, Secret, Sink};
 pub use crate::batch::Batch;
 use crate::delivery::Limit;
 pub use crate::host::{Client, Host, SinkError, Worker};
-pub use crate::keeper::Keeper;
+pub use crate::supervisor::Keeper;
 pub use crate::threads::{Deliveries, Options};
 use crate::tls::Trust;
 
@@ -41,7 +43,7 @@ trait BlockingSink: Send {
     ///
     /// # Errors
     /// A fault was noticed that would make the next delivery fail.
-    fn rest(&mut self, _now: WallTime) -> Result<(), SinkError> {
+    fn on_idle(&mut self, _now: WallTime) -> Result<(), SinkError> {
         Ok(())
     }
 
@@ -55,16 +57,16 @@ trait BlockingSink: Send {
         None
     }
 
-    /// Asks whether the sink is there.
+    /// Checks that the sink is reachable.
     ///
     /// # Errors
-    /// The next records would not be taken, as far as that can be known without any.
-    fn reach(&mut self) -> Result<(), SinkError>;
+    /// The next delivery would fail, as far as a request without records can show.
+    fn probe(&mut self) -> Result<(), SinkError>;
 }
 
 /// Opens a sink whose passwords are decrypted.
 fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn BlockingSink>, SinkError> {
-    let clear =
+    let reveal =
         |secret: &Option<Secret>| secret.as_ref().and_then(Secret::reveal).map(str::to_owned);
     let trust = Trust::new(sink.tls_files.clone().unwrap_or_default(), authorities);
     Ok(match &sink.to {
@@ -76,8 +78,8 @@ fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn BlockingSi
         } => Box::new(http::Webhook::new(
             url,
             *format,
-            clear(password),
-            clear(secret),
+            reveal(password),
+            reveal(secret),
             trust,
         )),
         Destination::Postgres {
@@ -87,7 +89,7 @@ fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn BlockingSi
         } => Box::new(postgres::Table::new(
             connection,
             table,
-            clear(password),
+            reveal(password),
             authorities,
         )?),
         Destination::Kafka {
@@ -100,7 +102,7 @@ fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn BlockingSi
         } => {
             let login = user
                 .as_ref()
-                .map(|user| (*sasl, user.clone(), clear(password).unwrap_or_default()));
+                .map(|user| (*sasl, user.clone(), reveal(password).unwrap_or_default()));
             Box::new(kafka::Topic::new(
                 brokers,
                 topic,

@@ -1,4 +1,4 @@
-//! The production host: one thread for the keeper and one for each sink. Its futures block their thread, and are never
+//! The production host: one thread for the supervisor and one for each sink. Its futures block their thread, and are never
 //! pending.
 
 use std::io;
@@ -26,26 +26,26 @@ pub struct Options {
     pub authorities: Arc<[u8]>,
 }
 
-/// The deliveries of one node. They end when this is dropped, which takes `GOODBYE` at most.
+/// The deliveries of one node. They end when this is dropped, which takes about a second at most.
 pub struct Deliveries {
     stop: Arc<AtomicBool>,
-    keeper: Option<JoinHandle<()>>,
+    supervisor: Option<JoinHandle<()>>,
 }
 
 impl Deliveries {
-    /// Begins them.
+    /// Starts the supervisor on a thread of its own.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// The thread can't be created.
     pub fn start(node: NodeHandle, options: Options) -> io::Result<Deliveries> {
         let stop: Arc<AtomicBool> = Arc::default();
         let work = Keeper::new(node, Arc::new(Threads(options))).run(stop.clone());
-        let keeper = thread::Builder::new()
+        let supervisor = thread::Builder::new()
             .name("banyan-sinks".to_owned())
-            .spawn(move || complete(work))?;
+            .spawn(move || run_to_completion(work))?;
         Ok(Deliveries {
             stop,
-            keeper: Some(keeper),
+            supervisor: Some(supervisor),
         })
     }
 }
@@ -53,10 +53,10 @@ impl Deliveries {
 impl Drop for Deliveries {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        if let Some(keeper) = self.keeper.take() {
-            keeper.thread().unpark();
+        if let Some(supervisor) = self.supervisor.take() {
+            supervisor.thread().unpark();
             // A panic of the thread needs no further handling.
-            let _ = keeper.join();
+            let _ = supervisor.join();
         }
     }
 }
@@ -71,13 +71,13 @@ impl Host for Threads {
     fn spawn(&self, name: String, work: BoxFuture<'static, ()>) -> io::Result<Box<dyn Worker>> {
         let thread = thread::Builder::new().name(name).spawn(move || {
             node::world::lower_thread_priority();
-            complete(work);
+            run_to_completion(work);
         })?;
         Ok(Box::new(thread))
     }
 
-    fn pause(&self, at_most: Duration) -> BoxFuture<'_, ()> {
-        Box::pin(async move { thread::park_timeout(at_most) })
+    fn pause(&self, timeout: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move { thread::park_timeout(timeout) })
     }
 
     fn open(&self, sink: &Sink, node: u64) -> Result<Box<dyn Client>, String> {
@@ -113,11 +113,11 @@ impl Client for BlockingClient {
     }
 
     fn reach(&mut self) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move { self.0.reach().map_err(|error| error.to_string()) })
+        Box::pin(async move { self.0.probe().map_err(|error| error.to_string()) })
     }
 
-    fn rest(&mut self, now: WallTime) -> Result<(), String> {
-        self.0.rest(now).map_err(|error| error.to_string())
+    fn on_idle(&mut self, now: WallTime) -> Result<(), String> {
+        self.0.on_idle(now).map_err(|error| error.to_string())
     }
 
     fn take_newest(&mut self) -> Option<u64> {
@@ -130,7 +130,7 @@ impl Client for BlockingClient {
 }
 
 /// Runs work without an executor, since the clients of PostgreSQL and Kafka enter their own.
-fn complete(work: impl Future<Output = ()>) {
+fn run_to_completion(work: impl Future<Output = ()>) {
     work.now_or_never()
         .expect("the futures of this host are never pending");
 }

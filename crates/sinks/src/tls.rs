@@ -227,7 +227,8 @@ impl ServerCertVerifier for Verifier {
             result => result?,
         }
         // libpq and Kafka's own client accept the common name, and private CAs rely on that.
-        let has_common_name = !self.own.is_empty() && is_only_name(certificate, &name.to_str());
+        let has_common_name =
+            !self.own.is_empty() && has_only_common_name(certificate, &name.to_str());
         if self.check == Check::Name && !has_common_name {
             verify_server_name(&parsed, name)?;
         }
@@ -290,7 +291,7 @@ fn is_ca_as_end_entity(error: &Error) -> bool {
 }
 
 /// Whether a certificate has no subjectAltName, and this common name.
-fn is_only_name(certificate: &[u8], name: &str) -> bool {
+fn has_only_common_name(certificate: &[u8], name: &str) -> bool {
     parse_x509_certificate(certificate).is_ok_and(|(_, parsed)| {
         let common = parsed
             .subject()

@@ -46,7 +46,7 @@ struct Partitions {
     all: Vec<(i32, OnceCell<PartitionClient>)>,
 }
 
-/// A record on its way.
+/// A record as a Kafka message.
 #[derive(Clone)]
 struct Message {
     number: u64,
@@ -80,12 +80,12 @@ impl Topic {
         }
     }
 
-    /// Produces messages, with a timeout, after listing the partitions again if `relists`. Reconnects if the connection was
+    /// Produces messages, with a timeout, after listing the partitions again if `refreshes_metadata`. Reconnects if the connection was
     /// lost or the partition leader has changed.
-    fn put(&mut self, messages: &[Message], relists: bool) -> Result<(), Fault> {
-        let known = self.connected.take();
-        let was_known = known.is_some();
-        let (partitions, runtime) = match known {
+    fn produce(&mut self, messages: &[Message], refreshes_metadata: bool) -> Result<(), Fault> {
+        let existing = self.connected.take();
+        let was_connected = existing.is_some();
+        let (partitions, runtime) = match existing {
             Some((partitions, runtime)) => (Some(partitions), runtime),
             None => (
                 None,
@@ -97,11 +97,13 @@ impl Topic {
         };
         let work = async {
             let partitions = match partitions {
-                Some(partitions) if relists => self.list_again(partitions).await?,
+                Some(partitions) if refreshes_metadata => {
+                    self.refresh_partitions(partitions).await?
+                }
                 Some(partitions) => partitions,
                 None => self.connect().await?,
             };
-            partitions.put(&self.name, messages).await?;
+            partitions.produce(&self.name, messages).await?;
             Ok(partitions)
         };
         let limited = async { timeout(self.time_limit, work).await };
@@ -114,7 +116,7 @@ impl Topic {
                 // Drop pending requests, so that they can't reach a broker after later ones.
                 runtime.shutdown_background();
                 match fault {
-                    Fault::Client(_) if was_known => self.put(messages, relists),
+                    Fault::Client(_) if was_connected => self.produce(messages, refreshes_metadata),
                     fault => Err(fault),
                 }
             }
@@ -123,7 +125,8 @@ impl Topic {
 
     /// Asks one broker after the other which partitions there are.
     async fn connect(&self) -> Result<Partitions, Fault> {
-        let each = self.time_limit / u32::try_from(self.brokers.len() + 1).unwrap_or(u32::MAX);
+        let time_per_broker =
+            self.time_limit / u32::try_from(self.brokers.len() + 1).unwrap_or(u32::MAX);
         let mut fault = Fault::Timeout;
         let tls = self
             .tls
@@ -132,13 +135,14 @@ impl Topic {
             .transpose()
             .map_err(Fault::Tls)?;
         for broker in &self.brokers {
-            let builder = tls
-                .iter()
-                .cloned()
-                .fold(self.client(broker), ClientBuilder::tls_config);
-            match timeout(each, builder.build()).await {
+            let mut builder = self.client(broker);
+            if let Some(tls) = &tls {
+                builder = builder.tls_config(tls.clone());
+            }
+            match timeout(time_per_broker, builder.build()).await {
                 Ok(Ok(client)) => return self.partitions(client).await,
                 Ok(Err(error)) => fault = Fault::Client(error),
+                // Keep the error of an earlier broker, which is more specific than a timeout.
                 Err(_) => {}
             }
         }
@@ -147,7 +151,7 @@ impl Topic {
 
     fn client(&self, broker: &str) -> ClientBuilder {
         // `Delivery` does the retries, and reports the error to the cluster.
-        let once = BackoffConfig {
+        let no_retries = BackoffConfig {
             init_backoff: Duration::from_millis(1),
             max_backoff: Duration::from_millis(1),
             deadline: Some(Duration::ZERO),
@@ -155,8 +159,8 @@ impl Topic {
         };
         let builder = ClientBuilder::new(vec![broker.to_owned()])
             .client_id("banyan")
-            .max_message_size(ANSWER_MAX)
-            .backoff_config(once);
+            .max_message_size(RESPONSE_BYTES_MAX)
+            .backoff_config(no_retries);
 
         match &self.login {
             Some(login) => builder.sasl_config(login.clone()),
@@ -165,13 +169,13 @@ impl Topic {
     }
 
     /// Lists the partitions again. If they have changed, so has the mapping of keys.
-    async fn list_again(&self, known: Partitions) -> Result<Partitions, Fault> {
-        let numbers = partition_numbers(&known.client, &self.name).await?;
-        let is_same = known.all.iter().map(|(number, _)| number).eq(&numbers);
+    async fn refresh_partitions(&self, existing: Partitions) -> Result<Partitions, Fault> {
+        let numbers = partition_numbers(&existing.client, &self.name).await?;
+        let is_same = existing.all.iter().map(|(number, _)| number).eq(&numbers);
         if is_same {
-            Ok(known)
+            Ok(existing)
         } else {
-            self.partitions(known.client).await
+            self.partitions(existing.client).await
         }
     }
 
@@ -218,23 +222,23 @@ impl BlockingSink for Topic {
         };
         let messages: Vec<Message> = batch.records().map(message).collect();
         // Partitions can be added at any time.
-        let relists = now.0.abs_diff(self.listed_at.0) >= RELIST_MS;
-        if relists {
+        let refreshes_metadata = now.0.abs_diff(self.listed_at.0) >= METADATA_INTERVAL_MS;
+        if refreshes_metadata {
             self.listed_at = now;
         }
-        self.put(&messages, relists)
+        self.produce(&messages, refreshes_metadata)
             .map_err(|fault| self.explain(fault))
     }
 
-    fn reach(&mut self) -> Result<(), SinkError> {
-        self.put(&[], true).map_err(|fault| self.explain(fault))
+    fn probe(&mut self) -> Result<(), SinkError> {
+        self.produce(&[], true).map_err(|fault| self.explain(fault))
     }
 }
 
 impl Partitions {
-    /// Messages are taken once all replicas that are in sync have them. Partitions do not wait for each
+    /// Messages are acknowledged once all replicas that are in sync have them. Partitions do not wait for each
     /// other.
-    async fn put(&self, topic: &str, messages: &[Message]) -> Result<(), Fault> {
+    async fn produce(&self, topic: &str, messages: &[Message]) -> Result<(), Fault> {
         let mut parts: BTreeMap<usize, Vec<Message>> = BTreeMap::new();
         for message in messages {
             let key = message.record.key.as_deref().unwrap_or_default();
@@ -243,21 +247,21 @@ impl Partitions {
                 .or_default()
                 .push(message.clone());
         }
-        let puts = parts.iter().map(|(at, messages)| async move {
+        let requests = parts.iter().map(|(at, messages)| async move {
             let (number, connection) = self.all.get(*at).ok_or(Fault::NoPartitions)?;
             let connect = || {
                 self.client
                     .partition_client(topic, *number, UnknownTopicHandling::Error)
             };
-            put(connection.get_or_try_init(connect).await?, messages).await
+            produce(connection.get_or_try_init(connect).await?, messages).await
         });
         // One failure must not cancel the other partitions: messages that they accepted would be sent again.
-        join_all(puts).await.into_iter().collect()
+        join_all(requests).await.into_iter().collect()
     }
 }
 
 /// Produces messages to one partition, in order, in batches as large as it accepts.
-async fn put(partition: &PartitionClient, messages: &[Message]) -> Result<(), Fault> {
+async fn produce(partition: &PartitionClient, messages: &[Message]) -> Result<(), Fault> {
     let mut waiting: Vec<&[Message]> = messages.rchunks(MESSAGES_MAX).collect();
     while let Some(next) = waiting.pop() {
         let records = next.iter().map(|message| message.record.clone()).collect();
@@ -266,7 +270,7 @@ async fn put(partition: &PartitionClient, messages: &[Message]) -> Result<(), Fa
         };
         match (cause(&error), next) {
             (Error::ServerError { protocol_error, .. }, _)
-                if !TOO_LARGE.contains(protocol_error) =>
+                if !SIZE_ERRORS.contains(protocol_error) =>
             {
                 return Err(error.into());
             }
@@ -322,16 +326,16 @@ fn murmur2(key: &[u8]) -> u32 {
 }
 
 /// The errors with which brokers reject an oversized request.
-const TOO_LARGE: [ProtocolError; 2] = [
+const SIZE_ERRORS: [ProtocolError; 2] = [
     ProtocolError::MessageTooLarge,
     ProtocolError::RecordListTooLarge,
 ];
 /// The most messages per request: far below a topic's default limit of one megabyte.
 const MESSAGES_MAX: usize = 200;
 /// The interval at which partitions are listed while records are delivered.
-const RELIST_MS: u64 = 30_000;
-/// The longest answer of a broker: one that lists all its topics.
-const ANSWER_MAX: usize = 64 << 20;
+const METADATA_INTERVAL_MS: u64 = 30_000;
+/// The longest response of a broker: one that lists all its topics.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! A sink of Kafka before the brokers that librdkafka has for tests, and before one of our own that refuses.
+//! The Kafka sink against librdkafka's mock cluster, and against a scripted broker that returns errors.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -34,7 +34,7 @@ fn topic(broker: &str) -> Topic {
 
 /// The test vectors of Kafka's `org.apache.kafka.common.utils.UtilsTest`.
 #[test]
-fn the_hash_of_a_key_is_kafkas() {
+fn murmur2_matches_kafka() {
     let check = |key: &str, expected: i32| {
         assert_eq!(murmur2(key.as_bytes()).cast_signed(), expected, "{key}")
     };
@@ -50,11 +50,11 @@ fn the_hash_of_a_key_is_kafkas() {
 }
 
 #[test]
-fn each_record_is_a_message_that_others_read_and_place_alike() {
+fn records_are_read_and_partitioned_as_by_other_clients() {
     let cluster = Cluster::start();
     let mut topic = topic(&cluster.address);
     topic
-        .reach()
+        .probe()
         .expect("the topic is made for whoever asks for it");
     let batch = records(500);
     topic.deliver(&batch, NOW).expect("it is taken");
@@ -103,8 +103,8 @@ fn each_record_is_a_message_that_others_read_and_place_alike() {
 }
 
 #[test]
-fn a_topic_that_is_known_by_name_and_not_listed_yet_takes_nothing() {
-    let broker = Broker::start(|_, _| Manner::Answer(0));
+fn delivery_fails_while_a_new_topic_has_no_listed_partition() {
+    let broker = Broker::start(|_, _| Behaviour::Answer(0));
     let mut topic = Topic::new(
         std::slice::from_ref(&broker.address),
         "unlisted",
@@ -123,9 +123,9 @@ fn a_topic_that_is_known_by_name_and_not_listed_yet_takes_nothing() {
 #[test]
 fn another_leader_and_a_lost_connection_are_no_failure() {
     let broker = Broker::start(|number, _| match number {
-        1 => Manner::Answer(NOT_LEADER),
-        3 => Manner::Break,
-        _ => Manner::Answer(0),
+        1 => Behaviour::Answer(NOT_LEADER),
+        3 => Behaviour::Break,
+        _ => Behaviour::Answer(0),
     });
     let mut topic = topic(&broker.address);
     for _ in 0..3 {
@@ -138,12 +138,12 @@ fn another_leader_and_a_lost_connection_are_no_failure() {
 
 #[test]
 fn an_oversized_batch_is_split_and_an_oversized_record_is_named() {
-    let broker = Broker::start(|_, count| Manner::Answer(if count > 3 { TOO_LARGE } else { 0 }));
+    let broker = Broker::start(|_, count| Behaviour::Answer(if count > 3 { TOO_LARGE } else { 0 }));
     topic(&broker.address)
         .deliver(&records(10), NOW)
         .expect("in parts");
     assert_eq!(broker.taken(), [2, 3, 2, 3], "halves of halves");
-    let broker = Broker::start(|_, _| Manner::Answer(TOO_LARGE));
+    let broker = Broker::start(|_, _| Behaviour::Answer(TOO_LARGE));
     // 6 bytes of its key, and 61 of the record.
     let expected = "record 1 has 67 bytes, and calls takes no message of that size: raise its `max.message.bytes`";
     assert_eq!(
@@ -166,12 +166,12 @@ fn a_refusal_or_timeout_is_explained_with_advice() {
             .to_string();
         assert!(why.contains(expected), "{why}");
     }
-    let few = Broker::start(|_, _| Manner::Answer(NOT_ENOUGH_REPLICAS));
+    let few = Broker::start(|_, _| Behaviour::Answer(NOT_ENOUGH_REPLICAS));
     check(
         &mut topic(&few.address),
         "for calls: fewer replicas are in sync than its `min.insync.replicas`",
     );
-    let silent = Broker::start(|_, _| Manner::Hang);
+    let silent = Broker::start(|_, _| Behaviour::Hang);
     let mut hung = Topic {
         time_limit: Duration::from_secs(1),
         ..topic(&silent.address)
@@ -182,7 +182,7 @@ fn a_refusal_or_timeout_is_explained_with_advice() {
     );
     let mut other = topic(&few.address);
     "other".clone_into(&mut other.name);
-    let why = other.reach().expect_err("there is none").to_string();
+    let why = other.probe().expect_err("there is none").to_string();
     assert_eq!(
         why,
         "the broker answered UnknownTopicOrPartition for other: create the topic, or correct `topic`"
@@ -195,7 +195,7 @@ fn a_refusal_or_timeout_is_explained_with_advice() {
         "Connection refused (os error 111): check that it is up",
     );
     // An unreachable broker causes only a short delay.
-    let well = Broker::start(|_, _| Manner::Answer(0));
+    let well = Broker::start(|_, _| Behaviour::Answer(0));
     let brokers = [nobody.to_string(), well.address.clone()];
     let mut both = Topic::new(&brokers, "calls", None, None);
     both.deliver(&records(1), NOW)
@@ -204,7 +204,7 @@ fn a_refusal_or_timeout_is_explained_with_advice() {
 
 #[test]
 fn a_user_authenticates_over_tls_to_a_trusted_broker() {
-    let broker = Broker::start_secured(|_, _| Manner::Answer(0), None);
+    let broker = Broker::start_secured(|_, _| Behaviour::Answer(0), None);
     let open = |sasl: Sasl, password: &str, authorities: &str| {
         let login = Some((sasl, "banyan".to_owned(), password.to_owned()));
         let brokers = [broker.address.clone()];
@@ -234,7 +234,7 @@ fn a_user_authenticates_over_tls_to_a_trusted_broker() {
         "{why}"
     );
     let why = topic(&broker.address)
-        .reach()
+        .probe()
         .expect_err("it wants TLS")
         .to_string();
     assert!(
@@ -247,7 +247,7 @@ fn a_user_authenticates_over_tls_to_a_trusted_broker() {
 fn a_broker_with_its_own_ca_gets_the_client_certificate_that_is_in_the_files_at_each_connection() {
     let [known, other] = [(); 2]
         .map(|()| generate_simple_self_signed(["banyan".to_owned()]).expect("a certificate"));
-    let broker = Broker::start_secured(|_, _| Manner::Answer(0), Some(&known.cert));
+    let broker = Broker::start_secured(|_, _| Behaviour::Answer(0), Some(&known.cert));
     let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| Some(dir.path().join(name).display().to_string());
     let write =
@@ -282,21 +282,21 @@ fn a_broker_with_its_own_ca_gets_the_client_certificate_that_is_in_the_files_at_
         ca: path("ca"),
         ..SinkTls::default()
     })
-    .reach()
+    .probe()
     .expect_err("it has no certificate");
     assert_eq!(broker.taken(), [1]);
 }
 
 #[test]
 fn partitions_are_listed_every_30_seconds_while_records_are_delivered() {
-    let broker = Broker::start(|_, _| Manner::Answer(0));
+    let broker = Broker::start(|_, _| Behaviour::Answer(0));
     let mut topic = topic(&broker.address);
     let mut lists_after = |ms: i64| {
-        let before = broker.seen.lists.load(Ordering::Relaxed);
+        let before = broker.state.lists.load(Ordering::Relaxed);
         topic
             .deliver(&records(1), WallTime(NOW.0 + ms))
             .expect("it is taken");
-        broker.seen.lists.load(Ordering::Relaxed) > before
+        broker.state.lists.load(Ordering::Relaxed) > before
     };
     assert_eq!(
         [0, 29_999, 30_000, 30_001].map(&mut lists_after),
@@ -406,7 +406,7 @@ impl Drop for Cluster {
 }
 
 /// A broker's behaviour for a Produce request.
-enum Manner {
+enum Behaviour {
     /// It answers with this error, or 0 for none.
     Answer(i16),
     Break,
@@ -414,19 +414,19 @@ enum Manner {
 }
 
 /// Chooses the behaviour from a request's number, counted from 0, and its message count.
-type Manners = fn(usize, i32) -> Manner;
+type Behaviours = fn(usize, i32) -> Behaviour;
 
 /// A broker with one topic, `calls`, of one partition. It ends with the test's process.
 struct Broker {
     address: String,
     /// Its self-signed certificate.
     authority: String,
-    seen: Arc<Seen>,
+    state: Arc<BrokerState>,
 }
 
-struct Seen {
+struct BrokerState {
     port: u16,
-    manners: Manners,
+    behaviours: Behaviours,
     /// The number of requests, and the message count of each accepted one.
     puts: Mutex<(usize, Vec<i32>)>,
     /// The number of Metadata requests.
@@ -434,12 +434,12 @@ struct Seen {
 }
 
 impl Broker {
-    fn start(manners: Manners) -> Broker {
-        Broker::start_with(manners, None, String::new())
+    fn start(behaviours: Behaviours) -> Broker {
+        Broker::start_with(behaviours, None, String::new())
     }
 
     /// Starts a broker that requires TLS, and this client certificate if there is one.
-    fn start_secured(manners: Manners, client: Option<&rcgen::Certificate>) -> Broker {
+    fn start_secured(behaviours: Behaviours, client: Option<&rcgen::Certificate>) -> Broker {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(client.map(|certificate| certificate.der().clone()));
         let clients =
@@ -455,29 +455,33 @@ impl Broker {
             )
             .with_single_cert(vec![own.cert.der().clone()], key.into())
             .expect("they belong together");
-        Broker::start_with(manners, Some(Arc::new(config)), own.cert.pem())
+        Broker::start_with(behaviours, Some(Arc::new(config)), own.cert.pem())
     }
 
-    fn start_with(manners: Manners, tls: Option<Arc<ServerConfig>>, authority: String) -> Broker {
+    fn start_with(
+        behaviours: Behaviours,
+        tls: Option<Arc<ServerConfig>>,
+        authority: String,
+    ) -> Broker {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port = listener.local_addr().expect("it is bound").port();
-        let seen = Arc::new(Seen {
+        let state = Arc::new(BrokerState {
             port,
-            manners,
+            behaviours,
             puts: Mutex::default(),
             lists: AtomicUsize::default(),
         });
-        let into = seen.clone();
+        let into = state.clone();
         thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
-                let seen = into.clone();
+                let state = into.clone();
                 let tls = tls.clone();
                 // A client that goes away has its own reasons.
                 thread::spawn(move || match tls {
-                    None => seen.serve(stream),
+                    None => state.serve(stream),
                     Some(tls) => {
                         let tls = ServerConnection::new(tls).expect("it is complete");
-                        seen.serve(StreamOwned::<_, TcpStream>::new(tls, stream))
+                        state.serve(StreamOwned::<_, TcpStream>::new(tls, stream))
                     }
                 });
             }
@@ -485,12 +489,12 @@ impl Broker {
         Broker {
             address: format!("127.0.0.1:{port}"),
             authority,
-            seen,
+            state,
         }
     }
 
     fn taken(&self) -> Vec<i32> {
-        self.seen
+        self.state
             .puts
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -499,7 +503,7 @@ impl Broker {
     }
 }
 
-impl Seen {
+impl BrokerState {
     /// Answers requests as <https://kafka.apache.org/protocol> has them, each in the one version that is
     /// offered.
     fn serve(&self, mut stream: impl Read + Write) -> io::Result<()> {
@@ -516,9 +520,9 @@ impl Seen {
             request.text();
             let answer = match api {
                 PRODUCE => match self.put(request) {
-                    Manner::Answer(error) => produced(error),
-                    Manner::Break => return Ok(()),
-                    Manner::Hang => continue,
+                    Behaviour::Answer(error) => produced(error),
+                    Behaviour::Break => return Ok(()),
+                    Behaviour::Hang => continue,
                 },
                 METADATA => self.metadata(request),
                 // Offer only the requested SASL mechanism.
@@ -549,7 +553,7 @@ impl Seen {
         }
     }
 
-    fn put(&self, mut request: Bytes<'_>) -> Manner {
+    fn put(&self, mut request: Bytes<'_>) -> Behaviour {
         assert_eq!(request.short(), -1, "no transaction");
         assert_eq!(
             request.short(),
@@ -564,9 +568,9 @@ impl Seen {
         request.take(57);
         let count = request.long();
         let mut puts = self.puts.lock().unwrap_or_else(PoisonError::into_inner);
-        let manner = (self.manners)(puts.0, count);
+        let manner = (self.behaviours)(puts.0, count);
         puts.0 += 1;
-        if let Manner::Answer(0) = manner {
+        if let Behaviour::Answer(0) = manner {
             puts.1.push(count);
         }
         manner

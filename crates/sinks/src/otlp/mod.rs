@@ -1,6 +1,6 @@
-//! Each call that has ended here as a trace for a collector of OpenTelemetry, by OTLP over HTTP with JSON
-//! (OTLP specification 1.x, "OTLP/HTTP"). A thread of its own does so: where the collector is slow or gone, it misses some,
-//! and calls notice nothing.
+//! Exports each call that has ended on this node as a trace to an OpenTelemetry collector, by OTLP over HTTP with JSON
+//! (OTLP specification 1.x, "OTLP/HTTP"). It runs on its own thread. If the collector is slow or down, traces are dropped,
+//! and calls are not affected.
 
 mod spans;
 
@@ -17,8 +17,8 @@ use node::world::agent;
 use node::{Audience, EndedCall, NodeHandle};
 
 use crate::Options;
-use crate::keeper::clean;
 use crate::retry_after::retry_after;
+use crate::task::one_line;
 
 /// A collector, as the node file names it.
 #[derive(Clone, Debug)]
@@ -69,11 +69,11 @@ impl Drop for Traces {
         let Some(thread) = self.thread.take() else {
             return;
         };
-        for _ in 0..STOP_TIMEOUT.as_millis() / STEP.as_millis() {
+        for _ in 0..STOP_TIMEOUT.as_millis() / POLL_INTERVAL.as_millis() {
             if thread.is_finished() {
                 return;
             }
-            thread::sleep(STEP);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 }
@@ -94,25 +94,26 @@ struct Exporter {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Outcome {
     /// Accepted, except for this many rejected spans.
-    Taken(u64, String),
+    Accepted(u64, String),
     /// A retryable failure.
-    Later(String),
+    Retryable(String),
     /// A permanent failure.
-    Never(String),
+    Permanent(String),
 }
 
 impl Exporter {
     fn run(mut self) {
-        while let Some(calls) = self.gather() {
+        while let Some(calls) = self.next_batch() {
             self.deliver(&calls);
         }
     }
 
-    /// The next calls: those of a second, or as many as fit into a request. Nothing once this is to end.
-    fn gather(&self) -> Option<Vec<EndedCall>> {
+    /// The next calls: those of a second, or as many as fit into a request. `None` once the exporter has stopped.
+    fn next_batch(&self) -> Option<Vec<EndedCall>> {
         let mut calls = Vec::new();
-        let mut end = None;
-        while calls.len() < BATCH_MAX && end.is_none_or(|end| self.clock.now() < end) {
+        let mut deadline = None;
+        while calls.len() < BATCH_MAX && deadline.is_none_or(|deadline| self.clock.now() < deadline)
+        {
             if self.stop.load(Ordering::Relaxed) {
                 match self.audience.calls.try_recv() {
                     Ok(call) => calls.push(call),
@@ -120,10 +121,10 @@ impl Exporter {
                 }
                 continue;
             }
-            match self.audience.calls.recv_timeout(STEP) {
+            match self.audience.calls.recv_timeout(POLL_INTERVAL) {
                 Ok(call) => {
                     calls.push(call);
-                    end.get_or_insert_with(|| self.clock.now() + GATHER);
+                    deadline.get_or_insert_with(|| self.clock.now() + BATCH_DELAY);
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => break,
@@ -136,32 +137,32 @@ impl Exporter {
     fn deliver(&mut self, calls: &[EndedCall]) {
         let body = spans::request(&self.node, calls);
         let count = calls.len() as u64;
-        let mut pause = PAUSE_MIN;
+        let mut backoff = BACKOFF_MIN;
         loop {
-            let (outcome, asked) = self.post(&body);
+            let (outcome, retry_delay) = self.post(&body);
             match outcome {
-                Outcome::Taken(rejected, why) => {
+                Outcome::Accepted(rejected, why) => {
                     add(&self.audience.told.delivered, count);
                     match rejected {
-                        0 => self.recover(),
+                        0 => self.log_recovery(),
                         _ => self.warn_of_failure(&format!("it rejected {rejected} spans: {why}")),
                     }
                     return;
                 }
-                Outcome::Later(why) if !self.stop.load(Ordering::Relaxed) => {
+                Outcome::Retryable(why) if !self.stop.load(Ordering::Relaxed) => {
                     self.warn_of_failure(&why)
                 }
-                Outcome::Never(why) | Outcome::Later(why) => {
+                Outcome::Permanent(why) | Outcome::Retryable(why) => {
                     add(&self.audience.told.lost, count);
                     self.warn_of_failure(&why);
                     return;
                 }
             }
-            let end = self.clock.now() + pause.max(asked.unwrap_or_default());
-            while self.clock.now() < end && !self.stop.load(Ordering::Relaxed) {
-                thread::sleep(STEP);
+            let deadline = self.clock.now() + backoff.max(retry_delay.unwrap_or_default());
+            while self.clock.now() < deadline && !self.stop.load(Ordering::Relaxed) {
+                thread::sleep(POLL_INTERVAL);
             }
-            pause = (pause * 2).min(PAUSE_MAX);
+            backoff = (backoff * 2).min(BACKOFF_MAX);
         }
     }
 
@@ -172,18 +173,18 @@ impl Exporter {
             request = request.header(name, value);
         }
         match request.send(body) {
-            Err(error) => (Outcome::Later(error.to_string()), None),
-            Ok(mut answer) => {
-                let status = answer.status().as_u16();
+            Err(error) => (Outcome::Retryable(error.to_string()), None),
+            Ok(mut response) => {
+                let status = response.status().as_u16();
                 // The body is only diagnostic.
-                let response_body = answer
+                let response_body = response
                     .body_mut()
                     .with_config()
                     .limit(RESPONSE_MAX)
                     .read_to_string();
                 (
                     outcome(status, &response_body.unwrap_or_default()),
-                    retry_after(answer.headers(), self.clock.wall()),
+                    retry_after(response.headers(), self.clock.wall()),
                 )
             }
         }
@@ -206,12 +207,12 @@ impl Exporter {
         tracing::warn!(
             "trace.otlp {}: {}{hint}. Calls are not affected; the traces of up to {WAITING_MAX} are queued, further ones are dropped",
             host(&self.url),
-            clean(why)
+            one_line(why)
         );
         self.last_warning = Some((now, self.last_warning.map_or(lost, |(_, lost)| lost)));
     }
 
-    fn recover(&mut self) {
+    fn log_recovery(&mut self) {
         let Some((_, before)) = self.last_warning.take() else {
             return;
         };
@@ -233,15 +234,16 @@ fn outcome(status: u16, response_body: &str) -> Outcome {
     let why = || format!("it answered {status} {response_body}");
     match status {
         200..300 => {
-            let answer: serde_json::Value = serde_json::from_str(response_body).unwrap_or_default();
-            let partial = &answer["partialSuccess"];
+            let response: serde_json::Value =
+                serde_json::from_str(response_body).unwrap_or_default();
+            let partial = &response["partialSuccess"];
             // A 64-bit number in JSON is a text; some write it as a number.
             let rejected = &partial["rejectedSpans"];
             let count = rejected
                 .as_str()
                 .and_then(|text| text.parse().ok())
                 .or(rejected.as_u64());
-            Outcome::Taken(
+            Outcome::Accepted(
                 count.unwrap_or(0),
                 partial["errorMessage"]
                     .as_str()
@@ -249,22 +251,22 @@ fn outcome(status: u16, response_body: &str) -> Outcome {
                     .to_owned(),
             )
         }
-        429 | 502 | 503 | 504 => Outcome::Later(why()),
-        _ => Outcome::Never(why()),
+        429 | 502 | 503 | 504 => Outcome::Retryable(why()),
+        _ => Outcome::Permanent(why()),
     }
 }
 
 /// The URL for traces at an endpoint.
 fn traces_url(endpoint: &str) -> String {
     let base = endpoint.trim_end_matches('/');
-    if base.ends_with(TRACES) {
+    if base.ends_with(TRACES_PATH) {
         base.to_owned()
     } else {
-        format!("{base}{TRACES}")
+        format!("{base}{TRACES_PATH}")
     }
 }
 
-/// The host and port of an address: the rest may be as good as a password.
+/// The host and port of an address: the rest may contain a secret.
 fn host(url: &str) -> &str {
     url.split('/')
         .nth(2)
@@ -274,7 +276,7 @@ fn host(url: &str) -> &str {
         .unwrap_or_default()
 }
 
-/// Reads `name=value,name=value`. What is no header field is left out.
+/// Reads `name=value,name=value`. Invalid header fields are skipped.
 fn headers(text: &str) -> Vec<(String, String)> {
     let pairs = text.split(',').filter_map(|pair| pair.split_once('='));
     pairs
@@ -292,20 +294,20 @@ fn headers(text: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-const TRACES: &str = "/v1/traces";
-/// So many calls wait at most: some 8 MB.
+const TRACES_PATH: &str = "/v1/traces";
+/// The maximum number of queued calls: about 8 MB.
 const WAITING_MAX: usize = 4_096;
 /// The maximum number of calls in a request.
 const BATCH_MAX: usize = 256;
 /// The time for which calls are batched.
-const GATHER: Duration = Duration::from_secs(1);
+const BATCH_DELAY: Duration = Duration::from_secs(1);
 /// The timeout of a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// The minimum interval between log messages about a failing collector.
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
-const STEP: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time allowed for the final export at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of bytes read from a response body.
@@ -338,21 +340,25 @@ mod tests {
     fn only_retryable_statuses_are_retried() {
         let none = String::new;
         for (status, response_body, expected) in [
-            (200, "{}", Outcome::Taken(0, none())),
-            (200, "", Outcome::Taken(0, none())),
+            (200, "{}", Outcome::Accepted(0, none())),
+            (200, "", Outcome::Accepted(0, none())),
             (
                 200,
                 r#"{"partialSuccess":{"rejectedSpans":"3","errorMessage":"too old"}}"#,
-                Outcome::Taken(3, "too old".to_owned()),
+                Outcome::Accepted(3, "too old".to_owned()),
             ),
             (
                 503,
                 "busy",
-                Outcome::Later("it answered 503 busy".to_owned()),
+                Outcome::Retryable("it answered 503 busy".to_owned()),
             ),
-            (429, "", Outcome::Later("it answered 429 ".to_owned())),
-            (400, "no", Outcome::Never("it answered 400 no".to_owned())),
-            (301, "", Outcome::Never("it answered 301 ".to_owned())),
+            (429, "", Outcome::Retryable("it answered 429 ".to_owned())),
+            (
+                400,
+                "no",
+                Outcome::Permanent("it answered 400 no".to_owned()),
+            ),
+            (301, "", Outcome::Permanent("it answered 301 ".to_owned())),
         ] {
             assert_eq!(outcome(status, response_body), expected);
         }

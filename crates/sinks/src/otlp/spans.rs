@@ -30,17 +30,14 @@ pub(super) fn request(node: &str, calls: &[EndedCall]) -> Vec<u8> {
 fn spans(call: &EndedCall) -> Vec<Value> {
     let cdr = &*call.cdr;
     let record = call.record.as_deref();
-    let mut spans = vec![whole(cdr, record)];
+    let mut spans = vec![call_span(cdr, record)];
     if !cdr.is_forward() {
-        spans.extend(
-            (0..)
-                .zip(&cdr.attempts)
-                .map(|(number, tried)| attempt(cdr, record, number, tried)),
-        );
-        spans.extend(
-            cdr.answered_at
-                .map(|answered_at| conversation(cdr, answered_at)),
-        );
+        for (number, attempt) in cdr.attempts.iter().enumerate() {
+            spans.push(attempt_span(cdr, record, number, attempt));
+        }
+        if let Some(answered_at) = cdr.answered_at {
+            spans.push(conversation_span(cdr, answered_at));
+        }
     }
     spans
 }
@@ -71,13 +68,13 @@ fn hex(bytes: &[u8], length: usize) -> String {
 }
 
 /// The span of the call itself.
-const WHOLE: &str = "call";
-const INTERNAL: u8 = 1;
-const SERVER: u8 = 2;
-const CLIENT: u8 = 3;
-const ERROR: u8 = 2;
+const CALL_SPAN: &str = "call";
+const KIND_INTERNAL: u8 = 1;
+const KIND_SERVER: u8 = 2;
+const KIND_CLIENT: u8 = 3;
+const STATUS_ERROR: u8 = 2;
 
-fn whole(cdr: &Cdr, record: Option<&CallRecord>) -> Value {
+fn call_span(cdr: &Cdr, record: Option<&CallRecord>) -> Value {
     let mut attributes = Attributes::default();
     attributes.text("sip.method", "INVITE");
     attributes.text("sip.call_id", &cdr.call_id_a);
@@ -97,7 +94,7 @@ fn whole(cdr: &Cdr, record: Option<&CallRecord>) -> Value {
     }
     attributes.text("banyan.caller", &cdr.facts.from);
     attributes.text("banyan.callee", &cdr.facts.to);
-    attributes.text("banyan.ended_by", by(cdr));
+    attributes.text("banyan.ended_by", ended_by(cdr));
     attributes.text("banyan.reason", &cdr.reason);
     attributes.text("banyan.events", &cdr.events.join(", "));
     attributes.number("banyan.node.start", cdr.node_start.0);
@@ -106,8 +103,8 @@ fn whole(cdr: &Cdr, record: Option<&CallRecord>) -> Value {
     if let Some(record) = record {
         attributes.flow("client", &record.admit.ingress);
     }
-    let moments = [("ringing", cdr.ringing_at), ("answered", cdr.answered_at)];
-    let events = moments
+    let milestones = [("ringing", cdr.ringing_at), ("answered", cdr.answered_at)];
+    let events = milestones
         .iter()
         .filter_map(|(name, at)| Some(json!({"name": name, "timeUnixNano": nanos((*at)?)})));
     let is_failure = match (cdr.answered_at, cdr.hangup_by) {
@@ -117,15 +114,15 @@ fn whole(cdr: &Cdr, record: Option<&CallRecord>) -> Value {
     let forwards = cdr.is_forward();
     let mut span = json!({
         "traceId": trace_id(cdr),
-        "spanId": if forwards { span_id(cdr, "forwarded") } else { span_id(cdr, WHOLE) },
-        "name": if forwards { "forwarded call" } else { WHOLE },
-        "kind": SERVER,
+        "spanId": if forwards { span_id(cdr, "forwarded") } else { span_id(cdr, CALL_SPAN) },
+        "name": if forwards { "forwarded call" } else { CALL_SPAN },
+        "kind": KIND_SERVER,
         "startTimeUnixNano": nanos(cdr.started_at),
         "endTimeUnixNano": nanos(cdr.ended_at),
         "events": events.collect::<Vec<_>>(),
     });
     if forwards {
-        span["parentSpanId"] = span_id(cdr, WHOLE).into();
+        span["parentSpanId"] = span_id(cdr, CALL_SPAN).into();
     }
     finish(
         span,
@@ -134,7 +131,12 @@ fn whole(cdr: &Cdr, record: Option<&CallRecord>) -> Value {
     )
 }
 
-fn attempt(cdr: &Cdr, record: Option<&CallRecord>, number: usize, attempt: &CdrAttempt) -> Value {
+fn attempt_span(
+    cdr: &Cdr,
+    record: Option<&CallRecord>,
+    number: usize,
+    attempt: &CdrAttempt,
+) -> Value {
     let is_last = number + 1 == cdr.attempts.len();
     let ended_at = attempt.ended_at.unwrap_or(cdr.ended_at);
     let ended_at = match cdr.answered_at {
@@ -190,16 +192,16 @@ fn attempt(cdr: &Cdr, record: Option<&CallRecord>, number: usize, attempt: &CdrA
     let span = json!({
         "traceId": trace_id(cdr),
         "spanId": span_id(cdr, &format!("attempt {number}")),
-        "parentSpanId": span_id(cdr, WHOLE),
+        "parentSpanId": span_id(cdr, CALL_SPAN),
         "name": "attempt",
-        "kind": CLIENT,
+        "kind": KIND_CLIENT,
         "startTimeUnixNano": nanos(attempt.started_at),
         "endTimeUnixNano": nanos(ended_at),
     });
     finish(span, attributes, is_failure.then_some((status, why)))
 }
 
-fn conversation(cdr: &Cdr, answered_at: WallTime) -> Value {
+fn conversation_span(cdr: &Cdr, answered_at: WallTime) -> Value {
     let mut attributes = Attributes::default();
     let legs = [
         ("caller", &cdr.codec_a, cdr.ingress_quality),
@@ -232,9 +234,9 @@ fn conversation(cdr: &Cdr, answered_at: WallTime) -> Value {
     let span = json!({
         "traceId": trace_id(cdr),
         "spanId": span_id(cdr, "conversation"),
-        "parentSpanId": span_id(cdr, WHOLE),
+        "parentSpanId": span_id(cdr, CALL_SPAN),
         "name": "conversation",
-        "kind": INTERNAL,
+        "kind": KIND_INTERNAL,
         "startTimeUnixNano": nanos(answered_at),
         "endTimeUnixNano": nanos(cdr.ended_at),
     });
@@ -246,13 +248,13 @@ fn finish(mut span: Value, mut attributes: Attributes, failure: Option<(u16, &st
         if status >= 300 {
             attributes.text("error.type", &status.to_string());
         }
-        span["status"] = json!({"code": ERROR, "message": masked(why)});
+        span["status"] = json!({"code": STATUS_ERROR, "message": masked(why)});
     }
     span["attributes"] = attributes.0.into();
     span
 }
 
-fn by(cdr: &Cdr) -> &'static str {
+fn ended_by(cdr: &Cdr) -> &'static str {
     match cdr.hangup_by {
         HangupBy::Caller => "caller",
         HangupBy::Callee => "callee",
@@ -432,7 +434,7 @@ mod tests {
     #[test]
     fn only_a_failure_has_the_error_status() {
         let answered = Some(WallTime(1_200));
-        for (status, by, answered_at, expected) in [
+        for (status, ended_by, answered_at, expected) in [
             (403, HangupBy::System, None, true),
             (486, HangupBy::Callee, None, true),
             (487, HangupBy::Caller, None, false),
@@ -442,13 +444,17 @@ mod tests {
         ] {
             let cdr = Cdr {
                 sip_status: status,
-                hangup_by: by,
+                hangup_by: ended_by,
                 answered_at,
                 ended_at: WallTime(1_500),
                 ..refused()
             };
             let spans = exported(cdr);
-            assert_eq!(spans[0]["status"]["code"] == 2, expected, "{status} {by:?}");
+            assert_eq!(
+                spans[0]["status"]["code"] == 2,
+                expected,
+                "{status} {ended_by:?}"
+            );
             assert_eq!(spans.len(), if answered_at.is_some() { 2 } else { 1 });
         }
     }

@@ -12,7 +12,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, Error};
 
 use super::error::{ConnectError, OpenError, ServerError};
-use super::stream::Secure;
+use super::stream::MakeRustlsConnect;
 use crate::tls::{Check, Trust};
 
 /// The servers of a database, and how to connect to them.
@@ -51,7 +51,7 @@ impl Connector {
         }
         let timeout = config
             .get_connect_timeout()
-            .map_or(CONNECT, |timeout| CONNECT.min(*timeout));
+            .map_or(CONNECT_TIMEOUT, |timeout| CONNECT_TIMEOUT.min(*timeout));
         config.connect_timeout(timeout);
         let check = match (mode, &files.ca) {
             // Anybody gets a certificate from a public CA, so the issuer alone would prove nothing.
@@ -82,7 +82,7 @@ impl Connector {
         if self.config.get_ssl_negotiation() == SslNegotiation::Direct {
             tls.alpn_protocols = vec![b"postgresql".to_vec()];
         }
-        let secure = Secure(Arc::new(tls));
+        let tls_connector = MakeRustlsConnect(Arc::new(tls));
         let mut servers: Vec<&Server> = self.servers.iter().collect();
         if self.config.get_load_balance_hosts() == LoadBalanceHosts::Random {
             servers.sort_by_cached_key(|_| {
@@ -93,18 +93,26 @@ impl Connector {
         }
         let mut failures = Vec::new();
         for server in servers {
-            let error = match tokio::time::timeout(CONNECT, self.connect_to(server, &secure)).await
+            let error = match tokio::time::timeout(
+                CONNECT_TIMEOUT,
+                self.connect_to(server, &tls_connector),
+            )
+            .await
             {
                 Ok(Ok(client)) => return Ok(client),
                 Ok(Err(error)) => error,
-                Err(_) => ServerError::Timeout(CONNECT),
+                Err(_) => ServerError::Timeout(CONNECT_TIMEOUT),
             };
             failures.push((server.host.clone(), error));
         }
         Err(ConnectError::NoServer(failures))
     }
 
-    async fn connect_to(&self, server: &Server, secure: &Secure) -> Result<Client, ServerError> {
+    async fn connect_to(
+        &self,
+        server: &Server,
+        tls_connector: &MakeRustlsConnect,
+    ) -> Result<Client, ServerError> {
         let mut config = self.config.clone();
         config.host(&server.host).port(server.port);
         if let Some(address) = server.address {
@@ -120,9 +128,9 @@ impl Connector {
             SslMode::Prefer => (Attempt::Prefer, Some((Attempt::Disable, "without TLS"))),
             SslMode::Require | SslMode::VerifyCa | SslMode::VerifyFull => (Attempt::Require, None),
         };
-        match (attempt(config.ssl_mode(first), secure).await, second) {
+        match (attempt(config.ssl_mode(first), tls_connector).await, second) {
             (Err(error), Some((second, how))) if may_depend_on_tls(&error) => {
-                let retry = attempt(config.ssl_mode(second), secure).await;
+                let retry = attempt(config.ssl_mode(second), tls_connector).await;
                 retry.map_err(|second| ServerError::BothAttempts {
                     first: error,
                     how,
@@ -134,8 +142,8 @@ impl Connector {
     }
 }
 
-async fn attempt(config: &Config, secure: &Secure) -> Result<Client, Error> {
-    let (client, connection) = config.connect(secure.clone()).await?;
+async fn attempt(config: &Config, tls_connector: &MakeRustlsConnect) -> Result<Client, Error> {
+    let (client, connection) = config.connect(tls_connector.clone()).await?;
     // A connection ends with its client; the client's next query reports any error.
     tokio::spawn(async move {
         let _ = connection.await;
@@ -175,7 +183,7 @@ fn driver_parameter(key: &str, value: &str) -> Option<String> {
 }
 
 /// The time for one server.
-const CONNECT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests {

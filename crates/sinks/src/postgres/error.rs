@@ -65,7 +65,7 @@ pub(super) enum Fault {
     /// The database did not respond in time.
     Timeout,
     /// This record number already exists, for another call.
-    Taken(i64),
+    Conflict(i64),
     /// The table ends with this record, and the batch does not follow it.
     Gap(u64),
 }
@@ -80,7 +80,7 @@ impl fmt::Display for TableError {
                 "the database did not answer within {} s",
                 PATIENCE.as_secs()
             ),
-            Fault::Taken(number) => write!(
+            Fault::Conflict(number) => write!(
                 f,
                 "record {number} is in {table} already, and is another call's: the table belongs to another \
                  cluster; name another `table`"
@@ -92,7 +92,7 @@ impl fmt::Display for TableError {
             Fault::Database(error) => {
                 let message = error_message(error);
                 match error.code() {
-                    Some(code) if FOREIGN.contains(code) => write!(
+                    Some(code) if SCHEMA_MISMATCH.contains(code) => write!(
                         f,
                         "{table} is not a table of call detail records ({message}): name another `table`, which is made if it \
                          is missing, or rename this one"
@@ -146,7 +146,7 @@ fn error_message(error: &Error) -> String {
 }
 
 /// The errors that indicate a table with a different schema.
-const FOREIGN: [SqlState; 5] = [
+const SCHEMA_MISMATCH: [SqlState; 5] = [
     SqlState::UNDEFINED_COLUMN,
     SqlState::DATATYPE_MISMATCH,
     SqlState::INVALID_COLUMN_REFERENCE,

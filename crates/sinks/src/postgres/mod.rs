@@ -1,4 +1,4 @@
-//! A table of a PostgreSQL database. The number of a record is its primary key, so that each is there once,
+//! A table of a PostgreSQL database. The number of a record is its primary key, so that each is stored once,
 //! however often it is delivered.
 
 mod connector;
@@ -31,7 +31,7 @@ pub(crate) struct Table {
     name: String,
     /// The highest `seq` that a new connection found. A promoted standby may lack the last commits.
     newest: Option<u64>,
-    /// The columns of its primary key: one of `KEYS`.
+    /// The columns of its primary key: one of `PRIMARY_KEYS`.
     key: &'static str,
 }
 
@@ -82,14 +82,14 @@ impl Table {
             client: None,
             name,
             newest: None,
-            key: KEYS[0],
+            key: PRIMARY_KEYS[0],
         })
     }
 
     /// Runs an operation on the connection, with a timeout. Reconnects if the connection was lost while idle.
     fn with_client(&mut self, batch: Option<(&str, &Batch)>) -> Result<(), Fault> {
-        let known = self.client.take();
-        let was_known = known.is_some();
+        let existing = self.client.take();
+        let was_connected = existing.is_some();
         let Table {
             connector,
             name,
@@ -98,7 +98,7 @@ impl Table {
             ..
         } = self;
         let work = async {
-            let client = match known {
+            let client = match existing {
                 Some(client) => client,
                 None => {
                     let client = connector.connect().await.map_err(Fault::Connect)?;
@@ -112,7 +112,7 @@ impl Table {
                     return Ok((client, Some(newest)));
                 }
                 (Some((records, batch)), _) => {
-                    put(&client, name, key, records, batch.len()).await?
+                    insert_batch(&client, name, key, records, batch.len()).await?
                 }
                 (None, _) => client.batch_execute("").await.map_err(Fault::Database)?,
             }
@@ -126,9 +126,12 @@ impl Table {
         {
             Ok((client, gap)) => {
                 self.client = Some(client);
-                gap.map_or(Ok(()), |newest| Err(Fault::Gap(newest)))
+                match gap {
+                    Some(newest) => Err(Fault::Gap(newest)),
+                    None => Ok(()),
+                }
             }
-            Err(Fault::Database(error)) if was_known && error.as_db_error().is_none() => {
+            Err(Fault::Database(error)) if was_connected && error.as_db_error().is_none() => {
                 self.with_client(batch)
             }
             Err(fault) => Err(fault),
@@ -150,22 +153,22 @@ impl BlockingSink for Table {
             .map_err(|fault| self.explain(fault))
     }
 
-    fn rest(&mut self, _: WallTime) -> Result<(), SinkError> {
+    fn on_idle(&mut self, _: WallTime) -> Result<(), SinkError> {
         if self.client.is_none() {
             return Ok(());
         }
         // Unsolicited messages, such as a shutdown notice, are read only while the runtime is driven.
         self.runtime
-            .block_on(async { tokio::time::sleep(MOMENT).await });
+            .block_on(async { tokio::time::sleep(IDLE_POLL).await });
         let is_lost = self.client.as_ref().is_some_and(Client::is_closed);
-        if is_lost { self.reach() } else { Ok(()) }
+        if is_lost { self.probe() } else { Ok(()) }
     }
 
     fn take_newest(&mut self) -> Option<u64> {
         self.newest.take()
     }
 
-    fn reach(&mut self) -> Result<(), SinkError> {
+    fn probe(&mut self) -> Result<(), SinkError> {
         self.with_client(None).map_err(|fault| self.explain(fault))
     }
 }
@@ -194,7 +197,7 @@ async fn newest(client: &Client, table: &str) -> Result<Option<u64>, Error> {
 }
 
 /// Puts records into a table, which is made if it is missing. Sets `key` to the one that the table has.
-async fn put(
+async fn insert_batch(
     client: &Client,
     table: &str,
     key: &mut &'static str,
@@ -203,66 +206,76 @@ async fn put(
 ) -> Result<(), Fault> {
     let run = async |key: &str, records: &str| {
         client
-            .execute_typed(&insert(table, key), &[(&records, Type::TEXT)])
+            .execute_typed(&insert_sql(table, key), &[(&records, Type::TEXT)])
             .await
     };
-    let is = |done: &Result<u64, Error>, code: SqlState| {
-        done.as_ref()
+    let failed_with = |result: &Result<u64, Error>, code: SqlState| {
+        result
+            .as_ref()
             .is_err_and(|error| error.code() == Some(&code))
     };
     let mut records = records.to_owned();
-    let mut done = run(key, &records).await;
+    let mut result = run(key, &records).await;
     // The server finds these faults in this order.
-    if is(&done, SqlState::UNDEFINED_TABLE) {
+    if failed_with(&result, SqlState::UNDEFINED_TABLE) {
         client
-            .batch_execute(&create(table))
+            .batch_execute(&create_table_sql(table))
             .await
             .map_err(Fault::Database)?;
-        done = run(key, &records).await;
+        result = run(key, &records).await;
     }
-    if is(&done, SqlState::UNTRANSLATABLE_CHARACTER) {
-        records = storable(client, &records).await.map_err(Fault::Database)?;
-        done = run(key, &records).await;
+    if failed_with(&result, SqlState::UNTRANSLATABLE_CHARACTER) {
+        records = replace_untranslatable(client, &records)
+            .await
+            .map_err(Fault::Database)?;
+        result = run(key, &records).await;
     }
-    if is(&done, SqlState::INVALID_COLUMN_REFERENCE) {
-        *key = if *key == KEYS[0] { KEYS[1] } else { KEYS[0] };
-        done = run(key, &records).await;
+    if failed_with(&result, SqlState::INVALID_COLUMN_REFERENCE) {
+        *key = if *key == PRIMARY_KEYS[0] {
+            PRIMARY_KEYS[1]
+        } else {
+            PRIMARY_KEYS[0]
+        };
+        result = run(key, &records).await;
     }
-    if done.map_err(Fault::Database)? == count {
+    if result.map_err(Fault::Database)? == count {
         return Ok(());
     }
     // Some rows existed already. Check that they are from an earlier delivery of the same calls.
-    let others = client
-        .query_typed(&others(table), &[(&records, Type::TEXT)])
+    let conflicts = client
+        .query_typed(&conflicts_sql(table), &[(&records, Type::TEXT)])
         .await
         .map_err(Fault::Database)?;
-    match others.first().map(|row| row.try_get::<_, i64>(0)) {
-        Some(Ok(number)) => Err(Fault::Taken(number)),
+    match conflicts.first().map(|row| row.try_get::<_, i64>(0)) {
+        Some(Ok(number)) => Err(Fault::Conflict(number)),
         Some(Err(error)) => Err(Fault::Database(error)),
         None => Ok(()),
     }
 }
 
 /// The text with `?` for each character that the database's encoding lacks. Only the server knows which those are.
-async fn storable(client: &Client, text: &str) -> Result<String, Error> {
-    let letters: BTreeSet<char> = text.chars().filter(|letter| !letter.is_ascii()).collect();
+async fn replace_untranslatable(client: &Client, text: &str) -> Result<String, Error> {
+    let characters: BTreeSet<char> = text
+        .chars()
+        .filter(|character| !character.is_ascii())
+        .collect();
     // The queries are pipelined, so they take about one round trip.
-    let probes = letters.into_iter().map(async |letter| {
+    let probes = characters.into_iter().map(async |character| {
         match client
-            .execute_typed("SELECT $1", &[(&letter.to_string(), Type::TEXT)])
+            .execute_typed("SELECT $1", &[(&character.to_string(), Type::TEXT)])
             .await
         {
             Err(error) if error.code() == Some(&SqlState::UNTRANSLATABLE_CHARACTER) => {
-                Ok(Some(letter))
+                Ok(Some(character))
             }
             result => result.map(|_| None),
         }
     });
     let lacking: BTreeSet<char> = try_join_all(probes).await?.into_iter().flatten().collect();
-    Ok(text.replace(|letter| lacking.contains(&letter), "?"))
+    Ok(text.replace(|character| lacking.contains(&character), "?"))
 }
 
-fn create(table: &str) -> String {
+fn create_table_sql(table: &str) -> String {
     let columns = COLUMNS.map(|(name, kind, _)| {
         let rule = if name == "seq" { " PRIMARY KEY" } else { "" };
         format!("{name} {kind}{rule}")
@@ -273,7 +286,7 @@ fn create(table: &str) -> String {
     )
 }
 
-fn insert(table: &str, key: &str) -> String {
+fn insert_sql(table: &str, key: &str) -> String {
     let names = COLUMNS.map(|(name, ..)| name).join(", ");
     let values = COLUMNS
         .map(|(_, kind, field)| format!("(r->>'{field}')::{kind}"))
@@ -285,7 +298,7 @@ fn insert(table: &str, key: &str) -> String {
 }
 
 /// The first record that is in the table as another call's.
-fn others(table: &str) -> String {
+fn conflicts_sql(table: &str) -> String {
     format!(
         "SELECT t.seq FROM jsonb_array_elements($1::jsonb) r JOIN {table} t ON t.seq = (r->>'seq')::bigint \
          WHERE t.id <> r->>'id' OR t.started_at <> (r->>'started_at')::timestamptz ORDER BY 1 LIMIT 1"
@@ -316,8 +329,8 @@ fn without_nul(json: Vec<u8>) -> String {
 }
 
 /// The primary keys that a table may have. That of a partitioned table must include the column that it is partitioned by.
-const KEYS: [&str; 2] = ["seq", "seq, ended_at"];
-const MOMENT: Duration = Duration::from_millis(1);
+const PRIMARY_KEYS: [&str; 2] = ["seq", "seq, ended_at"];
+const IDLE_POLL: Duration = Duration::from_millis(1);
 
 #[cfg(test)]
 mod tests {

@@ -15,26 +15,26 @@ use x509_parser::signature_algorithm::SignatureAlgorithm;
 
 /// A TLS connector.
 #[derive(Clone)]
-pub(super) struct Secure(pub(super) Arc<ClientConfig>);
+pub(super) struct MakeRustlsConnect(pub(super) Arc<ClientConfig>);
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for Secure {
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for MakeRustlsConnect {
     type Stream = Stream<S>;
-    type TlsConnect = Connect;
+    type TlsConnect = RustlsConnect;
     type Error = rustls::Error;
 
-    fn make_tls_connect(&mut self, domain: &str) -> Result<Connect, rustls::Error> {
+    fn make_tls_connect(&mut self, domain: &str) -> Result<RustlsConnect, rustls::Error> {
         // A Unix socket has no name, and its connector is not used. No certificate has the reserved name (RFC 6761 §6.4).
         let name =
             ServerName::try_from(domain.to_owned()).or_else(|_| ServerName::try_from("invalid"));
         let name = name.map_err(|error| rustls::Error::General(error.to_string()))?;
-        ClientConnection::new(self.0.clone(), name).map(|tls| Connect(Box::new(tls)))
+        ClientConnection::new(self.0.clone(), name).map(|tls| RustlsConnect(Box::new(tls)))
     }
 }
 
 /// A connection that is about to be secured.
-pub(super) struct Connect(Box<ClientConnection>);
+pub(super) struct RustlsConnect(Box<ClientConnection>);
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Connect {
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for RustlsConnect {
     type Stream = Stream<S>;
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = io::Result<Stream<S>>> + Send>>;
@@ -68,11 +68,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
     /// Sends all pending TLS data.
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.tls.wants_write() {
-            let mut wire = Wire {
+            let mut adapter = SyncAdapter {
                 io: &mut self.io,
                 context,
             };
-            match self.tls.write_tls(&mut wire) {
+            match self.tls.write_tls(&mut adapter) {
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Poll::Pending,
                 Err(error) => return Poll::Ready(Err(error)),
@@ -81,13 +81,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
         Pin::new(&mut self.io).poll_flush(context)
     }
 
-    /// Takes what has come; false at the end.
+    /// Reads TLS records from the socket. Returns false at the end of the stream.
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
-        let mut wire = Wire {
+        let mut adapter = SyncAdapter {
             io: &mut self.io,
             context,
         };
-        match self.tls.read_tls(&mut wire) {
+        match self.tls.read_tls(&mut adapter) {
             Ok(0) => Poll::Ready(Ok(false)),
             Ok(_) => match self.tls.process_new_packets() {
                 Ok(_) => Poll::Ready(Ok(true)),
@@ -135,7 +135,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<S> {
     ) -> Poll<io::Result<usize>> {
         loop {
             match self.tls.writer().write(from) {
-                // Its memory is full.
+                // rustls's send buffer is full.
                 Ok(0) if !from.is_empty() => ready!(self.poll_send(context))?,
                 written => return Poll::Ready(written),
             }
@@ -193,12 +193,12 @@ fn end_point_hash(certificate: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Adapts the connection for rustls: an operation that would block returns an error.
-struct Wire<'a, 'c, S> {
+struct SyncAdapter<'a, 'c, S> {
     io: &'a mut S,
     context: &'a mut Context<'c>,
 }
 
-impl<S: AsyncRead + Unpin> Read for Wire<'_, '_, S> {
+impl<S: AsyncRead + Unpin> Read for SyncAdapter<'_, '_, S> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let mut into = ReadBuf::new(into);
         match Pin::new(&mut self.io).poll_read(self.context, &mut into) {
@@ -208,7 +208,7 @@ impl<S: AsyncRead + Unpin> Read for Wire<'_, '_, S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> Write for Wire<'_, '_, S> {
+impl<S: AsyncWrite + Unpin> Write for SyncAdapter<'_, '_, S> {
     fn write(&mut self, from: &[u8]) -> io::Result<usize> {
         match Pin::new(&mut self.io).poll_write(self.context, from) {
             Poll::Ready(result) => result,
