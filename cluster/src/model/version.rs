@@ -1,7 +1,7 @@
 //! The semantics of commands at each `apply_version`. A cluster goes straight to the version that all its nodes
 //! support, so released data is at 0 or at the version of a release.
 
-use trunk::{ApplyError, Kind, Matching, Resource};
+use trunk::{ApplyError, Features, Kind, Matching, Resource};
 
 /// The newest version that this program knows. A change of what a command does, or of what is stored, is gated by it; it is
 /// raised first if a release has it already.
@@ -161,6 +161,23 @@ impl Version {
             Matching::ByForm
         } else {
             Matching::Specific
+        }
+    }
+
+    /// What calls may use.
+    pub fn features(self) -> Features {
+        Features {
+            runs_flows: self.runs_flows(),
+            has_numbered_fields: self.has_numbered_fields(),
+            bills_forwards: self.bills_forwards(),
+            records_moves: self.records_moves(),
+            has_ratings: self.has_ratings(),
+            records_reinvites: self.records_reinvites(),
+            restricts_targets: self.restricts_targets(),
+            separates_tenants: self.separates_tenants(),
+            records_events: self.records_events(),
+            passes_channels: self.passes_channels(),
+            matching: self.matching(),
         }
     }
 

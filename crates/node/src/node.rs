@@ -467,7 +467,7 @@ impl NodeHandle {
         );
         let context = home.context();
         let queries = {
-            let routing = trunk::Routing::new(0, &*context.bindings, self.wall());
+            let routing = context.routing(0, self.wall());
             trunk::NumberQuery::of_call(
                 &context.resources,
                 caller,

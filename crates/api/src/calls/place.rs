@@ -80,7 +80,7 @@ pub(crate) async fn place(
         .plan(
             &resources,
             &party,
-            Routing::new(0, &trunk::NoBindings, node.wall()),
+            Routing::offline(0, node.wall()),
         );
         match plan {
             Ok(plan) if plan.emergency => {

@@ -168,11 +168,9 @@ pub(crate) async fn way(
         .get(caller.name())
         .ok_or_else(unknown)?;
     let routing = Routing {
-        draw: 0,
-        bindings: &*context.bindings,
-        now,
         caller: &from,
         lookups: Lookups::Done(&numbers),
+        ..context.routing(0, now)
     };
     let schedules = schedules::of(&context.resources, trunk, &number, now);
     let plan = plan.and_then(|plan| match unpriced(trunk, &plan, &context, routing) {
@@ -269,7 +267,7 @@ fn targets(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) 
         };
         let gateway =
             Some(&target.party).filter(|party| party.trunk().is_none() && !plan.emergency);
-        let demotion = gateway.and_then(|gateway| context.bindings.demotion(gateway.name()));
+        let demotion = gateway.and_then(|gateway| context.health.demotion(gateway.name()));
         WayTarget {
             party: format!("{} {}", target.party.scope().kind(), target.party.name()),
             uri: target.uri.to_string(),
@@ -369,5 +367,5 @@ fn is_down(target: &Target, context: &Context) -> bool {
         }),
         Party::Trunk { .. } => None,
     };
-    !target.is_application() && context.bindings.is_down(named.unwrap_or(&at))
+    !target.is_application() && context.health.is_down(named.unwrap_or(&at))
 }

@@ -7,7 +7,7 @@ use config::{NodeFile, Severity};
 use serde_json::{Value, json};
 use sip::verdict::{self, Extensions, Rules, Verdict};
 use sip::{Framing, Message, Method, Name, reason_of};
-use trunk::{Bindings, Identified, Party, Registered, RequestOrigin, Resources, SipTarget, Trunk};
+use trunk::{Features, Identified, Party, RequestOrigin, Resources, Trunk};
 
 use crate::cli::{ExplainArgs, Transport};
 use crate::failure::{Failure, Result};
@@ -238,7 +238,7 @@ impl Policy<'_> {
             .plan_with(
                 party,
                 &called,
-                trunk::Routing::new(0, &Offline, env::Clock::wall(&node::SystemClock::start())),
+                trunk::Routing { features: Features::ALL, ..trunk::Routing::offline(0, env::Clock::wall(&node::SystemClock::start())) },
             )
             .map_err(|reject| {
                 line(out, "rule", reject.rule());
@@ -271,24 +271,6 @@ impl Policy<'_> {
             );
         }
         Ok(())
-    }
-}
-
-/// Bindings without a cluster: no registrations, no target down, and flows enabled.
-#[derive(Debug)]
-struct Offline;
-
-impl Bindings for Offline {
-    fn of(&self, _: &trunk::Name, _: u8) -> Option<Registered> {
-        None
-    }
-
-    fn is_down(&self, _: &SipTarget) -> bool {
-        false
-    }
-
-    fn runs_flows(&self) -> bool {
-        true
     }
 }
 

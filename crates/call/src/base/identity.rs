@@ -145,7 +145,7 @@ impl Identity {
 
     /// Gives the legs of a restored call the trunks and gateways that have been deleted or have changed hands since they began.
     pub fn retain_deleted_parties(&mut self) {
-        let deleted = self.context.bindings.deleted_parties(self.id.0);
+        let deleted = self.context.calls.deleted_parties(self.id);
         for side in Side::BOTH {
             let Some(party) = self.party_of(side) else {
                 continue;
@@ -198,7 +198,7 @@ impl Identity {
 
     /// A trunk that has passed to another tenant counts as deleted, so that the call plans no leg for its new owner.
     fn hide_handed_over_trunks(&mut self) {
-        let trunks = self.context.bindings.handed_over_trunks(self.id.0);
+        let trunks = self.context.calls.handed_over_trunks(self.id);
         if trunks.is_empty() {
             return;
         }
@@ -285,8 +285,8 @@ impl Identity {
     /// The id of the tenant that the call knows by this name.
     pub fn tenant_id(&self, name: &Name) -> trunk::TenantId {
         self.context
-            .bindings
-            .deleted_tenant(self.id.0, name)
+            .calls
+            .deleted_tenant(self.id, name)
             .unwrap_or_else(|| self.resources().tenant_id(name))
     }
 
@@ -499,7 +499,7 @@ impl Identity {
     pub fn may_transfer(&self, side: Side) -> bool {
         self.settings(side)
             .is_some_and(|settings| settings.access.serves("REFER"))
-            && self.context.bindings.has_numbered_fields()
+            && self.context.features().has_numbered_fields
     }
 
     /// The party of a side; the callee's is known from the first attempt on.
@@ -640,7 +640,7 @@ impl Identity {
             .addresses
             .contains(&(flow.transport, flow.local))
             && !flow.is_internal()
-            && self.context.bindings.awaits_address().is_some()
+            && self.context.status.awaits_address().is_some()
     }
 
     /// The last known flow of a restored leg, without its connection, which belonged to another process.
@@ -710,16 +710,14 @@ impl Identity {
     /// its transport or is a registered Contact.
     pub fn outgrows_udp(&self, target: &Target, flow: Flow, length: usize) -> bool {
         let Context {
-            resources,
-            bindings,
-            ..
+            resources, health, ..
         } = &*self.context;
         flow.transport == Transport::Udp
             && length > DATAGRAM_MAX
             && target.registered.is_none()
             && !resources.names_udp(target)
             && self.context.address(Transport::Tcp, flow.remote).is_some()
-            && bindings.may_connect_by_tcp(flow.remote)
+            && health.may_connect_by_tcp(flow.remote)
     }
 
     /// The media that both parties allow in an offer to a side. `is_anchored`: media goes through our relay.

@@ -189,7 +189,7 @@ impl Scope {
         let caller = facts.presented.as_deref().unwrap_or_default();
         trunk::Routing {
             caller,
-            ..trunk::Routing::new(self.seed(), &*self.context().bindings, self.wall)
+            ..self.context().routing(self.seed(), self.wall)
         }
     }
 
@@ -382,7 +382,7 @@ impl Scope {
         }
         self.events.push(event.to_owned());
         // It precedes the proposals that follow from the same cause, so a successor that has those has the event.
-        if self.is_active() && self.context().bindings.records_events() {
+        if self.is_active() && self.context().features().records_events {
             self.lazy(Change::Event(event.to_owned()));
         }
     }

@@ -128,7 +128,7 @@ impl Call {
         let Some(known) = self.flow_mut(side).copied() else {
             return false;
         };
-        known.has_same_ends(lost) && !self.cx.context().bindings.is_open(known.connection)
+        known.has_same_ends(lost) && !self.cx.context().status.is_open(known.connection)
     }
 
     /// Checks the peers on streams of a ringing call that is restored.
@@ -334,7 +334,7 @@ impl Call {
         .binding(&self.cx, true) else {
             return false;
         };
-        if !self.cx.context().bindings.is_open(flow.connection) {
+        if !self.cx.context().status.is_open(flow.connection) {
             *self.flow_mut(side).expect("the side has a flow") = Flow {
                 remote,
                 connection: Flow::CAME,

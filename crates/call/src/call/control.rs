@@ -144,7 +144,7 @@ impl Call {
         if tenants.is_empty() {
             tenants.push(self.cx.tenant().cloned());
         }
-        let paused = self.cx.context().bindings.paused_tenants(linked.0);
+        let paused = self.cx.context().calls.paused_tenants(linked);
         tenants.retain(|tenant| {
             paused.contains(tenant)
                 && !record.is_some_and(|record| record.is_paused_for(tenant.as_ref()))

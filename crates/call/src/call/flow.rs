@@ -74,7 +74,7 @@ impl Call {
         if let Some(target) = dialer.target()
             && target.slots.is_empty()
             && (application.is_none() || target.flow().is_some())
-            && !cx.context().bindings.has_waiting_room(target.party.name())
+            && !cx.context().status.has_waiting_room(target.party.name())
         {
             cx.note(CdrEvent::WaitingShareUsed);
             return self.attempt_failed(503, None);

@@ -346,7 +346,7 @@ impl Call {
                 CallTimer::MediaTimeout => {
                     let is_suspended = self.dialogs.is_checking_liveness()
                         || self.dialogs.is_rehoming()
-                        || self.cx.context().bindings.awaits_address().is_some()
+                        || self.cx.context().status.awaits_address().is_some()
                         || self
                             .transfers
                             .as_ref()

@@ -258,7 +258,7 @@ impl Call {
         } = self;
         let unattended = cx
             .context()
-            .bindings
+            .status
             .former_holder_seen_at()
             .map(|at| cx.now().since(at));
         let known = lasted.saturating_sub(unattended.unwrap_or_default());
@@ -284,7 +284,7 @@ impl Call {
                 &confirm.leg(pending.side).local_sdp,
             );
         }
-        if let Some(wait) = cx.context().bindings.awaits_address() {
+        if let Some(wait) = cx.context().status.awaits_address() {
             cx.set_timer(CallTimer::Fallback, wait);
         }
         if !confirm.delayed_offer {

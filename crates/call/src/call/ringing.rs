@@ -191,7 +191,7 @@ impl Call {
             .dialer
             .as_ref()
             .is_some_and(|dialer| dialer.is_at_contact())
-            && self.cx.context().bindings.is_silent(host)
+            && self.cx.context().health.is_silent(host)
         {
             self.cx.report(Event::ContactResponded(host));
         }
@@ -533,7 +533,7 @@ impl Call {
         record_answer_tag(cx, ok);
         crate::dialogs::connected::note(cx, ok, Side::Egress);
         let attempt = dialer.attempt().expect("its INVITE is answered");
-        if is_outdated && cx.context().bindings.has_numbered_fields() {
+        if is_outdated && cx.context().features().has_numbered_fields {
             self.transferring().renegotiate_later(Side::Egress);
         }
         self.propose_confirm(attempt, ok.status().unwrap_or(200));

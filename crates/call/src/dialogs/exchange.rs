@@ -242,8 +242,7 @@ impl Sent {
     /// Whether a failure to send along a flow concerns it. Not if it took another connection, which is open.
     pub(super) fn fails_with(&self, identity: &Identity, flow: Flow) -> bool {
         let own = self.flow.connection;
-        self.goes_along(flow)
-            && (own == flow.connection || !identity.context().bindings.is_open(own))
+        self.goes_along(flow) && (own == flow.connection || !identity.context().status.is_open(own))
     }
 
     /// A re-INVITE was refused: its ACK, now and for each repetition.

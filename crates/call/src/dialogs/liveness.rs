@@ -64,9 +64,7 @@ impl Liveness {
     /// Whether both peers may still exchange media through the former holder, beyond a split of the link. Then the call keeps its
     /// channels and credit, and that node reports its end.
     fn may_go_on_elsewhere(&self, cx: &Scope) -> bool {
-        let Some((restored, limit)) = self
-            .restored
-            .zip(cx.context().bindings.floating_retention())
+        let Some((restored, limit)) = self.restored.zip(cx.context().status.floating_retention())
         else {
             return false;
         };

@@ -171,7 +171,7 @@ impl Dialogs {
                 sent.flow = flow;
             }
         }
-        if cx.is_active() && cx.context().bindings.records_moves() {
+        if cx.is_active() && cx.context().features().records_moves {
             cx.lazy(Change::Moved(side, flow.remote));
         }
         if before.ip() != flow.remote.ip() && cx.is_answered() {
@@ -222,7 +222,7 @@ impl KnownPeer<'_> {
         else {
             return None;
         };
-        let all = identity.context().bindings.all_of(name, *account);
+        let all = identity.context().registrations.bindings(name, *account);
         let usable = || {
             let usable = all
                 .iter()

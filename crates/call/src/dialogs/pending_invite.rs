@@ -18,7 +18,7 @@ use crate::wire::description::description;
 
 /// Proposes the re-INVITE of an exchange. Its 100 follows the commit.
 pub(super) fn propose(dialogs: &mut Dialogs, cx: &mut Scope, index: usize) {
-    if !cx.context().bindings.records_reinvites() {
+    if !cx.context().features().records_reinvites {
         return dialogs.exchanges.respond_trying(cx.now(), index);
     }
     let exchange = dialogs.exchanges.get(index).expect("it is being passed on");

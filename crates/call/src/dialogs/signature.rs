@@ -210,7 +210,7 @@ impl<'a> Unsigned<'a> {
     fn dest(&self, target: &'a Target) -> Option<&'a str> {
         let number = match &target.forwarded {
             Some(forwarded) => &forwarded.called,
-            None if self.context.bindings.bills_forwards()
+            None if self.context.features().bills_forwards
                 || self.context.resources.number(&self.plan.called).is_none() =>
             {
                 &self.plan.called

@@ -478,7 +478,7 @@ impl Runner<'_> {
         if let Some(earlier) = self.media.outdate_offers()
             && self.app.ivr.state.offer.is_none()
             && self.app.is_connecting()
-            && self.cx.context().bindings.records_events()
+            && self.cx.context().features().records_events
         {
             self.app.ivr.state.offer = Some(earlier);
             self.record(Waiting::Lazy);
@@ -525,7 +525,7 @@ impl Runner<'_> {
         self.app.ivr.state.queue = None;
         self.app.wait = None;
         self.record(Waiting::Lazy);
-        let order = self.cx.context().bindings.records_events().then_some(order);
+        let order = self.cx.context().features().records_events.then_some(order);
         let attempt = Attempt {
             order,
             ..self.attempt_at(targets)

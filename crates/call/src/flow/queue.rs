@@ -70,8 +70,8 @@ impl Runner<'_> {
             state.queued_at = self
                 .cx
                 .context()
-                .bindings
-                .records_events()
+                .features()
+                .records_events
                 .then(|| self.cx.wall());
         }
         let wait = self

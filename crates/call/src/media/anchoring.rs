@@ -90,7 +90,7 @@ pub(crate) fn streams(
         srtp_policy,
         can_secure,
         plan.emergency,
-        &*context.bindings,
+        context.features(),
     )?;
     let is_carried = |index: &usize| {
         session

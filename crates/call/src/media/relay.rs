@@ -277,7 +277,7 @@ impl Media {
                 .and_then(|latches| latches.of(side).learned());
             if let Some(described) = self.described_mut(side)
                 && learned != described.latched
-                && cx.context().bindings.records_moves()
+                && cx.context().features().records_moves
             {
                 described.latched = learned;
                 cx.lazy(Change::Latched(side, learned));

@@ -9,7 +9,7 @@ use env::{SideKeys, SrtpKey, SrtpSuite};
 use record::{CallId, Flow, Side};
 use sdp::{Crypto, Security, Session, Streams};
 use smallvec::SmallVec;
-use trunk::Bindings;
+use trunk::Features;
 use trunk::settings::{Settings, Srtp};
 
 use crate::base::identity::Identity;
@@ -128,7 +128,7 @@ impl Media {
     fn accepts_avp_keys(&self, identity: &Identity, side: Side) -> bool {
         self.can_secure(side)
             && self.srtp_policy(identity, side) != Srtp::Off
-            && identity.context().bindings.has_numbered_fields()
+            && identity.context().features().has_numbered_fields
     }
 
     /// Whether a stream that a side describes as RTP/AVP uses SRTP: both its SDP and ours have keys (RFC 8643).
@@ -139,7 +139,7 @@ impl Media {
         index: usize,
         theirs: &sdp::Media<'_>,
     ) -> bool {
-        if !theirs.is_opportunistic() || !identity.context().bindings.has_numbered_fields() {
+        if !theirs.is_opportunistic() || !identity.context().features().has_numbered_fields {
             return false;
         }
         let Some(ours) = self
@@ -262,13 +262,12 @@ impl Media {
             }
             srtp_policy => srtp_policy,
         };
-        let bindings = &*identity.context().bindings;
         let mut refused = refused(
             offer,
             srtp_policy,
             self.can_secure(from),
             self.is_emergency,
-            bindings,
+            identity.context().features(),
         )?;
         let ports = self.ports.as_ref().map_or(0, |ports| ports.ingress.len());
         let mut left = (0..offer.media().len()).filter(|index| !refused.contains(*index));
@@ -385,7 +384,7 @@ pub(crate) fn refused(
     srtp_policy: Srtp,
     can: bool,
     is_emergency: bool,
-    bindings: &dyn Bindings,
+    features: Features,
 ) -> Result<Streams, Answer> {
     offer
         .check_relayable()
@@ -401,7 +400,7 @@ pub(crate) fn refused(
         .filter(|(_, media)| media.is_active());
     for (index, media) in active.filter(|(index, _)| !unrelayable.contains(*index)) {
         let kind_and_port = (media.kind(), media.port());
-        let has_avp_keys = can && media.is_opportunistic() && bindings.has_numbered_fields();
+        let has_avp_keys = can && media.is_opportunistic() && features.has_numbered_fields;
         let checked = if has_avp_keys {
             Ok(())
         } else {

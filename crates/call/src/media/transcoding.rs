@@ -25,7 +25,7 @@ impl Media {
         };
         self.is_anchored()
             && (identity.is_emergency() || !Side::BOTH.into_iter().any(forbids))
-            && identity.context().bindings.has_numbered_fields()
+            && identity.context().features().has_numbered_fields
     }
 
     /// The far side's SDP with the audio codecs that `to` is to see; `None` if it needs no others.
@@ -168,7 +168,7 @@ impl Media {
             || identity.is_emergency()
             || identity
                 .context()
-                .bindings
+                .status
                 .has_codec_capacity(identity.admitted_tenant())
     }
 

@@ -196,7 +196,7 @@ pub(crate) fn tenant_of(cx: &Scope, party: &Party) -> Option<Name> {
 pub(crate) fn records(cx: &Scope, party: &Party) -> bool {
     cx.settings_of(party)
         .is_some_and(|settings| settings.recording.is_on())
-        && cx.context().bindings.has_numbered_fields()
+        && cx.context().features().has_numbered_fields
 }
 
 /// The services with the parts of the call that they use.
@@ -223,7 +223,7 @@ impl Serving<'_> {
                 .tenant_events
                 .iter()
                 .any(|(owner, known)| owner == tenant && known == event)
-            && self.cx.context().bindings.separates_tenants()
+            && self.cx.context().features().separates_tenants
         {
             record
                 .tenant_events
@@ -295,7 +295,7 @@ impl Serving<'_> {
 
     /// Keeps the ids in the caller's INVITE by which a recorder finds the call in other systems.
     pub fn note_ids(&mut self, invite: &Message<'_>) {
-        if self.state.recorders.is_empty() || !self.cx.context().bindings.records_events() {
+        if self.state.recorders.is_empty() || !self.cx.context().features().records_events {
             return;
         }
         let value = |name: &[u8]| {

@@ -28,7 +28,7 @@ impl Serving<'_> {
         action: &str,
         result: Result<(), String>,
     ) {
-        let tenant = if self.cx.context().bindings.separates_tenants() {
+        let tenant = if self.cx.context().features().separates_tenants {
             tenant.cloned()
         } else {
             None

@@ -16,7 +16,7 @@ impl Serving<'_> {
         let is_foreign = |(_, owner): &(Name, Option<Name>)| {
             tenant.is_some() && owner.is_some() && owner.as_ref() != tenant
         };
-        if !self.cx.context().bindings.separates_tenants()
+        if !self.cx.context().features().separates_tenants
             && self.state.record.parties.iter().any(is_foreign)
         {
             return Err(
@@ -29,7 +29,7 @@ impl Serving<'_> {
 
     /// Pauses or resumes the copies of a tenant, or all copies.
     pub fn set_paused(&mut self, is_paused: bool, tenant: Option<&Name>) {
-        let tenant = if self.cx.context().bindings.separates_tenants() {
+        let tenant = if self.cx.context().features().separates_tenants {
             tenant
         } else {
             None

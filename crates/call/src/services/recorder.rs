@@ -338,7 +338,7 @@ impl Recorder {
                 // The INVITE is too large for UDP, unless that is asked for or is all there is (RFC 3261 §18.1.1).
                 let by_size = (target.transport.is_none()
                     && !target.secure
-                    && cx.context().bindings.may_connect_by_tcp(address))
+                    && cx.context().health.may_connect_by_tcp(address))
                 .then_some(Transport::Tcp);
                 State::Inviting(
                     by_size
@@ -630,7 +630,7 @@ impl Recorder {
 /// The number of probes that may follow a committed CSeq without a commit. A successor skips as many, which RFC 3261 §12.2.2
 /// allows. One of a release before 0.5 does not, so none are sent while such a node may take over.
 fn uncommitted_max(cx: &Scope) -> u32 {
-    if cx.context().bindings.records_events() {
+    if cx.context().features().records_events {
         UNCOMMITTED_PROBES
     } else {
         0

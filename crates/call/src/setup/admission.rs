@@ -106,7 +106,7 @@ fn owners<'a>(
     tenant: Option<&Name>,
     trunks: impl IntoIterator<Item = &'a Name>,
 ) -> Option<Box<AdmittedOwners>> {
-    let is_stored = !context.resources.tenants.is_empty() && context.bindings.separates_tenants();
+    let is_stored = !context.resources.tenants.is_empty() && context.features().separates_tenants;
     is_stored.then(|| Box::new(AdmittedOwners::new(tenant, trunks, &context.resources)))
 }
 
@@ -214,7 +214,7 @@ fn examine(
     };
     if voucher.is_some() {
         let is_placed =
-            placing::second_target(message).is_some() && context.bindings.passes_channels();
+            placing::second_target(message).is_some() && context.features().passes_channels;
         free_transferor(&mut plan, &arrival.party, resources, is_placed);
     } else {
         trunk::Blocklists::check_caller(resources, &arrival.party, &plan, &caller)
@@ -280,7 +280,7 @@ fn plan_call(
     let routing = Routing {
         caller: &priced,
         lookups,
-        ..Routing::new(arrival.seed, &*context.bindings, wall)
+        ..context.routing(arrival.seed, wall)
     };
     let chosen = if has_voucher {
         placing::target(message)
@@ -350,7 +350,7 @@ fn is_psap_callback(
         .resources
         .number(&plan.called)
         .and_then(|number| number.trunk.as_ref());
-    trunk.is_some_and(|trunk| context.bindings.awaits_callback(trunk))
+    trunk.is_some_and(|trunk| context.calls.awaits_callback(trunk))
 }
 
 /// A call that the cluster makes for a trunk is charged to that trunk's number.
@@ -380,13 +380,8 @@ pub(super) fn priced_caller(context: &Context, message: &Message<'_>, party: &Pa
     let caller = with_identities(message, |received| match party {
         Party::Trunk { name, .. } => {
             let carrier = Party::Gateway { name: name.clone() };
-            resources
-                .caller_towards(
-                    resources.trunks.get(name)?,
-                    received,
-                    &carrier,
-                    &*context.bindings,
-                )
+            context
+                .caller_towards(resources.trunks.get(name)?, received, &carrier)
                 .ok()
         }
         Party::Gateway { name } => {
@@ -441,16 +436,9 @@ fn caller(
                 if arrival.flow.is_internal()
                     && matches!(placing::second_target(message), Some((_, true))) =>
             {
-                resources.caller_towards(
-                    trunk,
-                    received,
-                    &Party::Gateway { name: name.clone() },
-                    &*context.bindings,
-                )
+                context.caller_towards(trunk, received, &Party::Gateway { name: name.clone() })
             }
-            Some((trunk, first)) => {
-                resources.caller_towards(trunk, received, &first.party, &*context.bindings)
-            }
+            Some((trunk, first)) => context.caller_towards(trunk, received, &first.party),
             None => Err(trunk::Reject::NotIdentified),
         },
         Party::Gateway { .. } => Ok(resources.caller_from_gateway(&settings.identity, received)),
@@ -549,7 +537,7 @@ pub(crate) fn record_answer_tag(cx: &mut Scope, answer: &Message<'_>) {
     };
     cx.lazy(Change::Tagged(tag));
     if let Some(warning) = warning
-        && cx.context().bindings.has_numbered_fields()
+        && cx.context().features().has_numbered_fields
     {
         cx.lazy(Change::Warned(warning));
     }

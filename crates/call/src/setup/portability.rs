@@ -30,7 +30,7 @@ pub fn number_queries(context: &Context, wall: WallTime, arrival: &Arrival) -> V
     let caller = priced_caller(context, message, party);
     let routing = Routing {
         caller: &caller,
-        ..Routing::new(arrival.seed, &*context.bindings, wall)
+        ..context.routing(arrival.seed, wall)
     };
     NumberQuery::of_call(
         resources,

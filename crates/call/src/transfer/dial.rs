@@ -153,7 +153,7 @@ impl Transferring<'_> {
             let caller = payer
                 .map(|trunk| context.resources.default_caller_id(trunk))
                 .unwrap_or_default();
-            let routing = trunk::Routing::new(self.cx.seed(), &*context.bindings, self.cx.wall());
+            let routing = context.routing(self.cx.seed(), self.cx.wall());
             let routing = trunk::Routing {
                 caller: &caller,
                 ..routing

@@ -95,7 +95,7 @@ pub fn takes_replaces(context: &Context, party: &Party, invite: &Message<'_>) ->
     };
     settings(&context.resources, party).is_some_and(|settings| is_on(&settings.access))
         && invite.find(b"Replaces").is_some()
-        && context.bindings.has_numbered_fields()
+        && context.features().has_numbered_fields
 }
 
 #[cfg(test)]

@@ -81,7 +81,7 @@ impl Transferring<'_> {
             return Ok(());
         }
         let [own, others] =
-            [self.cx.id(), other].map(|call| self.cx.context().bindings.paused_tenants(call.0));
+            [self.cx.id(), other].map(|call| self.cx.context().calls.paused_tenants(call));
         if others.iter().any(|tenant| !own.contains(tenant)) {
             return Err(Answer::new(
                 403,

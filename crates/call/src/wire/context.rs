@@ -4,11 +4,16 @@ use std::hash::Hasher;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use machine::WallTime;
 use record::{Epoch, HomeId};
 use siphasher::sip128::{Hasher128, SipHasher24};
 use trunk::settings::Settings;
-use trunk::{Barred, Bindings, Hop, Host, Ours, Ownership, Party, Resources, Transport, Trunk};
+use trunk::{
+    Barred, Caller, Features, Hop, Host, KnownAddresses, Ours, Ownership, Party, Received,
+    Registrations, Reject, Resources, Routing, TargetHealth, Transport, Trunk,
+};
 
+use crate::wire::home_status::{HomeStatus, LiveCalls};
 use crate::wire::interface::Interface;
 
 /// State shared by all calls of one home, at one version of the resources.
@@ -20,8 +25,16 @@ pub struct Context {
     pub epoch: Epoch,
     /// The resources.
     pub resources: Arc<Resources>,
-    /// The registrations of accounts.
-    pub bindings: Arc<dyn Bindings>,
+    /// The current registrations.
+    pub registrations: Arc<dyn Registrations>,
+    /// The current health of targets.
+    pub health: Arc<dyn TargetHealth>,
+    /// The addresses that registrations, DNS and the cluster's members have.
+    pub known_addresses: Arc<dyn KnownAddresses>,
+    /// The calls of the whole cluster.
+    pub calls: Arc<dyn LiveCalls>,
+    /// The state of the home at this node.
+    pub status: Arc<dyn HomeStatus>,
     /// The cluster's key.
     pub secret: Secret,
     /// Opens the passwords that are kept for carriers.
@@ -45,6 +58,36 @@ pub struct Context {
 }
 
 impl Context {
+    /// What every node of the cluster supports now.
+    pub fn features(&self) -> Features {
+        self.status.features()
+    }
+
+    /// The inputs of a plan for a call without a caller ID.
+    pub fn routing(&self, draw: u64, now: WallTime) -> Routing<'_> {
+        Routing {
+            draw,
+            registrations: &*self.registrations,
+            health: &*self.health,
+            features: self.features(),
+            now,
+            caller: "",
+            lookups: trunk::Lookups::NONE,
+        }
+    }
+
+    /// The caller ID that a trunk may present to a callee.
+    pub(crate) fn caller_towards(
+        &self,
+        trunk: &Trunk,
+        received: &Received<'_>,
+        callee: &Party,
+    ) -> Result<Caller, Reject> {
+        let callees_of = |caller: &str| self.calls.callees_of(caller);
+        self.resources
+            .caller_towards(trunk, received, callee, self.features(), callees_of)
+    }
+
     /// The source addresses of our SIP as peers see them: the bound addresses, and that of a NAT in front of them.
     pub fn published(&self) -> Vec<IpAddr> {
         let bound = self.addresses.iter().map(|(_, at)| at.ip());
@@ -68,7 +111,7 @@ impl Context {
 
     /// The owners of addresses, as seen for a party.
     pub fn ownership<'a>(&'a self, party: &'a Party) -> Ownership<'a> {
-        Ownership::of(&self.resources, &*self.bindings, party)
+        Ownership::of(&self.resources, &*self.known_addresses, party)
     }
 
     /// Checks a resolved address that the tenant of a party has named.

@@ -105,7 +105,7 @@ impl Context {
                 .is_some_and(|interface| interface.is_local(peer.ip()))
         });
         let routed = || {
-            let source = self.bindings.source_towards(peer)?;
+            let source = self.status.source_towards(peer)?;
             let near = sockets.filter_map(|at| Some((shared_prefix(at.ip(), source)?, at)));
             near.min_by_key(|(length, _)| std::cmp::Reverse(*length))
                 .map(|(_, at)| at)

@@ -10,6 +10,7 @@ pub(crate) mod description;
 pub(crate) mod forwarding;
 pub(crate) mod header_rules;
 pub(crate) mod history;
+pub(crate) mod home_status;
 pub(crate) mod interface;
 pub(crate) mod next_hop;
 pub(crate) mod number_parameters;

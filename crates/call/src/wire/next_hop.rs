@@ -174,7 +174,7 @@ impl PeerSource {
         } = self.flow;
         connection != Flow::CAME
             && context.has_socket(transport, local)
-            && !context.bindings.is_open(connection)
+            && !context.status.is_open(connection)
     }
 
     /// The hop that a URI names by its address (RFC 3263 §4.1, §4.2).
@@ -347,7 +347,7 @@ pub(crate) fn target_address(target: &trunk::Target) -> Option<SocketAddr> {
 /// The address of a target. A device that has registered over TCP may have lost the connection that a plan names; then it
 /// is at its new connection, or at its Contact.
 pub(crate) fn current_address(
-    bindings: &dyn trunk::Bindings,
+    registrations: &dyn trunk::Registrations,
     target: &trunk::Target,
 ) -> Option<SocketAddr> {
     let planned = target_address(target)?;
@@ -367,7 +367,7 @@ pub(crate) fn current_address(
             .socket_address(Transport::Tcp.default_port())
     };
     let mut current = None;
-    for (_, binding) in bindings.all_of(name, *account) {
+    for (_, binding) in registrations.bindings(name, *account) {
         let port = binding.port.unwrap_or(Transport::Tcp.default_port());
         let address = binding.host.ip().map(|ip| SocketAddr::new(ip, port));
         if address == Some(planned) {

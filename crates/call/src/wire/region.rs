@@ -66,11 +66,9 @@ pub fn planned(
     numbers: &[trunk::LookedUp],
 ) -> Result<Plan, Answer> {
     let routing = trunk::Routing {
-        draw: 0,
-        bindings: &*context.bindings,
-        now,
         caller: caller_id,
         lookups: trunk::Lookups::Done(numbers),
+        ..context.routing(0, now)
     };
     let plan = context.resources.plan_with(caller, called, routing);
     let mut plan = plan.map_err(|reject| reject::policy(&reject))?;

@@ -452,28 +452,14 @@ fn an_answer_with_rtp_avp_has_no_srtp_if_its_key_is_missing_unknown_or_a_copy_of
 /// An older node that takes the call over would not decrypt it.
 #[test]
 fn keys_with_rtp_avp_are_declined_in_a_cluster_with_an_older_node() {
-    #[derive(Debug)]
-    struct Mixed;
-
-    impl trunk::Bindings for Mixed {
-        fn of(&self, _: &trunk::Name, _: u8) -> Option<trunk::Registered> {
-            None
-        }
-
-        fn is_down(&self, _: &trunk::SipTarget) -> bool {
-            false
-        }
-
-        fn has_numbered_fields(&self) -> bool {
-            false
-        }
-    }
-
     let mut w = under_tls(&as_avp(SECURED), Srtp::Optional, Srtp::Off);
-    let bindings = std::sync::Arc::new(Mixed);
+    let older = trunk::Features {
+        has_numbered_fields: false,
+        ..trunk::Features::ALL
+    };
     let modern = w.context.clone();
     w.context = std::sync::Arc::new(call::Context {
-        bindings,
+        status: std::sync::Arc::new(call::Standalone(older)),
         ..call::Context::clone(&modern)
     });
     w.take_over_after(1);

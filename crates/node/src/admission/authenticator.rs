@@ -18,7 +18,7 @@ use crate::admission::replacing_invites::ReplacingInvites;
 use crate::lock;
 use crate::observe::metrics::add;
 use crate::observe::refused_sources::Rule;
-use crate::sip::bindings::ExpiringAddresses;
+use crate::sip::expiring_addresses::ExpiringAddresses;
 use crate::sip::incoming::{Incoming, is_named};
 use crate::site::Site;
 

@@ -95,7 +95,7 @@ impl Inquiries {
             })),
             Some(Err(inquiry)) => {
                 // An older node can't read the results that follow an admission.
-                let pending = if context.bindings.has_numbered_fields() {
+                let pending = if context.features().has_numbered_fields {
                     inquiry.pending()
                 } else {
                     Findings::default()

@@ -37,7 +37,7 @@ use crate::lock;
 use crate::observe::metrics::{Drop, Metrics, add, sub};
 use crate::runtime::mailbox::{Lag, Mailbox};
 use crate::runtime::wheel::Wheel;
-use crate::sip::bindings::ExpiringAddresses;
+use crate::sip::expiring_addresses::ExpiringAddresses;
 use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::locator::Locator;
 use crate::sip::outlet::Outlet;

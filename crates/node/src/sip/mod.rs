@@ -1,9 +1,10 @@
 //! SIP below the call: the transport layer, DNS, forwarding between nodes, stateless responses and out-of-dialog requests.
 
-pub(crate) mod bindings;
 pub(crate) mod client_certificate;
 pub(crate) mod client_request;
 pub(crate) mod connection_calls;
+pub(crate) mod context;
+pub(crate) mod expiring_addresses;
 pub(crate) mod failed_hosts;
 pub(crate) mod forwarding;
 pub(crate) mod held_sends;
@@ -11,6 +12,7 @@ pub(crate) mod incoming;
 pub(crate) mod locator;
 pub(crate) mod outlet;
 pub(crate) mod reconnections;
+pub(crate) mod registered_addresses;
 pub(crate) mod response_cache;
 pub(crate) mod shared_names;
 pub(crate) mod silent_contacts;

@@ -189,7 +189,7 @@ impl Home {
 
     /// Whether a hook is still moving its addresses to this machine.
     pub(crate) fn awaits_address(&self) -> bool {
-        self.has_hook && self.context().bindings.awaits_address().is_some()
+        self.has_hook && self.context().status.awaits_address().is_some()
     }
 
     /// New resources, for calls that begin from now on.

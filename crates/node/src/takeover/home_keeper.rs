@@ -21,7 +21,10 @@ use crate::admission::overload::Overload;
 use crate::calls::dispatcher::Dispatcher;
 use crate::calls::paid_calls;
 use crate::routing::switch::Switch;
-use crate::sip::bindings::{Death, ExpiringAddresses, HomeBindings};
+use crate::sip::context::{
+    ClusterCalls, Death, HeldHome, HomeRegistrations, NodeAddresses, NodeHealth,
+};
+use crate::sip::expiring_addresses::ExpiringAddresses;
 use crate::sip::source_names::SourceNames;
 use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
@@ -436,23 +439,37 @@ impl HomeKeeper {
                 .find(|home| home.name.as_str() == self.site.config.name)
         };
         let may_be_kept = !config.has_hook && config.name.as_str() != self.site.config.name;
+        let cluster = self.site.cluster.cluster();
         Context {
             home: held.home,
             epoch: held.epoch,
             resources: self.source_names.resources(),
             seal: self.seal.clone(),
-            bindings: Arc::new(HomeBindings {
-                cluster: self.site.cluster.cluster().clone(),
+            registrations: Arc::new(HomeRegistrations {
+                cluster: cluster.clone(),
                 home: held.home,
                 streams: self.transport.streams.clone(),
-                undialled: self.undialled.clone(),
                 reconnections: self.calls.common.reconnections.clone(),
-                resting: self.calls.common.resting.clone(),
+            }),
+            health: Arc::new(NodeHealth {
+                cluster: cluster.clone(),
+                tcp_failures: self.undialled.clone(),
+                overloaded: self.calls.common.resting.clone(),
                 silent_contacts: self.calls.common.silent_contacts.clone(),
-                network: self.site.world.network.clone(),
-                relay: self.site.world.relay.clone(),
+            }),
+            known_addresses: Arc::new(NodeAddresses {
+                cluster: cluster.clone(),
                 target_names: self.source_names.targets.clone(),
                 tenant_networks: self.site.config.tenant_networks.clone(),
+            }),
+            calls: Arc::new(ClusterCalls {
+                cluster: cluster.clone(),
+            }),
+            status: Arc::new(HeldHome {
+                cluster: cluster.clone(),
+                streams: self.transport.streams.clone(),
+                network: self.site.world.network.clone(),
+                relay: self.site.world.relay.clone(),
                 ports,
                 transcoding: self.calls.common.pools.transcoding.clone(),
                 awaited,

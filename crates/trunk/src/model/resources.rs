@@ -562,7 +562,7 @@ impl Resources {
         }
     }
 
-    /// The targets whose addresses [`crate::Bindings::resolved_targets`] gives.
+    /// The targets whose addresses [`crate::KnownAddresses::resolved_targets`] gives.
     pub fn named_targets(&self) -> &TrunkTargets {
         &self.index.targets.names
     }

@@ -13,7 +13,7 @@ use crate::model::resource::Gateway;
 use crate::model::resources::Resources;
 use crate::model::target::Host;
 use crate::numbering::dial_plan::DialPlan;
-use crate::routing::bindings::Bindings;
+use crate::policy::known_addresses::KnownAddresses;
 use crate::value::name::Name;
 use crate::value::party::Party;
 
@@ -21,7 +21,7 @@ use crate::value::party::Party;
 #[derive(Clone, Copy, Debug)]
 pub struct Ownership<'a> {
     resources: &'a Resources,
-    bindings: &'a dyn Bindings,
+    known: &'a dyn KnownAddresses,
     trunk: Option<&'a Name>,
     tenant: Option<&'a Name>,
     trusted: Option<IpNet>,
@@ -76,7 +76,7 @@ impl<'a> Ownership<'a> {
     /// The view of a party.
     pub fn of(
         resources: &'a Resources,
-        bindings: &'a dyn Bindings,
+        known: &'a dyn KnownAddresses,
         party: &'a Party,
     ) -> Ownership<'a> {
         let tenant = match party {
@@ -91,7 +91,7 @@ impl<'a> Ownership<'a> {
         };
         Ownership {
             resources,
-            bindings,
+            known,
             trunk: party.trunk(),
             tenant,
             trusted: None,
@@ -120,7 +120,7 @@ impl<'a> Ownership<'a> {
         let at = canonical(at);
         if self
             .trunk
-            .is_some_and(|trunk| self.bindings.registered_sources().has(at, trunk))
+            .is_some_and(|trunk| self.known.registered_sources().has(at, trunk))
         {
             return Ok(());
         }
@@ -135,8 +135,8 @@ impl<'a> Ownership<'a> {
         match self.with_targets(sources, at) {
             Ranks { own, foreign } if foreign > own => Err(Barred::Customer),
             Ranks { own: Some(_), .. } => Ok(()),
-            _ if self.bindings.is_cluster_address(at.ip()) => Err(Barred::Cluster),
-            _ if self.bindings.may_reach(at.ip()) => Ok(()),
+            _ if self.known.is_cluster_address(at.ip()) => Err(Barred::Cluster),
+            _ if self.known.may_reach(at.ip()) => Ok(()),
             _ => Err(Barred::Private),
         }
     }
@@ -147,7 +147,7 @@ impl<'a> Ownership<'a> {
         let Some(trunk) = self.trunk else {
             return false;
         };
-        let sources = self.bindings.sources_behind(trunk, host);
+        let sources = self.known.sources_behind(trunk, host);
         sources
             .into_iter()
             .any(|source| may_name_private(source.to_canonical(), canonical(at).ip()))
@@ -189,7 +189,7 @@ impl<'a> Ownership<'a> {
         for (trunk, length) in self.resources.index.sources.trunks_at(at.ip()) {
             ranks.add(self.is_own(&trunk.name, trunk.tenant.as_ref()), length);
         }
-        self.add_claims(&mut ranks, &self.bindings.registered_sources(), at);
+        self.add_claims(&mut ranks, &self.known.registered_sources(), at);
         ranks
     }
 
@@ -200,7 +200,7 @@ impl<'a> Ownership<'a> {
         let is_own_host = ranks.own >= host;
         let is_foreign_host = ranks.foreign >= host;
         self.add_claims(&mut ranks, &self.resources.index.targets.addresses, at);
-        self.add_claims(&mut ranks, &self.bindings.resolved_targets(), at);
+        self.add_claims(&mut ranks, &self.known.resolved_targets(), at);
         match (is_own_host, is_foreign_host) {
             (true, false) => ranks.own = ranks.own.max(ranks.foreign),
             (false, true) => ranks.foreign = ranks.foreign.max(ranks.own),

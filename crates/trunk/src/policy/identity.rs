@@ -9,7 +9,7 @@ use crate::model::resources::Resources;
 use crate::numbering::dial_plan::DialPlan;
 use crate::numbering::number::{in_format, international, same};
 use crate::policy::reject::{NumberField, Reject};
-use crate::routing::bindings::Bindings;
+use crate::routing::features::Features;
 use crate::routing::redirect::Forwarded;
 use crate::settings::{DisplayName, HandBack, Identity, IdentityHeader, NumberFormat, OnForeign};
 use crate::value::name::Name;
@@ -136,12 +136,15 @@ impl Resources {
 
     /// As [`Resources::caller_from_trunk`], but a forwarded call keeps its caller ID: towards any callee while that
     /// caller's call to the same customer is up, else only towards that customer. `callee` is the first target's party.
+    ///
+    /// `callees_of` gives the trunks to which a call from a number is up.
     pub fn caller_towards(
         &self,
         trunk: &Trunk,
         received: &Received<'_>,
         callee: &Party,
-        bindings: &dyn Bindings,
+        features: Features,
+        callees_of: impl FnOnce(&str) -> Vec<crate::Name>,
     ) -> Result<Caller, Reject> {
         let usual = self.caller_from_trunk(trunk, received);
         let is_foreign = match &usual {
@@ -156,14 +159,13 @@ impl Resources {
             return usual;
         }
         let (_, asserted) = trunk.identity.choose(received);
-        let is_calling = bindings
-            .callees_of(&asserted)
+        let is_calling = callees_of(&asserted)
             .iter()
             .any(|callee| self.is_same_customer(trunk, callee));
         let is_inside = callee.trunk().is_some_and(|callee| {
             self.is_same_customer(trunk, callee) && self.can_show(callee, &asserted)
         });
-        if !(is_calling || (is_inside && bindings.has_numbered_fields())) {
+        if !(is_calling || (is_inside && features.has_numbered_fields)) {
             return usual;
         }
         let restricted_to = (!is_calling).then(|| trunk.name.clone());

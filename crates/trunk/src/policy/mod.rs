@@ -7,6 +7,7 @@ pub(crate) mod blocklists;
 pub(crate) mod destinations;
 pub(crate) mod headers;
 pub(crate) mod identity;
+pub(crate) mod known_addresses;
 pub(crate) mod public_addresses;
 pub(crate) mod quirk;
 pub(crate) mod region;

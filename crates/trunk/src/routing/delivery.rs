@@ -10,11 +10,11 @@ use crate::model::resources::Resources;
 use crate::model::target::{Host, SipTarget, TargetSpec};
 use crate::numbering::number::escape;
 use crate::policy::reject::Reject;
-use crate::routing::bindings::Registered;
 use crate::routing::forward::Forward;
 use crate::routing::order::Order;
 use crate::routing::plan::{FLOW, Registration, Target};
 use crate::routing::pstn_gate::Via;
+use crate::routing::registrations::Registered;
 use crate::routing::{Routing, at};
 use crate::value::name::Name;
 use crate::value::party::{Party, Scope, Side, Slot, Transport};
@@ -184,7 +184,7 @@ impl<'a> Expansion<'a> {
             TargetSpec::Trunk { name, user } => self.add_trunk(name, user, is_failover),
             TargetSpec::Account(account) => self.add_account(*account, owner, user, is_failover),
             // If flows may not run, the target is skipped.
-            TargetSpec::Flow(name) if !self.skips_flows && self.routing.bindings.runs_flows() => {
+            TargetSpec::Flow(name) if !self.skips_flows && self.routing.features.runs_flows => {
                 self.add_flow(name, place);
             }
             TargetSpec::Scheduled(scheduled)
@@ -288,7 +288,7 @@ impl<'a> Expansion<'a> {
             Some(_) => "unconditional",
         };
         let number = number.or(self.in_flow)?;
-        if !self.routing.bindings.has_numbered_fields() {
+        if !self.routing.features.has_numbered_fields {
             return None;
         }
         Some(Forward::new(number, reason))
@@ -321,7 +321,7 @@ impl<'a> Expansion<'a> {
 
     /// Adds the bindings of one of the trunk's accounts. An unregistered account is skipped.
     fn add_account(&mut self, account: u8, owner: &Trunk, user: &str, is_failover: bool) {
-        for (_, found) in self.routing.bindings.all_of(&owner.name, account) {
+        for (_, found) in self.routing.registrations.bindings(&owner.name, account) {
             self.add_binding(found, account, owner, user, is_failover);
         }
     }
@@ -334,7 +334,7 @@ impl<'a> Expansion<'a> {
         user: &str,
         is_failover: bool,
     ) {
-        let is_down = self.routing.bindings.is_down(&SipTarget::at(
+        let is_down = self.routing.health.is_down(&SipTarget::at(
             found.host.clone(),
             found.port,
             found.transport,
@@ -456,7 +456,7 @@ impl<'a> Expansion<'a> {
         } else {
             self.slots(owner)
         };
-        let is_down = self.routing.bindings.is_down(target);
+        let is_down = self.routing.health.is_down(target);
         let is_tenants =
             self.restricted.contains(target) || resources.is_tenant_target(&owner.name, target);
         let restricted = is_tenants.then_some(());
@@ -609,23 +609,12 @@ mod tests {
     use super::*;
     use crate::fixture::{Set, gateway, name, number, spec, trunk};
     use crate::model::resource::Resource;
-    use crate::routing::bindings::Bindings;
 
     /// Every node runs flows, and no account is registered.
-    #[derive(Debug)]
-    struct Modern;
-
-    impl Bindings for Modern {
-        fn of(&self, _: &Name, _: u8) -> Option<Registered> {
-            None
-        }
-
-        fn is_down(&self, _: &SipTarget) -> bool {
-            false
-        }
-
-        fn runs_flows(&self) -> bool {
-            true
+    fn routing() -> Routing<'static> {
+        Routing {
+            features: crate::Features::ALL,
+            ..Routing::drawn(7)
         }
     }
 
@@ -667,11 +656,7 @@ mod tests {
         };
         let resources = resources();
         let plan = resources
-            .plan_with(
-                &party,
-                "+31201110001",
-                crate::Routing::new(7, &Modern, machine::WallTime(0)),
-            )
+            .plan_with(&party, "+31201110001", routing())
             .unwrap();
         assert_eq!(
             uris(&plan.targets),
@@ -702,7 +687,7 @@ mod tests {
             owner: &owner,
             called: "+31201110001",
             is_failover: false,
-            routing: Routing::new(7, &Modern, machine::WallTime(0)),
+            routing: routing(),
         };
         let resources = resources();
         let by_trunk = call.fallout_targets(&resources, &reception(FalloutVia::Trunk));
@@ -732,7 +717,7 @@ mod tests {
             owner: &owner,
             called: "+31201110001",
             is_failover: false,
-            routing: Routing::new(7, &Modern, machine::WallTime(0)),
+            routing: routing(),
         };
         let to = [
             spec("sip:agent@127.0.0.3"),

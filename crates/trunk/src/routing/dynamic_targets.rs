@@ -71,7 +71,7 @@ impl Chosen<'_> {
         let mut targets = call.connected(resources, &[spec]);
         if self.is_restricted
             && self.spec.sip_target().is_some()
-            && call.routing.bindings.restricts_targets()
+            && call.routing.features.restricts_targets
         {
             for target in &mut targets {
                 target.restricted = Some(());
@@ -128,8 +128,8 @@ impl Chosen<'_> {
             emergency: false,
             // No gateway has made this call, so no incoming rate applies.
             rating: routing
-                .bindings
-                .has_ratings()
+                .features
+                .has_ratings
                 .then(|| Box::new(Rating::Exempt)),
             max_duration,
         })

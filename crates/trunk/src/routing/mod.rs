@@ -3,17 +3,19 @@
 //! From a called number to a plan: numbers of ours to their delivery, other numbers to gateways by the longest
 //! prefix, then priority, then weight.
 
-pub(crate) mod bindings;
 pub(crate) mod carriers;
 pub(crate) mod delivery;
 pub(crate) mod dynamic_targets;
 pub(crate) mod failover;
+pub(crate) mod features;
 pub(crate) mod forward;
+pub(crate) mod health;
 pub(crate) mod order;
 pub(crate) mod outbound;
 pub(crate) mod plan;
 pub(crate) mod pstn_gate;
 pub(crate) mod redirect;
+pub(crate) mod registrations;
 
 use std::sync::Arc;
 
@@ -28,13 +30,16 @@ use crate::numbering::country::has_possible_length;
 use crate::numbering::dial_plan::{Called, DialPlan, NumberKind};
 use crate::numbering::dialled::Dialled;
 use crate::numbering::number::{clipped, escape, in_format};
+use crate::offline::Offline;
 use crate::policy::reject::{NumberField, Reject};
-use crate::routing::bindings::{Bindings, NoBindings};
 use crate::routing::carriers::{Carried, Routed};
 use crate::routing::delivery::Expansion;
+use crate::routing::features::Features;
+use crate::routing::health::TargetHealth;
 use crate::routing::order::Order;
 use crate::routing::plan::{Plan, Target};
 use crate::routing::pstn_gate::{Gate, Via};
+use crate::routing::registrations::Registrations;
 use crate::settings::{Delivery, Identity, NumberFormat};
 use crate::value::name::Name;
 use crate::value::party::{Direction, Party, Scope, Side, Slot};
@@ -376,8 +381,12 @@ impl Resources {
 pub struct Routing<'a> {
     /// The random draw for weighted selection: the same draw gives the same plan.
     pub draw: u64,
-    /// Current registrations and target health.
-    pub bindings: &'a dyn Bindings,
+    /// The current registrations.
+    pub registrations: &'a dyn Registrations,
+    /// The current health of targets.
+    pub health: &'a dyn TargetHealth,
+    /// What every node of the cluster supports.
+    pub features: Features,
     /// The time of day.
     pub now: WallTime,
     /// The caller ID that a carrier would get. It may be left empty unless [`Resources::prices_depend_on_caller`].
@@ -387,20 +396,26 @@ pub struct Routing<'a> {
 }
 
 impl<'a> Routing<'a> {
-    /// The inputs for a call without a caller ID.
-    pub const fn new(draw: u64, bindings: &'a dyn Bindings, now: WallTime) -> Routing<'a> {
+    /// The inputs for a call without a caller ID and without a cluster: no account is registered, no target is down, and
+    /// flows are skipped.
+    pub const fn offline(draw: u64, now: WallTime) -> Routing<'a> {
         Routing {
             draw,
-            bindings,
+            registrations: &Offline,
+            health: &Offline,
+            features: Features {
+                runs_flows: false,
+                ..Features::ALL
+            },
             now,
             caller: "",
             lookups: crate::Lookups::NONE,
         }
     }
 
-    /// The same in 1970, with no account registered and no target down.
+    /// The same in 1970.
     pub const fn drawn(draw: u64) -> Routing<'a> {
-        Routing::new(draw, &NoBindings, WallTime(0))
+        Routing::offline(draw, WallTime(0))
     }
 
     /// An outgoing call to a number, as tariffs see it.
@@ -427,10 +442,10 @@ impl<'a> Routing<'a> {
     /// The same as its CDR will be rated. While an older node is a member, no canonical number is stored.
     pub(crate) fn billed_leg(self, called: &'a Called) -> Rated<'a> {
         let call = Rated {
-            matching: self.bindings.matching(),
+            matching: self.features.matching,
             ..self.leg(called)
         };
-        if call.canonical.is_none() || self.bindings.has_ratings() {
+        if call.canonical.is_none() || self.features.has_ratings {
             call
         } else {
             Rated {
@@ -480,7 +495,7 @@ pub(crate) fn push_gateway(
     };
     let registration = |target| {
         if gateway.register {
-            routing.bindings.led(&gateway.name, target)
+            routing.registrations.at_gateway(&gateway.name, target)
         } else {
             None
         }
@@ -506,7 +521,7 @@ pub(crate) fn push_gateway(
         if let Some(urn) = urn {
             urn.clone_into(&mut attempt.uri);
         }
-        let is_down = routing.bindings.is_down(target);
+        let is_down = routing.health.is_down(target);
         let tries = usize::from(gateway.delivery.tries.max(1));
         for attempt in std::iter::repeat_n(attempt, tries) {
             targets.push(attempt, is_down);

@@ -68,7 +68,7 @@ impl<'a> Gate<'a> {
         // The sort is stable: demoted gateways go last, in their order.
         carriers.sort_by_key(|carried| {
             carried.gateway.quality.is_on()
-                && routing.bindings.demotion(&carried.gateway.name).is_some()
+                && routing.health.demotion(&carried.gateway.name).is_some()
         });
         let mut targets = Order::default();
         for Carried { gateway, .. } in carriers {
@@ -164,7 +164,7 @@ impl<'a> Gate<'a> {
         if planted("forward-without-payer") {
             return targets;
         }
-        if routing.bindings.bills_forwards() {
+        if routing.features.bills_forwards {
             let (slots, windows) = match called.kind {
                 NumberKind::Emergency => (&[][..], Vec::new()),
                 _ => (slots, vec![trunk.name.clone()]),

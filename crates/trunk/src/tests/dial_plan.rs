@@ -430,23 +430,6 @@ fn a_national_number_is_not_denied_as_a_foreign_one_and_a_dialled_block_holds() 
 
 #[test]
 fn beside_an_older_node_a_call_that_would_be_recorded_without_a_price_is_unrated() {
-    #[derive(Debug)]
-    struct Mixed;
-
-    impl crate::Bindings for Mixed {
-        fn of(&self, _: &crate::Name, _: u8) -> Option<crate::Registered> {
-            None
-        }
-
-        fn is_down(&self, _: &crate::SipTarget) -> bool {
-            false
-        }
-
-        fn has_ratings(&self) -> bool {
-            false
-        }
-    }
-
     let resources = resources(
         |pbx| {
             pbx.tariff = Some(name("t"));
@@ -463,7 +446,10 @@ fn beside_an_older_node_a_call_that_would_be_recorded_without_a_price_is_unrated
             &party,
             called,
             Routing {
-                bindings: &Mixed,
+                features: crate::Features {
+                    has_ratings: false,
+                    ..crate::Features::ALL
+                },
                 ..Routing::drawn(1)
             },
         )

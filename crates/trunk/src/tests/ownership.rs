@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use crate::fixture::{Set, gateway, name, spec, tenant, trunk};
 use crate::settings::{AuthMethod, parse_network};
 use crate::{
-    Barred, Bindings, Host, Kind, Name, NoBindings, Ownership, Party, Registered, Resource,
-    Resources, SipTarget, Trunk,
+    Barred, Claims, Host, Kind, KnownAddresses, Name, Offline, Ownership, Party, Resource,
+    Resources, Trunk,
 };
 
 /// Each customer has one digest trunk of its own name, with a network and a target.
@@ -32,7 +32,7 @@ fn party(trunk: &str) -> Party {
 }
 
 fn barred(all: &Resources, trunk: &str, at: &str) -> Option<Barred> {
-    Ownership::of(all, &NoBindings, &party(trunk))
+    Ownership::of(all, &Offline, &party(trunk))
         .check(at.parse().unwrap())
         .err()
 }
@@ -72,8 +72,7 @@ fn the_most_specific_claim_decides() {
         assert_eq!(barred(&all, trunk, at), expected, "{trunk} {at}");
     }
     let a = party("a");
-    let trusting =
-        Ownership::of(&all, &NoBindings, &a).trusting(parse_network("10.0.0.0/8").unwrap());
+    let trusting = Ownership::of(&all, &Offline, &a).trusting(parse_network("10.0.0.0/8").unwrap());
     let checked = ["10.7.0.1:5060", "10.9.0.2:5060"].map(|at| trusting.check(at.parse().unwrap()));
     assert_eq!(checked, [Ok(()), Err(Barred::Customer)]);
 }
@@ -121,7 +120,7 @@ fn a_target_of_another_customer_does_not_take_a_pbx_from_its_owner() {
     assert_eq!(barred(&all, "bank", "10.9.0.1:5060"), None);
     let shop = party("shop");
     let at = "10.9.0.1:5060".parse().unwrap();
-    let shop = Ownership::of(&all, &NoBindings, &shop);
+    let shop = Ownership::of(&all, &Offline, &shop);
     assert!(!shop.is_exclusive(at));
     assert!(shop.is_foreign_user("+31202220001", at) && shop.is_foreign_user("0031202220001", at));
 }
@@ -130,12 +129,20 @@ fn a_target_of_another_customer_does_not_take_a_pbx_from_its_owner() {
 #[derive(Debug)]
 struct RegisteredFrom(IpAddr);
 
-impl Bindings for RegisteredFrom {
-    fn of(&self, _: &Name, _: u8) -> Option<Registered> {
-        None
+impl KnownAddresses for RegisteredFrom {
+    fn may_reach(&self, address: IpAddr) -> bool {
+        Offline.may_reach(address)
     }
 
-    fn is_down(&self, _: &SipTarget) -> bool {
+    fn registered_sources(&self) -> Claims {
+        Claims::default()
+    }
+
+    fn resolved_targets(&self) -> Claims {
+        Claims::default()
+    }
+
+    fn is_cluster_address(&self, _: IpAddr) -> bool {
         false
     }
 
@@ -160,10 +167,10 @@ fn only_a_registration_from_a_private_address_leads_to_another() {
         ("10.1.0.1", "fe80::1", false),
         ("10.1.0.1", "224.0.1.75", false),
     ] {
-        let bindings = RegisteredFrom(source.parse().unwrap());
+        let known = RegisteredFrom(source.parse().unwrap());
         let at = SocketAddr::new(named.parse().unwrap(), 5060);
         let is_allowed =
-            Ownership::of(&all, &bindings, &a).is_private_next_hop(&Host::Ip(at.ip()), at);
+            Ownership::of(&all, &known, &a).is_private_next_hop(&Host::Ip(at.ip()), at);
         assert_eq!(is_allowed, expected, "{source} names {named}");
     }
 }

@@ -7,9 +7,10 @@ use crate::fixture::{Set, gateway, name, number, spec, tenant, trunk};
 use crate::model::resources::Resources;
 use crate::model::target::{Host, SipTarget};
 use crate::policy::reject::{DestinationRule, NumberField, Reject};
-use crate::routing::bindings::{Bindings, NoBindings, Registered};
 use crate::routing::failover::{Next, Outcome};
+use crate::routing::health::TargetHealth;
 use crate::routing::plan::Plan;
+use crate::routing::registrations::{Registered, Registrations};
 use crate::settings::{AfterProgress, Delivery, NumberFormat};
 use crate::value::name::Name;
 use crate::value::party::{Direction, Party, Scope, Side, Slot, Transport};
@@ -630,17 +631,17 @@ fn kw7_after_ringing_was_relayed_nothing_else_rings() {
 #[derive(Debug)]
 struct Bound(Vec<(&'static str, u8, Registered)>, &'static [&'static str]);
 
-impl Bindings for Bound {
-    fn of(&self, trunk: &Name, account: u8) -> Option<Registered> {
-        let found = self
-            .0
+impl Registrations for Bound {
+    fn bindings(&self, trunk: &Name, account: u8) -> Vec<(u32, Registered)> {
+        self.0
             .iter()
-            .find(|(name, number, _)| *name == trunk.as_str() && *number == account);
-        found.map(|(_, _, registered)| registered.clone())
+            .filter(|(name, number, _)| *name == trunk.as_str() && *number == account)
+            .map(|(_, _, registered)| (0, registered.clone()))
+            .collect()
     }
 
-    fn is_down(&self, target: &SipTarget) -> bool {
-        Down(self.1).is_down(target)
+    fn at_gateway(&self, _: &Name, _: &SipTarget) -> Option<crate::Registration> {
+        None
     }
 }
 
@@ -648,9 +649,21 @@ impl Bindings for Bound {
 #[derive(Debug)]
 struct Down(&'static [&'static str]);
 
-impl Bindings for Down {
-    fn of(&self, _: &Name, _: u8) -> Option<Registered> {
+impl TargetHealth for Down {
+    fn demotion(&self, _: &Name) -> Option<crate::Demotion> {
         None
+    }
+
+    fn is_overloaded(&self, _: std::net::SocketAddr) -> bool {
+        false
+    }
+
+    fn is_silent(&self, _: crate::Hop) -> bool {
+        false
+    }
+
+    fn may_connect_by_tcp(&self, _: std::net::SocketAddr) -> bool {
+        true
     }
 
     fn is_down(&self, target: &SipTarget) -> bool {
@@ -682,7 +695,10 @@ fn i24_kw30_targets_that_are_down_are_tried_when_no_other_is_left() {
             .plan_with(
                 party,
                 called,
-                crate::Routing::new(7, down, machine::WallTime(0)),
+                crate::Routing {
+                    health: down,
+                    ..crate::Routing::drawn(7)
+                },
             )
             .unwrap();
         let last = |host: &Host| match host.ip() {
@@ -735,11 +751,7 @@ fn fr31_an_ipv6_target_is_skipped_where_ipv6_is_off() {
             .build();
         let all = |party: &Party, called: &str| {
             let plan = resources
-                .plan_with(
-                    party,
-                    called,
-                    crate::Routing::new(7, &NoBindings, machine::WallTime(0)),
-                )
+                .plan_with(party, called, crate::Routing::drawn(7))
                 .unwrap();
             plan.targets
                 .iter()
@@ -796,7 +808,11 @@ fn kw2_kw3_kw4_registered_accounts_are_tried_in_order_and_others_are_skipped() {
             .plan_with(
                 &from,
                 "+31207000001",
-                crate::Routing::new(7, bound, machine::WallTime(0)),
+                crate::Routing {
+                    registrations: bound,
+                    health: &Down(bound.1),
+                    ..crate::Routing::drawn(7)
+                },
             )
             .unwrap();
         let uris = plan

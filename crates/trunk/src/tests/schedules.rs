@@ -2,8 +2,8 @@
 
 use crate::fixture::{Set, gateway, name, number, spec, trunk};
 use crate::{
-    ApplyError, DeleteError, Holiday, Hours, Kind, NoBindings, Opening, Party, Resource, Resources,
-    Route, Routing, Schedule, ScheduleError, TargetError, TargetSpec, Zone, parse_time,
+    ApplyError, DeleteError, Holiday, Hours, Kind, Opening, Party, Resource, Resources, Route,
+    Routing, Schedule, ScheduleError, TargetError, TargetSpec, Zone, parse_time,
 };
 
 fn schedule(zone: &str, hours: &[&str], holidays: &[&str]) -> Schedule {
@@ -236,7 +236,7 @@ fn hosts(called: &str) -> [String; 2] {
         account: None,
     };
     ["2027-01-04T12:00:00Z", "2027-01-04T00:00:00Z"].map(|time| {
-        let routing = Routing::new(1, &NoBindings, parse_time(time).expect("a time"));
+        let routing = Routing::offline(1, parse_time(time).expect("a time"));
         let plan = resources()
             .plan_with(&party, called, routing)
             .expect("a plan");

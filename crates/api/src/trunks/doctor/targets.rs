@@ -195,7 +195,7 @@ impl Walk<'_> {
                 self.follow_all(trunk, &trunk.delivery.failover);
             }
             None => {
-                let routing = trunk::Routing::new(0, &trunk::NoBindings, self.node.wall());
+                let routing = trunk::Routing::offline(0, self.node.wall());
                 for carrier in resources.gate().carriers(owner, called, routing) {
                     self.add_gateway(carrier.gateway);
                 }

@@ -130,7 +130,7 @@ impl Dialer {
             _ => None,
         };
         if let Some(mut challenge) = response.and_then(|response| self.challenged(cx, response)) {
-            if self.located.is_some() && cx.context().bindings.records_events() {
+            if self.located.is_some() && cx.context().features().records_events {
                 challenge.host = self
                     .invite()
                     .map(|invite| (invite.flow().transport, invite.flow().remote));
@@ -201,7 +201,7 @@ impl Dialer {
         let is_new = self.series == Some((attempt.target, attempt.number)) && !media.is_resumed();
         is_new
             && self.is_at_contact()
-            && hops.iter().all(|hop| cx.context().bindings.is_silent(*hop))
+            && hops.iter().all(|hop| cx.context().health.is_silent(*hop))
             && self
                 .next_after_failure(cx, attempt.target, 503, false)
                 .is_some()
@@ -340,7 +340,7 @@ impl Dialer {
             {
                 settings.outbound.send_to_proxy(target);
             }
-            if cx.context().bindings.has_numbered_fields() {
+            if cx.context().features().has_numbered_fields {
                 redirection.note(target);
             }
         }

@@ -445,7 +445,7 @@ impl Dialer {
                 .map_or(ring, |hunt| hunt.limit_ring(cx.now(), ring));
             self.current().ring_until = Some(cx.now() + ring);
         }
-        let fixed = current_address(&*cx.context().bindings, chosen).map(|address| Hop {
+        let fixed = current_address(&*cx.context().registrations, chosen).map(|address| Hop {
             transport: chosen.transport,
             address,
         });
@@ -511,8 +511,8 @@ impl Dialer {
         if hosts.passed == 0 {
             let is_contact = self.is_at_contact();
             let goes_last = |hop: &&Hop| {
-                context.bindings.rests(hop.address)
-                    || (is_contact && context.bindings.is_silent(**hop))
+                context.health.is_overloaded(hop.address)
+                    || (is_contact && context.health.is_silent(**hop))
             };
             self.resting = hops
                 .iter()

@@ -98,7 +98,11 @@ pub(super) fn context(resources: Resources, transports: &[Transport]) -> Context
         home: HomeId(0),
         epoch: Epoch(1),
         resources: Arc::new(resources),
-        bindings: Arc::new(Modern),
+        registrations: Arc::new(trunk::Offline),
+        health: Arc::new(trunk::Offline),
+        known_addresses: Arc::new(trunk::Offline),
+        calls: Arc::new(call::Standalone(trunk::Features::ALL)),
+        status: Arc::new(call::Standalone(trunk::Features::ALL)),
         seal: Arc::new(auth::Seal::new(&[7; 16])),
         secret: Secret::new([7; 16]),
         signing: Arc::new(None),
@@ -117,23 +121,5 @@ pub(super) fn context(resources: Resources, transports: &[Transport]) -> Context
             .chain(inside)
             .collect(),
         keeps_regions: true,
-    }
-}
-
-/// No account is registered, and every node supports IVR flows.
-#[derive(Debug)]
-struct Modern;
-
-impl trunk::Bindings for Modern {
-    fn of(&self, _: &Name, _: u8) -> Option<trunk::Registered> {
-        None
-    }
-
-    fn is_down(&self, _: &SipTarget) -> bool {
-        false
-    }
-
-    fn runs_flows(&self) -> bool {
-        true
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use trunk::{Evidence, Name, NoBindings, Routing, Samples};
+use trunk::{Evidence, Name, Routing, Samples};
 
 use super::Table;
 use super::pure::{CARRIERS, IT, resources, trunk};
@@ -54,9 +54,8 @@ fn quality() -> Table {
 
 /// The first gateway of a call on Monday 4 January 2027 at noon, UTC.
 fn first(text: &str) -> String {
-    let routing = Routing::new(
+    let routing = Routing::offline(
         1,
-        &NoBindings,
         trunk::parse_time("2027-01-04T12:00:00Z").expect("a time"),
     );
     let plan = resources(&format!("{IT}{CARRIERS}{text}")).plan_with(

@@ -34,7 +34,7 @@ impl<'a> Gate<'a> {
         } else {
             Rating::Canonical(routing.leg(called).canonical?.to_owned())
         };
-        routing.bindings.has_ratings().then(|| Box::new(rating))
+        routing.features.has_ratings.then(|| Box::new(rating))
     }
 
     /// Whether a leg needs neither a rate nor money.

@@ -1,0 +1,121 @@
+//! The current state of the node and the cluster, as a call reads it.
+
+use std::fmt::Debug;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use machine::Instant;
+use record::CallId;
+use trunk::{Features, Name, PartyResource, TenantId};
+
+/// The state of a home at the node that holds it.
+pub trait HomeStatus: Debug + Send + Sync {
+    /// What every node of the cluster supports now.
+    fn features(&self) -> Features;
+
+    /// Whether the callers that wait for a trunk's customer hold less than their share of the media ports.
+    fn has_waiting_room(&self, trunk: &Name) -> bool;
+
+    /// Whether this node has room for one more call of a tenant that decodes or encodes G.722 or Opus.
+    fn has_codec_capacity(&self, tenant: Option<&Name>) -> bool;
+
+    /// Whether a connection of this node is still open.
+    fn is_open(&self, connection: u64) -> bool;
+
+    /// The source address that the machine's routing table gives for a peer.
+    fn source_towards(&self, peer: SocketAddr) -> Option<IpAddr>;
+
+    /// Shortly after a takeover from a node that has died: when that node was last known to run.
+    fn former_holder_seen_at(&self) -> Option<Instant>;
+
+    /// While an absent node may still have the home's address (`keep-floating`): how long it keeps one at most.
+    fn floating_retention(&self) -> Option<Duration>;
+
+    /// While a hook is still moving the home's address to this machine: how long its calls wait for it.
+    fn awaits_address(&self) -> Option<Duration>;
+}
+
+/// What the replicated state knows about the calls of the whole cluster.
+pub trait LiveCalls: Debug + Send + Sync {
+    /// The trunks to which a call from this number is up.
+    fn callees_of(&self, caller: &str) -> Vec<Name>;
+
+    /// Whether a trunk has made an emergency call so recently that the service may call back.
+    fn awaits_callback(&self, trunk: &Name) -> bool;
+
+    /// The tenants whose recordings are paused in a call, or in one that a transfer has linked to it. `None` is the provider.
+    fn paused_tenants(&self, call: CallId) -> Vec<Option<Name>>;
+
+    /// The trunks and gateways that a call has legs to, and that have been deleted or given to another tenant since.
+    fn deleted_parties(&self, call: CallId) -> Vec<PartyResource>;
+
+    /// The id of a call's tenant, if that has been deleted during the call.
+    fn deleted_tenant(&self, call: CallId, name: &Name) -> Option<TenantId>;
+
+    /// The trunks of a call that have passed to another tenant during it.
+    fn handed_over_trunks(&self, call: CallId) -> Vec<Name>;
+}
+
+/// A home without a node, to run a call by itself: it has these features, no other calls and no limits.
+#[derive(Debug, Clone, Copy)]
+pub struct Standalone(pub Features);
+
+impl HomeStatus for Standalone {
+    fn features(&self) -> Features {
+        self.0
+    }
+
+    fn has_waiting_room(&self, _: &Name) -> bool {
+        true
+    }
+
+    fn has_codec_capacity(&self, _: Option<&Name>) -> bool {
+        true
+    }
+
+    fn is_open(&self, _: u64) -> bool {
+        true
+    }
+
+    fn source_towards(&self, _: SocketAddr) -> Option<IpAddr> {
+        None
+    }
+
+    fn former_holder_seen_at(&self) -> Option<Instant> {
+        None
+    }
+
+    fn floating_retention(&self) -> Option<Duration> {
+        None
+    }
+
+    fn awaits_address(&self) -> Option<Duration> {
+        None
+    }
+}
+
+impl LiveCalls for Standalone {
+    fn callees_of(&self, _: &str) -> Vec<Name> {
+        Vec::new()
+    }
+
+    fn awaits_callback(&self, _: &Name) -> bool {
+        false
+    }
+
+    fn paused_tenants(&self, _: CallId) -> Vec<Option<Name>> {
+        Vec::new()
+    }
+
+    fn deleted_parties(&self, _: CallId) -> Vec<PartyResource> {
+        Vec::new()
+    }
+
+    fn deleted_tenant(&self, _: CallId, _: &Name) -> Option<TenantId> {
+        None
+    }
+
+    fn handed_over_trunks(&self, _: CallId) -> Vec<Name> {
+        Vec::new()
+    }
+}

@@ -1,0 +1,101 @@
+//! The state of a home that this node holds.
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use call::HomeStatus;
+use cluster::Cluster;
+use env::Clock;
+use machine::Instant;
+use trunk::{Features, Name};
+
+use crate::lock;
+use crate::runtime::pool::Pool;
+use crate::site::home_ports::HomePorts;
+
+/// A home's connections, ports and address at this node.
+pub(crate) struct HeldHome {
+    pub(crate) cluster: Cluster,
+    pub(crate) streams: transport::Streams,
+    pub(crate) network: Arc<dyn env::Network>,
+    pub(crate) relay: Arc<dyn env::Relay>,
+    pub(crate) ports: Arc<HomePorts>,
+    /// The transcoded streams of each tenant at this node.
+    pub(crate) transcoding: Pool,
+    /// While a hook moves the home's addresses: how long its calls wait for them.
+    pub(crate) awaited: Arc<Mutex<Option<Duration>>>,
+    /// How long a former holder may keep the home's address without a lease.
+    pub(crate) kept_for: Option<Duration>,
+    pub(crate) clock: Arc<dyn Clock>,
+    /// Present if the home's former holder has died.
+    pub(crate) death: Option<Death>,
+}
+
+/// The death of a home's former holder.
+#[derive(Clone, Copy)]
+pub(crate) struct Death {
+    /// When that node was last known to run.
+    pub(crate) seen_at: Instant,
+    pub(crate) taken_over_at: Instant,
+}
+
+impl HomeStatus for HeldHome {
+    fn features(&self) -> Features {
+        self.cluster.read(cluster::State::version).features()
+    }
+
+    fn has_waiting_room(&self, trunk: &Name) -> bool {
+        let resources = self.cluster.read(|state| state.resources().clone());
+        self.ports.has_waiting_room(trunk, &resources)
+    }
+
+    fn has_codec_capacity(&self, tenant: Option<&Name>) -> bool {
+        if !self.relay.has_codec_capacity() {
+            return false;
+        }
+        match tenant {
+            Some(tenant) if self.cluster.read(|state| state.resources().has_shares()) => {
+                let usage = self.relay.usage();
+                self.transcoding
+                    .allows(tenant, 1, usage.costly_max.saturating_sub(usage.costly))
+            }
+            _ => true,
+        }
+    }
+
+    fn is_open(&self, connection: u64) -> bool {
+        self.streams.is_open(connection)
+    }
+
+    fn source_towards(&self, peer: SocketAddr) -> Option<IpAddr> {
+        self.network.source_towards(peer)
+    }
+
+    fn former_holder_seen_at(&self) -> Option<Instant> {
+        let death = self.death?;
+        (self.clock.now().since(death.taken_over_at) < TAKEOVER_MAX).then_some(death.seen_at)
+    }
+
+    fn floating_retention(&self) -> Option<Duration> {
+        let kept_for = self.kept_for?;
+        let has_dead_node = self
+            .cluster
+            .read(|state| state.nodes().any(|(_, node)| !node.alive));
+        has_dead_node.then_some(kept_for)
+    }
+
+    fn awaits_address(&self) -> Option<Duration> {
+        *lock(&self.awaited)
+    }
+}
+
+impl fmt::Debug for HeldHome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("HeldHome").finish_non_exhaustive()
+    }
+}
+
+/// A call that is rebuilt later than this after a takeover has been carried here.
+const TAKEOVER_MAX: Duration = Duration::from_secs(5);

@@ -1,0 +1,47 @@
+//! The features that calls may use in a cluster whose nodes may run different releases.
+
+use crate::billing::rating::Matching;
+
+/// What every node supports. A call uses a feature only if any node could take the call over and bill it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Features {
+    /// Calls can be routed to flows.
+    pub runs_flows: bool,
+    /// Calls can have the fields and changes of format version 14.
+    pub has_numbered_fields: bool,
+    /// Forwarded legs name their payer.
+    pub bills_forwards: bool,
+    /// A peer's new address is recorded.
+    pub records_moves: bool,
+    /// Legs have a [`Rating`](crate::Rating).
+    pub has_ratings: bool,
+    /// A pending re-INVITE is recorded.
+    pub records_reinvites: bool,
+    /// A target that a tenant has named is marked as such.
+    pub restricts_targets: bool,
+    /// A call records for which tenants it is paused, and whose its events and orders are.
+    pub separates_tenants: bool,
+    /// A call's record can have its events, the order of an attempt, the offer of a flow and the host of a challenge.
+    pub records_events: bool,
+    /// A placed call passes its channel on to its second leg.
+    pub passes_channels: bool,
+    /// How the rate of a call is chosen.
+    pub matching: Matching,
+}
+
+impl Features {
+    /// The features of a cluster whose nodes all run this release.
+    pub const ALL: Features = Features {
+        runs_flows: true,
+        has_numbered_fields: true,
+        bills_forwards: true,
+        records_moves: true,
+        has_ratings: true,
+        records_reinvites: true,
+        restricts_targets: true,
+        separates_tenants: true,
+        records_events: true,
+        passes_channels: true,
+        matching: Matching::ByForm,
+    };
+}

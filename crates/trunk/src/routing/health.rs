@@ -1,0 +1,27 @@
+//! The current health of targets, as routing reads it.
+
+use std::fmt::Debug;
+use std::net::SocketAddr;
+
+use crate::Hop;
+use crate::health::quality::Demotion;
+use crate::model::target::SipTarget;
+use crate::value::name::Name;
+
+/// What probes and earlier calls have shown about targets.
+pub trait TargetHealth: Debug + Send + Sync {
+    /// Whether a target is known to be down, regardless of its user part.
+    fn is_down(&self, target: &SipTarget) -> bool;
+
+    /// The demotion of a gateway, while it is in force.
+    fn demotion(&self, gateway: &Name) -> Option<Demotion>;
+
+    /// Whether a host's 503 with Retry-After is still in effect (RFC 3261 §21.5.4).
+    fn is_overloaded(&self, address: SocketAddr) -> bool;
+
+    /// Whether the host of a redirect's Contact has not responded to an INVITE, nor to a probe since.
+    fn is_silent(&self, host: Hop) -> bool;
+
+    /// Whether a TCP connection to an address may succeed: false if one has just failed.
+    fn may_connect_by_tcp(&self, address: SocketAddr) -> bool;
+}
