@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use instant_acme::CertificateIdentifier;
+use jiff::Timestamp;
 use machine::WallTime;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, Der};
 use serde_json::Value;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 use x509_parser::extensions::ParsedExtension;
 
 /// The CA's suggestion for one certificate.
@@ -61,9 +60,7 @@ pub(crate) fn ask(agent: &ureq::Agent, directory: &str, id: &str) -> Result<Sugg
 fn chosen(info: &Value, id: &str) -> Option<WallTime> {
     let time = |key: &str| {
         let text = info.get("suggestedWindow")?.get(key)?.as_str()?;
-        OffsetDateTime::parse(text, &Rfc3339)
-            .ok()
-            .map(OffsetDateTime::unix_timestamp)
+        text.parse().ok().map(Timestamp::as_second)
     };
     let start = time("start")?;
     let end = time("end")?;

@@ -3,7 +3,8 @@
 use std::ops::{Add, AddAssign, Sub};
 use std::time::Duration;
 
-use chrono::{Datelike as _, NaiveDate};
+use jiff::SignedDuration;
+use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 /// A point on a node's own monotonic clock, in nanoseconds since that node started, or a second before at most. Never leaves the node.
@@ -74,14 +75,13 @@ pub struct WallTime(pub i64);
 impl WallTime {
     /// Midnight, UTC, of a Gregorian date; month and day count from one. `None` if the date does not exist.
     pub fn midnight(year: i64, month: i64, day: i64) -> Option<WallTime> {
-        let date = NaiveDate::from_ymd_opt(
+        let date = Date::new(
             year.try_into().ok()?,
             month.try_into().ok()?,
             day.try_into().ok()?,
-        )?;
-        Some(WallTime(
-            i64::from(date.num_days_from_ce() - UNIX_EPOCH_DAY) * DAY_MS,
-        ))
+        )
+        .ok()?;
+        Some(WallTime(date.duration_since(UNIX_EPOCH).as_secs() * 1000))
     }
 
     /// RFC 3339, UTC, milliseconds: `2026-11-21T04:53:00.000Z`.
@@ -112,10 +112,10 @@ impl WallTime {
     fn fields(self) -> [i64; 7] {
         let days = self.0.div_euclid(DAY_MS);
         let ms = self.0.rem_euclid(DAY_MS);
-        // chrono's range is smaller than ours. The calendar repeats every 400 years, so one cycle is enough.
+        // jiff's range is smaller than ours. The calendar repeats every 400 years, so one cycle is enough.
         let cycles = days.div_euclid(CYCLE_DAYS);
-        let day = days.rem_euclid(CYCLE_DAYS) as i32;
-        let date = NaiveDate::from_num_days_from_ce_opt(UNIX_EPOCH_DAY + day).unwrap_or_default();
+        let in_cycle = SignedDuration::from_hours(days.rem_euclid(CYCLE_DAYS) * 24);
+        let date = UNIX_EPOCH.saturating_add(in_cycle);
         let year = i64::from(date.year()) + cycles * 400;
         [
             year,
@@ -132,8 +132,7 @@ impl WallTime {
 const DAY_MS: i64 = 86_400_000;
 /// Days in 400 Gregorian years.
 const CYCLE_DAYS: i64 = 146_097;
-/// 1970-01-01 in chrono's day count, where 0001-01-01 is day 1.
-const UNIX_EPOCH_DAY: i32 = 719_163;
+const UNIX_EPOCH: Date = Date::constant(1970, 1, 1);
 
 /// The cluster's elapsed time in milliseconds. The leader stamps it on each batch, and it never steps. Durations and
 /// deadlines that outlive a node use only this.
