@@ -30,7 +30,7 @@ use cli::{Cli, Command, ConfigCommand};
 use client::Client;
 use diagnostics::{capacity_plan, doctor, explain, load, route};
 use failure::Result;
-use resources::{blocklist, edit, imports, numbers, prompt, suspend};
+use resources::{apply, blocklist, check, delete, edit, get, imports, numbers, prompt, suspend};
 
 /// A call makes and drops some hundred small blocks; the C library's allocator spends a fifth of the node's time on them.
 #[global_allocator]
@@ -55,13 +55,11 @@ fn run(cli: Cli) -> Result {
     match cli.command {
         Command::Server(args) => server::server(&args),
         Command::Guard => guard::guard(),
-        Command::Check { files, report } => resources::check(&files, report),
-        Command::Apply(args) => resources::apply(&client(), &args),
+        Command::Check { files, report } => check::check(&files, report),
+        Command::Apply(args) => apply::apply(&client(), &args),
         Command::Import(command) => imports::run(&client(), &command),
-        Command::Get(args) => resources::get(&client(), &args),
-        Command::Describe { kind, name, report } => {
-            resources::describe(&client(), &kind, &name, report)
-        }
+        Command::Get(args) => get::get(&client(), &args),
+        Command::Describe { kind, name, report } => get::describe(&client(), &kind, &name, report),
         Command::Delete {
             kind,
             name: Some(name),
@@ -69,7 +67,7 @@ fn run(cli: Cli) -> Result {
             many,
             report,
         } if !many.is_given() => {
-            resources::delete(&client(), &kind, &name, binding.as_deref(), report)
+            delete::delete(&client(), &kind, &name, binding.as_deref(), report)
         }
         Command::Delete {
             kind,

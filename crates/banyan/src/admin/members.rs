@@ -7,11 +7,10 @@ use serde_json::{Value, json};
 
 use crate::admin::repair;
 use crate::cli::{DRAIN_S, Format, NodeCommand};
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
-use crate::output::{self, Column, print_text};
-use crate::resources::{column, escape};
+use crate::output::{self, Column, column, print_text};
 
 /// `banyan node`.
 pub fn run(client: &Client, command: &NodeCommand) -> Result {

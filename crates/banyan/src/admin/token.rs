@@ -3,10 +3,9 @@
 use serde_json::{Value, json};
 
 use crate::cli::{Format, TokenCommand};
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::Result;
-use crate::output::{self, Column};
-use crate::resources::{column, escape};
+use crate::output::{self, Column, column};
 
 /// `banyan token`.
 pub fn token(client: &Client, command: &TokenCommand) -> Result {

@@ -5,11 +5,10 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 
 use crate::cli::Format;
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
-use crate::output::{self, Column};
-use crate::resources::{column, escape};
+use crate::output::{self, Column, column};
 
 #[derive(Debug, Subcommand)]
 pub enum MonthCommand {

@@ -3,10 +3,9 @@
 use serde_json::{Value, json};
 
 use crate::cli::PayArgs;
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::Result;
 use crate::output;
-use crate::resources::escape;
 
 /// `banyan pay`.
 pub fn pay(client: &Client, args: &PayArgs) -> Result {

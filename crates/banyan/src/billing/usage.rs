@@ -4,10 +4,9 @@ use clap::{Args, ValueEnum};
 use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::Result;
-use crate::output::{self, Column};
-use crate::resources::{column, escape};
+use crate::output::{self, Column, column};
 
 #[derive(Debug, Args)]
 pub struct UsageArgs {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::cli::{CallCommand, Format};
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::{self, print_text};
-use crate::resources::{CALLS, escape};
+use crate::resources::kinds::CALLS;
 
 /// `banyan calls`.
 pub fn calls(client: &Client, watch: bool, format: Format) -> Result {

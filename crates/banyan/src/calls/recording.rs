@@ -11,11 +11,10 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use crate::cli::{Format, GetArgs};
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
-use crate::output::{Column, Listing};
-use crate::resources::{column, escape};
+use crate::output::{Column, Listing, column};
 
 #[derive(Debug, Subcommand)]
 pub enum RecordingCommand {

@@ -7,10 +7,9 @@ use serde_json::Value;
 
 use crate::calls::ladder;
 use crate::cli::{TraceArgs, TraceFormat};
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::{Column, print_text, table};
-use crate::resources::escape;
 
 /// Runs `banyan trace`.
 pub fn trace(client: &Client, args: &TraceArgs) -> Result {

@@ -460,6 +460,19 @@ impl<'de> Visitor<'de> for Page<'_> {
     }
 }
 
+/// Percent-encodes what may not stand in a path segment.
+pub fn escape(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') {
+            out.push(char::from(byte));
+        } else {
+            out += &format!("%{byte:02X}");
+        }
+    }
+    out
+}
+
 /// The failure that a problem document stands for.
 pub fn failure(problem: &Value) -> Failure {
     refusal(

@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn every_kind_has_its_released_columns_even_without_items() {
-        for kind in crate::resources::KINDS {
+        for kind in crate::resources::kinds::KINDS {
             assert!(
                 listed(kind.name).next().is_some(),
                 "add {} to csv_columns.txt",

@@ -20,6 +20,11 @@ pub struct Column {
     pub path: &'static str,
 }
 
+/// A column with this heading and path.
+pub const fn column(title: &'static str, path: &'static str) -> Column {
+    Column { title, path }
+}
+
 /// Prints a list; `name` is that of its line in `csv_columns.txt`. A closed pipe is no failure: `| head` has seen enough.
 pub fn list(name: &str, items: &[Value], format: Format, columns: &[Column]) -> Result {
     let text = match format {

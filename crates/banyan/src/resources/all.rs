@@ -8,7 +8,8 @@ use crate::cli::{Format, GetArgs};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::output::print_text;
-use crate::resources::{list, resource_kinds};
+use crate::resources::get::list;
+use crate::resources::kinds::resource_kinds;
 
 /// `banyan get all`. Its TOML and its JSON are resource files.
 pub fn print(client: &Client, args: &GetArgs) -> Result {

@@ -8,10 +8,10 @@ use std::process::Command;
 use config::{Notation, Passwords, Source};
 use serde_json::{Value, json};
 
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
-use crate::resources::{escape, kind_of};
+use crate::resources::kinds::kind_of;
 
 /// `banyan edit`. Never overwrites a concurrent change.
 pub fn edit(client: &Client, kind: &str, name: &str, report: Report) -> Result {
@@ -104,7 +104,7 @@ fn send(
     }
     client
         .put(path, set.to_wire_json().as_bytes(), tag)
-        .map_err(|failure| crate::resources::locate(&set, failure))
+        .map_err(|failure| crate::resources::apply::locate(&set, failure))
 }
 
 /// Waits until the user has closed the editor.

@@ -8,10 +8,9 @@ use indicatif::ProgressBar;
 use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::{self, Client};
+use crate::client::{self, Client, escape};
 use crate::failure::{Failure, Result};
-use crate::output::{self, Column, print_text};
-use crate::resources::{column, escape};
+use crate::output::{self, Column, column, print_text};
 
 #[derive(Debug, Subcommand)]
 pub enum ImportCommand {
@@ -224,7 +223,7 @@ fn import(
 
 /// Sends the file. Progress goes to standard error: as a spinner on a terminal, else as a line for each step.
 fn send(client: &Client, path: &str, file: &Path) -> Result<Value> {
-    let body = crate::resources::bytes(file)?;
+    let body = crate::resources::files::bytes(file)?;
     if body.len() > api::BODY_MAX {
         let size = body.len().div_ceil(1 << 20);
         let most = api::BODY_MAX >> 20;

@@ -7,10 +7,9 @@ use clap::{Args, Subcommand};
 use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
-use crate::output::{self, Column};
-use crate::resources::{column, escape};
+use crate::output::{self, Column, column};
 
 #[derive(Debug, Subcommand)]
 pub enum PromptCommand {

@@ -4,10 +4,9 @@ use clap::Args;
 use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::Result;
 use crate::output::{self, print_text};
-use crate::resources::escape;
 
 #[derive(Debug, Args)]
 pub struct Customer {

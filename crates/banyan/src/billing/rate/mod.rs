@@ -5,15 +5,14 @@ mod tariffs;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use tariffs::Tariffs;
 use trunk::Money;
 
 use crate::calls::cdrs;
 use crate::cli::{Format, GetArgs, RateArgs};
 use crate::client::Client;
 use crate::failure::Result;
-use crate::output::{self, Column};
-use crate::resources::column;
-use tariffs::Tariffs;
+use crate::output::{self, Column, column};
 
 /// `banyan rate`.
 pub fn rate(client: &Client, args: &RateArgs) -> Result {

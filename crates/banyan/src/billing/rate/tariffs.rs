@@ -9,9 +9,9 @@ use trunk::{Direction, Money, Rate, RateHistory, Rated, Resource, Tariff, UnitPr
 
 use super::{Charge, text_of};
 use crate::cli::RateArgs;
-use crate::client::Client;
+use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
-use crate::resources::{escape, read};
+use crate::resources::read;
 
 /// All tariffs, and which of them each trunk names.
 pub(super) struct Tariffs {

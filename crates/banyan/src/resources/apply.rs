@@ -1,0 +1,139 @@
+//! `apply`: sends resource files to the cluster, and prints what changes.
+
+use std::fs;
+
+use config::{Notation, Passwords, Severity};
+use serde_json::Value;
+
+use crate::cli::{ApplyArgs, Format};
+use crate::client::Client;
+use crate::failure::{Failure, Result};
+use crate::output::{self, Column, column, print_text};
+use crate::resources::files::{collect, nothing_in, read};
+
+/// `banyan apply`.
+pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
+    let mut paths = Vec::new();
+    for path in &args.files {
+        collect(path, &mut paths)?;
+    }
+    let sources = paths
+        .iter()
+        .map(|path| read(path))
+        .collect::<Result<Vec<_>>>()?;
+    let env = |name: &str| std::env::var(name).ok();
+    let file = |path: &str| {
+        let bytes = fs::read(path).map_err(|error| error.to_string())?;
+        config::text(&bytes).map_err(|error| error.to_string())
+    };
+    let set = config::read_resources(
+        &sources,
+        Notation::Toml,
+        &Passwords::Read {
+            env: &env,
+            file: &file,
+        },
+    );
+    let set = set.map_err(|problems| {
+        for problem in &problems {
+            eprintln!("{problem}");
+        }
+        Failure::Reported(2)
+    })?;
+    if set.resources.is_empty() {
+        return Err(nothing_in(&sources));
+    }
+    for warning in &set.warnings {
+        eprintln!("{warning}");
+    }
+    let body = set.to_wire_json();
+    let path = if args.dry_run {
+        "/v1/apply?dry_run=true"
+    } else {
+        "/v1/apply"
+    };
+    let answer = client.upload(path, "application/json", body.as_bytes(), api::BODY_MAX);
+    let answer = answer.map_err(|failure| locate(&set, failure))?;
+    // The cluster repeats the warnings about the file, with places in what it was sent.
+    let warnings = answer
+        .get("warnings")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str);
+    let (located, others): (Vec<&str>, Vec<&str>) =
+        warnings.partition(|warning| warning.contains("warning:"));
+    for warning in set.flow_mistakes_in(&located.join("\n"), Severity::Warning) {
+        eprintln!("{warning}");
+    }
+    for warning in others {
+        eprintln!("warning: {warning}");
+    }
+    let results = answer
+        .get("results")
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
+    match args.output {
+        Format::Table => {
+            for result in &results {
+                print_text(&summary(result, args.dry_run));
+            }
+            Ok(())
+        }
+        format => output::list("apply", &results, format, APPLIED),
+    }
+}
+
+/// Prints the mistakes of a refusal at their places in the operator's files. The cluster names places in what it was sent.
+pub fn locate(set: &config::ResourceSet, failure: Failure) -> Failure {
+    let Failure::Usage(text) = &failure else {
+        return failure;
+    };
+    let mut problems =
+        set.unresolved(|kind, name| !text.contains(&format!("there is no {kind} `{name}`")));
+    problems.extend(set.flow_mistakes_in(text, Severity::Error));
+    if problems.is_empty() {
+        return failure;
+    }
+    for problem in &problems {
+        eprintln!("{problem}");
+    }
+    Failure::Reported(2)
+}
+
+fn summary(result: &Value, dry_run: bool) -> String {
+    let member = |name: &str| result.get(name).and_then(Value::as_str).unwrap_or_default();
+    let would = if dry_run && member("change") != "unchanged" {
+        "would be "
+    } else {
+        ""
+    };
+    let mut text = format!(
+        "{}/{} {would}{}",
+        member("kind"),
+        member("name"),
+        member("change")
+    );
+    for difference in result
+        .get("differences")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+    {
+        let member = |name: &str| difference.get(name).and_then(Value::as_str).unwrap_or("-");
+        text += &format!(
+            "\n  {}: {} -> {}",
+            member("key"),
+            member("old"),
+            member("new")
+        );
+    }
+    text
+}
+
+const APPLIED: &[Column] = &[
+    column("KIND", "kind"),
+    column("NAME", "name"),
+    column("CHANGE", "change"),
+];

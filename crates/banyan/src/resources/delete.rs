@@ -1,0 +1,39 @@
+//! `delete`: removes one resource, registration or recording.
+
+use serde_json::json;
+
+use crate::client::{Client, escape};
+use crate::failure::{Failure, Result};
+use crate::output::report::Report;
+use crate::resources::kinds::kind_of;
+use crate::resources::numbers;
+
+/// `banyan delete`.
+pub fn delete(
+    client: &Client,
+    kind: &str,
+    name: &str,
+    binding: Option<&str>,
+    report: Report,
+) -> Result {
+    let kind = kind_of(kind)?;
+    if !kind.is_resource && !["registrations", "recordings"].contains(&kind.name) {
+        return Err(Failure::Usage(format!("{} can't be deleted", kind.name)));
+    }
+    if binding.is_some() && kind.name != "registrations" {
+        return Err(Failure::Usage(
+            "--binding is only for registrations".to_owned(),
+        ));
+    }
+    let query = binding
+        .map(|id| format!("?binding={}", escape(id)))
+        .unwrap_or_default();
+    numbers::warn(&client.delete(&format!("/v1/{}/{}{query}", kind.name, escape(name)))?);
+    let part = binding
+        .map(|id| format!("binding {id} of "))
+        .unwrap_or_default();
+    let result =
+        json!({"kind": kind.singular, "name": name, "binding": binding, "change": "deleted"});
+    report.print(&format!("{part}{} {name} deleted", kind.singular), &result);
+    Ok(())
+}

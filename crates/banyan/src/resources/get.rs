@@ -1,0 +1,242 @@
+//! `get`, `describe`: print resources and other objects of the cluster.
+
+use serde_json::Value;
+
+use crate::calls::cdrs::records;
+use crate::cli::{Format, GetArgs};
+use crate::client::{Client, escape};
+use crate::failure::{Failure, Result};
+use crate::output::report::Report;
+use crate::output::{self, print_text};
+use crate::resources::kinds::{Kind, kind_of};
+use crate::resources::{all, imports, numbers};
+
+/// `banyan get`.
+pub fn get(client: &Client, args: &GetArgs) -> Result {
+    if args.kind == "all" {
+        return match filter(args, "all").or(args.name.as_ref().map(|_| "a name")) {
+            Some(option) => Err(Failure::Usage(format!(
+                "`get all` prints every resource: leave out {option}"
+            ))),
+            None => all::print(client, args),
+        };
+    }
+    let kind = kind_of(&args.kind)?;
+    if (args.prefix.is_some() || args.unassigned) && (kind.name != "numbers" || args.name.is_some())
+    {
+        return Err(Failure::Usage(
+            "--prefix and --unassigned are for lists of numbers".to_owned(),
+        ));
+    }
+    if kind.name == "recordings" {
+        return crate::calls::recording::list(client, args);
+    }
+    if (kind.name != "cdrs" || args.name.is_some())
+        && let Some(option) = filter(args, kind.name)
+    {
+        return Err(Failure::Usage(format!("{option} is for lists of cdrs")));
+    }
+    if args.output == Format::Toml {
+        return print_toml(client, kind, args.name.as_deref(), &numbers::query(args));
+    }
+    let Some(name) = &args.name else {
+        if kind.name == "cdrs" {
+            return records(client, args, kind.columns);
+        }
+        if kind.is_resource {
+            return list(client, args, kind);
+        }
+        let query = if kind.name == "audit" {
+            audit_query(args)
+        } else {
+            String::new()
+        };
+        let items = client.get(&format!("/v1/{}{query}", kind.name))?;
+        for node in items
+            .get("silent_nodes")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+        {
+            eprintln!("node {node} does not answer: its entries are missing from this list");
+        }
+        let items = items
+            .get("items")
+            .and_then(Value::as_array)
+            .cloned()
+            .unwrap_or_default();
+        return output::list(kind.name, &items, args.output, kind.columns);
+    };
+    if kind.name == "tariffs" && args.output == Format::Csv {
+        return imports::export_tariff(client, name);
+    }
+    match client.find(&format!("/v1/{}/{}", kind.name, escape(name)))? {
+        Some(found) => output::item(kind.name, &found, args.output, kind.columns),
+        None => Err(Failure::No(format!(
+            "no {} is called {name}; `banyan get {}` lists them",
+            args.kind, kind.name
+        ))),
+    }
+}
+
+/// Prints resources as they come.
+pub fn list(client: &Client, args: &GetArgs, kind: &Kind) -> Result {
+    // A cluster has at most one of a kind without columns.
+    if kind.columns.is_empty() && args.output == Format::Table {
+        let Some(found) = client.find(&format!("/v1/{0}/{0}", kind.name))? else {
+            eprintln!("no [{}] table has been applied", kind.name);
+            return Ok(());
+        };
+        return output::item(kind.name, &found, Format::Table, &[]);
+    }
+    let mut listing = output::Listing::new(kind.name, args.output, kind.columns)?;
+    let limit = args.limit.map(|limit| format!("limit={limit}"));
+    let filters = numbers::query(args);
+    let balances = crate::billing::usage::Balances::fetch(
+        client,
+        kind.name == "tenants" && args.output == Format::Table,
+    );
+    let mut print = |summary: bool| {
+        let query: Vec<&str> = limit
+            .as_deref()
+            .into_iter()
+            .chain(summary.then_some("summary=true"))
+            .chain(filters.iter().map(String::as_str))
+            .collect();
+        client.each(
+            &format!("/v1/{}?{}", kind.name, query.join("&")),
+            &mut |item| {
+                listing.push(&balances.added_to(item));
+                !listing.is_closed()
+            },
+        )
+    };
+    let summary = kind.name == "tariffs" && args.output == Format::Table;
+    match print(summary) {
+        // A node that is not upgraded yet knows no summary.
+        Err(Failure::Usage(_)) if summary => print(false)?,
+        result => result?,
+    };
+    listing.end();
+    Ok(())
+}
+
+fn print_toml(client: &Client, kind: &Kind, name: Option<&str>, filters: &[String]) -> Result {
+    if kind.name == "profiles" {
+        print_text(&config::profiles_to_toml());
+        return Ok(());
+    }
+    if !kind.is_resource {
+        return Err(Failure::Usage(
+            "-o toml works for resources and profiles".to_owned(),
+        ));
+    }
+    let path = match name {
+        Some(name) => format!("/v1/{}/{}?format=toml", kind.name, escape(name)),
+        None => filters
+            .iter()
+            .fold(format!("/v1/{}?format=toml", kind.name), |path, filter| {
+                path + "&" + filter
+            }),
+    };
+    let answer = match name {
+        Some(_) => client.find(&path)?,
+        // A long list takes longer than other answers may.
+        None => serde_json::from_slice(&client.download(&path)?).ok(),
+    };
+    match answer
+        .as_ref()
+        .and_then(|answer| answer.get("toml"))
+        .and_then(Value::as_str)
+    {
+        Some(text) => {
+            print_text(text);
+            Ok(())
+        }
+        None => Err(Failure::No(format!(
+            "no {} is called {}",
+            kind.name,
+            name.unwrap_or_default()
+        ))),
+    }
+}
+
+/// `banyan describe`.
+pub fn describe(client: &Client, kind: &str, name: &str, report: Report) -> Result {
+    let kind = kind_of(kind)?;
+    if !["trunks", "gateways", "numbers", "sinks", "tenants"].contains(&kind.name) {
+        return Err(Failure::Usage(
+            "describe supports trunk, gateway, number, sink and tenant".to_owned(),
+        ));
+    }
+    match client.find(&format!("/v1/{}/{}?describe=true", kind.name, escape(name)))? {
+        Some(found) => output::item(
+            kind.name,
+            &found,
+            if report.is_json() {
+                Format::Json
+            } else {
+                Format::Table
+            },
+            &[],
+        ),
+        None => Err(Failure::No(format!(
+            "{name} does not exist; `banyan get {}` lists those that do",
+            kind.name
+        ))),
+    }
+}
+
+/// Without `--limit`, a table has the newest 100 entries, and other formats have 1,000.
+fn audit_query(args: &GetArgs) -> String {
+    let all = if args.output == Format::Table {
+        100
+    } else {
+        1_000
+    };
+    let limit = format!("?limit={}", args.limit.unwrap_or(all));
+    args.after
+        .map_or(limit.clone(), |after| format!("{limit}&after={after}"))
+}
+
+/// A given CDR filter option that does not apply to this kind.
+fn filter(args: &GetArgs, kind: &str) -> Option<&'static str> {
+    let GetArgs {
+        after,
+        since,
+        until,
+        limit,
+        trunk,
+        tenant,
+        number,
+        status,
+        call_id,
+        ..
+    } = args;
+    let texts = [
+        ("--since", since),
+        ("--until", until),
+        ("--trunk", trunk),
+        ("--tenant", tenant),
+        ("--gateway", &args.gateway),
+        ("--number", number),
+        ("--status", status),
+        ("--call-id", call_id),
+    ];
+    let is_taken = |option: &str| {
+        kind == "numbers" && args.name.is_none() && matches!(option, "--trunk" | "--tenant")
+    };
+    let texts = texts
+        .into_iter()
+        .map(|(option, value)| (option, value.is_some() && !is_taken(option)));
+    let pages = kind != "audit";
+    let is_list = args.name.is_none()
+        && args.output != Format::Toml
+        && kind_of(kind).is_ok_and(|found| found.is_resource);
+    let mut all = texts.chain([
+        ("--bad-audio", args.bad_audio),
+        ("--after", pages && after.is_some()),
+        ("--limit", pages && limit.is_some() && !is_list),
+    ]);
+    all.find_map(|(option, is_given)| is_given.then_some(option))
+}
