@@ -11,7 +11,8 @@ use crate::failure::{Failure, Result};
 use crate::keys::cluster_keys;
 use crate::output::print_text;
 use crate::output::report::Report;
-use crate::server::{links, load, world};
+use crate::server::load;
+use crate::server::system::{links, world};
 
 /// `banyan node rebuild`: the state of the others takes the place of this node's.
 pub fn rebuild(file: &Path, report: Report) -> Result {

@@ -13,7 +13,7 @@ use crate::keys::CertificateFile;
 use crate::output::print_text;
 use crate::output::report::Report;
 use crate::resources::files::{nothing_in, read};
-use crate::server::{MEDIA_REST, stir_authorities};
+use crate::server::node_config::{MEDIA_REST, stir_authorities};
 
 /// `banyan check`.
 pub fn check(files: &[PathBuf], report: Report) -> Result {
