@@ -1,14 +1,32 @@
-//! The command line: commands, arguments and their help.
+//! The command line: its commands and their help. A command's arguments are in its own module.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use crate::calls::recording::RightsArgs;
+use crate::admin::members::NodeCommand;
+use crate::admin::token::TokenCommand;
+use crate::admin::user::UserCommand;
+use crate::billing::month::MonthCommand;
+use crate::billing::pay::PayArgs;
+use crate::billing::rate::RateArgs;
+use crate::billing::usage::{StatementArgs, UsageArgs};
+use crate::calls::live::CallCommand;
+use crate::calls::recording::RecordingCommand;
+use crate::calls::trace::TraceArgs;
 use crate::demo::DemoCommand;
+use crate::diagnostics::capacity_plan::PlanArgs;
 use crate::diagnostics::load::LoadCommand;
 use crate::output::report::Report;
+use crate::resources::apply::ApplyArgs;
+use crate::resources::blocklist::BlocklistCommand;
+use crate::resources::get::GetArgs;
+use crate::resources::imports::ImportCommand;
+use crate::resources::numbers::ManyNumbers;
+use crate::resources::prompt::PromptCommand;
+use crate::resources::suspend::{Customer, SuspendArgs};
+use crate::server::ServerArgs;
 
 /// Banyan: a SIP trunk cluster whose calls survive.
 #[derive(Debug, Parser)]
@@ -85,7 +103,7 @@ pub enum Command {
         after_help = "Examples:\n  banyan import rates deck.xlsx --tariff carrier-a --currency EUR --dry-run\n  \
         banyan import numbers numbers.csv --country NL"
     )]
-    Import(crate::resources::imports::ImportCommand),
+    Import(ImportCommand),
     /// Print resources, nodes, calls or call detail records
     #[command(
         after_help = "Examples:\n  banyan get trunks\n  banyan get trunk easycall-ams -o toml\n  banyan get all -o toml\n  \
@@ -130,7 +148,7 @@ pub enum Command {
         #[arg(long, value_name = "ID")]
         binding: Option<String>,
         #[command(flatten)]
-        many: crate::resources::numbers::ManyNumbers,
+        many: ManyNumbers,
         #[command(flatten)]
         report: Report,
     },
@@ -138,22 +156,22 @@ pub enum Command {
     #[command(
         after_help = "Examples:\n  banyan suspend tenant bakery\n  banyan suspend trunk bakery --hang-up"
     )]
-    Suspend(crate::resources::suspend::SuspendArgs),
+    Suspend(SuspendArgs),
     /// End the suspension of a trunk or tenant
     #[command(after_help = "Example:\n  banyan resume trunk bakery")]
-    Resume(crate::resources::suspend::Customer),
+    Resume(Customer),
     /// Block callers and destinations, for all tenants or for one
     #[command(
         subcommand,
         after_help = "Examples:\n  banyan blocklist add destinations '+882*'\n  banyan blocklist show callers --tenant bakery"
     )]
-    Blocklist(crate::resources::blocklist::BlocklistCommand),
+    Blocklist(BlocklistCommand),
     /// Manage the users of the console, each with a role and optionally a tenant
     #[command(
         subcommand,
         after_help = "Example:\n  banyan user create anna@example.net --role admin"
     )]
-    User(crate::admin::user::UserCommand),
+    User(UserCommand),
     /// Manage API tokens, each with a role and optionally a tenant
     #[command(
         subcommand,
@@ -166,14 +184,14 @@ pub enum Command {
         subcommand,
         after_help = "Examples:\n  banyan prompt put welcome.wav\n  banyan prompt list"
     )]
-    Prompt(crate::resources::prompt::PromptCommand),
+    Prompt(PromptCommand),
     /// Download, verify and delete recordings
     #[command(
         subcommand,
         after_help = "Examples:\n  banyan get recordings --tenant bakery --since 2026-11-21\n  banyan recording download \
         0000010000000001 call.wav"
     )]
-    Recording(crate::calls::recording::RecordingCommand),
+    Recording(RecordingCommand),
     /// Print the live calls of the whole cluster
     #[command(after_help = "Examples:\n  banyan calls\n  banyan calls --watch")]
     Calls {
@@ -282,19 +300,19 @@ pub enum Command {
         gateway --since 2026-12-26\n  banyan usage --tenant easycall --by day,destination -o csv\n\nA call counts at the time at \
         which it ended. The ASR and PDD of a gateway are those of its attempts."
     )]
-    Usage(crate::billing::usage::UsageArgs),
+    Usage(UsageArgs),
     /// Print a tenant's fees, calls, payments and balance of a month, without taxes
     #[command(
         after_help = "Examples:\n  banyan statement easycall --month 2026-12 > easycall-2026-12.html\n  banyan statement \
         easycall --month 2026-12 --zone Europe/Amsterdam -o json"
     )]
-    Statement(crate::billing::usage::StatementArgs),
+    Statement(StatementArgs),
     /// Close a month into numbered statements, list them, or delete old ones
     #[command(
         subcommand,
         after_help = "Example:\n  banyan month close 2026-12 --provider \"Example BV\""
     )]
-    Month(crate::billing::month::MonthCommand),
+    Month(MonthCommand),
     /// Check a trunk for common faults, and suggest fixes
     #[command(
         after_help = "Example:\n  banyan doctor easycall-ams\n\nIt looks up the names of its targets, probes them with OPTIONS, and checks refused sources and its last calls. Exit 1 if anything failed."
@@ -329,364 +347,6 @@ pub enum Command {
 }
 
 #[derive(Debug, Args)]
-pub struct ServerArgs {
-    /// The node file
-    #[arg(long, value_name = "FILE")]
-    pub config: PathBuf,
-    /// The time that calls may continue after SIGTERM, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
-    pub drain: u64,
-    /// Exit when the parent process does, as the nodes of a demo do.
-    #[arg(long, hide = true)]
-    pub ends_with_parent: bool,
-}
-
-#[derive(Debug, Args)]
-pub struct ApplyArgs {
-    /// A resource file in TOML or JSON, a directory of .toml files, or - for standard input
-    #[arg(short = 'f', long = "file", required = true, value_name = "FILE|DIR")]
-    pub files: Vec<PathBuf>,
-    /// Print what would change, and change nothing
-    #[arg(long)]
-    pub dry_run: bool,
-    /// Output format
-    #[arg(short, long, value_enum, default_value_t = Format::Table)]
-    pub output: Format,
-}
-
-#[derive(Debug, Args)]
-pub struct GetArgs {
-    /// The kind of object to print
-    pub kind: String,
-    /// Which one; all if left out
-    pub name: Option<String>,
-    /// Output format
-    #[arg(short, long, value_enum, default_value_t = Format::Table)]
-    pub output: Format,
-    /// CDRs that follow this seq, oldest first: resumes where the last run ended
-    #[arg(long, value_name = "SEQ")]
-    pub after: Option<u64>,
-    /// CDRs of calls that ended at this time or later, oldest first (1h, 2026-11, 2026-11-21, "2026-11-21 08:00" in UTC,
-    /// 2026-11-21T06:00:00+01:00); recordings from its day on
-    #[arg(long, value_name = "TIME")]
-    pub since: Option<String>,
-    /// CDRs of calls that ended before this time; recordings of the days that begin before it
-    #[arg(long, value_name = "TIME")]
-    pub until: Option<String>,
-    /// The maximum number of items. Of CDRs the first after --after or --since, else the newest
-    #[arg(long, value_name = "N")]
-    pub limit: Option<usize>,
-    /// CDRs or numbers of this trunk
-    #[arg(long, value_name = "NAME")]
-    pub trunk: Option<String>,
-    /// CDRs, numbers or recordings of this tenant
-    #[arg(long, value_name = "NAME")]
-    pub tenant: Option<String>,
-    /// Numbers with this prefix, and blocks that have such a number
-    #[arg(long, value_name = "PREFIX")]
-    pub prefix: Option<String>,
-    /// Numbers without a trunk
-    #[arg(long)]
-    pub unassigned: bool,
-    /// CDRs of calls from this gateway, or with any attempt at it
-    #[arg(long, value_name = "NAME")]
-    pub gateway: Option<String>,
-    /// CDRs of calls from or to this number, in any usual spelling, or to numbers with this prefix (+31612*)
-    #[arg(long, value_name = "NUMBER")]
-    pub number: Option<String>,
-    /// CDRs with this final SIP status, or class of them (486, 4xx)
-    #[arg(long, value_name = "STATUS")]
-    pub status: Option<String>,
-    /// CDRs of calls in which the audio from a side was bad: loss, jitter or silence
-    #[arg(long)]
-    pub bad_audio: bool,
-    /// CDRs of this call, by its id or a Call-ID
-    #[arg(long, value_name = "ID")]
-    pub call_id: Option<String>,
-}
-
-#[derive(Debug, Args)]
-pub struct RateArgs {
-    /// Calls that ended at this time or later (2026-11-21, 2026-11-21T06:00:00+01:00); all if left out
-    #[arg(long, value_name = "TIME")]
-    pub since: Option<String>,
-    /// Calls that ended before this time
-    #[arg(long, value_name = "TIME")]
-    pub until: Option<String>,
-    /// Calls of this trunk
-    #[arg(long, value_name = "NAME")]
-    pub trunk: Option<String>,
-    /// Calls of this tenant
-    #[arg(long, value_name = "NAME")]
-    pub tenant: Option<String>,
-    /// Price every call by this tariff
-    #[arg(long, value_name = "NAME")]
-    pub tariff: Option<String>,
-    /// Resource files whose tariffs replace the cluster's of the same names
-    #[arg(short = 'f', long = "file", value_name = "FILE")]
-    pub files: Vec<PathBuf>,
-    /// Output format
-    #[arg(short, long, value_enum, default_value_t = Format::Table)]
-    pub output: Format,
-}
-
-#[derive(Debug, Args)]
-pub struct PayArgs {
-    /// The tenant
-    pub tenant: String,
-    /// The amount, such as 50 or 12.50
-    #[arg(allow_negative_numbers = true)]
-    pub amount: String,
-    /// ISO 4217, such as EUR
-    pub currency: String,
-    /// A unique id for this payment, such as an invoice number
-    #[arg(long, value_name = "ID")]
-    pub id: String,
-    /// Output format
-    #[arg(short, long, value_enum, default_value_t = Format::Table)]
-    pub output: Format,
-}
-
-#[derive(Debug, Subcommand)]
-pub enum CallCommand {
-    /// Print one call
-    #[command(after_help = "Example:\n  banyan call show 0000010000000001")]
-    Show {
-        /// The call's id
-        id: String,
-        /// Output format
-        #[arg(short, long, value_enum, default_value_t = Format::Table)]
-        output: Format,
-    },
-    /// End one call
-    #[command(after_help = "Example:\n  banyan call hangup 0000010000000001")]
-    Hangup {
-        /// The call's id
-        id: String,
-        #[command(flatten)]
-        report: Report,
-    },
-    /// Transfer one call to a number, or join it with another call
-    #[command(
-        after_help = "Examples:\n  banyan call transfer 0000010000000001 --to +31201234567\n  \
-                            banyan call transfer 0000010000000001 --call 0000010000000002"
-    )]
-    Transfer {
-        /// The call's id
-        id: String,
-        /// The number to call. The trunk of the leg that leaves pays for the new call
-        #[arg(long, required_unless_present = "call", conflicts_with = "call")]
-        to: Option<String>,
-        /// The id of another answered call of that trunk, whose far party is joined
-        #[arg(long)]
-        call: Option<String>,
-        /// The leg that leaves [default: the callee if it is a trunk, else the caller]
-        #[arg(long, value_parser = ["caller", "callee"])]
-        leg: Option<String>,
-        #[command(flatten)]
-        report: Report,
-    },
-}
-
-#[derive(Debug, Subcommand)]
-pub enum TokenCommand {
-    /// Make a token; its secret is shown once
-    #[command(
-        after_help = "Examples:\n  banyan token create billing --expires 2027-12-31\n  banyan token create easycall --role \
-        operate --tenant easycall"
-    )]
-    Create {
-        /// Its name, as shown in lists and in `banyan get audit`
-        name: String,
-        /// Its role
-        #[arg(long, value_enum, default_value_t = Role::Read)]
-        role: Role,
-        /// Limit it to this tenant
-        #[arg(long, value_name = "NAME")]
-        tenant: Option<String>,
-        /// When it expires: a time, or a time span such as 90d; left out: when it is revoked
-        #[arg(long, value_name = "TIME")]
-        expires: Option<String>,
-        #[command(flatten)]
-        rights: RightsArgs,
-        /// Output format
-        #[arg(short, long, value_enum, default_value_t = Format::Table)]
-        output: Format,
-    },
-    /// Print all tokens, without their secrets
-    #[command(after_help = "Example:\n  banyan token list")]
-    List {
-        /// Output format
-        #[arg(short, long, value_enum, default_value_t = Format::Table)]
-        output: Format,
-    },
-    /// Change a token's rights, on all nodes at once
-    #[command(
-        after_help = "Example:\n  banyan token set archive --play-recordings --delete-recordings=false"
-    )]
-    #[command(mut_group("rights", |group| group.required(true)))]
-    Set {
-        /// Its name
-        name: String,
-        #[command(flatten)]
-        rights: RightsArgs,
-        #[command(flatten)]
-        report: Report,
-    },
-    /// Revoke a token, on all nodes at once
-    #[command(after_help = "Example:\n  banyan token revoke billing")]
-    Revoke {
-        /// Its name
-        name: String,
-        #[command(flatten)]
-        report: Report,
-    },
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Role {
-    /// Read everything but secrets
-    Read,
-    /// Also end calls, drain nodes, take payments
-    Operate,
-    /// Also change resources, tokens and users
-    Admin,
-}
-
-impl Role {
-    pub fn word(self) -> &'static str {
-        match self {
-            Role::Read => "read",
-            Role::Operate => "operate",
-            Role::Admin => "admin",
-        }
-    }
-}
-
-/// For so many seconds a command waits until a node is drained.
-pub const DRAIN_S: u64 = 60;
-
-#[derive(Debug, Subcommand)]
-pub enum NodeCommand {
-    /// Print the quorum, the leader, and the state of each node
-    #[command(
-        after_help = "Examples:\n  banyan node status\n  banyan node status 2 -o json\n\n\
-        Exit 1 where no majority of the voters can be reached. LAG is in log entries, COMMIT in milliseconds."
-    )]
-    Status {
-        /// A node's id or name; all if left out
-        #[arg(value_name = "NODE")]
-        node: Option<String>,
-        /// Output format
-        #[arg(short, long, value_enum, default_value_t = Format::Table)]
-        output: Format,
-    },
-    /// Add a node: its process must run, with the cluster's secret_file and no peers
-    #[command(
-        after_help = "Example:\n  banyan server --config node-4.toml &   # [cluster] listen, secret_file, no peers\n  \
-        banyan node join 4@192.0.2.4:7000\n\nIt fetches the log, becomes a voter if there are fewer than five, and takes its \
-        share of the homes."
-    )]
-    Join {
-        /// Its id and its [cluster] listen address
-        #[arg(value_name = "ID@ADDR:PORT")]
-        node: String,
-        #[command(flatten)]
-        report: Report,
-    },
-    /// Move a node's homes and calls to others, and let it take none until `resume`
-    #[command(
-        after_help = "Example:\n  banyan node drain 2 && systemctl restart banyan && banyan node resume 2\n\n\
-        Answered calls continue. Waits until the node holds no floating home and no call."
-    )]
-    Drain {
-        /// Its id or name
-        #[arg(value_name = "NODE")]
-        node: String,
-        /// The time to wait, in seconds; 0: do not wait
-        #[arg(long, value_name = "SECONDS", default_value_t = DRAIN_S)]
-        timeout: u64,
-        #[command(flatten)]
-        report: Report,
-    },
-    /// Let a drained node take homes and calls again
-    #[command(after_help = "Example:\n  banyan node resume 2")]
-    Resume {
-        /// Its id or name
-        #[arg(value_name = "NODE")]
-        node: String,
-        #[command(flatten)]
-        report: Report,
-    },
-    /// Take a node out of the cluster for good: drained, or dead with --force
-    #[command(
-        after_help = "Examples:\n  banyan node remove 2 --drain\n  banyan node remove 3 --force   \
-        # its machine burnt down\n\nIts process ends, if it runs. Nothing of it is left behind."
-    )]
-    Remove {
-        /// Its id or name
-        #[arg(value_name = "NODE")]
-        node: String,
-        /// The node is dead and never comes back
-        #[arg(long)]
-        force: bool,
-        /// Move its homes and calls to others first, as `drain` does
-        #[arg(long, conflicts_with = "force")]
-        drain: bool,
-        #[command(flatten)]
-        report: Report,
-    },
-    /// Write a successor of the cluster's secret, which live calls survive
-    #[command(
-        after_help = "Example:\n  banyan node new-secret /etc/banyan/cluster.key /etc/banyan/cluster-2.key\n\nIt only \
-        writes the file. docs/operate/keys.md has the steps that bring it into use."
-    )]
-    NewSecret {
-        /// The file that cluster.secret_file names now
-        #[arg(value_name = "CURRENT")]
-        current: PathBuf,
-        /// The file to create
-        #[arg(value_name = "NEW")]
-        new: PathBuf,
-        #[command(flatten)]
-        report: Report,
-    },
-    /// Fetch the state anew from the other nodes, while this node's server is stopped
-    #[command(
-        after_help = "Example:\n  systemctl stop banyan && banyan node rebuild --config /etc/banyan/node.toml &&\n    systemctl \
-        start banyan\n\nFor a node that reports that its state differs from the others'. Its old files are kept."
-    )]
-    Rebuild {
-        /// The node file
-        #[arg(long, value_name = "FILE")]
-        config: PathBuf,
-        #[command(flatten)]
-        report: Report,
-    },
-    /// Copy the call detail records of a backup into the empty data_dir of a new cluster's first node
-    #[command(
-        after_help = "Example:\n  banyan node restore-records records/ --config /etc/banyan/node.toml\n\nThen start \
-        this node before the others, and run `banyan restore`."
-    )]
-    RestoreRecords(crate::admin::record_backup::RestoreArgs),
-    /// Continue with this node alone, after the disks of most nodes are lost; its server is stopped
-    #[command(
-        after_help = "Example:\n  banyan node alone --config /etc/banyan/node.toml          # what may be lost\n  banyan node \
-        alone --config /etc/banyan/node.toml --yes    # do it\n\nRefused while a majority of the voters answers."
-    )]
-    Alone {
-        /// The node file
-        #[arg(long, value_name = "FILE")]
-        config: PathBuf,
-        /// Proceed, and accept the loss of data
-        #[arg(long)]
-        yes: bool,
-        #[command(flatten)]
-        report: Report,
-    },
-}
-
-#[derive(Debug, Args)]
 pub struct ExplainArgs {
     /// A file with one SIP message, read as one datagram
     #[arg(value_name = "FILE")]
@@ -705,68 +365,6 @@ pub struct ExplainArgs {
     pub resources: Vec<PathBuf>,
     #[command(flatten)]
     pub report: Report,
-}
-
-#[derive(Debug, Args)]
-pub struct TraceArgs {
-    /// The call's id, a SIP Call-ID, or the number of a caller or callee
-    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    pub id: String,
-    /// Output format
-    #[arg(short, long, value_enum, default_value_t = TraceFormat::Ladder)]
-    pub output: TraceFormat,
-    /// The file to write; standard output if left out
-    #[arg(short, long, value_name = "FILE")]
-    pub file: Option<PathBuf>,
-    /// Write a capture that includes the audio, in clear, if the nodes keep it
-    #[arg(long)]
-    pub sound: bool,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum TraceFormat {
-    /// For people; may change
-    Ladder,
-    /// Every message with its text
-    Json,
-    /// A capture for Wireshark and sngrep
-    Pcap,
-}
-
-#[derive(Debug, Args)]
-pub struct PlanArgs {
-    #[command(flatten)]
-    pub expected: Expected,
-    /// Cores of each node
-    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=1_024))]
-    pub cores: u64,
-    /// Percentage of the calls that are transcoded from or to G.722 or Opus
-    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
-    pub transcoded: u64,
-    /// Percentage of the calls with SRTP; 100 also where the kernel can't forward RTP
-    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
-    pub srtp: u64,
-    /// Percentage of the calls that are recorded to files
-    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
-    pub recorded: u64,
-    /// Output format
-    #[arg(short, long, value_enum, default_value_t = Format::Table)]
-    pub output: Format,
-}
-
-/// The expected traffic: one of these.
-#[derive(Debug, Args)]
-#[group(required = true, multiple = false)]
-pub struct Expected {
-    /// Calls in an average week
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
-    pub calls_per_week: Option<u64>,
-    /// People who take calls at the same time; half as many callers wait for them
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
-    pub seats: Option<u64>,
-    /// Calls at once
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
-    pub calls: Option<u64>,
 }
 
 #[derive(Debug, Subcommand)]

@@ -1,16 +1,142 @@
 //! `node status|join|drain|resume|remove`: the cluster's members.
 
+use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
+use clap::Subcommand;
 use serde_json::{Value, json};
 
+use crate::admin::record_backup::RestoreArgs;
 use crate::admin::repair;
-use crate::cli::{DRAIN_S, Format, NodeCommand};
+use crate::cli::Format;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::output::{self, Column, column, print_text};
+
+#[derive(Debug, Subcommand)]
+pub enum NodeCommand {
+    /// Print the quorum, the leader, and the state of each node
+    #[command(
+        after_help = "Examples:\n  banyan node status\n  banyan node status 2 -o json\n\n\
+        Exit 1 where no majority of the voters can be reached. LAG is in log entries, COMMIT in milliseconds."
+    )]
+    Status {
+        /// A node's id or name; all if left out
+        #[arg(value_name = "NODE")]
+        node: Option<String>,
+        /// Output format
+        #[arg(short, long, value_enum, default_value_t = Format::Table)]
+        output: Format,
+    },
+    /// Add a node: its process must run, with the cluster's secret_file and no peers
+    #[command(
+        after_help = "Example:\n  banyan server --config node-4.toml &   # [cluster] listen, secret_file, no peers\n  \
+        banyan node join 4@192.0.2.4:7000\n\nIt fetches the log, becomes a voter if there are fewer than five, and takes its \
+        share of the homes."
+    )]
+    Join {
+        /// Its id and its [cluster] listen address
+        #[arg(value_name = "ID@ADDR:PORT")]
+        node: String,
+        #[command(flatten)]
+        report: Report,
+    },
+    /// Move a node's homes and calls to others, and let it take none until `resume`
+    #[command(
+        after_help = "Example:\n  banyan node drain 2 && systemctl restart banyan && banyan node resume 2\n\n\
+        Answered calls continue. Waits until the node holds no floating home and no call."
+    )]
+    Drain {
+        /// Its id or name
+        #[arg(value_name = "NODE")]
+        node: String,
+        /// The time to wait, in seconds; 0: do not wait
+        #[arg(long, value_name = "SECONDS", default_value_t = DRAIN_S)]
+        timeout: u64,
+        #[command(flatten)]
+        report: Report,
+    },
+    /// Let a drained node take homes and calls again
+    #[command(after_help = "Example:\n  banyan node resume 2")]
+    Resume {
+        /// Its id or name
+        #[arg(value_name = "NODE")]
+        node: String,
+        #[command(flatten)]
+        report: Report,
+    },
+    /// Take a node out of the cluster for good: drained, or dead with --force
+    #[command(
+        after_help = "Examples:\n  banyan node remove 2 --drain\n  banyan node remove 3 --force   \
+        # its machine burnt down\n\nIts process ends, if it runs. Nothing of it is left behind."
+    )]
+    Remove {
+        /// Its id or name
+        #[arg(value_name = "NODE")]
+        node: String,
+        /// The node is dead and never comes back
+        #[arg(long)]
+        force: bool,
+        /// Move its homes and calls to others first, as `drain` does
+        #[arg(long, conflicts_with = "force")]
+        drain: bool,
+        #[command(flatten)]
+        report: Report,
+    },
+    /// Write a successor of the cluster's secret, which live calls survive
+    #[command(
+        after_help = "Example:\n  banyan node new-secret /etc/banyan/cluster.key /etc/banyan/cluster-2.key\n\nIt only \
+        writes the file. docs/operate/keys.md has the steps that bring it into use."
+    )]
+    NewSecret {
+        /// The file that cluster.secret_file names now
+        #[arg(value_name = "CURRENT")]
+        current: PathBuf,
+        /// The file to create
+        #[arg(value_name = "NEW")]
+        new: PathBuf,
+        #[command(flatten)]
+        report: Report,
+    },
+    /// Fetch the state anew from the other nodes, while this node's server is stopped
+    #[command(
+        after_help = "Example:\n  systemctl stop banyan && banyan node rebuild --config /etc/banyan/node.toml &&\n    systemctl \
+        start banyan\n\nFor a node that reports that its state differs from the others'. Its old files are kept."
+    )]
+    Rebuild {
+        /// The node file
+        #[arg(long, value_name = "FILE")]
+        config: PathBuf,
+        #[command(flatten)]
+        report: Report,
+    },
+    /// Copy the call detail records of a backup into the empty data_dir of a new cluster's first node
+    #[command(
+        after_help = "Example:\n  banyan node restore-records records/ --config /etc/banyan/node.toml\n\nThen start \
+        this node before the others, and run `banyan restore`."
+    )]
+    RestoreRecords(RestoreArgs),
+    /// Continue with this node alone, after the disks of most nodes are lost; its server is stopped
+    #[command(
+        after_help = "Example:\n  banyan node alone --config /etc/banyan/node.toml          # what may be lost\n  banyan node \
+        alone --config /etc/banyan/node.toml --yes    # do it\n\nRefused while a majority of the voters answers."
+    )]
+    Alone {
+        /// The node file
+        #[arg(long, value_name = "FILE")]
+        config: PathBuf,
+        /// Proceed, and accept the loss of data
+        #[arg(long)]
+        yes: bool,
+        #[command(flatten)]
+        report: Report,
+    },
+}
+
+/// The default time to wait until a node is drained, in seconds.
+pub const DRAIN_S: u64 = 60;
 
 /// `banyan node`.
 pub fn run(client: &Client, command: &NodeCommand) -> Result {

@@ -3,8 +3,9 @@
 use clap::Subcommand;
 use serde_json::{Value, json};
 
+use crate::admin::token::Role;
 use crate::calls::recording::RightsArgs;
-use crate::cli::{Format, Role};
+use crate::cli::Format;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;

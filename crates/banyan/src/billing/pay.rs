@@ -1,11 +1,29 @@
 //! `pay`: money for a tenant's balance.
 
+use clap::Args;
 use serde_json::{Value, json};
 
-use crate::cli::PayArgs;
+use crate::cli::Format;
 use crate::client::{Client, escape};
 use crate::failure::Result;
 use crate::output;
+
+#[derive(Debug, Args)]
+pub struct PayArgs {
+    /// The tenant
+    pub tenant: String,
+    /// The amount, such as 50 or 12.50
+    #[arg(allow_negative_numbers = true)]
+    pub amount: String,
+    /// ISO 4217, such as EUR
+    pub currency: String,
+    /// A unique id for this payment, such as an invoice number
+    #[arg(long, value_name = "ID")]
+    pub id: String,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = Format::Table)]
+    pub output: Format,
+}
 
 /// `banyan pay`.
 pub fn pay(client: &Client, args: &PayArgs) -> Result {

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::cli::{Format, GetArgs};
+use crate::cli::Format;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::{self, Column, Listing, column};
+use crate::resources::get::GetArgs;
 
 /// Prints call detail records. A table has the newest, or the first ones after a seq or a time; for machines there are all.
 pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {

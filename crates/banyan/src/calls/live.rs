@@ -3,13 +3,56 @@
 use std::thread::sleep;
 use std::time::Duration;
 
+use clap::Subcommand;
 use serde_json::{Value, json};
 
-use crate::cli::{CallCommand, Format};
+use crate::cli::Format;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
+use crate::output::report::Report;
 use crate::output::{self, print_text};
 use crate::resources::kinds::CALLS;
+
+#[derive(Debug, Subcommand)]
+pub enum CallCommand {
+    /// Print one call
+    #[command(after_help = "Example:\n  banyan call show 0000010000000001")]
+    Show {
+        /// The call's id
+        id: String,
+        /// Output format
+        #[arg(short, long, value_enum, default_value_t = Format::Table)]
+        output: Format,
+    },
+    /// End one call
+    #[command(after_help = "Example:\n  banyan call hangup 0000010000000001")]
+    Hangup {
+        /// The call's id
+        id: String,
+        #[command(flatten)]
+        report: Report,
+    },
+    /// Transfer one call to a number, or join it with another call
+    #[command(
+        after_help = "Examples:\n  banyan call transfer 0000010000000001 --to +31201234567\n  \
+                            banyan call transfer 0000010000000001 --call 0000010000000002"
+    )]
+    Transfer {
+        /// The call's id
+        id: String,
+        /// The number to call. The trunk of the leg that leaves pays for the new call
+        #[arg(long, required_unless_present = "call", conflicts_with = "call")]
+        to: Option<String>,
+        /// The id of another answered call of that trunk, whose far party is joined
+        #[arg(long)]
+        call: Option<String>,
+        /// The leg that leaves [default: the callee if it is a trunk, else the caller]
+        #[arg(long, value_parser = ["caller", "callee"])]
+        leg: Option<String>,
+        #[command(flatten)]
+        report: Report,
+    },
+}
 
 /// `banyan calls`.
 pub fn calls(client: &Client, watch: bool, format: Format) -> Result {

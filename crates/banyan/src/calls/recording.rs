@@ -10,11 +10,12 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use crate::cli::{Format, GetArgs};
+use crate::cli::Format;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::output::{Column, Listing, column};
+use crate::resources::get::GetArgs;
 
 #[derive(Debug, Subcommand)]
 pub enum RecordingCommand {

@@ -2,14 +2,41 @@
 
 use std::fs;
 use std::io::{self, IsTerminal, Write};
+use std::path::PathBuf;
 
+use clap::{Args, ValueEnum};
 use serde_json::Value;
 
 use crate::calls::ladder;
-use crate::cli::{TraceArgs, TraceFormat};
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::{Column, print_text, table};
+
+#[derive(Debug, Args)]
+pub struct TraceArgs {
+    /// The call's id, a SIP Call-ID, or the number of a caller or callee
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub id: String,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = TraceFormat::Ladder)]
+    pub output: TraceFormat,
+    /// The file to write; standard output if left out
+    #[arg(short, long, value_name = "FILE")]
+    pub file: Option<PathBuf>,
+    /// Write a capture that includes the audio, in clear, if the nodes keep it
+    #[arg(long)]
+    pub sound: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum TraceFormat {
+    /// For people; may change
+    Ladder,
+    /// Every message with its text
+    Json,
+    /// A capture for Wireshark and sngrep
+    Pcap,
+}
 
 /// Runs `banyan trace`.
 pub fn trace(client: &Client, args: &TraceArgs) -> Result {

@@ -1,11 +1,48 @@
 //! `plan`: how many channels to buy, and what they need.
 
+use clap::Args;
 use node::Capacity;
 use serde_json::json;
 
-use crate::cli::{Expected, Format, PlanArgs};
+use crate::cli::Format;
 use crate::failure::Result;
 use crate::output;
+
+#[derive(Debug, Args)]
+pub struct PlanArgs {
+    #[command(flatten)]
+    pub expected: Expected,
+    /// Cores of each node
+    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=1_024))]
+    pub cores: u64,
+    /// Percentage of the calls that are transcoded from or to G.722 or Opus
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
+    pub transcoded: u64,
+    /// Percentage of the calls with SRTP; 100 also where the kernel can't forward RTP
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
+    pub srtp: u64,
+    /// Percentage of the calls that are recorded to files
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
+    pub recorded: u64,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = Format::Table)]
+    pub output: Format,
+}
+
+/// The expected traffic: one of these.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub struct Expected {
+    /// Calls in an average week
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
+    pub calls_per_week: Option<u64>,
+    /// People who take calls at the same time; half as many callers wait for them
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    pub seats: Option<u64>,
+    /// Calls at once
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    pub calls: Option<u64>,
+}
 
 /// Calls that a core carries at half of its time if the kernel forwards their 100 packets a second (`docs/reference/performance.md`). Setting
 /// a call up takes 1 ms, which is nothing beside that.

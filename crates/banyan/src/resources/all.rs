@@ -4,11 +4,11 @@ use std::io::{self, BufWriter, Write};
 
 use serde_json::Value;
 
-use crate::cli::{Format, GetArgs};
+use crate::cli::Format;
 use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::output::print_text;
-use crate::resources::get::list;
+use crate::resources::get::{GetArgs, list};
 use crate::resources::kinds::resource_kinds;
 
 /// `banyan get all`. Its TOML and its JSON are resource files.

@@ -1,15 +1,30 @@
 //! `apply`: sends resource files to the cluster, and prints what changes.
 
 use std::fs;
+use std::path::PathBuf;
 
+use clap::Args;
 use config::{Notation, Passwords, Severity};
 use serde_json::Value;
 
-use crate::cli::{ApplyArgs, Format};
+use crate::cli::Format;
 use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::output::{self, Column, column, print_text};
 use crate::resources::files::{collect, nothing_in, read};
+
+#[derive(Debug, Args)]
+pub struct ApplyArgs {
+    /// A resource file in TOML or JSON, a directory of .toml files, or - for standard input
+    #[arg(short = 'f', long = "file", required = true, value_name = "FILE|DIR")]
+    pub files: Vec<PathBuf>,
+    /// Print what would change, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = Format::Table)]
+    pub output: Format,
+}
 
 /// `banyan apply`.
 pub fn apply(client: &Client, args: &ApplyArgs) -> Result {

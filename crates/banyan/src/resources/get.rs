@@ -1,15 +1,67 @@
 //! `get`, `describe`: print resources and other objects of the cluster.
 
+use clap::Args;
 use serde_json::Value;
 
 use crate::calls::cdrs::records;
-use crate::cli::{Format, GetArgs};
+use crate::cli::Format;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::output::{self, print_text};
 use crate::resources::kinds::{Kind, kind_of};
 use crate::resources::{all, imports, numbers};
+
+#[derive(Debug, Args)]
+pub struct GetArgs {
+    /// The kind of object to print
+    pub kind: String,
+    /// Which one; all if left out
+    pub name: Option<String>,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = Format::Table)]
+    pub output: Format,
+    /// CDRs that follow this seq, oldest first: resumes where the last run ended
+    #[arg(long, value_name = "SEQ")]
+    pub after: Option<u64>,
+    /// CDRs of calls that ended at this time or later, oldest first (1h, 2026-11, 2026-11-21, "2026-11-21 08:00" in UTC,
+    /// 2026-11-21T06:00:00+01:00); recordings from its day on
+    #[arg(long, value_name = "TIME")]
+    pub since: Option<String>,
+    /// CDRs of calls that ended before this time; recordings of the days that begin before it
+    #[arg(long, value_name = "TIME")]
+    pub until: Option<String>,
+    /// The maximum number of items. Of CDRs the first after --after or --since, else the newest
+    #[arg(long, value_name = "N")]
+    pub limit: Option<usize>,
+    /// CDRs or numbers of this trunk
+    #[arg(long, value_name = "NAME")]
+    pub trunk: Option<String>,
+    /// CDRs, numbers or recordings of this tenant
+    #[arg(long, value_name = "NAME")]
+    pub tenant: Option<String>,
+    /// Numbers with this prefix, and blocks that have such a number
+    #[arg(long, value_name = "PREFIX")]
+    pub prefix: Option<String>,
+    /// Numbers without a trunk
+    #[arg(long)]
+    pub unassigned: bool,
+    /// CDRs of calls from this gateway, or with any attempt at it
+    #[arg(long, value_name = "NAME")]
+    pub gateway: Option<String>,
+    /// CDRs of calls from or to this number, in any usual spelling, or to numbers with this prefix (+31612*)
+    #[arg(long, value_name = "NUMBER")]
+    pub number: Option<String>,
+    /// CDRs with this final SIP status, or class of them (486, 4xx)
+    #[arg(long, value_name = "STATUS")]
+    pub status: Option<String>,
+    /// CDRs of calls in which the audio from a side was bad: loss, jitter or silence
+    #[arg(long)]
+    pub bad_audio: bool,
+    /// CDRs of this call, by its id or a Call-ID
+    #[arg(long, value_name = "ID")]
+    pub call_id: Option<String>,
+}
 
 /// `banyan get`.
 pub fn get(client: &Client, args: &GetArgs) -> Result {

@@ -3,11 +3,11 @@
 use clap::Args;
 use serde_json::{Value, json};
 
-use crate::cli::GetArgs;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::print_text;
 use crate::output::report::Report;
+use crate::resources::get::GetArgs;
 use crate::resources::kinds::kind_of;
 
 /// The arguments of `delete` that select several numbers.

@@ -13,22 +13,35 @@ mod systemd;
 mod virtual_ips;
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use clap::Args;
 use cluster::link::{ClusterKey, Quic};
 use config::NodeFile;
 use node::world::CallThread;
 use node::{Node, NodeHandle, SystemClock};
 
-use crate::cli::ServerArgs;
 use crate::failure::{Failure, Result};
 use crate::guard::{self, Keeper};
 use crate::keys::tls::Certificates;
 use crate::keys::{Monitor, cluster_keys};
 use crate::resources::read;
 use crate::server::signals::Signals;
+
+#[derive(Debug, Args)]
+pub struct ServerArgs {
+    /// The node file
+    #[arg(long, value_name = "FILE")]
+    pub config: PathBuf,
+    /// The time that calls may continue after SIGTERM, in seconds
+    #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
+    pub drain: u64,
+    /// Exit when the parent process does, as the nodes of a demo do.
+    #[arg(long, hide = true)]
+    pub ends_with_parent: bool,
+}
 
 /// The time allowed for closing the links to other nodes at shutdown.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);

@@ -3,16 +3,44 @@
 mod tariffs;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
+use clap::Args;
 use serde_json::{Value, json};
 use tariffs::Tariffs;
 use trunk::Money;
 
 use crate::calls::cdrs;
-use crate::cli::{Format, GetArgs, RateArgs};
+use crate::cli::Format;
 use crate::client::Client;
 use crate::failure::Result;
 use crate::output::{self, Column, column};
+use crate::resources::get::GetArgs;
+
+#[derive(Debug, Args)]
+pub struct RateArgs {
+    /// Calls that ended at this time or later (2026-11-21, 2026-11-21T06:00:00+01:00); all if left out
+    #[arg(long, value_name = "TIME")]
+    pub since: Option<String>,
+    /// Calls that ended before this time
+    #[arg(long, value_name = "TIME")]
+    pub until: Option<String>,
+    /// Calls of this trunk
+    #[arg(long, value_name = "NAME")]
+    pub trunk: Option<String>,
+    /// Calls of this tenant
+    #[arg(long, value_name = "NAME")]
+    pub tenant: Option<String>,
+    /// Price every call by this tariff
+    #[arg(long, value_name = "NAME")]
+    pub tariff: Option<String>,
+    /// Resource files whose tariffs replace the cluster's of the same names
+    #[arg(short = 'f', long = "file", value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = Format::Table)]
+    pub output: Format,
+}
 
 /// `banyan rate`.
 pub fn rate(client: &Client, args: &RateArgs) -> Result {

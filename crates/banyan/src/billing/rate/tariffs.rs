@@ -8,7 +8,7 @@ use serde_json::Value;
 use trunk::{Direction, Money, Rate, RateHistory, Rated, Resource, Tariff, UnitPrice, Word as _};
 
 use super::{Charge, text_of};
-use crate::cli::RateArgs;
+use crate::billing::rate::RateArgs;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::resources::read;
