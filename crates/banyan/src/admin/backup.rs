@@ -66,29 +66,36 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
 pub fn restore(client: &Client, path: &Path, report: Report) -> Result {
     let bytes = fs::read(path)
         .map_err(|error| Failure::Usage(format!("cannot read {}: {error}", path.display())))?;
-    let answer = client.upload(
+    let response = client.upload(
         "/v1/restore",
         "application/octet-stream",
         &bytes,
         api::BACKUP_MAX,
     )?;
-    let count = |name: &str| answer.get(name).and_then(Value::as_u64).unwrap_or_default();
+    let count = |name: &str| {
+        response
+            .get(name)
+            .and_then(Value::as_u64)
+            .unwrap_or_default()
+    };
     report.print(
         &format!(
             "{} resource(s), {} registration(s)",
             count("resources"),
             count("registrations")
         ),
-        &answer,
+        &response,
     );
-    if let Some(domain) = answer.get("backup_domain").and_then(Value::as_str) {
+    if let Some(domain) = response.get("backup_domain").and_then(Value::as_str) {
         eprintln!(
             "warning: {} trunk(s) can't authenticate: their passwords are hashed over the sip.domain `{domain}`, and this \
              node has another. Set sip.domain = \"{domain}\" and restart the nodes, or apply these trunks again, with their passwords",
             count("trunks_with_passwords")
         );
     }
-    let unreadable = answer.get("unreadable_passwords").and_then(Value::as_array);
+    let unreadable = response
+        .get("unreadable_passwords")
+        .and_then(Value::as_array);
     for resource in unreadable.into_iter().flatten().filter_map(Value::as_str) {
         eprintln!(
             "warning: {resource}: its password is encrypted under another key; apply it again, with the password"

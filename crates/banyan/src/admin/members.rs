@@ -160,7 +160,7 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
             Ok(())
         }
         NodeCommand::Resume { node, report } => {
-            let row = client.order(&path(node, "/resume"))?;
+            let row = client.post_empty(&path(node, "/resume"))?;
             report.print(&format!("node {node} takes homes and calls again"), &row);
             Ok(())
         }
@@ -243,7 +243,7 @@ fn status(client: &Client, format: Format) -> Result {
         Format::Json => output::item("nodes", &status, format, COLUMNS)?,
         Format::Csv | Format::Toml => output::list("nodes", &nodes, format, COLUMNS)?,
     }
-    // Scripts ask this before they go on.
+    // Scripts check the exit code for a quorum.
     if status.get("quorum").and_then(Value::as_bool) == Some(true) {
         Ok(())
     } else {
@@ -364,7 +364,7 @@ fn resolve(address: &str) -> Option<String> {
 
 /// Gives the result as a sentence, and the node's status.
 fn drain(client: &Client, node: &str, timeout_s: u64) -> Result<(String, Value)> {
-    let mut row = client.order(&path(node, "/drain"))?;
+    let mut row = client.post_empty(&path(node, "/drain"))?;
     let count = |row: &Value, name: &str| row.get(name).and_then(Value::as_u64).unwrap_or(0);
     let mut polls = 0;
     loop {

@@ -68,7 +68,7 @@ pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
             .and_then(|text| STANDARD.decode(text).ok());
         let file = bytes
             .and_then(RollupFile::read)
-            .ok_or_else(|| broken("a usage rollup is damaged"))?;
+            .ok_or_else(|| bad_response("a usage rollup is damaged"))?;
         backup::write(&folder.join(&file.name), &file.bytes).map_err(failed)?;
         summed = summed.max(file.up_to);
     }
@@ -81,7 +81,10 @@ pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
         while let Some(line) = lines.next()? {
             let number = RecordFiles::number(line).filter(|number| *number > writer.last);
             writer
-                .push(number.ok_or_else(|| broken("a record is damaged"))?, line)
+                .push(
+                    number.ok_or_else(|| bad_response("a record is damaged"))?,
+                    line,
+                )
                 .map_err(failed)?;
             added += 1;
             progress.inc(1);
@@ -307,7 +310,7 @@ impl Lines {
                 .headers()
                 .get(field)
                 .and_then(|value| value.to_str().ok()?.parse().ok());
-            value.ok_or_else(|| broken(&format!("it has no {field}")))
+            value.ok_or_else(|| bad_response(&format!("it has no {field}")))
         };
         let last_seq = number("banyan-last-seq")?;
         let complete_seq = number("banyan-complete-seq")?;
@@ -328,7 +331,7 @@ impl Lines {
 
     fn next(&mut self) -> Result<Option<&[u8]>> {
         let is_whole = read_line(&mut self.reader, &mut self.line)
-            .map_err(|error| broken(&error.to_string()))?;
+            .map_err(|error| bad_response(&error.to_string()))?;
         Ok(is_whole.then_some(&self.line))
     }
 }
@@ -384,7 +387,7 @@ fn file_failure(path: &Path, error: &io::Error) -> Failure {
     Failure::No(format!("{}: {error}", path.display()))
 }
 
-fn broken(cause: &str) -> Failure {
+fn bad_response(cause: &str) -> Failure {
     Failure::Unreachable(format!(
         "the node's response can't be used ({cause}): repeat the command, which continues the backup"
     ))

@@ -14,7 +14,7 @@ use crate::output::report::Report;
 use crate::server::load;
 use crate::server::system::{links, world};
 
-/// `banyan node rebuild`: the state of the others takes the place of this node's.
+/// `banyan node rebuild`: replaces this node's state by that of the others.
 pub fn rebuild(file: &Path, report: Report) -> Result {
     with_disk(file, async |repair| {
         let index = repair.fetch_state().await.map_err(refused)?;
@@ -27,11 +27,11 @@ pub fn rebuild(file: &Path, report: Report) -> Result {
 }
 
 /// `banyan node alone`: makes this node the only member, if confirmed with `--yes`.
-pub fn alone(file: &Path, is_sure: bool, report: Report) -> Result {
+pub fn alone(file: &Path, is_confirmed: bool, report: Report) -> Result {
     with_disk(file, async |repair| {
         let at_risk = repair.what_may_be_lost().map_err(refused)?;
         let result = |changed: bool| json!({"may_be_lost": at_risk, "changed": changed});
-        if !is_sure {
+        if !is_confirmed {
             report.print(&at_risk, &result(false));
             return Err(Failure::No(
                 "nothing was changed; add --yes if this is what you want".to_owned(),

@@ -111,8 +111,8 @@ pub fn token(client: &Client, command: &TokenCommand) -> Result {
             Ok(())
         }
         TokenCommand::List { output } => {
-            let answer = client.get("/v1/tokens")?;
-            let items = answer
+            let response = client.get("/v1/tokens")?;
+            let items = response
                 .get("items")
                 .and_then(Value::as_array)
                 .cloned()

@@ -95,10 +95,10 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
             );
         }
         UserCommand::List { output } => {
-            let answer = client.get("/v1/users")?;
+            let response = client.get("/v1/users")?;
             output::list(
                 "users",
-                answer["items"].as_array().map_or(&[], Vec::as_slice),
+                response["items"].as_array().map_or(&[], Vec::as_slice),
                 *output,
                 COLUMNS,
             )?;

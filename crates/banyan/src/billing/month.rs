@@ -75,21 +75,21 @@ pub fn run(client: &Client, command: &MonthCommand) -> Result {
             output,
         } => {
             let given = [("month", month), ("tenant", tenant)];
-            let answer = client.get_slowly(&format!(
+            let response = client.get_long_running(&format!(
                 "/v1/statements?{}",
                 crate::billing::usage::query(given.into_iter())
             ))?;
-            let rows: Vec<Value> = array(&answer["items"])
+            let rows: Vec<Value> = array(&response["items"])
                 .iter()
                 .flat_map(rows_by_currency)
                 .collect();
             output::list("statements", &rows, *output, COLUMNS)
         }
         MonthCommand::Delete { before, report } => {
-            let answer = client.delete(&format!("/v1/statements?before={}", escape(before)))?;
+            let response = client.delete(&format!("/v1/statements?before={}", escape(before)))?;
             report.print(
-                &format!("{} statement(s) deleted", answer["deleted"]),
-                &answer,
+                &format!("{} statement(s) deleted", response["deleted"]),
+                &response,
             );
             Ok(())
         }
@@ -97,7 +97,7 @@ pub fn run(client: &Client, command: &MonthCommand) -> Result {
 }
 
 fn close(client: &Client, args: &CloseArgs) -> Result {
-    let mut order = json!({
+    let mut request = json!({
         "month": args.month,
         "tenant": args.tenant,
         "zone": args.zone,
@@ -114,8 +114,8 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
     let mut already_closed = 0;
     let mut unrated = 0;
     loop {
-        let answer = client
-            .post_repeatable("/v1/statements", &order)
+        let response = client
+            .post_repeatable("/v1/statements", &request)
             .inspect_err(|failure| {
                 progress.finish_and_clear();
                 if matches!(failure, Failure::Unreachable(_)) {
@@ -124,17 +124,17 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
                     );
                 }
             })?;
-        items.extend_from_slice(array(&answer["items"]));
-        refused.extend_from_slice(array(&answer["refused"]));
-        already_closed += answer["already_closed"].as_u64().unwrap_or(0);
-        unrated += answer["unrated"].as_u64().unwrap_or(0);
+        items.extend_from_slice(array(&response["items"]));
+        refused.extend_from_slice(array(&response["refused"]));
+        already_closed += response["already_closed"].as_u64().unwrap_or(0);
+        unrated += response["unrated"].as_u64().unwrap_or(0);
         let done = (items.len() + refused.len()) as u64 + already_closed;
-        progress.set_length(done + answer["remaining"].as_u64().unwrap_or(0));
+        progress.set_length(done + response["remaining"].as_u64().unwrap_or(0));
         progress.set_position(done);
-        if answer["next"].is_null() {
+        if response["next"].is_null() {
             break;
         }
-        order["after"] = answer["next"].clone();
+        request["after"] = response["next"].clone();
     }
     progress.finish_and_clear();
 

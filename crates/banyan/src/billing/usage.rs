@@ -110,11 +110,11 @@ pub fn usage(client: &Client, args: &UsageArgs) -> Result {
         ("trunk", trunk),
         ("gateway", gateway),
     ];
-    let answer = client.get(&format!(
+    let response = client.get(&format!(
         "/v1/usage?{}",
         query(given.into_iter().chain([("by", &by), ("zone", zone)]))
     ))?;
-    let items = answer["items"].as_array().map_or(&[][..], Vec::as_slice);
+    let items = response["items"].as_array().map_or(&[][..], Vec::as_slice);
     let is_by = |group: &str| args.by.iter().any(|by| by.trim() == group);
     let is_shown = |column: &Column| match column.path {
         "attempts" => is_by("gateway") || gateway.is_some(),
@@ -148,7 +148,7 @@ pub fn usage(client: &Client, args: &UsageArgs) -> Result {
             count("uncosted")
         );
     }
-    warn_if_incomplete(&answer);
+    warn_if_incomplete(&response);
     Ok(())
 }
 
@@ -169,9 +169,9 @@ pub fn statement(client: &Client, args: &StatementArgs) -> Result {
         output::print_text(&String::from_utf8_lossy(&client.download(&path)?));
         return Ok(());
     }
-    let answer = client.get(&path)?;
-    warn_if_incomplete(&answer);
-    output::item("statement", &answer, Format::Json, &[])
+    let response = client.get(&path)?;
+    warn_if_incomplete(&response);
+    output::item("statement", &response, Format::Json, &[])
 }
 
 /// The balances that the table of `get tenants` shows. A node of an earlier release has no such list.
@@ -183,7 +183,7 @@ impl Balances {
         let mut all = std::collections::BTreeMap::new();
         if wanted {
             // Without them the columns stay empty; the list of tenants reports what else is wrong.
-            let _ = client.each("/v1/balances", &mut |item| {
+            let _ = client.each_item("/v1/balances", &mut |item| {
                 all.insert(item["tenant"].as_str().unwrap_or_default().to_owned(), item);
                 true
             });
@@ -201,8 +201,8 @@ impl Balances {
     }
 }
 
-fn warn_if_incomplete(answer: &Value) {
-    if let Some(since) = answer["complete_since"].as_str() {
+fn warn_if_incomplete(response: &Value) {
+    if let Some(since) = response["complete_since"].as_str() {
         eprintln!(
             "warning: the figures are complete only from {since} on: the cluster lacks some earlier records"
         );

@@ -20,7 +20,7 @@ pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {
             columns
         };
         let mut items = Vec::new();
-        let next = client.each(
+        let next = client.each_item(
             &format!("/v1/cdrs{}", query(args, args.after, args.limit)),
             &mut |item| {
                 items.push(item);
@@ -40,7 +40,7 @@ pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {
         return Ok(());
     }
     let mut listing = Listing::new("cdrs", args.output, columns)?;
-    each(client, args, &mut |item| {
+    each_record(client, args, &mut |item| {
         listing.push(&item);
         !listing.is_closed()
     })?;
@@ -48,8 +48,12 @@ pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {
     Ok(())
 }
 
-/// Gives all records that are asked for, page by page, for as long as they are wanted.
-pub fn each(client: &Client, args: &GetArgs, take: &mut dyn FnMut(Value) -> bool) -> Result {
+/// Passes each matching record to `on_item`, page by page, until it returns false.
+pub fn each_record(
+    client: &Client,
+    args: &GetArgs,
+    on_item: &mut dyn FnMut(Value) -> bool,
+) -> Result {
     let is_newest = args.after.is_none() && args.since.is_none() && args.limit.is_some();
     let from = if is_newest || args.since.is_some() {
         args.after
@@ -71,10 +75,10 @@ pub fn each(client: &Client, args: &GetArgs, take: &mut dyn FnMut(Value) -> bool
         let path = format!("/v1/cdrs{}", query(args, cursor.after, limit));
         let mut count = 0;
         let mut last = None;
-        let next = client.each(&path, &mut |item| {
+        let next = client.each_item(&path, &mut |item| {
             count += 1;
             last = item.get("seq").and_then(Value::as_u64);
-            is_wanted = take(item);
+            is_wanted = on_item(item);
             is_wanted
         });
         let next = match next {
@@ -169,7 +173,7 @@ const AUDIO_COLUMNS: &[Column] = &[
     column("CALLEE LOSS %", "loss_percent_b"),
     column("JITTER MS", "jitter_ms_b"),
 ];
-/// So many are asked for at once.
+/// The number of records that one request asks for.
 const PAGE: usize = 1_000_000;
-/// So many seconds a node may take for what it still fetches from others.
+/// The time to wait for a node that is still fetching records, in seconds.
 const WAITS_MAX: u32 = 30;

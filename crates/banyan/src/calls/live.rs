@@ -1,4 +1,4 @@
-//! `calls`, `call show`, `call hangup`: what is going on.
+//! `calls`, `call show`, `call hangup`: the live calls.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -57,8 +57,8 @@ pub enum CallCommand {
 /// `banyan calls`.
 pub fn calls(client: &Client, watch: bool, format: Format) -> Result {
     loop {
-        let answer = client.get("/v1/calls")?;
-        let items = answer
+        let response = client.get("/v1/calls")?;
+        let items = response
             .get("items")
             .and_then(Value::as_array)
             .cloned()
@@ -89,12 +89,12 @@ pub fn call(client: &Client, command: &CallCommand) -> Result {
         CallCommand::Show { id, output: format } => {
             match client.find(&format!("/v1/calls/{}", escape(id)))? {
                 Some(call) => output::item("calls", &call, *format, CALLS),
-                None => Err(gone(id)),
+                None => Err(unknown_call(id)),
             }
         }
         CallCommand::Hangup { id, report } => {
             if client.find(&format!("/v1/calls/{}", escape(id)))?.is_none() {
-                return Err(gone(id));
+                return Err(unknown_call(id));
             }
             client.delete(&format!("/v1/calls/{}", escape(id)))?;
             report.print(
@@ -124,7 +124,7 @@ pub fn call(client: &Client, command: &CallCommand) -> Result {
     }
 }
 
-fn gone(id: &str) -> Failure {
+fn unknown_call(id: &str) -> Failure {
     Failure::No(format!(
         "no call has the id {id}; `banyan calls` lists live calls, `banyan get cdrs` ended ones"
     ))

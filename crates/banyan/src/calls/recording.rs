@@ -106,12 +106,12 @@ pub fn recording(client: &Client, command: &RecordingCommand) -> Result {
             download(client, &path(id, "", options), file, options.report)
         }
         RecordingCommand::Verify { id, options } => {
-            let answer = client.get_slowly(&path(id, "/checksum", options))?;
-            print_checksum(&answer, options.report)
+            let response = client.get_long_running(&path(id, "/checksum", options))?;
+            print_checksum(&response, options.report)
         }
         RecordingCommand::Delete { id, options } => {
-            let answer = client.delete(&path(id, "", options))?;
-            let result = json!({"kind": "recording", "name": id, "change": "deleted", "files": answer["items"]});
+            let response = client.delete(&path(id, "", options))?;
+            let result = json!({"kind": "recording", "name": id, "change": "deleted", "files": response["items"]});
             options
                 .report
                 .print(&format!("recording {id} deleted"), &result);
@@ -150,7 +150,7 @@ pub fn list(client: &Client, args: &GetArgs) -> Result {
             ("after", &after),
             ("limit", &Some(left.to_string())),
         ];
-        let page = client.get_slowly(&format!("/v1/recordings?{}", query(&parameters)))?;
+        let page = client.get_long_running(&format!("/v1/recordings?{}", query(&parameters)))?;
         for item in page["items"].as_array().into_iter().flatten().take(left) {
             listing.push(item);
             left -= 1;

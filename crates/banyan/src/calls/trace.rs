@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::calls::ladder;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
-use crate::output::{Column, print_text, table};
+use crate::output::{Column, column, print_text, table};
 
 #[derive(Debug, Args)]
 pub struct TraceArgs {
@@ -63,14 +63,14 @@ pub fn trace(client: &Client, args: &TraceArgs) -> Result {
             if args.sound {
                 failure
             } else {
-                explained(client, args, failure)
+                add_cdr_hint(client, args, failure)
             }
         })?;
         return write(args, &bytes);
     }
     let document = client
         .get(&path)
-        .map_err(|failure| explained(client, args, failure))?;
+        .map_err(|failure| add_cdr_hint(client, args, failure))?;
     let text = match args.output {
         TraceFormat::Json => serde_json::to_string_pretty(&document).unwrap_or_default() + "\n",
         TraceFormat::Ladder | TraceFormat::Pcap => {
@@ -149,39 +149,18 @@ fn ending(client: &Client, call: &Value) -> String {
 
 /// The calls of a number.
 const CALLS: &[Column] = &[
-    Column {
-        title: "ID",
-        path: "id",
-    },
-    Column {
-        title: "AT",
-        path: "at",
-    },
-    Column {
-        title: "SOURCE",
-        path: "source",
-    },
-    Column {
-        title: "FROM",
-        path: "from",
-    },
-    Column {
-        title: "TO",
-        path: "to",
-    },
-    Column {
-        title: "STATUS",
-        path: "status",
-    },
-    Column {
-        title: "REASON",
-        path: "reason",
-    },
+    column("ID", "id"),
+    column("AT", "at"),
+    column("SOURCE", "source"),
+    column("FROM", "from"),
+    column("TO", "to"),
+    column("STATUS", "status"),
+    column("REASON", "reason"),
 ];
 
 fn write(args: &TraceArgs, bytes: &[u8]) -> Result {
     let Some(file) = &args.file else {
-        // A reader that went away has seen enough.
+        // A closed pipe, as behind `| head`, is no failure.
         let _ = io::stdout().lock().write_all(bytes);
         return Ok(());
     };
@@ -189,7 +168,7 @@ fn write(args: &TraceArgs, bytes: &[u8]) -> Result {
 }
 
 /// A call whose messages are gone may still have its record.
-fn explained(client: &Client, args: &TraceArgs, failure: Failure) -> Failure {
+fn add_cdr_hint(client: &Client, args: &TraceArgs, failure: Failure) -> Failure {
     let Failure::No(text) = &failure else {
         return failure;
     };

@@ -18,13 +18,13 @@ pub struct Endpoints {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
     /// It changes nothing, or nothing more if it is repeated.
-    Reads,
+    Idempotent,
     /// It goes to another node only if no connection was made.
-    Writes,
+    NonIdempotent,
 }
 
 /// A node that gave no answer.
-pub struct Miss {
+pub struct FailedAttempt {
     /// Its address.
     pub url: String,
     /// The cause.
@@ -60,34 +60,34 @@ impl Endpoints {
         agent: &Agent,
         effect: Effect,
         request: impl Fn(&str) -> Result<Response<Body>, Error>,
-    ) -> Result<Response<Body>, Vec<Miss>> {
+    ) -> Result<Response<Body>, Vec<FailedAttempt>> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let mut left = self.urls.clone();
-        let mut misses: Vec<Miss> = Vec::new();
+        let mut failures: Vec<FailedAttempt> = Vec::new();
         let mut unavailable = None;
         while let Some(url) = current
             .take()
-            .or_else(|| choose(agent, &mut left, &mut misses))
+            .or_else(|| choose(agent, &mut left, &mut failures))
         {
             left.retain(|other| *other != url);
             match request(&url) {
                 // The node is starting, or has no majority.
-                Ok(answer) if answer.status() == 503 && effect == Effect::Reads => {
-                    unavailable = Some(answer)
+                Ok(response) if response.status() == 503 && effect == Effect::Idempotent => {
+                    unavailable = Some(response)
                 }
-                Ok(answer) => {
-                    for miss in &misses {
+                Ok(response) => {
+                    for attempt in &failures {
                         eprintln!(
                             "banyan: cannot reach {}: {}; using {url}",
-                            miss.url, miss.error
+                            attempt.url, attempt.error
                         );
                     }
                     *current = Some(url);
-                    return Ok(answer);
+                    return Ok(response);
                 }
                 Err(error) => {
-                    let may_have_written = effect == Effect::Writes && !is_unsent(&error);
-                    misses.push(Miss {
+                    let may_have_written = effect == Effect::NonIdempotent && !is_unsent(&error);
+                    failures.push(FailedAttempt {
                         url,
                         error,
                         may_have_written,
@@ -98,13 +98,17 @@ impl Endpoints {
                 }
             }
         }
-        unavailable.ok_or(misses)
+        unavailable.ok_or(failures)
     }
 }
 
 /// The first node that is ready, else the first that answers. Removes the others that don't from `left`. A process that hangs
 /// still accepts connections, so without this probe a write would be lost in it.
-fn choose(agent: &Agent, left: &mut Vec<String>, misses: &mut Vec<Miss>) -> Option<String> {
+fn choose(
+    agent: &Agent,
+    left: &mut Vec<String>,
+    failures: &mut Vec<FailedAttempt>,
+) -> Option<String> {
     for url in left.clone() {
         if left.len() == 1 {
             break;
@@ -116,11 +120,11 @@ fn choose(agent: &Agent, left: &mut Vec<String>, misses: &mut Vec<Miss>) -> Opti
             .build()
             .call()
         {
-            Ok(answer) if answer.status().is_success() => return Some(url),
+            Ok(response) if response.status().is_success() => return Some(url),
             Ok(_) => {}
             Err(error) => {
                 left.retain(|other| *other != url);
-                misses.push(Miss {
+                failures.push(FailedAttempt {
                     url,
                     error,
                     may_have_written: false,
@@ -193,13 +197,13 @@ mod tests {
             .proxy(None)
             .build()
             .into();
-        let answer = endpoints.send(&agent, effect, |url| match effect {
-            Effect::Reads => agent.get(url).call(),
-            Effect::Writes => agent.delete(url).call(),
+        let response = endpoints.send(&agent, effect, |url| match effect {
+            Effect::Idempotent => agent.get(url).call(),
+            Effect::NonIdempotent => agent.delete(url).call(),
         });
-        answer
+        response
             .map(|response| response.status().as_u16())
-            .map_err(|all| all.iter().map(|miss| miss.may_have_written).collect())
+            .map_err(|all| all.iter().map(|attempt| attempt.may_have_written).collect())
     }
 
     fn closed_port() -> String {
@@ -217,12 +221,15 @@ mod tests {
         let ready = node(200, 202);
         let later = node(200, 203);
         let all = [closed_port(), node(0, 0).0, starting.0, ready.0, later.0];
-        assert_eq!(send(&Endpoints::new(&all), Effect::Writes), Ok(202));
-        assert_eq!(send(&Endpoints::new(&all[..3]), Effect::Writes), Ok(201));
+        assert_eq!(send(&Endpoints::new(&all), Effect::NonIdempotent), Ok(202));
+        assert_eq!(
+            send(&Endpoints::new(&all[..3]), Effect::NonIdempotent),
+            Ok(201)
+        );
         assert_eq!(
             send(
                 &Endpoints::new(&[closed_port(), closed_port()]),
-                Effect::Writes
+                Effect::NonIdempotent
             ),
             Err(vec![false, false])
         );
@@ -235,7 +242,7 @@ mod tests {
             let second = node(200, 200);
             let endpoints = Endpoints::new(&[first.0, second.0]);
             assert_eq!(
-                [Effect::Reads, Effect::Writes].map(|effect| send(&endpoints, effect)),
+                [Effect::Idempotent, Effect::NonIdempotent].map(|effect| send(&endpoints, effect)),
                 [Ok(200), Ok(200)]
             );
             assert_eq!(first.1.try_iter().collect::<Vec<_>>(), ["GET"]);
@@ -249,7 +256,7 @@ mod tests {
             let first = node(200, status);
             let second = node(200, 200);
             assert_eq!(
-                send(&Endpoints::new(&[first.0, second.0]), Effect::Writes),
+                send(&Endpoints::new(&[first.0, second.0]), Effect::NonIdempotent),
                 expected
             );
             assert_eq!(
@@ -266,6 +273,6 @@ mod tests {
             current: Mutex::new(Some(urls[0].clone())),
             ..Endpoints::new(&urls)
         };
-        assert_eq!(send(&endpoints, Effect::Writes), Ok(200));
+        assert_eq!(send(&endpoints, Effect::NonIdempotent), Ok(200));
     }
 }

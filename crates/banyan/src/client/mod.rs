@@ -15,7 +15,7 @@ use serde_json::Value;
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 
 use crate::cli::ClusterArgs;
-use crate::client::endpoints::{Effect, Endpoints, Miss};
+use crate::client::endpoints::{Effect, Endpoints, FailedAttempt};
 use crate::failure::{Failure, Result};
 
 /// Talks to the HTTP interface of one node at a time.
@@ -25,7 +25,7 @@ pub struct Client {
     token: Option<String>,
 }
 
-type Answer = std::result::Result<ureq::http::Response<ureq::Body>, Vec<Miss>>;
+type Outcome = std::result::Result<ureq::http::Response<ureq::Body>, Vec<FailedAttempt>>;
 
 /// The timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -65,8 +65,8 @@ impl Client {
         self.read(self.fetch(path, Some(TIMEOUT)))
     }
 
-    /// GET of something that takes the node long.
-    pub fn get_slowly(&self, path: &str) -> Result<Value> {
+    /// GET with a long timeout.
+    pub fn get_long_running(&self, path: &str) -> Result<Value> {
         self.finish(self.fetch(path, Some(SEARCH_MAX)))
     }
 
@@ -80,7 +80,7 @@ impl Client {
         }
     }
 
-    /// GET of something that may not be there.
+    /// GET that returns `None` for a 404.
     pub fn find(&self, path: &str) -> Result<Option<Value>> {
         match self.fetch(path, None) {
             Ok(answer) if answer.status() == 404 => Ok(None),
@@ -88,8 +88,8 @@ impl Client {
         }
     }
 
-    /// GET of a resource, with the tag of its present state.
-    pub fn tagged(&self, path: &str) -> Result<(Value, Option<String>)> {
+    /// GET of a resource, with its ETag.
+    pub fn get_with_etag(&self, path: &str) -> Result<(Value, Option<String>)> {
         let answer = self.fetch(path, None);
         let tag = answer.as_ref().ok().and_then(|response| {
             response
@@ -117,7 +117,7 @@ impl Client {
     }
 
     /// POST of a request that needs no body.
-    pub fn order(&self, path: &str) -> Result<Value> {
+    pub fn post_empty(&self, path: &str) -> Result<Value> {
         self.post(path, "application/json", b"{}")
     }
 
@@ -129,9 +129,9 @@ impl Client {
         }))
     }
 
-    /// POST of a long order that may be sent twice. It goes to another node if one fails.
+    /// POST of a slow request that may be sent twice. It goes to another node if one fails.
     pub fn post_repeatable(&self, path: &str, body: &Value) -> Result<Value> {
-        self.finish(self.send(Effect::Reads, |endpoint| {
+        self.finish(self.send(Effect::Idempotent, |endpoint| {
             let request = self
                 .agent
                 .post(format!("{endpoint}{path}"))
@@ -174,8 +174,8 @@ impl Client {
             self.with_token(request.timeout_connect(Some(TIMEOUT)).build())
                 .send(body)
         });
-        match answer.as_ref().err().and_then(|misses| misses.last()) {
-            Some(Miss {
+        match answer.as_ref().err().and_then(|failures| failures.last()) {
+            Some(FailedAttempt {
                 url,
                 error: ureq::Error::Io(error),
                 may_have_written: true,
@@ -192,12 +192,12 @@ impl Client {
         }
     }
 
-    /// POST of a file to import. Passes each report of progress to `take`, and returns the result or a problem document.
+    /// POST of a file to import. Passes each report of progress to `on_progress`, and returns the result or a problem document.
     pub fn upload_with_progress(
         &self,
         path: &str,
         body: &[u8],
-        take: &mut dyn FnMut(&Value),
+        on_progress: &mut dyn FnMut(&Value),
     ) -> Result<Value> {
         let answer = self.write(path, |url| {
             let request = self
@@ -223,7 +223,7 @@ impl Client {
         let lines = BufReader::new(body.into_with_config().limit(ANSWER_MAX).reader()).lines();
         for line in lines.map_while(|line| serde_json::from_str::<Value>(&line.ok()?).ok()) {
             match line.get("progress") {
-                Some(progress) => take(progress),
+                Some(progress) => on_progress(progress),
                 None => return Ok(line),
             }
         }
@@ -244,8 +244,8 @@ impl Client {
     }
 
     /// Sends a GET. With `per_read`, the answer may take any time, as long as it has no longer pause.
-    fn fetch(&self, path: &str, per_read: Option<Duration>) -> Answer {
-        self.send(Effect::Reads, |endpoint| {
+    fn fetch(&self, path: &str, per_read: Option<Duration>) -> Outcome {
+        self.send(Effect::Idempotent, |endpoint| {
             let mut request = self.agent.get(format!("{endpoint}{path}"));
             if per_read.is_some() {
                 let config = request
@@ -263,8 +263,8 @@ impl Client {
         &self,
         path: &str,
         request: impl Fn(String) -> std::result::Result<ureq::http::Response<ureq::Body>, ureq::Error>,
-    ) -> Answer {
-        self.send(Effect::Writes, |endpoint| {
+    ) -> Outcome {
+        self.send(Effect::NonIdempotent, |endpoint| {
             request(format!("{endpoint}{path}"))
         })
     }
@@ -274,7 +274,7 @@ impl Client {
         &self,
         effect: Effect,
         request: impl Fn(&str) -> std::result::Result<ureq::http::Response<ureq::Body>, ureq::Error>,
-    ) -> Answer {
+    ) -> Outcome {
         let mut waits = 0;
         loop {
             let answer = self.endpoints.send(&self.agent, effect, &request);
@@ -300,13 +300,17 @@ impl Client {
     }
 
     /// The response body as JSON; null if it is not JSON.
-    fn finish(&self, answer: Answer) -> Result<Value> {
+    fn finish(&self, answer: Outcome) -> Result<Value> {
         Ok(serde_json::from_slice(&self.read(answer)?).unwrap_or(Value::Null))
     }
 
     /// GET of a list that may be longer than memory: gives its items one by one, for as long as they are wanted, and where the
     /// next page begins.
-    pub fn each(&self, path: &str, take: &mut dyn FnMut(Value) -> bool) -> Result<Option<u64>> {
+    pub fn each_item(
+        &self,
+        path: &str,
+        on_item: &mut dyn FnMut(Value) -> bool,
+    ) -> Result<Option<u64>> {
         let answer = self.fetch(path, Some(SEARCH_MAX));
         let body = match answer {
             Ok(answer) if answer.status().is_success() => answer.into_body(),
@@ -316,7 +320,7 @@ impl Client {
         let mut next = None;
         let mut is_wanted = true;
         let page = Page {
-            take,
+            on_item,
             next: &mut next,
             is_wanted: &mut is_wanted,
         };
@@ -328,8 +332,8 @@ impl Client {
         }
     }
 
-    fn read(&self, answer: Answer) -> Result<Vec<u8>> {
-        let mut answer = answer.map_err(|misses| unreachable(&misses))?;
+    fn read(&self, answer: Outcome) -> Result<Vec<u8>> {
+        let mut answer = answer.map_err(|failures| unreachable(&failures))?;
         let status = answer.status().as_u16();
         // A week of CDRs exceeds the HTTP client's default limit on a body.
         let bytes = answer
@@ -367,13 +371,13 @@ fn retry_after_s(answer: &ureq::http::Response<ureq::Body>) -> Option<u64> {
         .filter(|seconds| *seconds <= WAIT_S_MAX)
 }
 
-fn unreachable(misses: &[Miss]) -> Failure {
-    let causes: Vec<String> = misses
+fn unreachable(failures: &[FailedAttempt]) -> Failure {
+    let causes: Vec<String> = failures
         .iter()
-        .map(|miss| format!("{}: {}", miss.url, miss.error))
+        .map(|attempt| format!("{}: {}", attempt.url, attempt.error))
         .collect();
     let causes = causes.join("; ");
-    let advice = if misses.iter().any(|miss| miss.may_have_written) {
+    let advice = if failures.iter().any(|attempt| attempt.may_have_written) {
         "The node may have carried out the request: check before you repeat it"
     } else if causes.contains("ertificate") {
         "Name the CA of its certificate with --endpoint-ca or BANYAN_ENDPOINT_CA"
@@ -385,7 +389,7 @@ fn unreachable(misses: &[Miss]) -> Failure {
 
 /// The system's CA certificates, and those in the user's file.
 fn root_certificates(own: Option<&Path>) -> Vec<Certificate<'static>> {
-    let mut known = crate::keys::tls::system();
+    let mut known = crate::keys::tls::system_authorities();
     if let Some(path) = own {
         match std::fs::read(path) {
             Ok(more) => known.extend([b"\n".to_vec(), more].concat()),
@@ -402,7 +406,7 @@ fn root_certificates(own: Option<&Path>) -> Vec<Certificate<'static>> {
 
 /// Reads `{"items": […], "next": …}` and keeps none of it.
 struct Page<'a> {
-    take: &'a mut dyn FnMut(Value) -> bool,
+    on_item: &'a mut dyn FnMut(Value) -> bool,
     next: &'a mut Option<u64>,
     is_wanted: &'a mut bool,
 }
@@ -430,12 +434,12 @@ impl<'de> Visitor<'de> for Page<'_> {
             match key.as_str() {
                 "items" => {
                     let Page {
-                        take,
+                        on_item,
                         next,
                         is_wanted,
                     } = &mut self;
                     map.next_value_seed(Page {
-                        take: &mut **take,
+                        on_item: &mut **on_item,
                         next,
                         is_wanted,
                     })?;
@@ -451,7 +455,7 @@ impl<'de> Visitor<'de> for Page<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> std::result::Result<(), A::Error> {
         while let Some(item) = items.next_element()? {
-            if !(self.take)(item) {
+            if !(self.on_item)(item) {
                 *self.is_wanted = false;
                 return Err(A::Error::custom("enough"));
             }

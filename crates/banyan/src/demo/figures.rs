@@ -5,8 +5,8 @@ use peer::load::Report;
 use serde::Serialize;
 
 use super::DemoCommand;
+use super::environment::DETECT;
 use super::kill::Killed;
-use super::stage::DETECT;
 
 /// The figures.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -25,11 +25,11 @@ pub(super) struct Figures {
     pub(super) longest_gap_ms: f64,
     /// RTP packets that never came.
     pub(super) packets_lost: u64,
-    /// Call detail records, asked of a node that lives.
+    /// Call detail records, from a surviving node.
     pub(super) cdrs: u64,
-    /// INVITE to ringing: half of the calls within.
+    /// The median post-dial delay.
     pub(super) pdd_ms_p50: f64,
-    /// INVITE to ringing: 99 % of the calls within.
+    /// The 99th percentile of the post-dial delay.
     pub(super) pdd_ms_p99: f64,
     /// Failed ends of calls by reason.
     pub(super) failed: std::collections::BTreeMap<String, u64>,
@@ -70,7 +70,7 @@ impl Figures {
     }
 
     /// The condition for exit code 0. If a kill was requested, the killed node must have carried calls.
-    pub(super) fn is_good(&self) -> bool {
+    pub(super) fn is_success(&self) -> bool {
         let same = |count| count == self.placed;
         let died = self.killed.as_ref().is_some_and(|killed| killed.calls > 0);
         same(self.answered)
@@ -159,9 +159,9 @@ mod tests {
     #[test]
     fn a_good_run_has_every_call_answered_with_a_cdr_and_audio() {
         let alone = command(1, false);
-        assert!(Figures::new(&alone, &report(), 10, None).is_good());
-        assert!(!Figures::new(&alone, &report(), 9, None).is_good());
-        assert!(!Figures::new(&alone, &report(), 11, None).is_good());
+        assert!(Figures::new(&alone, &report(), 10, None).is_success());
+        assert!(!Figures::new(&alone, &report(), 9, None).is_success());
+        assert!(!Figures::new(&alone, &report(), 11, None).is_success());
         for break_it in [
             |report: &mut Report| report.answered = 9,
             |report: &mut Report| report.completed = 9,
@@ -169,7 +169,7 @@ mod tests {
         ] {
             let mut report = report();
             break_it(&mut report);
-            assert!(!Figures::new(&alone, &report, 10, None).is_good());
+            assert!(!Figures::new(&alone, &report, 10, None).is_success());
         }
     }
 
@@ -184,8 +184,8 @@ mod tests {
                 after_s: 10.0,
             })
         };
-        assert!(Figures::new(&killing, &report(), 10, killed(4)).is_good());
-        assert!(!Figures::new(&killing, &report(), 10, killed(0)).is_good());
-        assert!(!Figures::new(&killing, &report(), 10, None).is_good());
+        assert!(Figures::new(&killing, &report(), 10, killed(4)).is_success());
+        assert!(!Figures::new(&killing, &report(), 10, killed(0)).is_success());
+        assert!(!Figures::new(&killing, &report(), 10, None).is_success());
     }
 }

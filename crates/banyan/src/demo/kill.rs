@@ -9,14 +9,14 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::POLL;
+use super::environment::Environment;
 use super::nodes::Nodes;
-use super::stage::Stage;
 use crate::failure::{Failure, Result};
 
 /// The node that was killed.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Killed {
-    /// Which.
+    /// Its id.
     pub(super) node: u64,
     /// The home of the calls that it held.
     pub(super) home: String,
@@ -31,16 +31,16 @@ pub(super) struct Killed {
 ///
 /// # Errors
 /// The cluster does not answer, or the node can't be killed.
-#[allow(clippy::disallowed_methods)] // the real clock is what a stage is timed by
-pub(super) fn in_the_middle(
-    stage: &Stage,
+#[allow(clippy::disallowed_methods)] // the demo runs in real time
+pub(super) fn kill_busiest_at(
+    environment: &Environment,
     nodes: &Nodes,
     middle: Duration,
     progress: &Progress,
-    over: &AtomicBool,
+    is_over: &AtomicBool,
 ) -> Result<Option<Killed>> {
     let mut began = None;
-    while !over.load(Ordering::Relaxed) {
+    while !is_over.load(Ordering::Relaxed) {
         std::thread::sleep(POLL);
         if began.is_none() && progress.placed.load(Ordering::Relaxed) > 0 {
             began = Some(Instant::now());
@@ -51,8 +51,8 @@ pub(super) fn in_the_middle(
         else {
             continue;
         };
-        let answer = stage.first().client().get("/v1/calls")?;
-        let Some((node, home, calls)) = busiest(&answer) else {
+        let response = environment.first().client().get("/v1/calls")?;
+        let Some((node, home, calls)) = busiest(&response) else {
             continue;
         };
         nodes.kill(node)?;
@@ -71,9 +71,9 @@ pub(super) fn in_the_middle(
 }
 
 /// The node and home with the most calls, and their count.
-fn busiest(answer: &Value) -> Option<(u64, String, u64)> {
+fn busiest(response: &Value) -> Option<(u64, String, u64)> {
     let mut held = std::collections::BTreeMap::new();
-    for call in answer.get("items")?.as_array()? {
+    for call in response.get("items")?.as_array()? {
         let node = call.get("node")?.as_u64();
         let home = call.get("home")?.as_str();
         if let (Some(node), Some(home)) = (node, home) {
@@ -109,8 +109,8 @@ mod tests {
     #[test]
     fn the_holder_of_most_calls_is_found() {
         let call = |node, home| json!({"node": node, "home": home});
-        let answer = json!({"items": [call(1, "a"), call(2, "b"), call(2, "b"), {"node": null, "home": null}]});
-        assert_eq!(busiest(&answer), Some((2, "b".to_owned(), 2)));
+        let response = json!({"items": [call(1, "a"), call(2, "b"), call(2, "b"), {"node": null, "home": null}]});
+        assert_eq!(busiest(&response), Some((2, "b".to_owned(), 2)));
         assert_eq!(busiest(&json!({"items": []})), None);
     }
 }

@@ -1,10 +1,10 @@
 //! `banyan demo`: real nodes in processes of their own, real calls with audio through them, and the figures.
 
+mod environment;
 mod figures;
 mod kill;
 mod nodes;
 mod sample;
-mod stage;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::client::Client;
 use crate::diagnostics::load::{LoadFormat, with_bar};
 use crate::failure::{Failure, Result};
 use crate::output::print_text;
+use environment::Environment;
 use figures::{Figures, NEXT_STEPS, table};
 use kill::Killed;
 use nodes::Nodes;
-use stage::Stage;
 
 /// The arguments of `banyan demo`.
 #[derive(Debug, Clone, Args)]
@@ -71,22 +71,22 @@ impl DemoCommand {
 /// Bad usage, a node that does not start, or figures that do not add up.
 pub fn run(command: &DemoCommand) -> Result {
     check(command)?;
-    let stage = Stage::build(command)?;
-    let nodes = Arc::new(Nodes::start(&stage)?);
-    stop_on_signal(nodes.clone(), stage.path(""));
-    let mut figures = match run_calls(command, &stage, &nodes) {
+    let environment = Environment::build(command)?;
+    let nodes = Arc::new(Nodes::start(&environment)?);
+    stop_on_signal(nodes.clone(), environment.path(""));
+    let mut figures = match run_calls(command, &environment, &nodes) {
         Ok(figures) => figures,
         Err(failure) => {
-            let tails = stage.log_tails();
+            let tails = environment.log_tails();
             nodes.stop();
             return Err(Failure::No(format!("{failure}\n{tails}")));
         }
     };
     if command.keep {
-        nodes.start_missing(&stage)?;
-        nodes.await_ready(&stage)?;
-        let sample = sample::Sample::start(&stage, stage.load(command))?;
-        let hints = stage.hints(figures.killed.as_ref());
+        nodes.start_missing(&environment)?;
+        nodes.await_ready(&environment)?;
+        let sample = sample::Sample::start(&environment, environment.load(command))?;
+        let hints = environment.hints(figures.killed.as_ref());
         let hints = format!(
             "Sample customers place calls until Ctrl-C. {hints}\n{}",
             sample.hint()
@@ -106,10 +106,10 @@ pub fn run(command: &DemoCommand) -> Result {
             print_text(NEXT_STEPS);
         }
     }
-    if figures.is_good() {
+    if figures.is_success() {
         return Ok(());
     }
-    let kept = stage.keep();
+    let kept = environment.keep();
     Err(Failure::No(format!(
         "The figures do not add up; the nodes' files and logs are in {}",
         kept.display()
@@ -139,43 +139,48 @@ fn check(command: &DemoCommand) -> Result {
 }
 
 /// Waits for the nodes, applies the sample file, places the calls, kills a node if asked, counts the records.
-fn run_calls(command: &DemoCommand, stage: &Stage, nodes: &Nodes) -> Result<Figures> {
-    nodes.await_ready(stage)?;
-    let demo_node = stage.first();
+fn run_calls(command: &DemoCommand, environment: &Environment, nodes: &Nodes) -> Result<Figures> {
+    nodes.await_ready(environment)?;
+    let demo_node = environment.first();
     demo_node.client().post(
         "/v1/apply",
         "application/toml",
-        stage.resources().as_bytes(),
+        environment.resources().as_bytes(),
     )?;
-    stage.await_target()?;
-    match stage.demo_nodes().len() {
-        1 => eprintln!("A node is up at {}. {}", demo_node.http, stage.hints(None)),
-        count => eprintln!("{count} nodes are up. {}", stage.hints(None)),
+    environment.await_target()?;
+    match environment.demo_nodes().len() {
+        1 => eprintln!(
+            "A node is up at {}. {}",
+            demo_node.http,
+            environment.hints(None)
+        ),
+        count => eprintln!("{count} nodes are up. {}", environment.hints(None)),
     }
-    let args = stage.load(command);
+    let args = environment.load(command);
     let progress = Arc::new(Progress::default());
-    let over = AtomicBool::new(false);
+    let is_over = AtomicBool::new(false);
     let (report, killed) = std::thread::scope(|scope| {
         let killer = command.kills().then(|| {
             let middle = Duration::from_secs_f64(command.seconds / 2.0);
             let progress = &progress;
-            let over = &over;
-            scope.spawn(move || kill::in_the_middle(stage, nodes, middle, progress, over))
+            let is_over = &is_over;
+            scope
+                .spawn(move || kill::kill_busiest_at(environment, nodes, middle, progress, is_over))
         });
         let report = with_bar(&args, &progress);
-        over.store(true, Ordering::Relaxed);
-        (report, killed_by(killer))
+        is_over.store(true, Ordering::Relaxed);
+        (report, join_killer(killer))
     });
     let report = report?;
     let killed = killed?;
-    let survivor = stage.survivor(killed.as_ref()).client();
+    let survivor = environment.survivor(killed.as_ref()).client();
     let cdrs = count_cdrs(&survivor, report.placed)?;
     Ok(Figures::new(command, &report, cdrs, killed))
 }
 
 type Killer<'scope> = std::thread::ScopedJoinHandle<'scope, Result<Option<Killed>>>;
 
-fn killed_by(killer: Option<Killer<'_>>) -> Result<Option<Killed>> {
+fn join_killer(killer: Option<Killer<'_>>) -> Result<Option<Killed>> {
     let Some(killer) = killer else {
         return Ok(None);
     };
@@ -191,8 +196,8 @@ fn count_cdrs(client: &Client, expected: u64) -> Result<u64> {
     let path = format!("/v1/cdrs?limit={}", expected.saturating_mul(2).max(100));
     let mut count = 0;
     for _ in 0..CDR_POLLS {
-        let answer = client.get(&path)?;
-        count = answer
+        let response = client.get(&path)?;
+        count = response
             .get("items")
             .and_then(|items| items.as_array())
             .map_or(0, |items| items.len() as u64);

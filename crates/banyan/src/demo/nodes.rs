@@ -8,8 +8,8 @@ use std::sync::{Mutex, PoisonError};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::POLL;
+use super::environment::Environment;
 use super::kill::unknown;
-use super::stage::Stage;
 use crate::failure::{Failure, Result};
 
 /// The processes by node; those that still run when this is dropped are killed.
@@ -18,36 +18,37 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    /// Starts one for each node of the stage.
+    /// Starts one for each node of the demo.
     ///
     /// # Errors
     /// The system gives no process.
-    pub(super) fn start(stage: &Stage) -> Result<Nodes> {
+    pub(super) fn start(environment: &Environment) -> Result<Nodes> {
         let nodes = Nodes {
             running: Mutex::default(),
         };
-        nodes.start_missing(stage).map(|()| nodes)
+        nodes.start_missing(environment).map(|()| nodes)
     }
 
     /// Starts each node that does not run.
     ///
     /// # Errors
     /// The system gives no process.
-    pub(super) fn start_missing(&self, stage: &Stage) -> Result {
+    pub(super) fn start_missing(&self, environment: &Environment) -> Result {
         let refused = |error: std::io::Error| Failure::No(format!("cannot start a node: {error}"));
         let binary = std::env::current_exe().map_err(refused)?;
-        for demo_node in stage
-            .demo_nodes()
-            .iter()
-            .filter(|demo_node| self.with(|all| all.iter().all(|(id, _)| *id != demo_node.node)))
-        {
+        for demo_node in environment.demo_nodes() {
+            let is_running =
+                self.with_running(|all| all.iter().any(|(id, _)| *id == demo_node.node));
+            if is_running {
+                continue;
+            }
             let log = File::options()
                 .create(true)
                 .append(true)
                 .open(&demo_node.log)
                 .map_err(refused)?;
             let child = server(&binary, &demo_node.file, log).map_err(refused)?;
-            self.with(|running| running.push((demo_node.node, child)));
+            self.with_running(|running| running.push((demo_node.node, child)));
         }
         Ok(())
     }
@@ -56,12 +57,12 @@ impl Nodes {
     ///
     /// # Errors
     /// One ended, or takes too long.
-    pub(super) fn await_ready(&self, stage: &Stage) -> Result {
-        for demo_node in stage.demo_nodes() {
+    pub(super) fn await_ready(&self, environment: &Environment) -> Result {
+        for demo_node in environment.demo_nodes() {
             let client = demo_node.client();
             let mut polls = 0;
             while client.get("/readyz").is_err() {
-                if let Some((node, status)) = self.with(|running| {
+                if let Some((node, status)) = self.with_running(|running| {
                     running
                         .iter_mut()
                         .find_map(|(node, child)| Some((*node, child.try_wait().ok()??)))
@@ -88,7 +89,7 @@ impl Nodes {
     /// # Errors
     /// It is not one of the demo's nodes.
     pub(super) fn kill(&self, node: u64) -> Result {
-        let found = self.with(|running| {
+        let found = self.with_running(|running| {
             let at = running.iter().position(|(id, _)| *id == node)?;
             Some(running.swap_remove(at).1)
         });
@@ -103,7 +104,7 @@ impl Nodes {
 
     /// SIGKILL to all that run.
     pub(super) fn kill_all(&self) {
-        for (_, mut child) in self.with(std::mem::take) {
+        for (_, mut child) in self.with_running(std::mem::take) {
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -111,7 +112,7 @@ impl Nodes {
 
     /// SIGTERM to all that run; whether each ended with exit code 0. SIGKILL where one does not end.
     pub(super) fn stop(&self) -> bool {
-        let mut children = self.with(std::mem::take);
+        let mut children = self.with_running(std::mem::take);
         for (_, child) in &children {
             if let Some(pid) = i32::try_from(child.id()).ok().and_then(Pid::from_raw) {
                 let _ = kill_process(pid, Signal::TERM);
@@ -124,7 +125,7 @@ impl Nodes {
         is_clean
     }
 
-    fn with<R>(&self, act: impl FnOnce(&mut Vec<(u64, Child)>) -> R) -> R {
+    fn with_running<R>(&self, act: impl FnOnce(&mut Vec<(u64, Child)>) -> R) -> R {
         act(&mut self.running.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

@@ -9,7 +9,7 @@ use peer::Mix;
 use peer::load::{LoadArgs, Progress, run_with};
 use serde_json::json;
 
-use super::stage::Stage;
+use super::environment::Environment;
 use crate::failure::{Failure, Result};
 
 /// One customer's calls, and the behaviour of the carrier that is cheapest for them.
@@ -62,9 +62,9 @@ pub(super) struct Sample {
 
 impl Sample {
     /// Applies the sample resources, adds a customer's user, and starts the calls. The demo's own go on, slowly.
-    pub(super) fn start(stage: &Stage, own: LoadArgs) -> Result<Sample> {
+    pub(super) fn start(environment: &Environment, own: LoadArgs) -> Result<Sample> {
         let address = |last| {
-            stage
+            environment
                 .free_address(last)
                 .map_err(|error| Failure::No(format!("no port is free: {error}")))
         };
@@ -84,7 +84,7 @@ impl Sample {
                 .replace(&format!("{{carrier-{n}}}"), &carrier.to_string());
             loads.push(LoadArgs {
                 seed: n.into(),
-                ..customer.load(stage.home(n), pbx, carrier)
+                ..customer.load(environment.home(n), pbx, carrier)
             });
         }
         let callers = address(QUEUE_CARRIER)?;
@@ -92,8 +92,8 @@ impl Sample {
         resources = resources
             .replace("{callers}", &callers.to_string())
             .replace("{agents}", &agents.to_string());
-        loads.push(queue_load(stage.home(1), callers, agents));
-        let client = stage.first().client();
+        loads.push(queue_load(environment.home(1), callers, agents));
+        let client = environment.first().client();
         let post = |path, body: serde_json::Value| {
             client.post(path, "application/json", body.to_string().as_bytes())
         };

@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn fl5_a_week_of_calls_says_how_many_channels() {
+    fn fl5_channels_follow_from_a_week_of_calls() {
         // Flip's own example is 100,000 calls a week; the rest by hand from 2 * 0.0015 * W.
         for (week, channels) in [
             (100_000, 300),
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn channels_say_what_they_need() {
+    fn nodes_ports_and_bandwidth_follow_from_channels() {
         // 87.2 kbit/s is what a leg of G.711 takes on Ethernet, one way.
         // 2 % of 307 calls are 7, and of 2,041 calls 41, rounded up.
         let plan = Plan::of(300, 2);

@@ -28,12 +28,12 @@ const FINDINGS: &[Column] = &[
 
 /// Prints what was found; fails where something did.
 pub fn doctor(client: &Client, trunk: &str, format: Format) -> Result {
-    let Some(answer) = client.find(&format!("/v1/doctor/{}", escape(trunk)))? else {
+    let Some(response) = client.find(&format!("/v1/doctor/{}", escape(trunk)))? else {
         return Err(Failure::No(format!(
             "no trunk is called {trunk}; `banyan get trunks` lists them"
         )));
     };
-    let findings = answer
+    let findings = response
         .get("findings")
         .and_then(Value::as_array)
         .cloned()
@@ -42,7 +42,7 @@ pub fn doctor(client: &Client, trunk: &str, format: Format) -> Result {
         Format::Table => print_text(&findings.iter().map(format_finding).collect::<String>()),
         other => output::list("doctor", &findings, other, FINDINGS)?,
     }
-    match answer.get("well").and_then(Value::as_bool) {
+    match response.get("well").and_then(Value::as_bool) {
         Some(false) => Err(Failure::Reported(1)),
         _ => Ok(()),
     }

@@ -27,7 +27,7 @@ pub fn route(
         .iter()
         .filter_map(|(name, value)| Some(format!("{name}={}", escape(value.as_ref()?))));
     let query = given.collect::<Vec<_>>().join("&");
-    let Some(answer) = client.find(&format!(
+    let Some(response) = client.find(&format!(
         "/v1/way/{}/{}?{query}",
         escape(trunk),
         escape(number)
@@ -37,18 +37,18 @@ pub fn route(
             "no trunk is called {trunk}; `banyan get trunks` lists them"
         )));
     };
-    let targets = answer
+    let targets = response
         .get("targets")
         .and_then(Value::as_array)
         .cloned()
         .unwrap_or_default();
     match format {
         Format::Table => {
-            print_text(&summary(&answer));
-            for state in answer["schedules"].as_array().into_iter().flatten() {
+            print_text(&summary(&response));
+            for state in response["schedules"].as_array().into_iter().flatten() {
                 print_text(&schedule(state));
             }
-            for lookup in answer
+            for lookup in response
                 .get("portability")
                 .and_then(Value::as_array)
                 .into_iter()
@@ -61,10 +61,10 @@ pub fn route(
                 output::list("route", &targets, format, TARGETS)?;
             }
         }
-        Format::Json => output::item("route", &answer, format, TARGETS)?,
+        Format::Json => output::item("route", &response, format, TARGETS)?,
         other => output::list("route", &targets, other, TARGETS)?,
     }
-    if answer.get("refused").is_some_and(Value::is_null) {
+    if response.get("refused").is_some_and(Value::is_null) {
         Ok(())
     } else {
         Err(Failure::Reported(1))
@@ -72,12 +72,12 @@ pub fn route(
 }
 
 /// One line with the call's rejection, or its price.
-fn summary(answer: &Value) -> String {
-    let text = |pointer: &str| answer.pointer(pointer).and_then(Value::as_str);
+fn summary(response: &Value) -> String {
+    let text = |pointer: &str| response.pointer(pointer).and_then(Value::as_str);
     let called = text("/called")
         .unwrap_or_default()
         .replace(char::is_control, " ");
-    if let Some(status) = answer.pointer("/refused/status") {
+    if let Some(status) = response.pointer("/refused/status") {
         let reason = text("/refused/reason")
             .unwrap_or_default()
             .replace(char::is_control, " ");

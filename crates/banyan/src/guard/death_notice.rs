@@ -150,12 +150,12 @@ mod tests {
         };
         let hearer = thread::spawn(move || {
             let mut received = Vec::new();
-            for answer in [false, false, false, true] {
+            for response in [false, false, false, true] {
                 let (mut stream, _) = listener.accept().expect("it comes");
                 let mut sealed = [0; DeathNotice::LEN];
                 stream.read_exact(&mut sealed).expect("it speaks");
                 received.push(sealed[0]);
-                if answer {
+                if response {
                     stream.write_all(&[1]).expect("it listens");
                 }
             }

@@ -11,11 +11,11 @@
 mod announce;
 mod death_notice;
 pub mod hook;
-mod keeper;
 mod netlink;
 mod protocol;
 mod runner;
 mod sockets;
+mod virtual_ips;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,17 +33,17 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::failure::{Failure, Result};
 use netlink::{Interface, Netlink};
 use protocol::{Life, Order, Report};
-use watch::Watch;
+use watch::AnnouncementListener;
 
 pub(crate) use death_notice::{bind, receive_notices};
-pub(crate) use keeper::{Keeper, Place};
 pub(crate) use runner::Program;
 pub(crate) use sockets::await_predecessor;
+pub(crate) use virtual_ips::{IpMethod, VirtualIps};
 
 /// Runs `banyan guard`, until the server ends.
 ///
 /// # Errors
-/// The system refuses what every process gets.
+/// The runtime or the netlink socket can't be created, or the pipe fails.
 pub fn guard() -> Result {
     let refused = |error: io::Error| Failure::No(format!("guard: {error}"));
     // Ignore signals to the process group: they are for the server, whose exit closes the pipe.
@@ -74,7 +74,7 @@ struct Guard {
     netlink: Netlink,
     interfaces: BTreeMap<IpAddr, String>,
     life: Option<Life>,
-    watch: Watch,
+    watch: AnnouncementListener,
     /// The kept addresses of the last report.
     reported: BTreeSet<IpAddr>,
 }
@@ -82,14 +82,13 @@ struct Guard {
 impl Guard {
     fn new() -> io::Result<Guard> {
         let netlink = Netlink::open()?;
-        let (fence, interfaces, watch, reported) = Default::default();
         Ok(Guard {
-            fence,
+            fence: Fence::default(),
             netlink,
-            interfaces,
+            interfaces: BTreeMap::new(),
             life: None,
-            watch,
-            reported,
+            watch: AnnouncementListener::default(),
+            reported: BTreeSet::new(),
         })
     }
 
@@ -121,7 +120,7 @@ impl Guard {
                     0 => return Ok(()),
                     length => {
                         line.extend_from_slice(buffer.get(..length).unwrap_or_default());
-                        self.take_lines(&mut line)?;
+                        self.handle_lines(&mut line)?;
                     }
                 }
             }
@@ -152,14 +151,14 @@ impl Guard {
         io::stdout().flush()
     }
 
-    fn take_lines(&mut self, bytes: &mut Vec<u8>) -> io::Result<()> {
+    fn handle_lines(&mut self, bytes: &mut Vec<u8>) -> io::Result<()> {
         while let Some(end) = bytes.iter().position(|byte| *byte == b'\n') {
             let rest = bytes.split_off(end + 1);
             let line = std::mem::replace(bytes, rest);
             // The server is the same program; what can't be read was not written by it.
             let order = serde_json::from_slice(&line)?;
             let has_ended = matches!(order, Order::Ended);
-            if let Some(report) = self.take(order) {
+            if let Some(report) = self.handle_order(order) {
                 self.report(report)?;
             }
             if has_ended {
@@ -170,18 +169,19 @@ impl Guard {
         Ok(())
     }
 
-    fn take(&mut self, order: Order) -> Option<Report> {
+    fn handle_order(&mut self, order: Order) -> Option<Report> {
         match order {
             Order::Interfaces(interfaces) => {
                 self.interfaces = interfaces;
                 let addresses: Vec<IpAddr> = self.interfaces.keys().copied().collect();
-                let tried = addresses
-                    .into_iter()
-                    .map(|address| (address, self.probe(address)));
-                let refused =
-                    tried.filter_map(|(address, tried)| Some((address, tried.err()?.to_string())));
+                let mut refused = BTreeMap::new();
+                for address in addresses {
+                    if let Err(error) = self.probe(address) {
+                        refused.insert(address, error.to_string());
+                    }
+                }
                 Some(Report {
-                    refused: refused.collect(),
+                    refused,
                     ..Report::default()
                 })
             }
@@ -212,14 +212,14 @@ impl Guard {
         }
     }
 
-    /// Whether an address could be put onto its interface: takes off one that is not there.
+    /// Tests the privilege to change an address's interface, by removing an address that it does not have.
     fn probe(&mut self, address: IpAddr) -> io::Result<()> {
         let none = match address {
             IpAddr::V4(_) => IpAddr::from([0; 4]),
             IpAddr::V6(_) => IpAddr::from([0; 16]),
         };
         let interface = self.interface(address)?;
-        self.netlink.take(interface, none)
+        self.netlink.remove_address(interface, none)
     }
 
     fn interface(&mut self, address: IpAddr) -> io::Result<Interface> {
@@ -231,7 +231,7 @@ impl Guard {
     }
 
     /// Adds or renews an address. If it is to be kept, announcements of it are received from before it is added.
-    fn put(&mut self, interface: Interface, address: IpAddr) -> io::Result<()> {
+    fn add_address(&mut self, interface: Interface, address: IpAddr) -> io::Result<()> {
         if let Some(name) = self.interfaces.get(&address)
             && self.fence.needs_watch()
         {
@@ -243,20 +243,20 @@ impl Guard {
             });
             self.fence.watch(address, is_watched);
         }
-        self.netlink.put(interface, address)
+        self.netlink.add_address(interface, address)
     }
 
     /// Performs the fence's actions. Returns the addresses that could not be added, with the errors.
     fn perform(
         &mut self,
-        ask: impl FnOnce(&mut Fence, Instant) -> Vec<Act>,
+        actions_of: impl FnOnce(&mut Fence, Instant) -> Vec<Act>,
     ) -> BTreeMap<IpAddr, String> {
         let mut refused = BTreeMap::new();
-        for act in ask(&mut self.fence, now()) {
+        for act in actions_of(&mut self.fence, now()) {
             let (Act::Put(address) | Act::Take(address) | Act::Announce(address)) = act;
             let done = self.interface(address).and_then(|interface| match act {
-                Act::Put(_) => self.put(interface, address),
-                Act::Take(_) => self.netlink.take(interface, address),
+                Act::Put(_) => self.add_address(interface, address),
+                Act::Take(_) => self.netlink.remove_address(interface, address),
                 // Do not announce an address that was not added. Neighbours that miss an announcement can still query.
                 Act::Announce(_) if refused.contains_key(&address) => Ok(()),
                 Act::Announce(_) => announce::announce(interface, address),

@@ -1,4 +1,4 @@
-//! Addresses onto interfaces and off them: rtnetlink(7).
+//! Adds addresses to interfaces and removes them, by rtnetlink(7).
 
 use std::io;
 use std::net::IpAddr;
@@ -29,13 +29,13 @@ impl Netlink {
         let mut text = name.as_bytes().to_vec();
         text.push(0);
         attribute(&mut body, IFLA_IFNAME, &text);
-        let answer = self.0.ask(RTM_GETLINK, 0, &body)?;
-        let answer = answer.first().ok_or(io::ErrorKind::NotFound)?;
-        let index = answer
+        let response = self.0.ask(RTM_GETLINK, 0, &body)?;
+        let response = response.first().ok_or(io::ErrorKind::NotFound)?;
+        let index = response
             .get(4..8)
             .and_then(|bytes| <[u8; 4]>::try_from(bytes).ok())
             .map(u32::from_ne_bytes);
-        let hardware = attributes(answer.get(LINK_HEAD..).unwrap_or_default())
+        let hardware = attributes(response.get(LINK_HEAD..).unwrap_or_default())
             .find(|(kind, _)| *kind == IFLA_ADDRESS)
             .and_then(|(_, value)| <[u8; 6]>::try_from(value).ok())
             .filter(|hardware| *hardware != [0; 6]);
@@ -45,8 +45,8 @@ impl Netlink {
         })
     }
 
-    /// Puts an address onto an interface for a while; one that is there already gets that while anew.
-    pub(super) fn put(&mut self, interface: Interface, address: IpAddr) -> io::Result<()> {
+    /// Adds an address to an interface for [`LIFETIME_S`], or renews its lifetime.
+    pub(super) fn add_address(&mut self, interface: Interface, address: IpAddr) -> io::Result<()> {
         let mut body = address_body(interface, address);
         let mut lifetime = Vec::with_capacity(16);
         // A deprecated IPv6 address receives and can be bound, but is not chosen as the source of the machine's other
@@ -62,8 +62,12 @@ impl Netlink {
         Ok(())
     }
 
-    /// Takes an address off an interface; one that is not there counts as taken off.
-    pub(super) fn take(&mut self, interface: Interface, address: IpAddr) -> io::Result<()> {
+    /// Removes an address from an interface. It is no error if it is not there.
+    pub(super) fn remove_address(
+        &mut self,
+        interface: Interface,
+        address: IpAddr,
+    ) -> io::Result<()> {
         match self
             .0
             .ask(RTM_DELADDR, 0, &address_body(interface, address))

@@ -104,10 +104,10 @@ impl Runner {
                 Err(io::ErrorKind::Interrupted.into())
             } else {
                 self.begin(action);
-                let words = [action.word(), &self.address.to_string()];
+                let args = [action.word(), &self.address.to_string()];
                 let result = hook::run_unless(
                     &self.program.path,
-                    &words,
+                    &args,
                     self.program.timeout,
                     is_cancelled,
                 );

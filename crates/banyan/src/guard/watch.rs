@@ -13,11 +13,11 @@ use super::netlink::Interface;
 
 /// A packet socket for each interface and EtherType in use.
 #[derive(Default)]
-pub(super) struct Watch {
+pub(super) struct AnnouncementListener {
     sockets: BTreeMap<(String, u16), (Interface, Socket)>,
 }
 
-impl Watch {
+impl AnnouncementListener {
     /// Makes sure that announcements of this address are received on the interface of this name. False if it has no
     /// link-layer neighbours, and so carries no announcements.
     pub(super) fn start(

@@ -21,13 +21,13 @@ pub struct Certificates {
     tls: Tls,
     https: api::Https,
     /// The latest certificate from the CA; initially a self-signed one.
-    given: Arc<Mutex<Option<Own>>>,
+    issued: Arc<Mutex<Option<OwnCertificate>>>,
     in_use: Arc<Mutex<Vec<CertificateFile>>>,
 }
 
 /// A certificate and its key, in PEM form.
 #[derive(Clone)]
-struct Own {
+struct OwnCertificate {
     certificate: Vec<u8>,
     key: Vec<u8>,
     is_interim: bool,
@@ -49,9 +49,9 @@ impl Certificates {
         {
             warn_if_world_readable(key);
         }
-        let own = own(files).map_err(|mistake| Failure::No(mistake.message))?;
-        let given = files.acme.as_ref().map(|_| own.clone());
-        let read = with(files, own).map_err(|mistake| Failure::No(mistake.message))?;
+        let own = own_certificate(files).map_err(|error| Failure::No(error.message))?;
+        let issued = files.acme.as_ref().map(|_| own.clone());
+        let read = read_files(files, own).map_err(|error| Failure::No(error.message))?;
         let tls = Tls::new(&read, clock).map_err(|error| Failure::No(error.to_string()))?;
         let https = api::Https::new(&read.certificate, &read.key);
         let https = https.map_err(|error| Failure::No(format!("sip.tls: {error}")))?;
@@ -63,7 +63,7 @@ impl Certificates {
             files: files.clone(),
             tls,
             https,
-            given: Arc::new(Mutex::new(given)),
+            issued: Arc::new(Mutex::new(issued)),
             in_use,
         }))
     }
@@ -88,13 +88,13 @@ impl Certificates {
 
     /// Reads the files again; what can't be used changes nothing.
     pub fn reload(&self) {
-        let given = self
-            .given
+        let issued = self
+            .issued
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
-        let own = given.map_or_else(|| own(&self.files), Ok);
-        match own.and_then(|own| self.replace(&with(&self.files, own)?)) {
+        let own = issued.map_or_else(|| own_certificate(&self.files), Ok);
+        match own.and_then(|own| self.replace(&read_files(&self.files, own)?)) {
             Ok(()) => {
                 tracing::info!(
                     "SIGHUP: the files of [sip.tls] were reloaded for new connections; open connections keep the old ones"
@@ -105,22 +105,20 @@ impl Certificates {
             }
         }
     }
-}
 
-impl Certificates {
     /// Installs a certificate from the CA, in PEM form.
     ///
     /// # Errors
     /// It can't be used; then nothing changes.
-    pub fn install(&self, chain: &str, key: &str) -> std::result::Result<(), String> {
-        let own = Own {
+    pub fn install(&self, chain: &str, key: &str) -> std::result::Result<(), FileError> {
+        let own = OwnCertificate {
             certificate: chain.into(),
             key: key.into(),
             is_interim: false,
         };
-        let read = with(&self.files, own.clone()).map_err(|mistake| mistake.message)?;
-        self.replace(&read).map_err(|mistake| mistake.message)?;
-        *self.given.lock().unwrap_or_else(PoisonError::into_inner) = Some(own);
+        let read = read_files(&self.files, own.clone())?;
+        self.replace(&read)?;
+        *self.issued.lock().unwrap_or_else(PoisonError::into_inner) = Some(own);
         Ok(())
     }
 
@@ -136,6 +134,8 @@ impl Certificates {
 }
 
 /// A file that can't be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
 pub struct FileError {
     /// The key that names it.
     pub key: &'static str,
@@ -203,42 +203,43 @@ pub fn external_account(section: &AcmeSection) -> Option<acme::ExternalAccount> 
 /// # Errors
 /// Which one can't be read, and why.
 pub fn load(files: &TlsSection) -> std::result::Result<TlsFiles, FileError> {
-    with(files, own(files)?)
+    read_files(files, own_certificate(files)?)
 }
 
 /// The node's own certificate: from its files, or a temporary one until the CA has issued another.
-fn own(files: &TlsSection) -> std::result::Result<Own, FileError> {
+fn own_certificate(files: &TlsSection) -> std::result::Result<OwnCertificate, FileError> {
     if let Some(acme) = &files.acme {
         let made = acme::interim(&acme.names);
         let (certificate, key) = made.map_err(|error| FileError {
             key: "acme",
             message: format!("sip.tls.acme.names: {error}"),
         })?;
-        return Ok(Own {
+        return Ok(OwnCertificate {
             certificate: certificate.into(),
             key: key.into(),
             is_interim: true,
         });
     }
-    let file = |key, path: &Option<PathBuf>| bytes(key, path.as_deref().unwrap_or(Path::new("")));
-    Ok(Own {
+    let file =
+        |key, path: &Option<PathBuf>| read_file(key, path.as_deref().unwrap_or(Path::new("")));
+    Ok(OwnCertificate {
         certificate: file("certificate", &files.certificate)?,
         key: file("key", &files.key)?,
         is_interim: false,
     })
 }
 
-fn with(files: &TlsSection, own: Own) -> std::result::Result<TlsFiles, FileError> {
+fn read_files(files: &TlsSection, own: OwnCertificate) -> std::result::Result<TlsFiles, FileError> {
     let ca = files
         .ca
         .as_deref()
-        .map(|path| bytes("ca", path))
+        .map(|path| read_file("ca", path))
         .transpose()?;
     let mut clients = BTreeMap::new();
     for client in &files.clients {
         let pair = (
-            bytes("client", &client.certificate)?,
-            bytes("client", &client.key)?,
+            read_file("client", &client.certificate)?,
+            read_file("client", &client.key)?,
         );
         if client.name.is_empty() || clients.insert(client.name.clone(), pair).is_some() {
             return Err(FileError {
@@ -256,7 +257,7 @@ fn with(files: &TlsSection, own: Own) -> std::result::Result<TlsFiles, FileError
         client_ca: files
             .client_ca
             .as_deref()
-            .map(|path| bytes("client_ca", path))
+            .map(|path| read_file("client_ca", path))
             .transpose()?,
         authorities: match ca {
             Some(file) => Authorities::File(file),
@@ -266,10 +267,10 @@ fn with(files: &TlsSection, own: Own) -> std::result::Result<TlsFiles, FileError
 }
 
 /// The system's trusted CAs; empty if they are in none of the known locations.
-pub fn system() -> Vec<u8> {
+pub fn system_authorities() -> Vec<u8> {
     let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
-    let places = named.into_iter().chain(SYSTEM.map(PathBuf::from));
-    places
+    let paths = named.into_iter().chain(SYSTEM.map(PathBuf::from));
+    paths
         .filter_map(|path| fs::read(path).ok())
         .next()
         .unwrap_or_default()
@@ -283,7 +284,7 @@ const SYSTEM: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-fn bytes(key: &'static str, path: &Path) -> std::result::Result<Vec<u8>, FileError> {
+fn read_file(key: &'static str, path: &Path) -> std::result::Result<Vec<u8>, FileError> {
     fs::read(path).map_err(|error| FileError {
         key,
         message: format!("sip.tls.{key} {}: {error}", path.display()),

@@ -25,7 +25,7 @@ pub const fn column(title: &'static str, path: &'static str) -> Column {
     Column { title, path }
 }
 
-/// Prints a list; `name` is that of its line in `csv_columns.txt`. A closed pipe is no failure: `| head` has seen enough.
+/// Prints a list; `name` is that of its line in `csv_columns.txt`. A closed pipe is no failure.
 pub fn list(name: &str, items: &[Value], format: Format, columns: &[Column]) -> Result {
     let text = match format {
         Format::Table => table(items, columns),
@@ -60,7 +60,7 @@ pub fn item(name: &str, item: &Value, format: Format, columns: &[Column]) -> Res
 /// Prints text.
 pub fn print_text(text: &str) {
     let mut out = io::stdout().lock();
-    // A reader that went away has seen enough.
+    // A closed pipe, as behind `| head`, is no failure.
     let _ = out.write_all(text.as_bytes()).and_then(|()| {
         if text.ends_with('\n') {
             Ok(())
@@ -175,7 +175,7 @@ impl<'a> Listing<'a> {
         })
     }
 
-    /// Whether the reader went away: it has seen enough.
+    /// Whether the reader has closed the pipe.
     pub fn is_closed(&self) -> bool {
         self.is_closed
     }
@@ -211,7 +211,7 @@ impl<'a> Listing<'a> {
             _ => "\n]\n".to_owned(),
         };
         self.write(&text);
-        // A reader that went away has seen enough.
+        // A closed pipe, as behind `| head`, is no failure.
         let _ = self.out.flush();
     }
 

@@ -27,7 +27,7 @@ fn tables(client: &Client, args: &GetArgs) -> Result {
     let mut gap = "";
     for kind in resource_kinds() {
         let mut has_any = false;
-        client.each(
+        client.each_item(
             &format!("/v1/{}?limit=1&summary=true", kind.name),
             &mut |_| {
                 has_any = true;
@@ -45,9 +45,9 @@ fn tables(client: &Client, args: &GetArgs) -> Result {
 
 fn toml(client: &Client) -> Result {
     for kind in resource_kinds() {
-        let answer = client.download(&format!("/v1/{}?format=toml", kind.name))?;
-        let answer: Value = serde_json::from_slice(&answer).unwrap_or_default();
-        match answer.get("toml").and_then(Value::as_str) {
+        let response = client.download(&format!("/v1/{}?format=toml", kind.name))?;
+        let response: Value = serde_json::from_slice(&response).unwrap_or_default();
+        match response.get("toml").and_then(Value::as_str) {
             Some("") => {}
             Some(text) => print_text(&format!("{text}\n")),
             None => {
@@ -76,7 +76,7 @@ fn json(client: &Client) -> Result {
             ("[\n    ", "\n  ]")
         };
         let mut is_first = true;
-        client.each(
+        client.each_item(
             &format!("/v1/{}", kind.name),
             &mut |item| match std::mem::take(&mut is_first) {
                 true => write(&format!(

@@ -67,10 +67,10 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
     } else {
         "/v1/apply"
     };
-    let answer = client.upload(path, "application/json", body.as_bytes(), api::BODY_MAX);
-    let answer = answer.map_err(|failure| locate(&set, failure))?;
+    let response = client.upload(path, "application/json", body.as_bytes(), api::BODY_MAX);
+    let response = response.map_err(|failure| locate(&set, failure))?;
     // The cluster repeats the warnings about the file, with places in what it was sent.
-    let warnings = answer
+    let warnings = response
         .get("warnings")
         .and_then(Value::as_array)
         .into_iter()
@@ -84,7 +84,7 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
     for warning in others {
         eprintln!("warning: {warning}");
     }
-    let results = answer
+    let results = response
         .get("results")
         .and_then(Value::as_array)
         .cloned()

@@ -123,12 +123,12 @@ fn entries(client: &Client, Entries { list, entries }: &Entries, mode: &str) -> 
         Err(why) => Err(Failure::Usage(why)),
     };
     let body = entries.iter().map(read).collect::<Result<String>>()?;
-    let answer = client.post(
+    let response = client.post(
         &path(list, &[("mode", Some(mode))]),
         "text/plain",
         body.as_bytes(),
     )?;
-    report(list, &answer, "")
+    report(list, &response, "")
 }
 
 fn load(client: &Client, args: &LoadArgs) -> Result {
@@ -148,7 +148,7 @@ fn load(client: &Client, args: &LoadArgs) -> Result {
         ("encoding", args.encoding.as_deref()),
         ("dry_run", args.dry_run.then_some("true")),
     ];
-    let answer = client
+    let response = client
         .upload(
             &path(&args.list, &query),
             "text/plain",
@@ -164,7 +164,7 @@ fn load(client: &Client, args: &LoadArgs) -> Result {
         })?;
     report(
         &args.list,
-        &answer,
+        &response,
         if args.dry_run {
             " (dry run: nothing was changed)"
         } else {
@@ -216,11 +216,16 @@ fn path(list: &List, query: &[(&str, Option<&str>)]) -> String {
     format!("/v1/blocklists/{}?{}", list.list, given.join("&"))
 }
 
-fn report(list: &List, answer: &Value, remark: &str) -> Result {
+fn report(list: &List, response: &Value, remark: &str) -> Result {
     if list.output != Format::Table {
-        return output::item("blocklist_change", answer, list.output, &[]);
+        return output::item("blocklist_change", response, list.output, &[]);
     }
-    let count = |key: &str| answer.get(key).and_then(Value::as_u64).unwrap_or_default();
+    let count = |key: &str| {
+        response
+            .get(key)
+            .and_then(Value::as_u64)
+            .unwrap_or_default()
+    };
     let added = count("added");
     let removed = count("removed");
     let total = count("total");
@@ -231,5 +236,5 @@ fn report(list: &List, answer: &Value, remark: &str) -> Result {
     Ok(())
 }
 
-/// So many entries are fetched at a time.
+/// The number of entries that one request fetches.
 const PAGE: usize = 100_000;

@@ -20,8 +20,8 @@ pub fn edit(client: &Client, kind: &str, name: &str, report: Report) -> Result {
         return Err(Failure::Usage(format!("{} can't be edited", kind.name)));
     }
     let path = format!("/v1/{}/{}", kind.name, escape(name));
-    let (there, tag) = client.tagged(&format!("{path}?format=toml"))?;
-    let there = there
+    let (stored, tag) = client.get_with_etag(&format!("{path}?format=toml"))?;
+    let stored = stored
         .get("toml")
         .and_then(Value::as_str)
         .unwrap_or_default();
@@ -36,7 +36,7 @@ pub fn edit(client: &Client, kind: &str, name: &str, report: Report) -> Result {
         .suffix(".toml")
         .tempfile()
         .map_err(refused)?;
-    file.write_all(there.as_bytes()).map_err(refused)?;
+    file.write_all(stored.as_bytes()).map_err(refused)?;
     open(file.path())?;
     // Some editors put another file in its place.
     let text = fs::read(file.path()).map_err(refused)?;
@@ -47,11 +47,11 @@ pub fn edit(client: &Client, kind: &str, name: &str, report: Report) -> Result {
             &json!({"kind": kind, "name": name, "change": change}),
         );
     };
-    if text == there.as_bytes() {
+    if text == stored.as_bytes() {
         print("unchanged");
         return Ok(());
     }
-    let sent = send(client, &path, file.path(), there, &text, tag.as_deref());
+    let sent = send(client, &path, file.path(), stored, &text, tag.as_deref());
     if sent.is_err()
         && let Ok((_, kept)) = file.keep()
     {
@@ -109,28 +109,28 @@ fn send(
 
 /// Waits until the user has closed the editor.
 fn open(path: &Path) -> Result {
-    let wanted = ["VISUAL", "EDITOR"]
+    let editor = ["VISUAL", "EDITOR"]
         .iter()
         .find_map(|name| std::env::var(name).ok());
-    let wanted = wanted
-        .filter(|words| !words.trim().is_empty())
+    let editor = editor
+        .filter(|parts| !parts.trim().is_empty())
         .unwrap_or_else(|| "vi".to_owned());
-    let mut words = wanted.split_whitespace();
-    let program = words.next().unwrap_or_default();
+    let mut parts = editor.split_whitespace();
+    let program = parts.next().unwrap_or_default();
     let ended = Command::new(program)
-        .args(words)
+        .args(parts)
         .arg(path)
         .status()
         .map_err(|error| {
             Failure::Usage(format!(
-                "the editor `{wanted}` can't be started: {error}; set VISUAL or EDITOR"
+                "the editor `{editor}` can't be started: {error}; set VISUAL or EDITOR"
             ))
         })?;
     if ended.success() {
         Ok(())
     } else {
         Err(Failure::No(format!(
-            "`{wanted}` failed, and nothing was changed"
+            "`{editor}` failed, and nothing was changed"
         )))
     }
 }

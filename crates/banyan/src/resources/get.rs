@@ -66,7 +66,7 @@ pub struct GetArgs {
 /// `banyan get`.
 pub fn get(client: &Client, args: &GetArgs) -> Result {
     if args.kind == "all" {
-        return match filter(args, "all").or(args.name.as_ref().map(|_| "a name")) {
+        return match unsupported_filter(args, "all").or(args.name.as_ref().map(|_| "a name")) {
             Some(option) => Err(Failure::Usage(format!(
                 "`get all` prints every resource: leave out {option}"
             ))),
@@ -84,7 +84,7 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
         return crate::calls::recording::list(client, args);
     }
     if (kind.name != "cdrs" || args.name.is_some())
-        && let Some(option) = filter(args, kind.name)
+        && let Some(option) = unsupported_filter(args, kind.name)
     {
         return Err(Failure::Usage(format!("{option} is for lists of cdrs")));
     }
@@ -155,7 +155,7 @@ pub fn list(client: &Client, args: &GetArgs, kind: &Kind) -> Result {
             .chain(summary.then_some("summary=true"))
             .chain(filters.iter().map(String::as_str))
             .collect();
-        client.each(
+        client.each_item(
             &format!("/v1/{}?{}", kind.name, query.join("&")),
             &mut |item| {
                 listing.push(&balances.added_to(item));
@@ -191,14 +191,14 @@ fn print_toml(client: &Client, kind: &Kind, name: Option<&str>, filters: &[Strin
                 path + "&" + filter
             }),
     };
-    let answer = match name {
+    let response = match name {
         Some(_) => client.find(&path)?,
         // A long list takes longer than other answers may.
         None => serde_json::from_slice(&client.download(&path)?).ok(),
     };
-    match answer
+    match response
         .as_ref()
-        .and_then(|answer| answer.get("toml"))
+        .and_then(|response| response.get("toml"))
         .and_then(Value::as_str)
     {
         Some(text) => {
@@ -252,7 +252,7 @@ fn audit_query(args: &GetArgs) -> String {
 }
 
 /// A given CDR filter option that does not apply to this kind.
-fn filter(args: &GetArgs, kind: &str) -> Option<&'static str> {
+fn unsupported_filter(args: &GetArgs, kind: &str) -> Option<&'static str> {
     let GetArgs {
         after,
         since,

@@ -77,9 +77,9 @@ pub fn delete(
     let numbers: Vec<&String> = first.iter().chain(more).collect();
     let body = json!({"numbers": numbers, "trunk": trunk, "tenant": tenant, "prefix": prefix, "unassigned": unassigned});
     let path = format!("/v1/numbers/delete?dry_run={dry_run}");
-    let answer = client.post(&path, "application/json", body.to_string().as_bytes())?;
-    warn(&answer);
-    let deleted: Vec<&str> = texts(&answer, "deleted").collect();
+    let response = client.post(&path, "application/json", body.to_string().as_bytes())?;
+    warn(&response);
+    let deleted: Vec<&str> = texts(&response, "deleted").collect();
     if *dry_run && !report.is_json() {
         for number in &deleted {
             print_text(number);
@@ -88,14 +88,14 @@ pub fn delete(
     let would = if *dry_run { "would be " } else { "" };
     report.print(
         &format!("{} number(s) {would}deleted", deleted.len()),
-        &answer,
+        &response,
     );
     Ok(())
 }
 
 /// Prints the warnings of a deletion.
-pub fn warn(answer: &Value) {
-    for warning in texts(answer, "warnings") {
+pub fn warn(response: &Value) {
+    for warning in texts(response, "warnings") {
         eprintln!("warning: {warning}");
     }
 }
@@ -115,8 +115,8 @@ pub fn query(args: &GetArgs) -> Vec<String> {
         .collect()
 }
 
-fn texts<'a>(answer: &'a Value, key: &str) -> impl Iterator<Item = &'a str> {
-    answer
+fn texts<'a>(response: &'a Value, key: &str) -> impl Iterator<Item = &'a str> {
+    response
         .get(key)
         .and_then(Value::as_array)
         .into_iter()

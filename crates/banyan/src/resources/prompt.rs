@@ -78,8 +78,8 @@ pub fn prompt(client: &Client, command: &PromptCommand) -> Result {
             output::item("prompts", &stored, options.output, COLUMNS)
         }
         PromptCommand::List(options) => {
-            let answer = client.get(&path(None, options.tenant.as_deref()))?;
-            let items = answer
+            let response = client.get(&path(None, options.tenant.as_deref()))?;
+            let items = response
                 .get("items")
                 .and_then(Value::as_array)
                 .cloned()

@@ -32,13 +32,13 @@ pub struct SuspendArgs {
 /// `banyan suspend`.
 pub fn suspend(client: &Client, args: &SuspendArgs) -> Result {
     match args.hang_up {
-        true => order(
+        true => post_action(
             client,
             &args.customer,
             "suspend?hang_up=true",
             "suspended; its calls are being ended",
         ),
-        false => order(
+        false => post_action(
             client,
             &args.customer,
             "suspend",
@@ -49,21 +49,21 @@ pub fn suspend(client: &Client, args: &SuspendArgs) -> Result {
 
 /// `banyan resume`.
 pub fn resume(client: &Client, customer: &Customer) -> Result {
-    order(client, customer, "resume", "resumed")
+    post_action(client, customer, "resume", "resumed")
 }
 
-fn order(
+fn post_action(
     client: &Client,
     Customer { kind, name, output }: &Customer,
     action: &str,
     done: &str,
 ) -> Result {
-    let answer = client.order(&format!("/v1/{kind}s/{}/{action}", escape(name)))?;
-    if answer.get("tenant_suspended") == Some(&Value::Bool(true)) && action == "resume" {
+    let response = client.post_empty(&format!("/v1/{kind}s/{}/{action}", escape(name)))?;
+    if response.get("tenant_suspended") == Some(&Value::Bool(true)) && action == "resume" {
         eprintln!("warning: its tenant is suspended, so its calls are still rejected");
     }
     if *output != Format::Table {
-        return output::item("suspend", &answer, *output, &[]);
+        return output::item("suspend", &response, *output, &[]);
     }
     print_text(&format!("{kind} {name} {done}"));
     Ok(())

@@ -29,7 +29,7 @@ pub fn start(
         return Ok(None);
     };
     let authorities = match &section.ca {
-        None => tls::system(),
+        None => tls::system_authorities(),
         Some(path) => std::fs::read(path)
             .map_err(|error| Failure::No(format!("sip.tls.acme.ca {}: {error}", path.display())))?,
     };
@@ -43,9 +43,13 @@ pub fn start(
             .hook
             .clone()
             .map_or(Proof::Http(section.listen), |path| {
-                Proof::Dns(records(path))
+                Proof::Dns(dns_hook(path))
             }),
-        put: Box::new(move |chain, key| certificates.install(chain, key)),
+        put: Box::new(move |chain, key| {
+            certificates
+                .install(chain, key)
+                .map_err(|error| error.to_string())
+        }),
     };
     let started = acme::Certificates::start(node.clone(), options);
     started
@@ -66,7 +70,7 @@ fn wanted(section: &AcmeSection) -> Wanted {
     }
 }
 
-fn records(path: PathBuf) -> Hook {
+fn dns_hook(path: PathBuf) -> Hook {
     Arc::new(move |verb, name, value| hook::run(&path, &[verb, name, value], DNS_HOOK_TIMEOUT))
 }
 

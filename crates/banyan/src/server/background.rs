@@ -10,8 +10,8 @@ use sinks::Deliveries;
 use sinks::otlp::{Collector, Traces};
 
 use crate::failure::{Failure, Result};
-use crate::guard::Place;
-use crate::server::virtual_ips::places;
+use crate::guard::IpMethod;
+use crate::server::virtual_ips::ip_methods;
 
 /// Starts monitoring system resources and capturing SIP messages.
 pub(super) fn start_monitoring(node: &NodeHandle, file: &NodeFile) {
@@ -19,22 +19,22 @@ pub(super) fn start_monitoring(node: &NodeHandle, file: &NodeFile) {
         tracing::warn!(%error, "cannot monitor free memory, disk space and open files");
     }
     let id = file.node.id;
-    let mut places = places(file);
+    let mut methods = ip_methods(file);
     for home in &file.homes {
         // This node never holds a home that lists only other nodes.
         if home.nodes.is_empty() || home.nodes.contains(&id) {
             continue;
         }
-        places.remove(&home.address.addr());
+        methods.remove(&home.address.addr());
         for interface in &file.interfaces {
             if interface.home.as_ref() == Some(&home.name) {
-                places.retain(|address, _| interface.ips().all(|ip| ip != *address));
+                methods.retain(|address, _| interface.ips().all(|ip| ip != *address));
             }
         }
     }
-    let of_homes = places.into_values().filter_map(|place| match place {
-        Place::Interface(name) => Some(name),
-        Place::Hook(_) => None,
+    let of_homes = methods.into_values().filter_map(|method| match method {
+        IpMethod::Interface(name) => Some(name),
+        IpMethod::Hook(_) => None,
     });
     if let Err(error) = node::world::interfaces::watch(node, of_homes.collect()) {
         tracing::warn!(%error, "the links of the network interfaces can't be watched");

@@ -24,7 +24,7 @@ use node::world::CallThread;
 use node::{Node, NodeHandle, SystemClock};
 
 use crate::failure::{Failure, Result};
-use crate::guard::{self, Keeper};
+use crate::guard::{self, VirtualIps};
 use crate::keys::tls::Certificates;
 use crate::keys::{Monitor, cluster_keys};
 use crate::resources::read;
@@ -111,10 +111,10 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     world.threads = threads.iter().map(CallThread::spawn).collect();
     let links = system::links(file, key.clone())?;
     world.frames = links.clone().map(|links| links as Arc<dyn env::Frames>);
-    let keeper = virtual_ips::start(file, clock.clone()).await?;
-    let notices = virtual_ips::notice_listener(file, keeper.as_deref()).await?;
-    if let Some(keeper) = keeper.as_ref().filter(|keeper| keeper.has_addresses()) {
-        world.addresses = Some(keeper.clone());
+    let ips = virtual_ips::start(file, clock.clone()).await?;
+    let notices = virtual_ips::notice_listener(file, ips.as_deref()).await?;
+    if let Some(ips) = ips.as_ref().filter(|ips| ips.has_addresses()) {
+        world.addresses = Some(ips.clone());
     }
     let web = world.documents.clone();
     // While the node waits for the others, the API reports that.
@@ -138,12 +138,12 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     recording_storage::start(&node, clock.clone())?;
     let options = sinks::Options {
         clock,
-        authorities: crate::keys::tls::system().into(),
+        authorities: crate::keys::tls::system_authorities().into(),
     };
     let traces = background::start_trace_export(&node, file, &options);
     let records = background::start_cdr_delivery(&node, file, options)?;
-    if let (Some(keeper), Some(key)) = (keeper.clone(), key.as_ref()) {
-        tokio::spawn(keeper.follow_members(node.clone(), key.primary.guards()));
+    if let (Some(ips), Some(key)) = (ips.clone(), key.as_ref()) {
+        tokio::spawn(ips.follow_members(node.clone(), key.primary.guards()));
         let accepted = key.accepted().map(ClusterKey::guards).collect();
         if let Some(listener) = notices {
             tokio::spawn(guard::receive_notices(listener, accepted, node.clone()));
@@ -162,18 +162,18 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     node.stop().await;
     let _ = tokio::task::spawn_blocking(move || drop(traces)).await;
     watchdog.abort();
-    close(links, keeper).await;
+    close(links, ips).await;
     result
 }
 
 /// Closes what outlasts the node.
-async fn close(links: Option<Arc<Quic>>, keeper: Option<Arc<Keeper>>) {
+async fn close(links: Option<Arc<Quic>>, ips: Option<Arc<VirtualIps>>) {
     if let Some(links) = links {
         // Close the links so that the other nodes learn of the stop. Any that miss it detect it by timeout.
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, links.close()).await;
     }
-    if let Some(keeper) = keeper {
-        keeper.close().await;
+    if let Some(ips) = ips {
+        ips.close().await;
     }
 }
 

@@ -67,7 +67,7 @@ fn open_store(section: &RecordingSection, spool: &Path, is_shared: bool) -> Resu
         encryption: section.s3_encryption.as_deref(),
         sends_checksum: section.s3_checksum,
     };
-    let bucket = Bucket::new(&settings, &crate::keys::tls::system())
+    let bucket = Bucket::new(&settings, &crate::keys::tls::system_authorities())
         .map_err(|error| Failure::No(error.to_string()))?;
     Ok(Arc::new(bucket))
 }
@@ -102,7 +102,7 @@ fn spawn_threads(
         .spawn(retention)?;
     std::thread::Builder::new()
         .name("recordings".into())
-        .spawn(move || watch(&node, &recordings, &*clock))?;
+        .spawn(move || maintain(&node, &recordings, &*clock))?;
     Ok(())
 }
 
@@ -125,7 +125,7 @@ pub async fn finish(node: &NodeHandle) {
     }
 }
 
-fn watch(node: &NodeHandle, recordings: &Recordings, clock: &dyn Clock) {
+fn maintain(node: &NodeHandle, recordings: &Recordings, clock: &dyn Clock) {
     loop {
         recordings.maintain(clock.now(), &node.recording_membership(), &|id| {
             node.has_call_ended(id)
@@ -138,16 +138,16 @@ fn watch(node: &NodeHandle, recordings: &Recordings, clock: &dyn Clock) {
 fn expire(node: &NodeHandle, recordings: &Recordings) {
     node::world::lower_thread_priority();
     loop {
-        std::thread::sleep(TURN);
+        std::thread::sleep(EXPIRY_POLL);
         if let Some(now) = node.clocks().reached() {
             recordings.expire(now, &|id| node.has_call_ended(id));
-            std::thread::sleep(TURN * (TURNS_PER_SWEEP - 1));
+            std::thread::sleep(EXPIRY_POLL * (POLLS_PER_SWEEP - 1));
         }
     }
 }
 
 const FINISH_POLL: Duration = Duration::from_millis(50);
 const FINISH_MAX: Duration = Duration::from_secs(10);
-const TURN: Duration = Duration::from_millis(500);
+const EXPIRY_POLL: Duration = Duration::from_millis(500);
 /// A minute.
-const TURNS_PER_SWEEP: u32 = 120;
+const POLLS_PER_SWEEP: u32 = 120;

@@ -18,7 +18,7 @@ use node::{NodeConfig, SystemClock};
 use crate::failure::{Failure, Result};
 use crate::resources::read;
 use crate::server::relay;
-use crate::server::virtual_ips::places;
+use crate::server::virtual_ips::ip_methods;
 
 /// Opens the node's disk, relay, network and resolver.
 pub fn world(
@@ -37,12 +37,12 @@ pub fn world(
         config.and_then(|config| config.sound.clone()),
     )
     .map_err(|error| Failure::No(format!("cannot start the media relay: {error}")))?;
-    let floating: BTreeSet<IpAddr> = places(file).into_keys().collect();
+    let floating: BTreeSet<IpAddr> = ip_methods(file).into_keys().collect();
     let relay = relay
         .with_floating(floating.clone())
         .with_prompts(file.prompts());
     let relay = relay.with_traffic_class(file.media.dscp.traffic_class());
-    let authorities = crate::keys::tls::system();
+    let authorities = crate::keys::tls::system_authorities();
     let allowed = &file.media.tenant_networks;
     let servers = Arc::new(SystemResolve::by(file.sip.dns.clone()));
     let resolver = Resolver::new(

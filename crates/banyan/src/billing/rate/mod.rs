@@ -47,7 +47,7 @@ pub fn rate(client: &Client, args: &RateArgs) -> Result {
     let tariffs = Tariffs::load(client, args)?;
     let mut totals = Totals::default();
     let mut differing = Vec::new();
-    cdrs::each(client, &asked(args), &mut |record| {
+    cdrs::each_record(client, &cdr_filter(args), &mut |record| {
         // The called trunk's view of a call that another trunk pays for.
         if text_of(&record, "callee_trunk")
             .is_some_and(|callee| text_of(&record, "trunk") == Some(callee))
@@ -146,8 +146,8 @@ impl Totals {
                 .map(|sums| sums.amounts.get(currency).copied().unwrap_or(0));
             lines.push(format!(
                 "{currency}: {} recorded, {} by these tariffs",
-                sum(recorded),
-                sum(now)
+                format_sum(recorded),
+                format_sum(now)
             ));
         }
         for (sums, what, origin) in [
@@ -163,10 +163,9 @@ impl Totals {
             ),
         ] {
             if sums.records > 0 {
-                let amounts = sums
-                    .amounts
-                    .iter()
-                    .map(|(currency, amount)| format!(", {} {currency} {origin}", sum(*amount)));
+                let amounts = sums.amounts.iter().map(|(currency, amount)| {
+                    format!(", {} {currency} {origin}", format_sum(*amount))
+                });
                 lines.push(format!(
                     "not compared: {} record(s) {what}{}",
                     sums.records,
@@ -187,7 +186,7 @@ impl Sums {
     }
 }
 
-fn asked(args: &RateArgs) -> GetArgs {
+fn cdr_filter(args: &RateArgs) -> GetArgs {
     GetArgs {
         prefix: None,
         unassigned: false,
@@ -247,7 +246,7 @@ fn text_of<'v>(value: &'v Value, name: &str) -> Option<&'v str> {
 }
 
 /// An amount in millionths that may be more than one call can cost.
-fn sum(millionths: u128) -> String {
+fn format_sum(millionths: u128) -> String {
     let units = millionths / 1_000_000;
     let rest = (millionths % 1_000_000) as u64;
     let decimals = Money(rest).to_string();
@@ -297,7 +296,7 @@ mod tests {
             (12_000_000, "12"),
             (1, "0.000001"),
         ] {
-            assert_eq!(sum(millionths), text);
+            assert_eq!(format_sum(millionths), text);
         }
     }
 }

@@ -262,5 +262,5 @@ fn items(page: &Value) -> impl Iterator<Item = &Value> {
         .flatten()
 }
 
-/// So many former rates are fetched at a time.
+/// The number of former rates that one request fetches.
 const PAGE: usize = 10_000;

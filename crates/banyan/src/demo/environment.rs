@@ -22,7 +22,7 @@ use crate::failure::{Failure, Result};
 pub(super) const DETECT: Duration = Duration::from_secs(1);
 
 /// The directory, the addresses and the files.
-pub(super) struct Stage {
+pub(super) struct Environment {
     directory: TempDir,
     demo_nodes: Vec<DemoNode>,
     /// The floating homes; a node alone has none.
@@ -58,52 +58,52 @@ impl DemoNode {
     }
 }
 
-impl Stage {
+impl Environment {
     /// Finds free addresses and writes the files.
     ///
     /// # Errors
     /// The system has no room or no ports.
-    pub(super) fn build(command: &DemoCommand) -> Result<Stage> {
-        Stage::lay_out(command)
+    pub(super) fn build(command: &DemoCommand) -> Result<Environment> {
+        Environment::create(command)
             .map_err(|error| Failure::No(format!("cannot prepare the demo: {error}")))
     }
 
-    fn lay_out(command: &DemoCommand) -> io::Result<Stage> {
+    fn create(command: &DemoCommand) -> io::Result<Environment> {
         let directory = tempfile::Builder::new().prefix("banyan-demo-").tempdir()?;
         let count = u8::try_from(command.nodes()).unwrap_or(1);
         let last_port = media_last(command.calls);
-        let free = |ip: IpAddr| free(ip, last_port);
+        let free_port = |ip: IpAddr| free_port(ip, last_port);
         let local = IpAddr::from(Ipv4Addr::LOCALHOST);
         let mut demo_nodes = Vec::new();
         for number in 1..=count {
             let ip = if count == 1 { local } else { loopback(number) };
             demo_nodes.push(DemoNode {
                 node: number.into(),
-                http: free(local)?,
+                http: free_port(local)?,
                 file: directory.path().join(format!("node-{number}.toml")),
                 log: directory.path().join(format!("node-{number}.log")),
-                sip: free(ip)?,
-                cluster: free(ip)?,
+                sip: free_port(ip)?,
+                cluster: free_port(ip)?,
             });
         }
         let floating = if count == 1 { 0 } else { count };
-        let homes = (1..=floating).map(|number| free(loopback(FLOATING + number)));
-        let stage = Stage {
+        let homes = (1..=floating).map(|number| free_port(loopback(FLOATING + number)));
+        let environment = Environment {
             homes: homes.collect::<io::Result<_>>()?,
             directory,
             demo_nodes,
-            carrier: free(loopback(CARRIER))?,
-            pbx: free(loopback(PBX))?,
+            carrier: free_port(loopback(CARRIER))?,
+            pbx: free_port(loopback(PBX))?,
             calls: command.calls,
         };
-        for demo_node in &stage.demo_nodes {
-            fs::write(&demo_node.file, stage.node_file(demo_node))?;
+        for demo_node in &environment.demo_nodes {
+            fs::write(&demo_node.file, environment.node_file(demo_node))?;
         }
-        fs::write(stage.path("resources.toml"), stage.resources())?;
-        if !stage.homes.is_empty() {
-            fs::write(stage.path("cluster.key"), secret())?;
+        fs::write(environment.path("resources.toml"), environment.resources())?;
+        if !environment.homes.is_empty() {
+            fs::write(environment.path("cluster.key"), secret())?;
         }
-        Ok(stage)
+        Ok(environment)
     }
 
     /// The nodes' files and addresses.
@@ -115,10 +115,10 @@ impl Stage {
     pub(super) fn first(&self) -> &DemoNode {
         self.demo_nodes
             .first()
-            .expect("a stage has at least one node")
+            .expect("the demo has at least one node")
     }
 
-    /// A node that lives.
+    /// A node that was not killed.
     pub(super) fn survivor(&self, killed: Option<&Killed>) -> &DemoNode {
         let dead = killed.map(|killed| killed.node);
         self.demo_nodes
@@ -210,7 +210,7 @@ impl Stage {
 
     /// A free port at the loopback address with this last byte.
     pub(super) fn free_address(&self, last: u8) -> io::Result<SocketAddr> {
-        free(loopback(last), media_last(self.calls))
+        free_port(loopback(last), media_last(self.calls))
     }
 
     /// Waits until a node listens at the target address.
@@ -345,7 +345,7 @@ fn media_last(calls: u64) -> u16 {
 }
 
 /// A port that is free for UDP and TCP at this address, and no media port.
-fn free(ip: IpAddr, media_last: u16) -> io::Result<SocketAddr> {
+fn free_port(ip: IpAddr, media_last: u16) -> io::Result<SocketAddr> {
     for _ in 0..256 {
         let listener = TcpListener::bind((ip, 0))?;
         let address = listener.local_addr()?;
@@ -380,8 +380,8 @@ mod tests {
 
     #[test]
     fn every_node_file_is_valid_and_names_the_peers() {
-        let stage = Stage::build(&command(3, true)).expect("loopback has room");
-        for (demo_node, node) in stage.demo_nodes.iter().zip(1..) {
+        let environment = Environment::build(&command(3, true)).expect("loopback has room");
+        for (demo_node, node) in environment.demo_nodes.iter().zip(1..) {
             let text = fs::read_to_string(&demo_node.file).expect("just written");
             let source = config::Source {
                 path: "node.toml".to_owned(),
@@ -392,7 +392,7 @@ mod tests {
             let cluster = file.cluster.expect("three nodes are a cluster");
             assert_eq!((cluster.peers.len(), cluster.detect), (3, DETECT));
             assert!(
-                !stage
+                !environment
                     .homes
                     .iter()
                     .any(|home| home.ip() == file.media.address),
@@ -400,20 +400,20 @@ mod tests {
             );
         }
         assert_eq!(
-            stage.target(),
-            *stage.homes.first().expect("three homes"),
+            environment.target(),
+            *environment.homes.first().expect("three homes"),
             "calls go to a floating home"
         );
     }
 
     #[test]
     fn a_node_alone_has_its_own_address_only() {
-        let stage = Stage::build(&command(1, false)).expect("loopback has room");
-        let text = stage.node_file(stage.first());
+        let environment = Environment::build(&command(1, false)).expect("loopback has room");
+        let text = environment.node_file(environment.first());
         assert!(
             !text.contains("[cluster]") && !text.contains("[[home]]"),
             "{text}"
         );
-        assert_eq!(stage.target(), stage.first().sip);
+        assert_eq!(environment.target(), environment.first().sip);
     }
 }

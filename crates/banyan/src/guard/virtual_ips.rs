@@ -1,4 +1,4 @@
-//! The server's side: floating addresses through a guard, or through hooks.
+//! The server's side of virtual IPs: it adds and removes them through a guard, or through hooks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, BufReader, Write};
@@ -21,16 +21,16 @@ use super::runner::{Program, Runner};
 
 /// The method that brings a virtual IP to this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
-    /// It is put onto an interface, by the guard.
+pub(crate) enum IpMethod {
+    /// The guard adds it to this interface.
     Interface(String),
-    /// A program brings it.
+    /// The operator's program moves it.
     Hook(Program),
 }
 
-/// Keeps the floating addresses of a server.
-pub(crate) struct Keeper {
-    places: BTreeMap<IpAddr, Place>,
+/// Manages the virtual IPs of a server.
+pub(crate) struct VirtualIps {
+    methods: BTreeMap<IpAddr, IpMethod>,
     runners: BTreeMap<IpAddr, Arc<Runner>>,
     /// Whether a guard sends death notices, even if it has no address to keep.
     sends_notices: bool,
@@ -50,69 +50,72 @@ struct State {
     pipe: Option<ChildStdin>,
     /// It has a copy of that pipe.
     socket_holder: Option<syscall::DescriptorHolder>,
-    /// Which guard it is; when it began.
+    /// The number of guards that were started, which identifies the current one.
     guard: u64,
+    /// When the current guard was started.
     began: Instant,
+    /// The sequence number of the last [`Hold`].
     number: u64,
+    /// The callers that wait for the report with at least this number.
     waiting: Vec<(u64, oneshot::Sender<Report>)>,
 }
 
-impl Keeper {
-    /// Begins, with a guard if any address belongs onto an interface. Waits until the guard has found every interface.
+impl VirtualIps {
+    /// Starts a guard if any address needs an interface. Waits until the guard has found every interface.
     ///
     /// # Errors
     /// There is no such interface, the privilege (CAP_NET_ADMIN) is missing, or no process can be started.
     pub(crate) async fn start(
-        places: BTreeMap<IpAddr, Place>,
+        methods: BTreeMap<IpAddr, IpMethod>,
         sends_notices: bool,
         clock: Arc<SystemClock>,
-    ) -> io::Result<Arc<Keeper>> {
-        let runner = |(address, place): (&IpAddr, &Place)| match place {
-            Place::Interface(_) => None,
-            Place::Hook(program) => Some((
+    ) -> io::Result<Arc<VirtualIps>> {
+        let runner = |(address, method): (&IpAddr, &IpMethod)| match method {
+            IpMethod::Interface(_) => None,
+            IpMethod::Hook(program) => Some((
                 *address,
                 Runner::new(*address, program.clone(), clock.clone()),
             )),
         };
-        let runners = places.iter().filter_map(runner).collect();
-        let keeper = Arc::new(Keeper {
-            places,
+        let runners = methods.iter().filter_map(runner).collect();
+        let ips = Arc::new(VirtualIps {
+            methods,
             runners,
             sends_notices,
             clock,
             state: Arc::default(),
         });
-        if !keeper.has_interfaces() {
-            return Ok(keeper);
+        if !ips.has_interfaces() {
+            return Ok(ips);
         }
         let (sender, receiver) = oneshot::channel();
-        keeper.lock().waiting.push((0, sender));
-        keeper.spawn()?;
+        ips.lock().waiting.push((0, sender));
+        ips.spawn()?;
         let report = tokio::time::timeout(REPORT_TIMEOUT, receiver)
             .await
             .map_err(|_| io::ErrorKind::TimedOut)?;
         let report = report.map_err(|_| io::Error::other("the guard ended at once"))?;
         match report.refused.first_key_value() {
-            None => Ok(keeper),
+            None => Ok(ips),
             Some((address, why)) => {
-                let place = keeper.interface(*address).unwrap_or_default();
+                let interface = ips.interface(*address).unwrap_or_default();
                 Err(io::Error::other(format!(
-                    "{address} on {place}: {why} (this needs CAP_NET_ADMIN)"
+                    "{address} on {interface}: {why} (this needs CAP_NET_ADMIN)"
                 )))
             }
         }
     }
 
-    /// Whether any address belongs onto an interface.
+    /// Whether any address needs an interface.
     pub(crate) fn has_interfaces(&self) -> bool {
-        self.places
+        self.methods
             .values()
-            .any(|place| matches!(place, Place::Interface(_)))
+            .any(|method| matches!(method, IpMethod::Interface(_)))
     }
 
     /// Whether any address needs an interface or a hook.
     pub(crate) fn has_addresses(&self) -> bool {
-        !self.places.is_empty()
+        !self.methods.is_empty()
     }
 
     /// Starts a guard if there is none, at most once in `RESPAWN_INTERVAL`. Returns whether it tried.
@@ -144,7 +147,7 @@ impl Keeper {
     }
 
     /// Updates the guard whenever the incarnation or the peers change. Never returns.
-    pub(crate) async fn follow_members(self: Arc<Keeper>, node: NodeHandle, key: [u8; 32]) {
+    pub(crate) async fn follow_members(self: Arc<VirtualIps>, node: NodeHandle, key: [u8; 32]) {
         loop {
             let cluster = node.cluster();
             let own = cluster.node();
@@ -167,7 +170,7 @@ impl Keeper {
     }
 
     /// Ends the hooks before the server exits: cancels each `add`, and waits a while for each `del`.
-    pub(crate) async fn close(self: Arc<Keeper>) {
+    pub(crate) async fn close(self: Arc<VirtualIps>) {
         for runner in self.runners() {
             runner.close();
         }
@@ -187,9 +190,9 @@ impl Keeper {
     }
 
     fn interface(&self, address: IpAddr) -> Option<&str> {
-        match self.places.get(&address)? {
-            Place::Interface(name) => Some(name),
-            Place::Hook(_) => None,
+        match self.methods.get(&address)? {
+            IpMethod::Interface(name) => Some(name),
+            IpMethod::Hook(_) => None,
         }
     }
 
@@ -208,7 +211,7 @@ impl Keeper {
         // A guard that stalls must not block its server.
         rustix::io::ioctl_fionbio(&pipe, true)?;
         let interfaces = self
-            .places
+            .methods
             .keys()
             .filter_map(|address| Some((*address, self.interface(*address)?.to_owned())));
         let mut holder = None;
@@ -284,12 +287,12 @@ impl Keeper {
     }
 }
 
-impl Addresses for Keeper {
+impl Addresses for VirtualIps {
     fn add(&self, address: IpAddr) -> BoxFuture<'static, io::Result<()>> {
-        match self.places.get(&address) {
+        match self.methods.get(&address) {
             None => Box::pin(async { Ok(()) }),
-            Some(Place::Hook(_)) => self.run_hook(address, HookAction::Add),
-            Some(Place::Interface(_)) => {
+            Some(IpMethod::Hook(_)) => self.run_hook(address, HookAction::Add),
+            Some(IpMethod::Interface(_)) => {
                 self.lock().wanted.insert(address);
                 let report = self.hold_and_wait();
                 let state = self.state.clone();
@@ -310,16 +313,16 @@ impl Addresses for Keeper {
     }
 
     fn remove(&self, address: IpAddr) -> BoxFuture<'static, ()> {
-        match self.places.get(&address) {
+        match self.methods.get(&address) {
             None => Box::pin(async {}),
-            Some(Place::Hook(_)) => {
+            Some(IpMethod::Hook(_)) => {
                 let done = self.run_hook(address, HookAction::Del);
                 // The runner logs a failure.
                 Box::pin(async move {
                     let _ = done.await;
                 })
             }
-            Some(Place::Interface(_)) => {
+            Some(IpMethod::Interface(_)) => {
                 self.lock().wanted.remove(&address);
                 let done = self.hold_and_wait();
                 Box::pin(async move {
