@@ -2,7 +2,7 @@
 
 use trunk::Pattern;
 
-use crate::cell::{self, is_in, shown};
+use crate::cell::{self, is_in, quoted};
 use crate::error::{FileError, ReadError, RowError};
 use crate::options::BlocklistOptions;
 use crate::reading::Reading;
@@ -94,13 +94,13 @@ fn entry(
             format!("{first},{second}")
         };
         return Err(RowError::DigitsCut {
-            text: shown(&written),
+            text: quoted(&written),
         });
     }
     let is_in_cell = parts(text).nth(1).is_some();
     if (may_be_a_list || is_in_cell) && !second.is_empty() && Pattern::parse(second, None).is_ok() {
         return Err(RowError::SecondEntry {
-            text: shown(second),
+            text: quoted(second),
         });
     }
     if first.is_empty() {
@@ -109,7 +109,9 @@ fn entry(
         });
     }
     if is_date(first) {
-        return Err(RowError::EntryIsDate { text: shown(first) });
+        return Err(RowError::EntryIsDate {
+            text: quoted(first),
+        });
     }
     Pattern::parse(first, country_code).map_err(RowError::invalid_entry)
 }
@@ -181,7 +183,7 @@ fn refine(table: &mut Table) -> Result<(), ReadError> {
     };
     let unused = table.unused();
     let candidates: Vec<usize> = unused.iter().copied().filter(has_entries).collect();
-    let has_pluses = |at: usize| table.mostly(at, |text| text.starts_with('+'));
+    let has_pluses = |at: usize| table.most_values_are(at, |text| text.starts_with('+'));
     let named_candidate = candidates.iter().find(|at| named.contains(at));
     let column = match (candidates.as_slice(), named_candidate) {
         ([], _) => named.first().or(unused.first()),
@@ -209,7 +211,7 @@ fn has_serial_numbers(table: &Table, at: usize) -> bool {
     let is_short = |text: &str| cell::is_digits(text) && text.len() < 10 && !text.starts_with('0');
     role_of(table.heading(at)).is_none()
         && words.iter().any(is_serial)
-        && (words.iter().all(is_serial) || table.mostly(at, is_short))
+        && (words.iter().all(is_serial) || table.most_values_are(at, is_short))
 }
 
 const SERIAL_WORDS: &str =

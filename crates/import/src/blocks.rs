@@ -60,10 +60,10 @@ impl<'a> Blocks<'a> {
                 Some(end) if outlasts(end) => Some(end),
                 _ => continue,
             };
-            starts
-                .entry(start)
-                .or_default()
-                .extend((!origin.is_empty()).then(|| origin.to_owned()));
+            let listed = starts.entry(start).or_default();
+            if !origin.is_empty() {
+                listed.push(origin.to_owned());
+            }
         }
         Some(
             starts

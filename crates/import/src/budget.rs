@@ -72,7 +72,7 @@ pub fn memory_to_copy(tariff: &Tariff) -> usize {
         .sum()
 }
 
-/// For a rate of a deck.
+/// The memory of one rate of a deck.
 pub(crate) fn memory_of_rate(origins: usize) -> usize {
     RATE_BYTES + origins * ORIGIN_BYTES
 }

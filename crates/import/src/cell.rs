@@ -21,7 +21,7 @@ pub(crate) fn trimmed(text: &str) -> &str {
 }
 
 /// Replaces typographic dashes, special spaces and full-width forms by ASCII.
-pub(crate) fn plain(text: &str) -> Cow<'_, str> {
+pub(crate) fn normalized(text: &str) -> Cow<'_, str> {
     if text.is_ascii() {
         return Cow::Borrowed(text);
     }
@@ -41,7 +41,7 @@ pub(crate) fn plain(text: &str) -> Cow<'_, str> {
 
 /// The runs of letters and digits, in lower case and without accents.
 pub(crate) fn words(text: &str) -> Vec<String> {
-    let text = plain(text);
+    let text = normalized(text);
     let letters = text
         .chars()
         .take(WORDS_CHARS_MAX)
@@ -57,7 +57,7 @@ pub(crate) fn words(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Whether a list of words with spaces between them has this one.
+/// Whether a space-separated list contains a word.
 pub(crate) fn is_in(list: &str, word: &str) -> bool {
     list.split_ascii_whitespace().any(|known| known == word)
 }
@@ -97,7 +97,10 @@ pub fn truth(text: &str) -> Result<bool, RowError> {
     if is_blank(text) {
         return Ok(false);
     }
-    match words(&whole(text).unwrap_or_default()).concat().as_str() {
+    match words(&integer_text(text).unwrap_or_default())
+        .concat()
+        .as_str()
+    {
         word if is_in(
             "true t yes y x 1 ja j wahr waar oui vrai si verdadero",
             word,
@@ -106,7 +109,7 @@ pub fn truth(text: &str) -> Result<bool, RowError> {
             Ok(true)
         }
         word if is_in("false f no n 0 nein nee falsch onwaar non faux falso", word) => Ok(false),
-        _ => Err(RowError::NotABoolean { text: shown(text) }),
+        _ => Err(RowError::NotABoolean { text: quoted(text) }),
     }
 }
 
@@ -114,7 +117,7 @@ pub fn truth(text: &str) -> Result<bool, RowError> {
 ///
 /// # Errors
 /// It has an exponent and fewer digits than the number had.
-pub(crate) fn whole(text: &str) -> Result<Cow<'_, str>, RowError> {
+pub(crate) fn integer_text(text: &str) -> Result<Cow<'_, str>, RowError> {
     let is_zeros = |text: &str| !text.is_empty() && text.bytes().all(|b| b == b'0');
     let Some((mantissa, exponent)) = text.split_once(['e', 'E']) else {
         let whole = text
@@ -126,7 +129,7 @@ pub(crate) fn whole(text: &str) -> Result<Cow<'_, str>, RowError> {
     let digits = format!("{first}{rest}");
     match exponent.parse::<usize>() {
         Ok(exponent) if is_digits(&digits) && exponent == rest.len() => Ok(Cow::Owned(digits)),
-        Ok(_) if is_digits(&digits) => Err(RowError::DigitsLost { text: shown(text) }),
+        Ok(_) if is_digits(&digits) => Err(RowError::DigitsLost { text: quoted(text) }),
         _ => Ok(Cow::Borrowed(text)),
     }
 }
@@ -142,7 +145,7 @@ pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
 
 /// The start of a text, for a report.
 pub(crate) fn clipped(text: &str) -> String {
-    let start: String = text.chars().take(SHOWN_CHARS_MAX).collect();
+    let start: String = text.chars().take(QUOTED_CHARS_MAX).collect();
     let more = if start.len() < text.len() { "…" } else { "" };
     format!("{}{more}", one_line(&start))
 }
@@ -158,7 +161,7 @@ impl fmt::Display for Quoted {
 }
 
 /// Quotes a value for a message.
-pub(crate) fn shown(text: &str) -> Quoted {
+pub(crate) fn quoted(text: &str) -> Quoted {
     Quoted(clipped(text))
 }
 
@@ -182,5 +185,5 @@ fn unaccented(c: char) -> char {
     }
 }
 
-const SHOWN_CHARS_MAX: usize = 60;
+const QUOTED_CHARS_MAX: usize = 60;
 const WORDS_CHARS_MAX: usize = 300;

@@ -4,44 +4,43 @@ use jiff::civil::{Date, Time};
 use jiff::tz::{Offset, TimeZone};
 use machine::WallTime;
 
-use crate::cell::{self, is_in, shown};
+use crate::cell::{self, is_in, quoted};
 use crate::error::{OptionError, RowError};
 
 /// The order of day and month in a date that ends with its year.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Order {
+pub(crate) enum DateOrder {
     DayFirst,
     MonthFirst,
 }
 
 /// Reads the dates of one file.
 #[derive(Debug, Clone)]
-pub(crate) struct Dates {
-    order: Option<Order>,
+pub(crate) struct DateParser {
+    order: Option<DateOrder>,
     zone: Option<TimeZone>,
 }
 
-impl Dates {
+impl DateParser {
     /// Without an `order`, the cells decide it if some can be read in only one order and none only in the other.
     pub(crate) fn new<'a>(
-        order: Option<Order>,
+        order: Option<DateOrder>,
         zone: Option<&str>,
         cells: impl Iterator<Item = &'a str>,
-    ) -> Result<Dates, OptionError> {
+    ) -> Result<DateParser, OptionError> {
         let named = |name: &str| {
             let zone = offset(&name.to_lowercase())
                 .map_or_else(|| TimeZone::get(name), |offset| Ok(TimeZone::fixed(offset)));
-            zone.map_err(|_| OptionError::UnknownTimeZone { name: shown(name) })
+            zone.map_err(|_| OptionError::UnknownTimeZone { name: quoted(name) })
         };
         let mut last = "";
         let distinct = cells.filter(|text| std::mem::replace(&mut last, *text) != *text);
         let mut proven = distinct.filter_map(proven_order);
         let order = order.or_else(|| {
-            proven
-                .next()
-                .filter(|first| proven.all(|other| other == *first))
+            let first = proven.next()?;
+            proven.all(|other| other == first).then_some(first)
         });
-        Ok(Dates {
+        Ok(DateParser {
             order,
             zone: zone.map(named).transpose()?,
         })
@@ -58,14 +57,14 @@ impl Dates {
     }
 
     fn read(&self, text: &str, is_end: bool) -> Result<Option<WallTime>, RowError> {
-        let plain = cell::plain(text).to_lowercase();
+        let plain = cell::normalized(text).to_lowercase();
         if cell::is_blank(text)
             || plain.starts_with("0000-00-00")
             || is_in(NO_DATE, &cell::words(text).concat())
         {
             return Ok(None);
         }
-        let no_date = || RowError::NotADate { text: shown(text) };
+        let no_date = || RowError::NotADate { text: quoted(text) };
         let (day, clock) = split(&plain);
         let date = self.date(day)?.ok_or_else(no_date)?;
         if date.year() > LAST_YEAR && is_end {
@@ -81,7 +80,7 @@ impl Dates {
             (None, Some(given)) if zone.chars().all(char::is_alphabetic) => given.clone(),
             (None, None) if zone.is_empty() => TimeZone::UTC,
             (None, _) => {
-                return Err(RowError::UnknownTimeZone { text: shown(text) });
+                return Err(RowError::UnknownTimeZone { text: quoted(text) });
             }
         };
         let is_whole_day = is_end
@@ -121,11 +120,11 @@ impl Dates {
                 let first = number(first);
                 let second = number(second);
                 match self.order {
-                    Some(Order::MonthFirst) => (*year, first, second),
-                    Some(Order::DayFirst) => (*year, second, first),
+                    Some(DateOrder::MonthFirst) => (*year, first, second),
+                    Some(DateOrder::DayFirst) => (*year, second, first),
                     None if first == second => (*year, first, second),
                     None => {
-                        return Err(RowError::AmbiguousDate { text: shown(text) });
+                        return Err(RowError::AmbiguousDate { text: quoted(text) });
                     }
                 }
             }
@@ -143,20 +142,21 @@ impl Dates {
 /// Whether a cell has the form of a date, and not only that of a number.
 pub(crate) fn is_date(text: &str) -> bool {
     let is_in_order = |order| {
-        Dates {
+        DateParser {
             order: Some(order),
             zone: None,
         }
         .start(text)
         .is_ok_and(|start| start.is_some())
     };
-    !cell::is_digits(text) && (is_in_order(Order::DayFirst) || is_in_order(Order::MonthFirst))
+    !cell::is_digits(text)
+        && (is_in_order(DateOrder::DayFirst) || is_in_order(DateOrder::MonthFirst))
 }
 
 /// Whether it is a date such as `20270108`.
 pub(crate) fn is_compact_date(text: &str) -> bool {
     cell::is_digits(text)
-        && Dates {
+        && DateParser {
             order: None,
             zone: None,
         }
@@ -164,7 +164,7 @@ pub(crate) fn is_compact_date(text: &str) -> bool {
         .is_ok_and(|start| start.is_some())
 }
 
-fn proven_order(text: &str) -> Option<Order> {
+fn proven_order(text: &str) -> Option<DateOrder> {
     let day = split(text).0;
     if day.contains('.') {
         return None;
@@ -176,8 +176,8 @@ fn proven_order(text: &str) -> Option<Order> {
         return None;
     };
     match (first.parse::<u8>().ok()?, second.parse::<u8>().ok()?) {
-        (13..=31, 1..=12) => Some(Order::DayFirst),
-        (1..=12, 13..=31) => Some(Order::MonthFirst),
+        (13..=31, 1..=12) => Some(DateOrder::DayFirst),
+        (1..=12, 13..=31) => Some(DateOrder::MonthFirst),
         _ => None,
     }
 }

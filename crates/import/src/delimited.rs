@@ -7,22 +7,22 @@ use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 use crate::budget::{Budget, SHEET_BYTES};
-use crate::cell::shown;
+use crate::cell::quoted;
 use crate::error::FileError;
 use crate::options::Layout;
 use crate::sheet::Sheet;
 
 /// The number of known headings in a sheet.
-pub(crate) type Fit<'a> = &'a dyn Fn(&Sheet) -> usize;
+pub(crate) type HeadingCount<'a> = &'a dyn Fn(&Sheet) -> usize;
 
 pub(crate) fn read(
     name: &str,
     bytes: &[u8],
     layout: Layout<'_>,
-    fit: Fit<'_>,
+    count_headings: HeadingCount<'_>,
     budget: &mut Budget<'_>,
 ) -> Result<Sheet, FileError> {
-    let (text, encoding) = decoded(bytes, layout.encoding, budget)?;
+    let (text, encoding) = decode(bytes, layout.encoding, budget)?;
     let start = text
         .get(..text.floor_char_boundary(SAMPLE_BYTES))
         .unwrap_or_default();
@@ -46,15 +46,15 @@ pub(crate) fn read(
             [byte] if !matches!(byte, b'"' | b'\n' | b'\r') => *byte,
             _ => {
                 return Err(FileError::InvalidSeparator {
-                    separator: shown(given),
+                    separator: quoted(given),
                 });
             }
         },
         (None, Some(declared)) if SEPARATORS.contains(&declared) => declared,
-        (None, _) => likeliest(start, fit),
+        (None, _) => detect_separator(start, count_headings),
     };
     budget.reserve(SHEET_BYTES + text.len())?;
-    let (text, outcome) = regular(&text, separator);
+    let (text, outcome) = normalize(&text, separator);
     outcome?;
     let between = if separator == b'\t' {
         "tabs".to_owned()
@@ -65,10 +65,10 @@ pub(crate) fn read(
         name,
         format!("CSV in {}, separated by {between}", encoding.name()),
     );
-    parsed(sheet, &text, separator, budget)
+    parse_rows(sheet, &text, separator, budget)
 }
 
-fn decoded<'a>(
+fn decode<'a>(
     bytes: &'a [u8],
     label: Option<&str>,
     budget: &Budget<'_>,
@@ -86,7 +86,7 @@ fn decoded<'a>(
     let encoding = match label {
         Some(label) => {
             Encoding::for_label(label.as_bytes()).ok_or_else(|| FileError::UnknownEncoding {
-                label: shown(label),
+                label: quoted(label),
             })?
         }
         None if zeros(1) > most => UTF_16LE,
@@ -126,11 +126,11 @@ fn decoded<'a>(
 }
 
 /// The separator that gives the most known headings, and then the most rows of one width.
-fn likeliest(start: &str, fit: Fit<'_>) -> u8 {
+fn detect_separator(start: &str, count_headings: HeadingCount<'_>) -> u8 {
     let score = |separator: &u8| {
-        let sheet = parsed(
+        let sheet = parse_rows(
             Sheet::default(),
-            &regular(start, *separator).0,
+            &normalize(start, *separator).0,
             *separator,
             &mut Budget::new(&|_| Ok(())),
         );
@@ -139,14 +139,14 @@ fn likeliest(start: &str, fit: Fit<'_>) -> u8 {
         for row in sheet.rows(0).filter(|row| row.width() > 1) {
             *widths.entry(row.width()).or_default() += 1;
         }
-        (fit(&sheet), widths.into_values().max())
+        (count_headings(&sheet), widths.into_values().max())
     };
     SEPARATORS.into_iter().max_by_key(score).unwrap_or(b',')
 }
 
 /// The text with `\n` as its only line end, and without spaces before an opening quote. With it, whether the parser can
 /// read it: that reads each row whole, and all rows behind an unclosed quote as one cell.
-fn regular(text: &str, separator: u8) -> (Vec<u8>, Result<(), FileError>) {
+fn normalize(text: &str, separator: u8) -> (Vec<u8>, Result<(), FileError>) {
     let mut out = Vec::with_capacity(text.len());
     let mut line = 1;
     let mut opened = None;
@@ -205,7 +205,7 @@ fn regular(text: &str, separator: u8) -> (Vec<u8>, Result<(), FileError>) {
     (out, outcome)
 }
 
-fn parsed(
+fn parse_rows(
     mut sheet: Sheet,
     text: &[u8],
     separator: u8,

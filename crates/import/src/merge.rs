@@ -79,7 +79,7 @@ pub fn merge(
     now: WallTime,
 ) -> Result<(Tariff, RateChanges), MergeError> {
     let name = Name::new(&options.tariff).map_err(|why| MergeError::InvalidName {
-        name: crate::cell::shown(&options.tariff),
+        name: crate::cell::quoted(&options.tariff),
         reason: why.to_string(),
     })?;
     let mut tariff = old.cloned().unwrap_or_else(|| Tariff {
@@ -117,7 +117,7 @@ pub fn merge(
     let mut has_plain = false;
     let mut kept_blocks: BTreeSet<SmolStr> = before
         .iter()
-        .filter(|rate| merger.is_spared_block(rate))
+        .filter(|rate| merger.is_protected_block(rate))
         .map(|block| block.prefix.clone())
         .collect();
     for mut rate in deck
@@ -132,9 +132,9 @@ pub fn merge(
         for rate in merger.outside_blocks(rate, &mut changes, &mut kept_blocks) {
             let replaced = predecessor(&before, &rate, now);
             changes.count(replaced, &rate, now);
-            uncovered += usize::from(
-                merger.is_first_and_later(&rate) && in_force(&before, &rate, now).is_none(),
-            );
+            if merger.is_first_and_later(&rate) && in_force(&before, &rate, now).is_none() {
+                uncovered += 1;
+            }
             has_plain |= rate.increments.is_none() && !rate.blocked;
             rates.push(rate);
         }
@@ -208,7 +208,7 @@ fn currency(old: Option<&Tariff>, deck: &Deck, may_change: bool) -> Result<Strin
         old.map(|tariff| tariff.currency.as_str())
             .filter(|currency| !currency.is_empty()),
     ) {
-        (Some(named), Some(old)) if money::fits(named, old) => Ok(old.to_owned()),
+        (Some(named), Some(old)) if money::is_compatible(named, old) => Ok(old.to_owned()),
         (Some(named), Some(old)) if !may_change => Err(MergeError::OtherCurrency {
             deck: named.to_owned(),
             tariff: old.to_owned(),
@@ -235,7 +235,7 @@ struct Merger<'a> {
 
 /// The outcome for an old rate for one origin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Fate {
+enum Outcome {
     Stays,
     /// A rate of the deck follows it at this time; `None`: at once.
     Replaced(Option<WallTime>),
@@ -291,27 +291,27 @@ impl<'a> Merger<'a> {
         if is_block && self.repeats(old) {
             return;
         }
-        if is_block || !(self.amends || self.replaces_kind_of(old) || self.is_forgotten(old)) {
+        if is_block || !(self.amends || self.replaces_kind_of(old) || self.is_expired(old)) {
             changes.kept += 1;
-            changes.note("kept", changes.kept, Some(old), Some(old), None);
+            changes.add_example("kept", changes.kept, Some(old), Some(old), None);
             rates.push(old.clone());
             return;
         }
-        let mut fates: BTreeMap<Fate, Vec<String>> = BTreeMap::new();
+        let mut outcomes: BTreeMap<Outcome, Vec<String>> = BTreeMap::new();
         let mut unlisted = None;
         for origin in origins(old) {
-            let fate = self
-                .fate(old, origin)
+            let outcome = self
+                .outcome(old, origin)
                 .unwrap_or_else(|| *unlisted.get_or_insert_with(|| self.unlisted(old)));
-            fates
-                .entry(fate)
-                .or_default()
-                .extend((!origin.is_empty()).then(|| origin.to_owned()));
+            let listed = outcomes.entry(outcome).or_default();
+            if !origin.is_empty() {
+                listed.push(origin.to_owned());
+            }
         }
-        for (fate, origins) in fates {
+        for (outcome, origins) in outcomes {
             let mut rate = old.with_origins(origins);
-            let (Fate::Replaced(end) | Fate::Removed(end)) = fate else {
-                if !self.is_forgotten(&rate) {
+            let (Outcome::Replaced(end) | Outcome::Removed(end)) = outcome else {
+                if !self.is_expired(&rate) {
                     rates.push(rate);
                 }
                 continue;
@@ -319,9 +319,9 @@ impl<'a> Merger<'a> {
             let outlives = old
                 .effective_until
                 .is_none_or(|until| Some(until) > end.max(Some(self.now)));
-            if fate == Fate::Removed(end) && outlives {
+            if outcome == Outcome::Removed(end) && outlives {
                 changes.removed += 1;
-                changes.note(
+                changes.add_example(
                     "removed",
                     changes.removed,
                     Some(&rate),
@@ -332,7 +332,7 @@ impl<'a> Merger<'a> {
             if let Some(end) = end.filter(|end| old.effective_from < Some(*end)) {
                 rate.effective_until =
                     Some(old.effective_until.map_or(end, |until| until.min(end)));
-                if !self.is_forgotten(&rate) {
+                if !self.is_expired(&rate) {
                     rates.push(rate);
                 }
             }
@@ -351,13 +351,13 @@ impl<'a> Merger<'a> {
     }
 
     /// Whether an old rate is a hand-made block that the deck would remove with `--unblock`.
-    fn is_spared_block(&self, old: &Rate) -> bool {
+    fn is_protected_block(&self, old: &Rate) -> bool {
         if !self.blocks.contains(old) {
             return false;
         }
-        let is_removed = |origin: &str| match self.fate(old, origin) {
-            Some(fate) => matches!(fate, Fate::Removed(_)),
-            None => self.replaces_kind_of(old) && self.unlisted(old) != Fate::Stays,
+        let is_removed = |origin: &str| match self.outcome(old, origin) {
+            Some(outcome) => matches!(outcome, Outcome::Removed(_)),
+            None => self.replaces_kind_of(old) && self.unlisted(old) != Outcome::Stays,
         };
         origins(old).any(is_removed)
     }
@@ -403,37 +403,37 @@ impl<'a> Merger<'a> {
             let blocks = origins(&rate).filter_map(|origin| self.blocks.over(&rate, origin));
             kept_blocks.extend(blocks.map(|block| block.prefix.clone()));
             changes.withheld += 1;
-            changes.note("withheld", changes.withheld, None, Some(&rate), None);
+            changes.add_example("withheld", changes.withheld, None, Some(&rate), None);
         }
         remainder
     }
 
     /// `None` if the deck does not list the origin for this prefix.
-    fn fate(&self, old: &Rate, origin: &str) -> Option<Fate> {
+    fn outcome(&self, old: &Rate, origin: &str) -> Option<Outcome> {
         let entries = self.entries(old, origin);
         let starts = entries.clone().map(|entry| entry.rate.effective_from);
         let first = starts.clone().min()?;
         let last = starts.max()?;
         if entries.clone().all(Entry::is_removal) {
-            return Some(Fate::Removed(first));
+            return Some(Outcome::Removed(first));
         }
         // An amendment keeps a scheduled rate that begins after all of its own, unless it removes the prefix.
         let is_later = old.effective_from > last.max(Some(self.now));
         if self.amends && is_later && !entries.clone().any(Entry::is_removal) {
-            return Some(Fate::Stays);
+            return Some(Outcome::Stays);
         }
-        Some(Fate::Replaced(first))
+        Some(Outcome::Replaced(first))
     }
 
     /// A rate that a replacing deck does not list ends when the deck begins, but not before the rates that take over its
     /// calls: those of longer prefixes, and that of the next shorter one.
-    fn unlisted(&self, old: &Rate) -> Fate {
+    fn unlisted(&self, old: &Rate) -> Outcome {
         let incoming = old.incoming;
         let prefix = old.prefix.as_str();
         let has_ended =
             self.start.is_some() && old.effective_until.is_some_and(|until| until <= self.now);
         if self.amends || has_ended || self.deck.skipped.contains(prefix) {
-            return Fate::Stays;
+            return Outcome::Stays;
         }
         let listed: &BTreeMap<(bool, &str), Vec<&Entry>> = &self.listed;
         let longer = listed.range((Bound::Included((incoming, prefix)), Bound::Unbounded));
@@ -455,12 +455,12 @@ impl<'a> Merger<'a> {
             .filter_map(first)
             .filter(|start| *start > self.now)
             .max();
-        Fate::Removed(last_start.max(self.start))
+        Outcome::Removed(last_start.max(self.start))
     }
 
     /// A rate stays for a day after its end, for the calls that were answered under it. Then only the
     /// tariff's history has it.
-    fn is_forgotten(&self, rate: &Rate) -> bool {
+    fn is_expired(&self, rate: &Rate) -> bool {
         rate.effective_until
             .is_some_and(|until| until.0 < self.now.0 - ENDED_KEPT_MS)
     }
@@ -582,12 +582,12 @@ impl RateChanges {
         let start = new.effective_from.filter(|from| *from > now);
         self.scheduled += usize::from(start.is_some());
         if change != "unchanged" {
-            self.note(change, count, old, Some(new), start);
+            self.add_example(change, count, old, Some(new), start);
         }
     }
 
     /// `count` is the number of such changes, with this one.
-    fn note(
+    fn add_example(
         &mut self,
         change: &'static str,
         count: usize,

@@ -2,12 +2,12 @@
 
 use trunk::UnitPrice;
 
-use crate::cell::{self, is_in, shown};
+use crate::cell::{self, is_in, quoted};
 use crate::error::RowError;
 
 /// Reads the prices of one file.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Prices {
+pub(crate) struct PriceParser {
     /// The decimal separator by the user's option.
     given: Option<char>,
     /// The one that all unambiguous prices of the file have.
@@ -25,8 +25,11 @@ pub(crate) struct Amount {
     pub(crate) is_rounded: bool,
 }
 
-impl Prices {
-    pub(crate) fn new<'a>(given: Option<char>, cells: impl Iterator<Item = &'a str>) -> Prices {
+impl PriceParser {
+    pub(crate) fn new<'a>(
+        given: Option<char>,
+        cells: impl Iterator<Item = &'a str>,
+    ) -> PriceParser {
         let mut separators = cells.filter_map(|text| match text.as_bytes() {
             [b'0', separator @ (b'.' | b','), ..] => Some(char::from(*separator)),
             _ => parts(text)
@@ -36,7 +39,7 @@ impl Prices {
                 .rfind(|c| matches!(c, '.' | ',')),
         });
         let first = separators.next();
-        Prices {
+        PriceParser {
             given,
             usual: first.filter(|first| separators.all(|other| other == *first)),
         }
@@ -55,11 +58,11 @@ impl Prices {
                 is_rounded: false,
             });
         }
-        let no_price = || RowError::NotAPrice { text: shown(text) };
-        let plain = cell::plain(text);
+        let no_price = || RowError::NotAPrice { text: quoted(text) };
+        let plain = cell::normalized(text);
         let (before, number, after) = parts(&plain).ok_or_else(no_price)?;
         if before.contains(['-', '(']) || after.starts_with('-') {
-            return Err(RowError::NegativePrice { text: shown(text) });
+            return Err(RowError::NegativePrice { text: quoted(text) });
         }
         let (currency, has_cents) = match (before, after) {
             ("", "") => (None, false),
@@ -85,7 +88,7 @@ impl Prices {
             (digits.checked_mul(factor), false)
         };
         let units = units.and_then(|units| u64::try_from(units).ok());
-        let units = units.ok_or_else(|| RowError::PriceTooLarge { text: shown(text) })?;
+        let units = units.ok_or_else(|| RowError::PriceTooLarge { text: quoted(text) })?;
         Ok(Amount {
             price: UnitPrice(units),
             currency,
@@ -110,7 +113,7 @@ impl Prices {
         }
         if is_ambiguous && self.given.or(self.usual) != Some(separator) {
             return Err(RowError::AmbiguousDecimal {
-                text: shown(number),
+                text: quoted(number),
             });
         }
         let mut groups = whole.split(if separator == '.' { ',' } else { '.' });
@@ -206,7 +209,7 @@ pub(crate) fn names_hundredths(text: &str) -> bool {
 }
 
 /// Whether a price with this code or sign can be in a currency.
-pub(crate) fn fits(named: &str, currency: &str) -> bool {
+pub(crate) fn is_compatible(named: &str, currency: &str) -> bool {
     named == currency
         || (named == "$" && (currency.ends_with('D') || is_in("MXN ARS CLP COP UYU DOP", currency)))
 }

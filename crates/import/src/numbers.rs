@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use trunk::{Name, Resources};
 
 use crate::budget::{Reserve, memory_of_numbers};
-use crate::cell::{self, is_in, shown};
+use crate::cell::{self, is_in, quoted};
 use crate::error::{FileError, OptionError, ReadError, RowError};
 use crate::options::NumberOptions;
-use crate::phone::{self, Phones};
+use crate::phone::{self, NumberParser};
 use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::{Table, Vocabulary};
@@ -58,7 +58,7 @@ pub fn read_numbers(
         .transpose();
     let settings = keys.iter().filter(|key| !matches!(**key, "e164" | "trunk"));
     let reader = RowReader {
-        phones: Phones::new(options.country.as_deref())?,
+        phones: NumberParser::new(options.country.as_deref())?,
         default: default.map_err(|cause| OptionError::InvalidValue {
             option: "--trunk",
             cause,
@@ -81,16 +81,16 @@ pub fn read_numbers(
     };
     let mut rows: Vec<NumberRow> = Vec::new();
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
-    let mut room = Ok(());
+    let mut reserved = Ok(());
     table.each_row(
         |row| reader.has_data(row),
         (reading, progress),
         |row, _| {
-            if seen.len() > NUMBERS_MAX || room.is_err() {
+            if seen.len() > NUMBERS_MAX || reserved.is_err() {
                 return Ok(());
             }
             let mut read = reader.read(row)?;
-            room = reserve(memory_of_numbers(&read));
+            reserved = reserve(memory_of_numbers(&read));
             let mut earlier = read
                 .numbers
                 .iter()
@@ -103,14 +103,19 @@ pub fn read_numbers(
                     line: other.line,
                 });
             }
+            // A repeated number stays with its first row.
             read.numbers.retain(|number| {
-                !seen.contains_key(number) && seen.insert(number.clone(), rows.len()).is_none()
+                let is_new = !seen.contains_key(number);
+                if is_new {
+                    seen.insert(number.clone(), rows.len());
+                }
+                is_new
             });
             rows.push(read);
             Ok(())
         },
     );
-    room.map_err(FileError::Memory)?;
+    reserved.map_err(FileError::Memory)?;
     match reading.rows {
         0 => Err(ReadError::NoNumbers),
         _ if seen.len() > NUMBERS_MAX => Err(ReadError::TooManyNumbers { max: NUMBERS_MAX }),
@@ -147,7 +152,7 @@ fn check_north_american(table: &Table) -> Result<(), ReadError> {
 }
 
 struct RowReader<'a> {
-    phones: Phones,
+    phones: NumberParser,
     owners: Owners<'a>,
     /// The trunk of rows that name none.
     default: Option<&'a Name>,
@@ -176,7 +181,7 @@ impl RowReader<'_> {
     fn read(&self, row: Row<'_>) -> Result<NumberRow, RowError> {
         let [number, trunk, customer, end, country, code, area] = self.own.map(|at| row.get(at));
         let plan = countries::plan(country);
-        let phones = plan.map_or(self.phones, Phones::of);
+        let phones = plan.map_or(self.phones, NumberParser::of);
         let complete = |number: &str| joined(code, area, number);
         let written = complete(number)?;
         let mut numbers = match end {
@@ -192,13 +197,13 @@ impl RowReader<'_> {
             match plan {
                 Some(plan) if !is_of(&countries::calling_code(plan)) => {
                     return Err(RowError::NumberOfOtherCountry {
-                        number: shown(number),
-                        country: shown(country),
+                        number: quoted(number),
+                        country: quoted(country),
                     });
                 }
                 None if !self.phones.has_country() => {
                     return Err(RowError::UnknownCountry {
-                        country: shown(country),
+                        country: quoted(country),
                     });
                 }
                 _ => {}
@@ -238,9 +243,9 @@ impl RowReader<'_> {
 
 /// A number with the country code and the area code of other columns, unless it has them.
 fn joined(code: &str, area: &str, number: &str) -> Result<String, RowError> {
-    let number = cell::whole(number)?;
-    let code = cell::whole(code)?;
-    let area = cell::whole(area)?;
+    let number = cell::integer_text(number)?;
+    let code = cell::integer_text(code)?;
+    let area = cell::integer_text(area)?;
     let code = code.trim_start_matches(['+', '0']);
     let digits: String = number.chars().filter(char::is_ascii_digit).collect();
     let is_whole = !code.is_empty()
@@ -295,16 +300,16 @@ impl<'a> Owners<'a> {
     fn customer(&self, name: &str) -> Result<&'a Name, RowError> {
         match self
             .by_name
-            .get(&cell::plain(name).to_lowercase())
+            .get(&cell::normalized(name).to_lowercase())
             .map(Vec::as_slice)
         {
             Some([one]) => Ok(one),
             Some([first, second, ..]) => Err(RowError::SeveralTrunks {
-                name: shown(name),
+                name: quoted(name),
                 first: first.to_string(),
                 second: second.to_string(),
             }),
-            _ => Err(RowError::UnknownTrunk { name: shown(name) }),
+            _ => Err(RowError::UnknownTrunk { name: quoted(name) }),
         }
     }
 }
@@ -342,7 +347,7 @@ fn refine(table: &mut Table) -> Result<(), ReadError> {
     for (role, is_wrong) in wrong {
         let columns: Vec<usize> = table
             .all(role)
-            .filter(|at| !table.is_given(*at) && table.mostly(*at, is_wrong))
+            .filter(|at| !table.is_given(*at) && table.most_values_are(*at, is_wrong))
             .collect();
         for at in columns {
             table.set(at, None);
@@ -351,7 +356,7 @@ fn refine(table: &mut Table) -> Result<(), ReadError> {
     let candidates: Vec<usize> = table
         .unused()
         .into_iter()
-        .filter(|at| table.mostly(*at, is_number))
+        .filter(|at| table.most_values_are(*at, is_number))
         .collect();
     if let ([at], None) = (candidates.as_slice(), table.column("e164")) {
         table.set(*at, Some("e164"));
@@ -374,7 +379,7 @@ const OWN_ROLES: [&str; 6] = [
 ];
 const NUMBERS_MAX: usize = 500_000;
 
-/// Each role, its headings, and the headings that give way to those.
+/// Each role, its headings, and its headings of lower priority.
 const HEADINGS: [(&str, &str, &str); 11] = [
     (
         "e164",

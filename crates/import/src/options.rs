@@ -147,7 +147,7 @@ pub(crate) fn pairs(
             (None, None) => {
                 return Err(OptionError::NotAPair {
                     option: option.to_owned(),
-                    text: crate::cell::shown(part),
+                    text: crate::cell::quoted(part),
                 });
             }
         }
@@ -156,7 +156,7 @@ pub(crate) fn pairs(
 }
 
 /// The value of an option that takes one of some words.
-pub(crate) fn word<T: Copy>(
+pub(crate) fn choice<T: Copy>(
     option: &str,
     text: Option<&str>,
     words: &[(&str, T)],
@@ -172,7 +172,7 @@ pub(crate) fn word<T: Copy>(
             Err(OptionError::InvalidChoice {
                 option: option.to_owned(),
                 choices: words.join(", "),
-                text: crate::cell::shown(text),
+                text: crate::cell::quoted(text),
             })
         }
     }

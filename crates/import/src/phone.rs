@@ -2,31 +2,31 @@
 
 use trunk::NationalPlan;
 
-use crate::cell::{self, is_digits, shown};
+use crate::cell::{self, is_digits, quoted};
 use crate::error::{OptionError, RowError};
 use crate::prefix;
 
 /// Reads the numbers of one file.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Phones {
+pub(crate) struct NumberParser {
     /// The country of numbers in national form.
     country: Option<&'static NationalPlan>,
 }
 
-impl Phones {
-    pub(crate) fn new(country: Option<&str>) -> Result<Phones, OptionError> {
+impl NumberParser {
+    pub(crate) fn new(country: Option<&str>) -> Result<NumberParser, OptionError> {
         let plan = |iso: &str| {
             NationalPlan::of(&iso.to_ascii_uppercase()).ok_or_else(|| OptionError::UnknownCountry {
-                country: shown(iso),
+                country: quoted(iso),
             })
         };
-        Ok(Phones {
+        Ok(NumberParser {
             country: country.map(plan).transpose()?,
         })
     }
 
-    pub(crate) fn of(country: &'static NationalPlan) -> Phones {
-        Phones {
+    pub(crate) fn of(country: &'static NationalPlan) -> NumberParser {
+        NumberParser {
             country: Some(country),
         }
     }
@@ -37,8 +37,8 @@ impl Phones {
 
     /// The numbers of a cell in E.164 form: one number, a range, or a list of both.
     pub(crate) fn list(self, text: &str) -> Result<Vec<String>, RowError> {
-        let plain = cell::plain(text);
-        let plain = cell::whole(&plain)?;
+        let plain = cell::normalized(text);
+        let plain = cell::integer_text(&plain)?;
         let mut all = Vec::new();
         for item in plain
             .split([',', ';', '\n'])
@@ -60,10 +60,10 @@ impl Phones {
     /// The numbers from `first` to `last`. `last` may be only the digits that differ.
     pub(crate) fn range(self, first: &str, last: &str) -> Result<Vec<String>, RowError> {
         let both = format!("{first} - {last}");
-        let first = cell::plain(first);
-        let last = cell::plain(last);
-        let first = self.one(&cell::whole(&first)?)?;
-        let last = cell::whole(&last)?;
+        let first = cell::normalized(first);
+        let last = cell::normalized(last);
+        let first = self.one(&cell::integer_text(&first)?)?;
+        let last = cell::integer_text(&last)?;
         // In a range such as 5550100-99, the end gives only the digits that differ.
         let is_suffix = is_digits(&last) && last.len() <= 4;
         let last = match first.len().checked_sub(last.len()) {
@@ -71,7 +71,9 @@ impl Phones {
             _ => self.one(&last)?,
         };
         if first.len() != last.len() || first > last {
-            return Err(RowError::InvalidNumberRange { text: shown(&both) });
+            return Err(RowError::InvalidNumberRange {
+                text: quoted(&both),
+            });
         }
         let all = prefix::between(&first[1..], &last[1..], OF_A_CELL_MAX)
             .ok_or_else(|| too_many(&both))?;
@@ -132,7 +134,7 @@ impl Phones {
             .trim_start_matches('+')
             .replace([' ', '-', '.', '/', '(', ')'], "");
         if !is_digits(&digits) || digits.len() > WRITTEN_DIGITS_MAX {
-            return Err(RowError::NotANumber { text: shown(text) });
+            return Err(RowError::NotANumber { text: quoted(text) });
         }
         let found = match digits.strip_prefix("00") {
             // E.164 as it is stored.
@@ -145,9 +147,9 @@ impl Phones {
             .and_then(|digits| trunk::international(&digits).map(|number| number.into_owned()))
         {
             Some(number) => Ok(number),
-            None if has_plus => Err(RowError::InvalidE164 { text: shown(text) }),
-            None if self.country.is_none() => Err(RowError::NationalNumber { text: shown(text) }),
-            None => Err(RowError::InvalidNationalNumber { text: shown(text) }),
+            None if has_plus => Err(RowError::InvalidE164 { text: quoted(text) }),
+            None if self.country.is_none() => Err(RowError::NationalNumber { text: quoted(text) }),
+            None => Err(RowError::InvalidNationalNumber { text: quoted(text) }),
         }
     }
 
@@ -174,12 +176,12 @@ impl Phones {
 
 /// Expands a row's single number to the given quantity. A row that has a range must have that quantity already.
 pub(crate) fn consecutive(numbers: Vec<String>, quantity: &str) -> Result<Vec<String>, RowError> {
-    let count = cell::whole(quantity)?
+    let count = cell::integer_text(quantity)?
         .parse::<u32>()
         .ok()
         .filter(|count| *count > 0);
     let count = count.ok_or_else(|| RowError::NotAQuantity {
-        text: shown(quantity),
+        text: quoted(quantity),
     })?;
     match numbers.as_slice() {
         all if all.len() == count as usize || count == 1 => Ok(numbers),
@@ -215,7 +217,7 @@ fn without_trunk_prefix(digits: &str) -> String {
 
 fn too_many(text: &str) -> RowError {
     RowError::TooManyNumbers {
-        text: shown(text),
+        text: quoted(text),
         max: OF_A_CELL_MAX,
     }
 }

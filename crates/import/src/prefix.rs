@@ -1,6 +1,6 @@
 //! Prefixes as they stand in cells: `0049`, `+49 151`, `151, 160, 170-172`, `4917*`.
 
-use crate::cell::{self, is_digits, shown};
+use crate::cell::{self, is_digits, quoted};
 use crate::error::RowError;
 
 /// The part of a number that the items of a cell give.
@@ -26,12 +26,12 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>, RowError> {
     if text.contains(char::is_alphabetic)
         && (text.starts_with('#') || !text.contains(char::is_numeric))
     {
-        return Err(RowError::NotAPrefix { text: shown(text) });
+        return Err(RowError::NotAPrefix { text: quoted(text) });
     }
-    let plain = cell::plain(text);
-    let plain = cell::whole(plain.trim_matches(['[', ']', '{', '}', '\'']))?;
+    let plain = cell::normalized(text);
+    let plain = cell::integer_text(plain.trim_matches(['[', ']', '{', '}', '\'']))?;
     if part == Part::Whole && has_thousands(&plain) {
-        return Err(RowError::PrefixWithThousands { text: shown(text) });
+        return Err(RowError::PrefixWithThousands { text: quoted(text) });
     }
     let items = plain
         .split([',', ';', '|', '\n', '/', ':'])
@@ -47,7 +47,7 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>, RowError> {
         }
         if all.len() > OF_A_CELL_MAX {
             return Err(RowError::TooManyPrefixesInCell {
-                text: shown(text),
+                text: quoted(text),
                 max: OF_A_CELL_MAX,
             });
         }
@@ -98,7 +98,7 @@ fn range(item: &str, part: Part) -> Result<Option<Vec<String>>, RowError> {
             return Ok(None);
         }
         return Err(RowError::AmbiguousDash {
-            text: shown(item),
+            text: quoted(item),
             first,
             last,
         });
@@ -106,11 +106,11 @@ fn range(item: &str, part: Part) -> Result<Option<Vec<String>>, RowError> {
     match (is_ascending, between(&first, &last, OF_A_CELL_MAX)) {
         (true, Some(all)) => Ok(Some(all)),
         (true, None) => Err(RowError::TooManyPrefixesInCell {
-            text: shown(item),
+            text: quoted(item),
             max: OF_A_CELL_MAX,
         }),
         (false, _) if is_dash && part == Part::Origin && first == "1" => Ok(None),
-        (false, _) => Err(RowError::InvalidPrefixRange { text: shown(item) }),
+        (false, _) => Err(RowError::InvalidPrefixRange { text: quoted(item) }),
     }
 }
 
@@ -142,7 +142,7 @@ fn spaced(item: &str, part: Part) -> Result<Vec<&str>, RowError> {
     match is_list {
         Some(true) => Ok(words),
         Some(false) => Ok(vec![item]),
-        None => Err(RowError::AmbiguousSpace { text: shown(item) }),
+        None => Err(RowError::AmbiguousSpace { text: quoted(item) }),
     }
 }
 
@@ -160,12 +160,12 @@ fn digits(item: &str, part: Part) -> Result<String, RowError> {
             .replace([' ', '-', '(', ')'], "")
     };
     if !is_digits(&digits) {
-        return Err(RowError::NotAPrefix { text: shown(item) });
+        return Err(RowError::NotAPrefix { text: quoted(item) });
     }
     // A range or a list would repeat these digits in each of its prefixes.
     if digits.len() > 2 * DIGITS_MAX {
         return Err(RowError::PrefixTooLong {
-            text: shown(item),
+            text: quoted(item),
             max: DIGITS_MAX,
         });
     }
@@ -181,7 +181,7 @@ fn digits(item: &str, part: Part) -> Result<String, RowError> {
     };
     match international.unwrap_or(&digits) {
         rest if rest.is_empty() || rest.starts_with('0') => {
-            Err(RowError::NationalPrefix { text: shown(item) })
+            Err(RowError::NationalPrefix { text: quoted(item) })
         }
         rest if rest.len() == digits.len() => Ok(digits),
         rest => Ok(rest.to_owned()),

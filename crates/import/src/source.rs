@@ -5,8 +5,8 @@ use std::io::{self, Cursor, Read};
 use zip::ZipArchive;
 
 use crate::budget::{Budget, Reserve};
-use crate::cell::shown;
-use crate::delimited::{self, Fit};
+use crate::cell::quoted;
+use crate::delimited::{self, HeadingCount};
 use crate::error::FileError;
 use crate::options::Layout;
 use crate::sheet::Sheet;
@@ -17,12 +17,12 @@ use crate::workbook_memory::WorkbookMemory;
 pub(crate) fn sheets(
     bytes: &[u8],
     layout: Layout<'_>,
-    fit: Fit<'_>,
+    count_headings: HeadingCount<'_>,
     reserve: Reserve<'_>,
 ) -> Result<Vec<Sheet>, FileError> {
     let mut source = Source {
         layout,
-        fit,
+        count_headings,
         budget: Budget::new(reserve),
     };
     source.read("", bytes)
@@ -30,7 +30,7 @@ pub(crate) fn sheets(
 
 struct Source<'a> {
     layout: Layout<'a>,
-    fit: Fit<'a>,
+    count_headings: HeadingCount<'a>,
     budget: Budget<'a>,
 }
 
@@ -50,7 +50,7 @@ impl Source<'_> {
                 name,
                 bytes,
                 self.layout,
-                self.fit,
+                self.count_headings,
                 &mut self.budget,
             )?]);
         }
@@ -102,13 +102,13 @@ impl Source<'_> {
                 // A text beside the table is often a letter.
                 Err(why) if last.ends_with(".txt") || self.layout.sheet.is_some() => {
                     refused = Some(FileError::Member {
-                        name: shown(name),
+                        name: quoted(name),
                         cause: Box::new(why),
                     });
                 }
                 Err(why) => {
                     return Err(FileError::Member {
-                        name: shown(name),
+                        name: quoted(name),
                         cause: Box::new(why),
                     });
                 }

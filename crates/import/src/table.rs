@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::cell::{self, clipped, shown};
+use crate::cell::{self, clipped, quoted};
 use crate::error::{FileError, OptionError, ReadError, RowError};
 use crate::options::{self, Layout};
 use crate::reading::{ColumnRole, Reading};
@@ -69,13 +69,14 @@ impl Table {
         let given = options::pairs("--column", layout.columns)?;
         if let Some((role, _)) = given.iter().find(|(role, _)| !reading.roles.contains(role)) {
             return Err(OptionError::UnknownRole {
-                role: shown(role),
+                role: quoted(role),
                 roles: reading.roles.join(", "),
             }
             .into());
         }
-        let fit = |sheet: &Sheet| header(sheet, &given, vocabulary).map_or(0, |(_, known)| known);
-        let mut sheets = source::sheets(bytes, layout, &fit, reserve)?;
+        let count_headings =
+            |sheet: &Sheet| header(sheet, &given, vocabulary).map_or(0, |(_, known)| known);
+        let mut sheets = source::sheets(bytes, layout, &count_headings, reserve)?;
         sheets.retain(|sheet| sheet.len() > 0);
         if let Some(join) = vocabulary.join {
             sheets = join(sheets, reserve)?;
@@ -92,7 +93,7 @@ impl Table {
             sheets.retain(|sheet| sheet.name().to_lowercase() == wanted_lower);
             if sheets.is_empty() {
                 return Err(OptionError::UnknownSheet {
-                    sheet: shown(wanted),
+                    sheet: quoted(wanted),
                     sheets: listed(&reading.sheets),
                 }
                 .into());
@@ -130,7 +131,7 @@ impl Table {
             .iter()
             .filter(|(other, _)| other.sheet.len() > NOTE_ROWS_MAX)
         {
-            let name = shown(other.sheet.name());
+            let name = quoted(other.sheet.name());
             let rows = other.sheet.len();
             reading.warn(&format!("the sheet {name} with {rows} rows is not read"));
         }
@@ -173,13 +174,13 @@ impl Table {
             layout: None,
         };
         let outcome = table
-            .give(given)
+            .assign_given_roles(given)
             .and_then(|()| (vocabulary.refine)(&mut table));
-        let outcome = outcome.and_then(|()| table.one_column_a_role(vocabulary));
+        let outcome = outcome.and_then(|()| table.resolve_repeated_roles(vocabulary));
         (table, outcome)
     }
 
-    fn give(&mut self, given: &Given) -> Result<(), ReadError> {
+    fn assign_given_roles(&mut self, given: &Given) -> Result<(), ReadError> {
         for (role, wanted) in given {
             let by_heading = self
                 .columns
@@ -205,7 +206,7 @@ impl Table {
         Ok(())
     }
 
-    fn one_column_a_role(&mut self, vocabulary: &Vocabulary<'_>) -> Result<(), ReadError> {
+    fn resolve_repeated_roles(&mut self, vocabulary: &Vocabulary<'_>) -> Result<(), ReadError> {
         for role in vocabulary
             .roles
             .iter()
@@ -349,7 +350,7 @@ impl Table {
     }
 
     /// Whether most of the first values of a column pass a test.
-    pub(crate) fn mostly(&self, at: usize, test: impl Fn(&str) -> bool) -> bool {
+    pub(crate) fn most_values_are(&self, at: usize, test: impl Fn(&str) -> bool) -> bool {
         let values = self.values(at).take(HEADER_ROWS_MAX);
         values.clone().filter(|text| test(text)).count() * 2 > values.count()
     }
@@ -397,14 +398,15 @@ impl Table {
                 continue;
             }
             reading.rows += 1;
-            let outcome =
-                match width.filter(|width| row.cells().skip(*width).any(|cell| !cell.is_empty())) {
-                    Some(width) => Err(RowError::TooManyCells {
-                        cells: row.width(),
-                        headings: width,
-                    }),
-                    None => read(row, reading),
-                };
+            let has_cells_beyond =
+                |width: &usize| row.cells().skip(*width).any(|cell| !cell.is_empty());
+            let outcome = match width.filter(has_cells_beyond) {
+                Some(width) => Err(RowError::TooManyCells {
+                    cells: row.width(),
+                    headings: width,
+                }),
+                None => read(row, reading),
+            };
             if let Err(why) = outcome {
                 reading.refuse(row.line(), &why);
             }
@@ -508,7 +510,7 @@ fn listed(names: &[String]) -> String {
         _ => names
             .iter()
             .take(20)
-            .map(|name| shown(name).to_string())
+            .map(|name| quoted(name).to_string())
             .collect::<Vec<_>>()
             .join(", "),
     }

@@ -7,7 +7,7 @@ use quick_xml::Reader;
 use quick_xml::events::Event;
 
 use crate::budget::GROWTH;
-use crate::cell::shown;
+use crate::cell::quoted;
 use crate::error::FileError;
 
 /// The estimate for one workbook.
@@ -35,7 +35,7 @@ impl WorkbookMemory {
         let lower = name.to_lowercase();
         if lower.ends_with(".xml") || lower.ends_with(".rels") {
             return Err(FileError::WorkbookPartTooLarge {
-                name: shown(name),
+                name: quoted(name),
                 mib_max: EVENT_BYTES_MAX >> 20,
             });
         }

@@ -4,7 +4,7 @@ use super::notes::{self, NotedCurrency, Notes};
 use super::prices::Findings;
 use super::settled::Settled;
 use super::{Deck, Target, increments, is_code, unit};
-use crate::cell::shown;
+use crate::cell::quoted;
 use crate::error::{OptionError, ReadError};
 use crate::money;
 use crate::options::RateOptions;
@@ -54,7 +54,7 @@ impl Assumptions<'_> {
             .map(str::to_ascii_uppercase);
         if let Some(given) = given.as_deref().filter(|code| !is_code(code)) {
             return Err(OptionError::InvalidCurrency {
-                currency: shown(given),
+                currency: quoted(given),
             }
             .into());
         }
@@ -63,14 +63,14 @@ impl Assumptions<'_> {
             |noted: NotedCurrency| (noted.code.to_owned(), format!("line {}", noted.line));
         let in_file = match (&findings.currency, noted) {
             (Some((sign, _)), Some(noted))
-                if sign != noted.code && money::fits(sign, noted.code) =>
+                if sign != noted.code && money::is_compatible(sign, noted.code) =>
             {
                 Some(of_note(noted))
             }
             (named, noted) => named.clone().or(noted.map(of_note)),
         };
         if let (Some(given), Some((in_file, _))) = (&given, &in_file)
-            && !money::fits(in_file, given)
+            && !money::is_compatible(in_file, given)
         {
             if findings.currency.is_some() || noted.is_some_and(|noted| noted.is_stated) {
                 return Err(ReadError::CurrencyMismatch {
@@ -91,7 +91,7 @@ impl Assumptions<'_> {
             (decided, Some(code))
                 if decided
                     .as_ref()
-                    .is_none_or(|(sign, _)| money::fits(sign, code)) =>
+                    .is_none_or(|(sign, _)| money::is_compatible(sign, code)) =>
             {
                 (code.to_owned(), "the tariff".to_owned())
             }
@@ -203,16 +203,16 @@ impl Assumptions<'_> {
             }
         }
         if let Some(used) = &self.options.unit {
-            let mut objections = Vec::new();
+            let mut conflicts = Vec::new();
             if !findings.has_cents {
-                objections.extend(self.notes.about_cents());
+                conflicts.extend(self.notes.about_cents());
             }
             if !findings.has_other_periods
                 && !unit::names_minutes(table.heading(table.column("per_minute")))
             {
-                objections.extend(self.notes.about_seconds());
+                conflicts.extend(self.notes.about_seconds());
             }
-            for note in objections {
+            for note in conflicts {
                 if !settled.settle(note.key, self.given.unit.is_some()) {
                     return Err(ReadError::NoteContradictsKeptUnit {
                         note: note.text,
@@ -229,7 +229,7 @@ impl Assumptions<'_> {
                 let zones = title
                     .split_whitespace()
                     .filter(|part| notes::check_zone([*part].into_iter()).is_err());
-                let doubt = format!("zone {}", shown(&zones.collect::<Vec<_>>().join(" ")));
+                let doubt = format!("zone {}", quoted(&zones.collect::<Vec<_>>().join(" ")));
                 if !settled.settle(doubt, self.given.time_zone.is_some()) {
                     return Err(why);
                 }

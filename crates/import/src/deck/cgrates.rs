@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::increments;
 use crate::Reserve;
 use crate::budget::{Budget, SHEET_BYTES};
-use crate::cell::{is_in, shown};
+use crate::cell::{is_in, quoted};
 use crate::error::FileError;
 use crate::sheet::{Row, Sheet};
 
@@ -152,8 +152,8 @@ fn file<'a>(sheets: &'a [Sheet], name: &str) -> Result<Option<&'a Sheet>, FileEr
     match (found.next(), found.next()) {
         (Some(first), Some(second)) if name == "destinationrates" => {
             Err(FileError::SeveralTariffPlans {
-                first: shown(first.name()),
-                second: shown(second.name()),
+                first: quoted(first.name()),
+                second: quoted(second.name()),
             })
         }
         (first, _) => Ok(first),
@@ -188,7 +188,7 @@ fn find<'i, 'a>(index: &'i Index<'a>, id: &str, file: &str) -> Result<&'i [Row<'
         .map(Vec::as_slice)
         .ok_or_else(|| FileError::MissingInTariffPlan {
             file: file.to_owned(),
-            id: shown(id),
+            id: quoted(id),
         })
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use trunk::SmolStr;
 
-use crate::cell::{self, is_blank, is_digits, is_in, shown};
+use crate::cell::{self, is_blank, is_digits, is_in, quoted};
 use crate::error::{OptionError, ReadError, RowError};
 use crate::options::{self, RateOptions};
 use crate::phone;
@@ -58,7 +58,7 @@ impl Destinations {
             .filter(|code| *code != "none")
             .map(|code| code.trim_start_matches(['+', '0']));
         if let Some(code) = code.filter(|code| trunk::calling_code_of(code) != Some(code)) {
-            return Err(OptionError::InvalidCountryCode { code: shown(code) }.into());
+            return Err(OptionError::InvalidCountryCode { code: quoted(code) }.into());
         }
         let mut groups = BTreeMap::new();
         for (name, list) in options::pairs("--origin-group", options.origin_groups.as_deref())? {
@@ -158,7 +158,7 @@ impl Destinations {
             None if is_in(ALL_CALLERS, &name) => Vec::new(),
             None if !text.contains(char::is_numeric) => {
                 return Err(RowError::NamedOrigin {
-                    text: shown(text),
+                    text: quoted(text),
                     group: cell::clipped(text),
                 });
             }
@@ -192,7 +192,9 @@ impl Destinations {
         }
         let joined = |area: String| match area.strip_prefix('0') {
             Some(rest) if rest.is_empty() || rest.starts_with('0') => {
-                Err(RowError::NotAnAreaCode { text: shown(&area) })
+                Err(RowError::NotAnAreaCode {
+                    text: quoted(&area),
+                })
             }
             Some(rest) if phone::drops_zero(code) => Ok(format!("{code}{rest}")),
             _ => Ok(format!("{code}{area}")),
@@ -295,7 +297,7 @@ fn dash_joins(table: &Table, at: usize) -> bool {
 
 /// Whether most cells of a column of area codes begin with a country code and a dash.
 fn has_country_codes(table: &Table, at: usize) -> bool {
-    dash_joins(table, at) && table.mostly(at, |text| split_at_dash(text).is_some())
+    dash_joins(table, at) && table.most_values_are(at, |text| split_at_dash(text).is_some())
 }
 
 /// No NPA begins with 1, so a 1 before it is the country code.
@@ -314,9 +316,11 @@ fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>, RowError> {
             || (1..3).contains(&national.len())
             || (nxx.is_some() && npa.contains(','))
         {
-            return Err(RowError::NotAnNpa { text: shown(npa) });
+            return Err(RowError::NotAnNpa { text: quoted(npa) });
         }
-        all.extend(exchanges.is_empty().then(|| format!("1{national}")));
+        if exchanges.is_empty() {
+            all.push(format!("1{national}"));
+        }
         all.extend(exchanges.iter().map(|nxx| format!("1{national}{nxx:0>3}")));
         if all.len() > OF_A_ROW_MAX {
             return Err(RowError::TooManyPrefixesInRow { max: OF_A_ROW_MAX });
@@ -328,7 +332,7 @@ fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>, RowError> {
 fn international(digits: &str) -> Result<String, RowError> {
     if digits.len() > DIGITS_MAX {
         return Err(RowError::PrefixTooLong {
-            text: shown(digits),
+            text: quoted(digits),
             max: DIGITS_MAX,
         });
     }
@@ -340,7 +344,7 @@ fn exact(text: &str) -> Result<&str, RowError> {
     if is_digits(digits) && digits.len() <= DIGITS_MAX {
         Ok(text)
     } else {
-        Err(RowError::NotAPrefix { text: shown(text) })
+        Err(RowError::NotAPrefix { text: quoted(text) })
     }
 }
 

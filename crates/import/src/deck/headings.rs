@@ -96,7 +96,7 @@ fn refine(table: &mut Table) -> Result<(), ReadError> {
             .collect::<Vec<_>>()
     };
     let is_name = |text: &str| !text.contains(char::is_numeric);
-    let has_names = |table: &Table, at: usize| table.mostly(at, is_name);
+    let has_names = |table: &Table, at: usize| table.most_values_are(at, is_name);
     for at in inferred(table, "country_code") {
         if has_names(table, at) {
             table.set(at, None);
@@ -107,14 +107,14 @@ fn refine(table: &mut Table) -> Result<(), ReadError> {
         if has_names(table, at)
             && table
                 .all("origins")
-                .any(|other| table.mostly(other, cell::is_numeric))
+                .any(|other| table.most_values_are(other, cell::is_numeric))
         {
             table.set(at, None);
         }
     }
     for role in ["enabled", "removed"] {
         for at in inferred(table, role) {
-            if table.mostly(at, date::is_date) {
+            if table.most_values_are(at, date::is_date) {
                 table.set(at, None);
             }
         }
@@ -125,12 +125,14 @@ fn refine(table: &mut Table) -> Result<(), ReadError> {
             .any(|role| table.column(role).is_some())
     };
     for at in inferred(table, "destination") {
-        if !has_key(table) && table.mostly(at, cell::is_numeric) {
+        if !has_key(table) && table.most_values_are(at, cell::is_numeric) {
             table.set(at, Some("prefix"));
         }
     }
     for at in inferred(table, "next_increment") {
-        if table.column("increments").is_none() && table.mostly(at, increments::is_usual_pair) {
+        if table.column("increments").is_none()
+            && table.most_values_are(at, increments::is_usual_pair)
+        {
             table.set(at, Some("increments"));
         }
     }
@@ -140,7 +142,7 @@ fn refine(table: &mut Table) -> Result<(), ReadError> {
     let pairs = table
         .unused()
         .into_iter()
-        .find(|at| table.mostly(*at, increments::is_usual_pair));
+        .find(|at| table.most_values_are(*at, increments::is_usual_pair));
     if !has_increments && let Some(at) = pairs {
         table.set(at, Some("increments"));
     }
@@ -184,12 +186,12 @@ fn price_columns(table: &mut Table) {
     if let Some(at) = named(table, "min")
         && table.column("per_minute").is_some_and(|price| price != at)
         && table.column("first_increment").is_none()
-        && table.mostly(at, increments::is_usual)
+        && table.most_values_are(at, increments::is_usual)
     {
         table.set(at, Some("first_increment"));
     }
     if let Some(at) = table.column("unit").filter(|at| !table.is_given(*at))
-        && table.mostly(at, increments::is_usual_pair)
+        && table.most_values_are(at, increments::is_usual_pair)
     {
         table.set(at, None);
     }
@@ -234,7 +236,7 @@ const SECONDS: &str = "s sec secs second seconds sek sekunden seconden secondes 
 const EARLIER_WORDS: &str = "old previous prev prior last current alt alter bisher oud oude vorig ancien anterior change \
     difference diff status internal pvt";
 
-/// Each role, its headings, and the headings that give way to those. They are in lower case, without accents, spaces and noise.
+/// Each role, its headings, and its headings of lower priority. They are in lower case, without accents, spaces and noise.
 const HEADINGS: [(&str, &str, &str); 33] = [
     (
         "prefix",

@@ -35,14 +35,14 @@ pub(super) fn infer_roles(table: &mut Table) {
         table
             .unused()
             .into_iter()
-            .filter(|at| table.mostly(*at, test))
+            .filter(|at| table.most_values_are(*at, test))
             .collect()
     };
     if !has_price && let [at] = decimal_columns(table).as_slice() {
         table.set(*at, Some("per_minute"));
     }
     let mut numbers = matching(table, |text| {
-        cell::whole(text.trim_start_matches('+')).is_ok_and(|text| cell::is_digits(&text))
+        cell::integer_text(text.trim_start_matches('+')).is_ok_and(|text| cell::is_digits(&text))
     });
     // Increments and fees of zero follow the prefix. A small number before it may be its country code.
     if let Some(&first) = numbers.first() {
@@ -67,8 +67,9 @@ pub(super) fn infer_roles(table: &mut Table) {
 /// The unused columns of prices, of which some have decimals.
 fn decimal_columns(table: &Table) -> Vec<usize> {
     let is_price = |text: &str| money::is_price(text) && !date::is_date(text);
-    let has_prices =
-        |at: &usize| table.mostly(*at, is_price) && table.values(*at).any(money::has_decimals);
+    let has_prices = |at: &usize| {
+        table.most_values_are(*at, is_price) && table.values(*at).any(money::has_decimals)
+    };
     table.unused().into_iter().filter(has_prices).collect()
 }
 

@@ -1,6 +1,6 @@
 //! Billing increments: `60/1` in one cell, or the first and the further ones in two.
 
-use crate::cell::{self, shown};
+use crate::cell::{self, quoted};
 use crate::error::RowError;
 
 /// The increments of one cell: `60/1`, `60+1`, `30-6`, or `60` for both. `None` if it is empty or zero.
@@ -11,9 +11,9 @@ pub(super) fn pair(text: &str) -> Result<Option<[u32; 2]>, RowError> {
     };
     let invalid = || {
         if crate::date::is_date(text) {
-            RowError::IncrementsAsDate { text: shown(text) }
+            RowError::IncrementsAsDate { text: quoted(text) }
         } else {
-            RowError::NotIncrements { text: shown(text) }
+            RowError::NotIncrements { text: quoted(text) }
         }
     };
     let first = seconds(first).map_err(|_| invalid())?;
@@ -80,7 +80,7 @@ pub(super) fn seconds(text: &str) -> Result<Option<u32>, RowError> {
         .iter()
         .find_map(|unit| text.strip_suffix(unit))
         .unwrap_or(text);
-    let number = cell::whole(bare.trim())
+    let number = cell::integer_text(bare.trim())
         .ok()
         .and_then(|digits| digits.parse::<u32>().ok());
     let number = number.or_else(|| {
@@ -93,7 +93,7 @@ pub(super) fn seconds(text: &str) -> Result<Option<u32>, RowError> {
         Some(0) => Ok(None),
         Some(seconds) if seconds <= SECONDS_MAX => Ok(Some(seconds)),
         _ => Err(RowError::NotAnIncrement {
-            text: shown(text),
+            text: quoted(text),
             seconds_max: SECONDS_MAX,
         }),
     }

@@ -34,7 +34,7 @@ pub(super) fn find_table(
             given.sheet.is_none() && kept.values.iter().any(|(name, _)| name == "sheet");
         let omissions: &[&str] = if has_sheet { &["", "sheet"] } else { &[""] };
         for omitted in omissions {
-            let (options, used) = completed(given, kept, omitted)?;
+            let (options, used) = with_kept_options(given, kept, omitted)?;
             *reading = Reading::default();
             let table = Table::find(bytes, options.layout(), &vocabulary, reading, reserve);
             let is_export = table.as_ref().is_ok_and(super::is_export);
@@ -72,7 +72,7 @@ pub(super) fn find_table(
 }
 
 /// The options that describe a carrier's files, and not one import.
-fn lasting(options: &mut RateOptions) -> [(&'static str, &mut Option<String>); 11] {
+fn persistent_options(options: &mut RateOptions) -> [(&'static str, &mut Option<String>); 11] {
     [
         ("sheet", &mut options.sheet),
         ("separator", &mut options.separator),
@@ -89,14 +89,14 @@ fn lasting(options: &mut RateOptions) -> [(&'static str, &mut Option<String>); 1
 }
 
 /// The given options with the kept ones other than `omitted`, and those of the kept ones that apply.
-fn completed(
+fn with_kept_options(
     given: &RateOptions,
     kept: &DeckOptions,
     omitted: &str,
 ) -> Result<(RateOptions, Vec<(String, String)>), OptionError> {
     let mut options = given.clone();
     let mut used = Vec::new();
-    for (name, option) in lasting(&mut options) {
+    for (name, option) in persistent_options(&mut options) {
         let Some((_, value)) = kept
             .values
             .iter()
@@ -150,7 +150,7 @@ fn to_keep(table: &Table, options: &RateOptions) -> Option<DeckOptions> {
         return None;
     }
     let mut values = Vec::new();
-    for (name, option) in lasting(&mut options.clone()) {
+    for (name, option) in persistent_options(&mut options.clone()) {
         if let Some(value) = option.take() {
             values.push((name.to_owned(), value));
         }
@@ -180,7 +180,7 @@ fn to_keep(table: &Table, options: &RateOptions) -> Option<DeckOptions> {
             } else {
                 letter(at)
             };
-            headings.push(mark(&position, &cell::clipped(heading)));
+            headings.push(column_key(&position, &cell::clipped(heading)));
         }
     }
     (!values.is_empty()).then_some(DeckOptions { values, headings })
@@ -191,7 +191,8 @@ fn has_layout(reading: &Reading, kept: &DeckOptions) -> bool {
     let has = |wanted: &String| {
         let mut columns = reading.columns.iter();
         columns.any(|column| {
-            *wanted == mark("", &column.heading) || *wanted == mark(&column.column, &column.heading)
+            *wanted == column_key("", &column.heading)
+                || *wanted == column_key(&column.column, &column.heading)
         })
     };
     kept.headings.iter().all(has)
@@ -199,7 +200,7 @@ fn has_layout(reading: &Reading, kept: &DeckOptions) -> bool {
 }
 
 /// A column in [`DeckOptions::headings`]: its letter if only that identifies it, and its heading.
-fn mark(letter: &str, heading: &str) -> String {
+fn column_key(letter: &str, heading: &str) -> String {
     format!("{letter}:{}", heading.to_lowercase())
 }
 

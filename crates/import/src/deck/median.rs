@@ -33,7 +33,7 @@ pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<(
         if new / FACTOR < old && old / FACTOR < new {
             return Ok(());
         }
-        return Err(stop(
+        return Err(unusual_median(
             new,
             currency,
             &format!(
@@ -64,7 +64,7 @@ pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<(
             * 10
             >= count * 9;
     match median(ordinary.map(|rate| rate.per_minute.0).collect()) {
-        Some(new) if is_domestic && new > DOMESTIC_MAX => Err(stop(
+        Some(new) if is_domestic && new > DOMESTIC_MAX => Err(unusual_median(
             new,
             currency,
             &format!(
@@ -72,16 +72,18 @@ pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<(
                 UnitPrice(DOMESTIC_MAX)
             ),
         )),
-        Some(new) if count > 1 && (new > high * FACTOR || new < low / FACTOR) => Err(stop(
-            new,
-            currency,
-            &format!("{} to {} is usual", UnitPrice(low), UnitPrice(high)),
-        )),
+        Some(new) if count > 1 && (new > high * FACTOR || new < low / FACTOR) => {
+            Err(unusual_median(
+                new,
+                currency,
+                &format!("{} to {} is usual", UnitPrice(low), UnitPrice(high)),
+            ))
+        }
         _ => Ok(()),
     }
 }
 
-fn stop(median: u64, currency: &str, expected: &str) -> ReadError {
+fn unusual_median(median: u64, currency: &str, expected: &str) -> ReadError {
     ReadError::UnusualMedian {
         median: UnitPrice(median),
         currency: currency.to_owned(),

@@ -108,7 +108,7 @@ pub fn read_deck(
         ("highest", Keep::Highest),
         ("lowest", Keep::Lowest),
     ];
-    let keep = options::word("--duplicates", options.duplicates.as_deref(), &keeps)?;
+    let keep = options::choice("--duplicates", options.duplicates.as_deref(), &keeps)?;
     let mut settled = Settled::new(stored);
     unused::check(&table, given, &options, &mut settled, reading)?;
 

@@ -4,8 +4,8 @@
 use machine::WallTime;
 
 use super::{increments, unit};
-use crate::cell::{self, is_in, shown};
-use crate::date::{self, Dates};
+use crate::cell::{self, is_in, quoted};
+use crate::date::{self, DateParser};
 use crate::error::ReadError;
 use crate::money;
 use crate::sheet::Row;
@@ -25,7 +25,7 @@ struct Note {
 
 /// A note that may contradict an option.
 #[derive(Debug)]
-pub(super) struct Objection {
+pub(super) struct ConflictingNote {
     /// For a message.
     pub(super) text: String,
     /// The key that identifies it in the next deck.
@@ -112,13 +112,13 @@ impl Notes {
     }
 
     /// The notes that have cents as a unit.
-    pub(super) fn about_cents(&self) -> impl Iterator<Item = Objection> {
+    pub(super) fn about_cents(&self) -> impl Iterator<Item = ConflictingNote> {
         let notes = self.0.iter().filter(|note| note.has_cents_as_unit());
-        notes.map(|note| note.objection(format!("{} mentions cents", note.describe())))
+        notes.map(|note| note.conflict(format!("{} mentions cents", note.describe())))
     }
 
     /// The notes with words such as `prices are per second`.
-    pub(super) fn about_seconds(&self) -> impl Iterator<Item = Objection> {
+    pub(super) fn about_seconds(&self) -> impl Iterator<Item = ConflictingNote> {
         let has_phrase = |note: &&Note| {
             let words: Vec<&String> = note
                 .words
@@ -135,7 +135,7 @@ impl Notes {
         };
         let notes = self.0.iter().filter(has_phrase);
         notes.map(|note| {
-            note.objection(format!(
+            note.conflict(format!(
                 "{} says that prices are for a second",
                 note.describe()
             ))
@@ -143,8 +143,8 @@ impl Notes {
     }
 
     /// The notes that name other increments than these.
-    pub(super) fn about_increments_other_than(&self, used: [u32; 2]) -> Vec<Objection> {
-        let mut objections = Vec::new();
+    pub(super) fn about_increments_other_than(&self, used: [u32; 2]) -> Vec<ConflictingNote> {
+        let mut conflicts = Vec::new();
         for note in &self.0 {
             if !note
                 .words
@@ -159,20 +159,20 @@ impl Notes {
                 .map(|part| part.trim_matches(|c: char| !c.is_alphanumeric()));
             let mut pairs = parts.filter(|part| increments::is_usual_pair(part));
             if let Some(pair) = pairs.find(|pair| increments::pair(pair) != Ok(Some(used))) {
-                objections.push(
-                    note.objection(format!("line {} mentions the increments {pair}", note.line)),
+                conflicts.push(
+                    note.conflict(format!("line {} mentions the increments {pair}", note.line)),
                 );
             }
         }
-        objections
+        conflicts
     }
 
     /// The date in a title, behind words such as `effective` or `gültig ab`.
-    pub(super) fn effective(&self, dates: &Dates) -> Result<Option<WallTime>, ReadError> {
+    pub(super) fn effective(&self, dates: &DateParser) -> Result<Option<WallTime>, ReadError> {
         for note in self.0.iter().filter(|note| note.is_title) {
             if let Some(text) = note.start_date() {
                 let unclear = |why| ReadError::InvalidTitleDate {
-                    title: shown(&note.text),
+                    title: quoted(&note.text),
                     cause: why,
                 };
                 return dates.start(&text).map_err(unclear);
@@ -182,7 +182,7 @@ impl Notes {
     }
 
     /// Stops if a note below the header may give a start in the future.
-    pub(super) fn check_start(&self, dates: &Dates, now: WallTime) -> Result<(), ReadError> {
+    pub(super) fn check_start(&self, dates: &DateParser, now: WallTime) -> Result<(), ReadError> {
         for note in self.0.iter().filter(|note| !note.is_title) {
             let Some(text) = note.start_date() else {
                 continue;
@@ -210,10 +210,10 @@ impl Note {
     }
 
     fn describe(&self) -> String {
-        format!("line {}, {},", self.line, shown(&self.text))
+        format!("line {}, {},", self.line, quoted(&self.text))
     }
 
-    fn objection(&self, text: String) -> Objection {
+    fn conflict(&self, text: String) -> ConflictingNote {
         // The date in a title changes with each deck.
         let is_date = |part: &str| date::is_date(part.trim_matches(|c: char| !c.is_alphanumeric()));
         let parts = self
@@ -221,7 +221,7 @@ impl Note {
             .split_whitespace()
             .filter(|part| increments::is_usual_pair(part) || !is_date(part));
         let words = cell::words(&parts.collect::<Vec<_>>().join(" "));
-        Objection {
+        ConflictingNote {
             text,
             key: format!("note {}", words.join(" ")),
         }
@@ -330,7 +330,7 @@ pub(super) fn check_zone<'a>(mut texts: impl Iterator<Item = &'a str>) -> Result
             .any(|word| is_in(ZONES, word))
     };
     match texts.find(|text| has_offset(text) || has_name(text)) {
-        Some(text) => Err(ReadError::NamedTimeZone { text: shown(text) }),
+        Some(text) => Err(ReadError::NamedTimeZone { text: quoted(text) }),
         None => Ok(()),
     }
 }

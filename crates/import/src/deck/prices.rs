@@ -3,9 +3,9 @@
 use trunk::UnitPrice;
 
 use super::unit::{self, PRICE_ROLES, Period, Units};
-use crate::cell::{self, is_blank, shown};
+use crate::cell::{self, is_blank, quoted};
 use crate::error::{ReadError, RowError};
-use crate::money::{self, Prices};
+use crate::money::{self, PriceParser};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::sheet::Row;
@@ -20,7 +20,7 @@ pub(super) struct PriceReader<'a> {
     unit_column: Option<usize>,
     /// The number of headings of a CSV file.
     width: Option<usize>,
-    prices: Prices,
+    prices: PriceParser,
     units: Units,
     /// The cells of currency and unit in the row before, and their parsed values: most rows repeat them.
     last_unit: Option<((&'a str, &'a str), RowUnit)>,
@@ -68,14 +68,14 @@ impl<'a> PriceReader<'a> {
     ) -> Result<PriceReader<'a>, ReadError> {
         let columns = PRICE_ROLES.map(|role| table.column(role));
         let decimals = [("point", '.'), ("comma", ','), (".", '.'), (",", ',')];
-        let decimal = options::word("--decimal", options.decimal.as_deref(), &decimals)?;
+        let decimal = options::choice("--decimal", options.decimal.as_deref(), &decimals)?;
         let mut reader = PriceReader {
             table,
             columns,
             currency_column: table.column("currency"),
             unit_column: table.column("unit"),
             width: table.csv_width(),
-            prices: Prices::new(
+            prices: PriceParser::new(
                 decimal,
                 columns
                     .into_iter()
@@ -172,7 +172,7 @@ impl<'a> PriceReader<'a> {
                 self.note_currency(Some(&code), at)?;
             } else if !unit.is_in_cents {
                 return Err(RowError::NotACurrency {
-                    text: shown(cells.0),
+                    text: quoted(cells.0),
                 });
             }
             if unit.is_in_cents {
@@ -222,7 +222,7 @@ impl<'a> PriceReader<'a> {
         }
         if is_in_cents && amount.currency.is_some() && !amount.names_cents {
             if self.units.is_headed_in_cents(at) || (follows_row && !is_setup) {
-                return Err(RowError::WholeUnitsAmongCents { text: shown(text) });
+                return Err(RowError::WholeUnitsAmongCents { text: quoted(text) });
             }
             is_in_cents = false;
             amount = self.prices.read(text, false)?;
@@ -246,8 +246,8 @@ impl<'a> PriceReader<'a> {
     fn note_currency(&mut self, named: Option<&str>, column: usize) -> Result<(), RowError> {
         let Some(named) = named else { return Ok(()) };
         match &self.findings.currency {
-            Some((known, _)) if money::fits(named, known) => {}
-            Some((known, _)) if !money::fits(known, named) => {
+            Some((known, _)) if money::is_compatible(named, known) => {}
+            Some((known, _)) if !money::is_compatible(known, named) => {
                 return Err(RowError::MixedCurrencies {
                     currency: named.to_owned(),
                     earlier: known.clone(),

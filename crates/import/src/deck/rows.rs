@@ -12,7 +12,7 @@ use super::status::{self, State, States};
 use super::{Deck, Entry, EntryKind, increments};
 use crate::budget::{Reserve, memory_of_rate};
 use crate::cell::{self, is_blank};
-use crate::date::{Dates, Order};
+use crate::date::{DateOrder, DateParser};
 use crate::error::{FileError, OptionError, ReadError, RowError};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
@@ -24,7 +24,7 @@ pub(super) struct RowReader<'a> {
     columns: Columns,
     destinations: Destinations,
     prices: PriceReader<'a>,
-    dates: Dates,
+    dates: DateParser,
     states: States,
     /// The first digits of the prefixes so far.
     checked_starts: BTreeSet<SmolStr>,
@@ -35,7 +35,7 @@ pub(super) struct RowReader<'a> {
     size: usize,
     reserve: Reserve<'a>,
     /// An error once the deck is too large; no more rows are read then.
-    room: Result<(), ReadError>,
+    reserved: Result<(), ReadError>,
     deck: Deck,
 }
 
@@ -67,8 +67,8 @@ impl<'a> RowReader<'a> {
         reserve: Reserve<'a>,
     ) -> Result<RowReader<'a>, ReadError> {
         let columns = Columns::of(table);
-        let orders = [("dmy", Order::DayFirst), ("mdy", Order::MonthFirst)];
-        let order = options::word("--date-order", options.date_order.as_deref(), &orders)?;
+        let orders = [("dmy", DateOrder::DayFirst), ("mdy", DateOrder::MonthFirst)];
+        let order = options::choice("--date-order", options.date_order.as_deref(), &orders)?;
         let date_cells = columns
             .dates
             .into_iter()
@@ -78,7 +78,7 @@ impl<'a> RowReader<'a> {
         Ok(RowReader {
             destinations,
             prices,
-            dates: Dates::new(order, options.time_zone.as_deref(), date_cells)?,
+            dates: DateParser::new(order, options.time_zone.as_deref(), date_cells)?,
             states: States::new(table),
             checked_starts: BTreeSet::new(),
             last_start: (String::new(), None),
@@ -88,7 +88,7 @@ impl<'a> RowReader<'a> {
             })?,
             size: 0,
             reserve,
-            room: Ok(()),
+            reserved: Ok(()),
             deck: Deck {
                 is_export: super::is_export(table),
                 ..Deck::default()
@@ -132,32 +132,33 @@ impl<'a> RowReader<'a> {
 
     /// The deck, with the price information from its table.
     pub(super) fn finish(self) -> Result<(Deck, Findings), ReadError> {
-        self.room?;
+        self.reserved?;
         Ok((self.deck, self.prices.finish()))
     }
 
     pub(super) fn read(&mut self, row: Row<'a>, reading: &mut Reading) -> Result<(), RowError> {
-        if self.room.is_err() {
+        if self.reserved.is_err() {
             return Ok(());
         }
         let prefixes = self.destinations.prefixes(row)?;
-        self.add(row, &prefixes, reading).inspect_err(|_| {
-            if self.make_room(prefixes.len(), 0) {
-                self.deck.skipped.extend(prefixes.iter().cloned());
-            }
-        })
+        let added = self.add(row, &prefixes, reading);
+        // The old rates of a bad row's prefixes stay.
+        if added.is_err() && self.reserve_rates(prefixes.len(), 0) {
+            self.deck.skipped.extend(prefixes);
+        }
+        added
     }
 
     /// Counts rates with so many origins each, and returns whether the deck has room for them.
-    fn make_room(&mut self, rates: usize, origins: usize) -> bool {
+    fn reserve_rates(&mut self, rates: usize, origins: usize) -> bool {
         self.size += rates * (1 + origins / 8);
-        self.room = if self.size > SIZE_MAX {
+        self.reserved = if self.size > SIZE_MAX {
             Err(ReadError::TooManyRates { max: SIZE_MAX })
         } else {
             (self.reserve)(rates * memory_of_rate(origins))
                 .map_err(|reason| FileError::Memory(reason).into())
         };
-        self.room.is_ok()
+        self.reserved.is_ok()
     }
 
     fn add(
@@ -178,7 +179,7 @@ impl<'a> RowReader<'a> {
             Origins::Listed(origins) => origins.len(),
             Origins::Local => 1,
         };
-        if !self.make_room(prefixes.len() * directions.len(), origin_count) {
+        if !self.reserve_rates(prefixes.len() * directions.len(), origin_count) {
             return Ok(());
         }
         for (prefix, incoming) in prefixes

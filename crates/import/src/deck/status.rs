@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cell::{self, is_in, shown};
+use crate::cell::{self, is_in, quoted};
 use crate::error::RowError;
 use crate::reading::Reading;
 use crate::sheet::Row;
@@ -89,25 +89,25 @@ impl States {
         {
             let text = row.get(at);
             let is_comment = self.comments.contains(&at);
-            let status = match remembered(&mut self.known, text) {
+            let status = match cached_phrase(&mut self.known, text) {
                 Phrase::Whole(status) => status,
                 Phrase::Leading(_) if is_comment => {
                     return Err(RowError::RemarkMayBeStatus {
-                        text: shown(text),
+                        text: quoted(text),
                         letter: letter(at),
                     });
                 }
                 Phrase::Leading(status) => status,
                 Phrase::Mention if self.statuses.contains(&at) => {
                     return Err(RowError::UnclearStatus {
-                        text: shown(text),
+                        text: quoted(text),
                         letter: letter(at),
                     });
                 }
                 Phrase::Mention if is_comment => {
                     reading.warn(&format!(
                         "the remark {} neither blocks nor removes a rate",
-                        shown(text)
+                        quoted(text)
                     ));
                     Status::Priced
                 }
@@ -117,7 +117,7 @@ impl States {
                 Status::Blocked => return Ok(State::Blocked),
                 Status::Removed => return Ok(State::Removed),
                 Status::Unknown if self.statuses.contains(&at) => {
-                    let text = shown(text);
+                    let text = quoted(text);
                     reading.warn(&format!(
                         "the status {text} is unknown: such rows are taken as priced"
                     ));
@@ -150,7 +150,7 @@ fn flag(text: &str, meaning: Status) -> Result<bool, RowError> {
     })
 }
 
-fn remembered(known: &mut BTreeMap<String, Phrase>, text: &str) -> Phrase {
+fn cached_phrase(known: &mut BTreeMap<String, Phrase>, text: &str) -> Phrase {
     if text.is_empty() || text.starts_with("0.") {
         return Phrase::Whole(Status::Priced);
     }
@@ -158,7 +158,7 @@ fn remembered(known: &mut BTreeMap<String, Phrase>, text: &str) -> Phrase {
         return *phrase;
     }
     let phrase = phrase(text);
-    if known.len() < REMEMBERED_MAX {
+    if known.len() < CACHED_MAX {
         known.insert(text.to_owned(), phrase);
     }
     phrase
@@ -231,11 +231,11 @@ pub(super) fn directions(text: &str) -> Result<&'static [bool], RowError> {
         word if is_in("both inboundoutbound outboundinbound beide ambos", word) => {
             Ok(&[false, true])
         }
-        _ => Err(RowError::NotADirection { text: shown(text) }),
+        _ => Err(RowError::NotADirection { text: quoted(text) }),
     }
 }
 
-const REMEMBERED_MAX: usize = 1_000;
+const CACHED_MAX: usize = 1_000;
 const BLOCKED: &str = "blocked barred forbidden prohibited suspended inactive disabled unavailable gesperrt sperre sperrung inaktiv \
     geblokkeerd blokkade bloque bloquee interdit suspendu bloqueado bloqueada prohibido suspendido";
 const BLOCKED_PHRASES: &str = "block blockcode codeblock notavailable noservice notsupported notoffered nichtverfugbar \

@@ -1,7 +1,7 @@
 //! The unit of a deck's prices: whole or hundredths of the currency, and for a minute, another time or a call.
 
 use super::notes::Notes;
-use crate::cell::{self, is_in, shown};
+use crate::cell::{self, is_in, quoted};
 use crate::error::{ReadError, RowError};
 use crate::money;
 use crate::options::{self, RateOptions};
@@ -55,7 +55,7 @@ impl Units {
             ("cents", Given::Cents),
             ("per-second", Given::PerSecond),
         ];
-        let given = options::word("--unit", options.unit.as_deref(), &words)?;
+        let given = options::choice("--unit", options.unit.as_deref(), &words)?;
         let period = if given == Some(Given::PerSecond) {
             Period::Seconds(1)
         } else {
@@ -99,7 +99,7 @@ impl Units {
             let source = if names_cents(heading, currency) || (is_in_pence && names_pence(heading))
             {
                 units.headed_in_cents.push(at);
-                Some(format!("the heading {}", shown(heading)))
+                Some(format!("the heading {}", quoted(heading)))
             } else if has_own_unit || (given != Some(Given::Cents) && labelled.is_none()) {
                 continue;
             } else {
@@ -219,7 +219,7 @@ pub(super) fn period(text: &str, column: usize, is_for_a_minute: bool) -> Result
         _ => None,
     };
     period.ok_or_else(|| RowError::NotAUnit {
-        text: shown(text),
+        text: quoted(text),
         letter: letter(column),
     })
 }

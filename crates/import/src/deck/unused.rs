@@ -28,7 +28,7 @@ pub(super) fn check(
         if column.values.is_empty() {
             continue;
         }
-        if let Some((what, roles)) = column.doubt(given, options, settled, reading) {
+        if let Some((what, roles)) = column.possible_content(given, options, settled, reading) {
             let letter = letter(at);
             let choices: Vec<String> = roles
                 .iter()
@@ -75,7 +75,7 @@ struct Column<'a> {
 }
 
 /// The possible content of a column, and the roles that would use it.
-type Doubt = (&'static str, &'static [&'static str]);
+type PossibleContent = (&'static str, &'static [&'static str]);
 
 impl<'a> Column<'a> {
     fn new(table: &'a Table, at: usize) -> Column<'a> {
@@ -98,15 +98,15 @@ impl<'a> Column<'a> {
         }
     }
 
-    fn doubt(
+    fn possible_content(
         &self,
         given: &RateOptions,
         options: &RateOptions,
         settled: &mut Settled,
         reading: &mut Reading,
-    ) -> Option<Doubt> {
+    ) -> Option<PossibleContent> {
         let table = self.table;
-        if table.mostly(self.at, date::is_date) {
+        if table.most_values_are(self.at, date::is_date) {
             let has_start = table.column("effective_from").is_some() || options.effective.is_some();
             let may_be_end = table.column("effective_until").is_none() && self.has_word(ENDS);
             let is_doubtful =
@@ -117,7 +117,7 @@ impl<'a> Column<'a> {
             return None;
         }
         if !self.is_identifier()
-            && let Some(doubt) = self.doubt_about_rules()
+            && let Some(doubt) = self.possible_rules()
         {
             return Some(doubt);
         }
@@ -170,7 +170,7 @@ impl<'a> Column<'a> {
     }
 
     /// Whether it may say how, when or for whom a price applies.
-    fn doubt_about_rules(&self) -> Option<Doubt> {
+    fn possible_rules(&self) -> Option<PossibleContent> {
         // Yeti can derive a customer's price from the carrier's.
         if self.words.concat() == "ratepolicyname"
             && self.distinct_values().any(|text| text != "Fixed")
@@ -255,7 +255,7 @@ impl<'a> Column<'a> {
 
     fn may_hold_increments(&self) -> bool {
         let has_role = |role: &str| self.table.column(role).is_some();
-        let has_pairs = |at: usize| !self.table.mostly(at, cell::is_digits);
+        let has_pairs = |at: usize| !self.table.most_values_are(at, cell::is_digits);
         let are_known = self.table.column("increments").is_some_and(has_pairs)
             || (has_role("first_increment") && has_role("next_increment"));
         if are_known

@@ -1,4 +1,4 @@
-//! Small files that stand for much.
+//! Small files that take much memory when they are read.
 
 use std::cell::Cell;
 
