@@ -9,6 +9,7 @@ mod access;
 mod billing;
 mod calls;
 mod cdrs;
+mod commit;
 mod http;
 mod monitoring;
 mod nodes;

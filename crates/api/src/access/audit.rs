@@ -3,14 +3,15 @@
 use axum::Extension;
 use axum::extract::State;
 use axum::response::Json;
-use cluster::AuditEntry;
+use cluster::{AuditEntry, Deed};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Resource};
 use utoipa::ToSchema;
 
-use crate::access::{AUDITED_MAX, Client};
-use crate::http::{Query, large};
+use crate::access::Client;
+use crate::commit::await_commit;
+use crate::http::{Query, blocking};
 use crate::problem::Problem;
 
 /// Which changes are wanted.
@@ -50,6 +51,85 @@ pub(crate) struct ChangeList {
     next: Option<u64>,
 }
 
+impl Client {
+    /// Records one change in the audit log.
+    pub(crate) async fn note(
+        &self,
+        node: &NodeHandle,
+        what: &str,
+        kind: &str,
+        name: &str,
+        of: Option<&Name>,
+    ) {
+        self.audit_all(
+            node,
+            what,
+            &[(kind.to_owned(), name.to_owned(), of.cloned())],
+        )
+        .await;
+    }
+
+    /// Records several changes in the audit log: the kind, name and tenant of each.
+    pub(crate) async fn audit_all(
+        &self,
+        node: &NodeHandle,
+        what: &str,
+        all: &[(String, String, Option<Name>)],
+    ) {
+        self.audit_with_keys(node, what, all, &[]).await;
+    }
+
+    /// The same, with the keys that changed in each of the first ones.
+    pub(crate) async fn audit_with_keys(
+        &self,
+        node: &NodeHandle,
+        what: &str,
+        all: &[(String, String, Option<Name>)],
+        keys: &[Vec<String>],
+    ) {
+        let version = node.cluster().read(cluster::State::version);
+        if all.is_empty() || !version.has_tokens() {
+            return;
+        }
+        let deed = |kind: &str, name: &str, tenant: &Option<Name>| Deed {
+            at: node.wall(),
+            who: self.who.clone(),
+            from: self.from,
+            what: what.to_owned(),
+            kind: kind.to_owned(),
+            name: trunk::clipped(name),
+            tenant: tenant.clone(),
+        };
+        let mut deeds: Vec<Deed> = all
+            .iter()
+            .take(AUDITED_MAX)
+            .map(|(kind, name, tenant)| deed(kind, name, tenant))
+            .collect();
+        if version.audits_keys() {
+            for (deed, keys) in deeds.iter_mut().zip(keys) {
+                for key in keys {
+                    deed.push_key(key);
+                }
+            }
+        }
+        if all.len() > AUDITED_MAX {
+            let more = format!("{} more", all.len() - AUDITED_MAX);
+            deeds.push(deed("resources", &more, &self.tenant));
+        }
+        // The change is already applied, so the request succeeds even if the audit entry fails.
+        if await_commit(node.cluster().note(self.tenant.clone(), deeds))
+            .await
+            .is_err()
+        {
+            tracing::warn!(
+                who = self.who,
+                what,
+                "a change is missing from the audit log: the cluster has no quorum"
+            );
+        }
+    }
+}
+
 /// GET /v1/audit.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
@@ -66,7 +146,7 @@ pub(crate) async fn list(
     // One more shows whether another page follows.
     let read =
         move || cluster.audit_log(owner.as_ref(), after, limit + usize::from(after.is_some()));
-    let mut entries = large::off_thread(read)
+    let mut entries = blocking::off_thread(read)
         .await?
         .map_err(|error| Problem::internal(error.to_string()))?;
     let has_more = entries.len() > limit;
@@ -94,7 +174,7 @@ pub(crate) async fn changed_keys(
             .map(|(old, new)| old.as_ref().map(|old| keys(old, new)).unwrap_or_default())
             .collect()
     };
-    large::off_thread(each).await.unwrap_or_default()
+    blocking::off_thread(each).await.unwrap_or_default()
 }
 
 fn keys(old: &Resource, new: &Resource) -> Vec<String> {
@@ -162,3 +242,5 @@ const LIMIT_MAX: usize = 10_000;
 const KEYS_MAX: usize = 20;
 /// The default `limit`.
 const DEFAULT: usize = 100;
+/// The maximum number of changes of one request that get their own audit entry.
+const AUDITED_MAX: usize = 50;

@@ -8,12 +8,11 @@ pub(crate) mod tokens;
 
 use std::net::IpAddr;
 
-use cluster::{Deed, Role};
+use cluster::Role;
 use node::NodeHandle;
 use trunk::{Name, Resource, Resources, Word};
 
 use crate::problem::Problem;
-use crate::resources::decided;
 
 /// The scope of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -235,83 +234,6 @@ impl Client {
             )
         })
     }
-
-    /// Records one change in the audit log.
-    pub(crate) async fn note(
-        &self,
-        node: &NodeHandle,
-        what: &str,
-        kind: &str,
-        name: &str,
-        of: Option<&Name>,
-    ) {
-        self.audit_all(
-            node,
-            what,
-            &[(kind.to_owned(), name.to_owned(), of.cloned())],
-        )
-        .await;
-    }
-
-    /// Records several changes in the audit log: the kind, name and tenant of each.
-    pub(crate) async fn audit_all(
-        &self,
-        node: &NodeHandle,
-        what: &str,
-        all: &[(String, String, Option<Name>)],
-    ) {
-        self.audit_with_keys(node, what, all, &[]).await;
-    }
-
-    /// The same, with the keys that changed in each of the first ones.
-    pub(crate) async fn audit_with_keys(
-        &self,
-        node: &NodeHandle,
-        what: &str,
-        all: &[(String, String, Option<Name>)],
-        keys: &[Vec<String>],
-    ) {
-        let version = node.cluster().read(cluster::State::version);
-        if all.is_empty() || !version.has_tokens() {
-            return;
-        }
-        let deed = |kind: &str, name: &str, tenant: &Option<Name>| Deed {
-            at: node.wall(),
-            who: self.who.clone(),
-            from: self.from,
-            what: what.to_owned(),
-            kind: kind.to_owned(),
-            name: trunk::clipped(name),
-            tenant: tenant.clone(),
-        };
-        let mut deeds: Vec<Deed> = all
-            .iter()
-            .take(AUDITED_MAX)
-            .map(|(kind, name, tenant)| deed(kind, name, tenant))
-            .collect();
-        if version.audits_keys() {
-            for (deed, keys) in deeds.iter_mut().zip(keys) {
-                for key in keys {
-                    deed.push_key(key);
-                }
-            }
-        }
-        if all.len() > AUDITED_MAX {
-            let more = format!("{} more", all.len() - AUDITED_MAX);
-            deeds.push(deed("resources", &more, &self.tenant));
-        }
-        // The change is already applied, so the request succeeds even if the audit entry fails.
-        if decided(node.cluster().note(self.tenant.clone(), deeds))
-            .await
-            .is_err()
-        {
-            tracing::warn!(
-                who = self.who,
-                what,
-                "a change is missing from the audit log: the cluster has no quorum"
-            );
-        }
-    }
 }
 
 /// The tenant that owns a resource; `None` for a shared one.
@@ -349,6 +271,3 @@ pub(crate) const TENANT_EDITABLE_KEYS: &[&str] = &[
     "hours",
     "holidays",
 ];
-
-/// The maximum number of changes of one request that get their own audit entry.
-pub(crate) const AUDITED_MAX: usize = 50;

@@ -7,8 +7,8 @@ use trunk::Name;
 use utoipa::ToSchema;
 
 use crate::access::{Client, Credential};
+use crate::commit::{await_commit, fenced};
 use crate::problem::Problem;
-use crate::resources::{decided, fenced};
 
 /// The rights of a user or token.
 #[derive(Clone, Copy, Debug, Serialize, ToSchema)]
@@ -165,10 +165,11 @@ impl RightsChange {
             Principal::Token(name, _) => ("token", name.as_str()),
         };
         for (right, is_granted) in self.0 {
-            let outcome = decided(
-                node.cluster()
-                    .set_right(principal.clone(), right, is_granted),
-            )
+            let outcome = await_commit(node.cluster().set_right(
+                principal.clone(),
+                right,
+                is_granted,
+            ))
             .await?;
             outcome
                 .ok_or_else(fenced)?

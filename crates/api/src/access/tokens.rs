@@ -15,9 +15,9 @@ use utoipa::ToSchema;
 use crate::access::Client;
 use crate::access::auth::{TOKEN_PREFIX, digest};
 use crate::access::rights::{Rights, RightsChange};
+use crate::commit::{await_commit, fenced};
 use crate::http::{JsonBody, Paging, Query, time};
 use crate::problem::Problem;
-use crate::resources::{decided, fenced};
 
 /// A request for a new token.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -132,7 +132,7 @@ pub(crate) async fn create(
         wanted.delete_recordings,
     )
     .await?;
-    match decided(node.cluster().grant(token.clone())).await? {
+    match await_commit(node.cluster().grant(token.clone())).await? {
         Some(Ok(())) => {}
         Some(Err(error @ Refused::UnknownTenant(_))) => {
             return Err(Problem::not_found(error.to_string()));
@@ -196,7 +196,7 @@ pub(crate) async fn withdraw(
     Path(name): Path<String>,
 ) -> Result<Json<TokenRow>, Problem> {
     let token = find(&node, &name)?;
-    match decided(node.cluster().withdraw(token.name.clone())).await? {
+    match await_commit(node.cluster().withdraw(token.name.clone())).await? {
         Some(Ok(())) => {}
         Some(Err(_)) => return Err(unknown(&name)),
         None => return Err(fenced()),

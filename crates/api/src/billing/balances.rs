@@ -14,9 +14,9 @@ use trunk::{Name, Sum};
 use utoipa::ToSchema;
 
 use crate::access::Client;
+use crate::commit::{await_commit, fenced};
 use crate::http::{JsonBody, Paging, Query};
 use crate::problem::Problem;
-use crate::resources::{decided, fenced};
 
 type Answer = Result<Json<BalanceRow>, Problem>;
 
@@ -141,7 +141,7 @@ pub(crate) async fn pay(
         ));
     }
     let what = format!("paid {} {currency} as {}", payment.amount, payment.id);
-    match decided(node.cluster().pay(name.clone(), currency, payment.clone())).await? {
+    match await_commit(node.cluster().pay(name.clone(), currency, payment.clone())).await? {
         Some(Ok(())) => {
             // Of a repeated payment the balance keeps the first, which has another time.
             if node.cluster().read(|state| {

@@ -15,9 +15,11 @@ use trunk::{Change, Kind, Rate, Rates, Resource, Resources, Tariff};
 use utoipa::ToSchema;
 
 use crate::access::Client;
-use crate::http::{Query, large};
+use crate::commit::{TRIES, await_large_commit, busy, fenced};
+use crate::http::{Query, blocking};
 use crate::problem::{Code, Problem};
-use crate::resources::{self, Applications, TRIES, fenced};
+use crate::resources::apply::{self, Applications};
+use crate::resources::body::{self, KEYS_MEMORY_PER_BYTE, MEMORY_PER_BYTE_MAX};
 use crate::uploads::Upload;
 
 /// Which rates are wanted.
@@ -97,7 +99,7 @@ pub(crate) async fn page(
             tariff: config::tariff_summary(tariff),
         }
     };
-    large::off_thread(select).await.map(Json)
+    blocking::off_thread(select).await.map(Json)
 }
 
 enum Search {
@@ -139,16 +141,16 @@ pub(crate) async fn amend(
     let stored = node
         .cluster()
         .read(|state| find(state.resources(), &name))?;
-    let copies = large::off_thread(move || import::memory_to_copy(&stored)).await?
-        + resources::KEYS_MEMORY_PER_BYTE * body.len();
+    let copies = blocking::off_thread(move || import::memory_to_copy(&stored)).await?
+        + KEYS_MEMORY_PER_BYTE * body.len();
     for _ in 0..TRIES {
         let turn = upload
-            .turn_up_to(copies + resources::MEMORY_PER_BYTE_MAX * body.len())
+            .turn_up_to(copies + MEMORY_PER_BYTE_MAX * body.len())
             .await;
         turn.reserve(copies).map_err(Problem::too_large)?;
         let all = node.cluster().read(|state| state.resources().clone());
         let old = find(&all, &name)?;
-        let mut set = resources::read(
+        let mut set = body::read(
             &turn,
             Notation::Json,
             Some(Kind::Tariff),
@@ -195,7 +197,7 @@ pub(crate) async fn amend(
             let node = node.clone();
             turn.run(move |_| node.cluster().rehearse(new)).await?
         } else {
-            match large::decided(&node, node.cluster().put_at(Some(all.version), new))
+            match await_large_commit(&node, node.cluster().put_at(Some(all.version), new))
                 .await?
                 .ok_or_else(fenced)?
             {
@@ -204,7 +206,7 @@ pub(crate) async fn amend(
                 Err(other) => return Err(Problem::conflict(other.to_string())),
             }
         };
-        let applied = outcome.map_err(|error| resources::refusal(error, &client))?;
+        let applied = outcome.map_err(|error| apply::refusal(error, &client))?;
         if !dry_run
             && applied
                 .iter()
@@ -219,14 +221,14 @@ pub(crate) async fn amend(
                 .audit_with_keys(&node, "put", &[("tariff".to_owned(), name, None)], &keys)
                 .await;
         }
-        return Ok(Json(resources::report(
+        return Ok(Json(apply::report(
             &applied,
             &[Some(before)],
             &set,
             dry_run,
         )));
     }
-    Err(resources::busy())
+    Err(busy())
 }
 
 /// The body with the tariff's keys that it lacks. They are appended, so that mistakes keep their places.

@@ -1,11 +1,9 @@
-//! Live calls and homes.
-
-use std::net::IpAddr;
+//! Lists live calls, and hangs them up.
 
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
-use call::{CallId, HomeId};
+use call::CallId;
 use cluster::{LiveCall, Owners};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
@@ -14,8 +12,7 @@ use utoipa::ToSchema;
 
 use crate::access::Client;
 use crate::calls::control::{POLL_INTERVAL, POLLS_MAX, POLLS_PER_RESEND};
-use crate::http::{Paging, Query};
-use crate::nodes::hooks::{HookRow, Hooks};
+use crate::http::Query;
 use crate::problem::Problem;
 use crate::view::{Part, TenantView, VisibleCalls};
 
@@ -327,91 +324,4 @@ pub(crate) fn call(
             .map(slot)
             .collect(),
     }
-}
-
-/// An address that peers see, and who holds it.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct HomeRow {
-    name: String,
-    /// floating or fixed
-    kind: &'static str,
-    address: Option<String>,
-    /// The node that holds it
-    holder: Option<u64>,
-    epoch: u64,
-    calls: usize,
-    /// The addresses that it listens on; known only to its holder
-    addresses: Option<Vec<String>>,
-    /// The last run of its hook on its holder
-    hook: Option<HookRow>,
-    /// Runs of its hook on other nodes that have not ended or have failed
-    hooks_elsewhere: Vec<HookRow>,
-}
-
-/// All homes.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct HomeList {
-    items: Vec<HomeRow>,
-    next: Option<String>,
-}
-
-/// GET /v1/homes.
-pub(crate) async fn homes(
-    State(node): State<NodeHandle>,
-    Query(paging): Query<Paging>,
-) -> Result<Json<HomeList>, Problem> {
-    let (items, next) = paging.select_by_position(all_homes(&node))?;
-    Ok(Json(HomeList { items, next }))
-}
-
-/// GET /v1/homes/{name}.
-pub(crate) async fn home_by_name(
-    State(node): State<NodeHandle>,
-    Path(name): Path<String>,
-) -> Result<Json<HomeRow>, Problem> {
-    let found = all_homes(&node).into_iter().find(|home| home.name == name);
-    found.map(Json).ok_or_else(|| {
-        Problem::not_found(format!(
-            "no home is called {name}; `banyan get homes` lists them"
-        ))
-    })
-}
-
-fn all_homes(node: &NodeHandle) -> Vec<HomeRow> {
-    let listening = node.addresses();
-    let hooks = Hooks::of(node);
-    let own = node.config().id;
-    node.cluster().read(|state| {
-        let floats = |ip: IpAddr| {
-            let mut floating = state.homes().filter_map(|(_, home)| home.floating());
-            floating.any(|spec| spec.address == ip)
-        };
-        let row = |(id, home): (HomeId, &cluster::state::Home)| {
-            let floating = home.floating();
-            let is_of_home =
-                |ip: IpAddr| floating.map_or_else(|| !floats(ip), |spec| spec.address == ip);
-            let addresses = (home.holder == Some(own)).then(|| {
-                let mine = listening.iter().filter(|(_, at)| is_of_home(at.ip()));
-                mine.map(|(transport, at)| format!("{transport}://{at}"))
-                    .collect::<Vec<_>>()
-            });
-            let (hook, hooks_elsewhere) = hooks.rows(home.name.as_str(), home.holder);
-            HomeRow {
-                name: home.name.to_string(),
-                kind: if floating.is_some() {
-                    "floating"
-                } else {
-                    "fixed"
-                },
-                address: floating.map(|spec| spec.address.to_string()),
-                holder: home.holder.map(|holder| holder.0),
-                epoch: home.epoch.0,
-                calls: state.call_counts().of_home(id),
-                addresses,
-                hook,
-                hooks_elsewhere,
-            }
-        };
-        state.homes().map(row).collect()
-    })
 }

@@ -77,11 +77,7 @@ pub(crate) async fn place(
             spec,
             is_restricted,
         }
-        .plan(
-            &resources,
-            &party,
-            Routing::offline(0, node.wall()),
-        );
+        .plan(&resources, &party, Routing::offline(0, node.wall()));
         match plan {
             Ok(plan) if plan.emergency => {
                 return Err(Problem::conflict("the API places no emergency calls"));

@@ -20,7 +20,7 @@ use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::access::Client;
-use crate::http::time;
+use crate::http::{blocking, time};
 use crate::problem::Problem;
 use crate::view::{self, RecordView, TenantView};
 
@@ -226,7 +226,7 @@ impl Turns {
                     .map(|lines| lines.map(|lines| with_commas(view.shown(lines), before)));
                 (search, found)
             };
-            let (back, found): (_, Result<_, ProjectionError>) = crate::http::blocking::run(step)
+            let (back, found): (_, Result<_, ProjectionError>) = blocking::run(step)
                 .await
                 .map_err(|_| "the search failed; see the node's log".to_owned())?;
             let lines = found.map_err(|error| error.to_string())?;

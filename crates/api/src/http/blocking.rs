@@ -5,6 +5,8 @@ use std::io;
 use tokio::sync::oneshot;
 use tokio::task::JoinError;
 
+use crate::problem::Problem;
+
 tokio::task_local! {
     static IN_PLACE: ();
 }
@@ -17,6 +19,15 @@ pub(crate) async fn run<T: Send + 'static>(
         return Ok(work());
     }
     tokio::task::spawn_blocking(work).await
+}
+
+/// Like [`run`], for a handler: a panic becomes a 500.
+pub(crate) async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Problem> {
+    run(work)
+        .await
+        .map_err(|error| Problem::internal(error.to_string()))
 }
 
 /// Runs work that may block for ever, and so must not take one of the few threads of [`run`]. The caller limits their number.

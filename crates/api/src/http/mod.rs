@@ -4,7 +4,7 @@ pub(crate) mod blocking;
 pub(crate) mod byte_range;
 pub(crate) mod etag;
 mod input;
-pub(crate) mod large;
+
 mod paging;
 pub(crate) mod time;
 

@@ -12,7 +12,7 @@ use trunk::{Name, Scope};
 use utoipa::ToSchema;
 
 use crate::access::Client;
-use crate::nodes::members::{self, Status};
+use crate::nodes::status::{ShardRow, Status, status_of};
 use crate::trunks::quality::{self, GatewayQuality};
 use crate::view::TenantView;
 
@@ -79,7 +79,7 @@ pub(crate) async fn overview(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
 ) -> Json<Overview> {
-    let mut status = members::status_of(&node);
+    let mut status = status_of(&node);
     let mut alerts = alerts(&node, &client, &status);
     alerts.truncate(4 * ROWS);
     if client.tenant.is_some() {
@@ -182,7 +182,7 @@ pub(crate) fn alerts(node: &NodeHandle, client: &Client, status: &Status) -> Vec
     alerts
 }
 
-fn of_shard(shard: &members::ShardRow) -> Alert {
+fn of_shard(shard: &ShardRow) -> Alert {
     let nodes = shard
         .nodes
         .iter()

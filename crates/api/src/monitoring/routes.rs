@@ -22,7 +22,7 @@ pub(crate) fn routes() -> Vec<Route> {
             ))
             .gives(Content::File("text/event-stream"))
             .also_describes::<events::CallEnded>()
-            .also_describes::<super::queue_events::QueueEvent>()
+            .also_describes::<events::QueueEvent>()
             .also_describes::<events::HealthChange>()
             .also_describes::<events::AlertChange>(),
         // A scrape configuration may give all its targets the same parameters.

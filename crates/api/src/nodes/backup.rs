@@ -13,9 +13,8 @@ use trunk::{Kind, Word};
 use crate::access::Client;
 use crate::billing::statement::saved_usage;
 use crate::billing::usage::Queries;
-use crate::http::large;
+use crate::commit::{await_large_commit, fenced};
 use crate::problem::Problem;
-use crate::resources::fenced;
 use crate::uploads::Upload;
 
 /// GET /v1/backup.
@@ -100,7 +99,7 @@ pub(crate) async fn restore(
         node.cluster().put(resources).await;
         return Ok(Json(done));
     }
-    match large::decided(&node, node.cluster().restore(backup)).await? {
+    match await_large_commit(&node, node.cluster().restore(backup)).await? {
         Some(Ok(())) => {
             client
                 .note(&node, "restored", "cluster", "backup", None)

@@ -1,9 +1,11 @@
-//! The cluster's nodes: membership, certificates, hooks and backups.
+//! The cluster's nodes: status, membership, homes, certificates, hooks and backups.
 
 pub(crate) mod backup;
 pub(crate) mod certificates;
+mod homes;
 pub(crate) mod hooks;
 pub(crate) mod keys;
-pub(crate) mod members;
+mod members;
 mod record_backup;
 pub(crate) mod routes;
+pub(crate) mod status;

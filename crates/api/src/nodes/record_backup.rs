@@ -11,7 +11,7 @@ use node::NodeHandle;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use crate::http::{Query, large};
+use crate::http::{Query, blocking};
 
 /// Where a backup continues.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -71,7 +71,7 @@ fn stream(
             if after >= end {
                 return Ok(None);
             }
-            let piece = large::off_thread(move || read(&cluster, after))
+            let piece = blocking::off_thread(move || read(&cluster, after))
                 .await
                 .map_err(|problem| format!("{problem:?}"))?;
             piece.map_err(|error| {

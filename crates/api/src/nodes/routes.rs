@@ -3,24 +3,24 @@
 use cluster::Role::{Admin, Operate, Read};
 use serde_json::{Value, json};
 
-use super::{backup, certificates, members, record_backup};
-use crate::calls::live;
+use super::{backup, certificates, homes, members, record_backup, status};
+
 use crate::route::Access::Cluster;
 use crate::route::{Content, Route};
 use crate::server::BACKUP_MAX;
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        Route::get("/v1/status", Cluster(Read), members::status).named(
+        Route::get("/v1/status", Cluster(Read), status::status).named(
             "get_status",
             "the quorum, the leader and the state of each node",
         ),
-        Route::get("/v1/nodes", Cluster(Read), members::nodes).named("list_nodes", "the nodes"),
+        Route::get("/v1/nodes", Cluster(Read), status::nodes).named("list_nodes", "the nodes"),
         Route::post("/v1/nodes", Cluster(Admin), members::join).named(
             "join_node",
             r#"adds a node: {"id": 4, "address": "IP:PORT"}"#,
         ),
-        Route::get("/v1/nodes/{name}", Cluster(Read), members::node_by_name)
+        Route::get("/v1/nodes/{name}", Cluster(Read), status::node_by_name)
             .named("get_node", "one node"),
         Route::delete("/v1/nodes/{name}", Cluster(Admin), members::remove)
             .named("remove_node", "removes a node that is drained, or dead"),
@@ -28,10 +28,9 @@ pub(crate) fn routes() -> Vec<Route> {
             .named("drain_node", "moves a node's homes and calls to others"),
         Route::post("/v1/nodes/{name}/resume", Cluster(Operate), members::resume)
             .named("resume_node", "lets a drained node take homes again"),
-        Route::get("/v1/homes", Cluster(Read), live::homes)
+        Route::get("/v1/homes", Cluster(Read), homes::list)
             .named("list_homes", "the homes and their holders"),
-        Route::get("/v1/homes/{name}", Cluster(Read), live::home_by_name)
-            .named("get_home", "one home"),
+        Route::get("/v1/homes/{name}", Cluster(Read), homes::by_name).named("get_home", "one home"),
         Route::get("/v1/certificates", Cluster(Read), certificates::list).named(
             "list_certificates",
             "the nodes' certificates: their expiry, and why a renewal has failed",

@@ -10,8 +10,8 @@ pub(crate) mod users;
 use cluster::{Refused, UserOrder};
 use node::NodeHandle;
 
+use crate::commit::{await_commit, fenced};
 use crate::problem::Problem;
-use crate::resources::{decided, fenced};
 
 /// Commits a change of users or sessions.
 async fn commit(node: &NodeHandle, order: UserOrder) -> Result<(), Problem> {
@@ -21,7 +21,7 @@ async fn commit(node: &NodeHandle, order: UserOrder) -> Result<(), Problem> {
             "a node runs an older program, which has no users: upgrade all nodes first",
         ));
     }
-    decided(node.cluster().order_users(order))
+    await_commit(node.cluster().order_users(order))
         .await?
         .ok_or_else(fenced)?
         .map_err(|why| match why {

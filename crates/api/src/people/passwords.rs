@@ -6,7 +6,7 @@ use cluster::PasswordHash;
 use node::NodeHandle;
 use tokio::sync::Semaphore;
 
-use crate::http::large;
+use crate::http::blocking;
 use crate::problem::Problem;
 
 const CHARACTERS: std::ops::RangeInclusive<usize> = 12..=256;
@@ -93,7 +93,7 @@ async fn one_at_a_time<T: Send + 'static>(
         .map_err(|_| Problem::unavailable("too many concurrent sign-ins: try again"))?;
     let turn = RUNNING.acquire().await;
     // The permits outlast a client that disconnects.
-    large::off_thread(move || (work(), place, turn).0).await
+    blocking::off_thread(move || (work(), place, turn).0).await
 }
 
 #[cfg(test)]

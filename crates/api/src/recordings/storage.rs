@@ -8,6 +8,7 @@ use std::time::Duration;
 use attachments::{Playback, Recordings};
 use node::NodeHandle;
 
+use crate::http::blocking;
 use crate::problem::Problem;
 
 /// The storage of this node.
@@ -45,7 +46,7 @@ impl Storage {
     ) -> io::Result<T> {
         let recordings = self.0.clone();
         // `Playback` limits the number of threads that wait.
-        let mut task = pin!(crate::http::blocking::run_on_new_thread(move || work(
+        let mut task = pin!(blocking::run_on_new_thread(move || work(
             recordings.playback()
         )));
         for _ in 0..WAITS_MAX {

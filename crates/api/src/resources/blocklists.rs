@@ -11,11 +11,11 @@ use trunk::{Blocklist, Blocklists, ListChange, ListId, ListKind, Pattern, Word a
 use utoipa::ToSchema;
 
 use crate::access::Client;
-use crate::http::{Query, large};
+use crate::commit::{await_commit, fenced};
+use crate::http::{Query, blocking};
 use crate::problem::{Code, Problem};
 use crate::resources::imports::LARGE;
 use crate::resources::numbers::{international_prefix, require_version};
-use crate::resources::{decided, fenced};
 use crate::uploads::Upload;
 
 type Changed = Result<Json<BlocklistChange>, Problem>;
@@ -276,7 +276,7 @@ async fn change(
         .read(|state| state.resources().blocklists.clone());
     let list = all.list(&id);
     let old = all.list(&id);
-    let (add, remove) = large::off_thread(move || difference(&old, mode, entries)).await?;
+    let (add, remove) = blocking::off_thread(move || difference(&old, mode, entries)).await?;
     let added = add.len();
     let removed = remove.len();
     let total = list.count() + added - removed;
@@ -342,7 +342,7 @@ async fn send(
             } else {
                 (Vec::new(), part.to_vec())
             };
-            let order = decided(node.cluster().change_blocklist(ListChange {
+            let order = await_commit(node.cluster().change_blocklist(ListChange {
                 list: list.clone(),
                 add,
                 remove,

@@ -35,7 +35,7 @@ pub(crate) async fn get(
     Extension(client): Extension<Client>,
     Path(kind): Path<String>,
 ) -> Result<Json<FormField>, Problem> {
-    let mut form = config::form(crate::resources::parse(&kind)?);
+    let mut form = config::form(crate::resources::parse_kind(&kind)?);
     if client.tenant.is_some() {
         keep_tenants(&mut form.fields, "");
     }

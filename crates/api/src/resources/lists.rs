@@ -68,7 +68,7 @@ pub(crate) async fn list(
         .select_by_position(items)?;
         return Ok(Json(json!({"items": items, "next": next})).into_response());
     }
-    let kind = crate::resources::parse(&kind)?;
+    let kind = crate::resources::parse_kind(&kind)?;
     let resources = node.cluster().read(|state| state.resources().clone());
     let is_number = kind == trunk::Kind::Number;
     // An index finds a tenant's numbers.

@@ -13,9 +13,9 @@ use trunk::{Number, NumberFilter, Resources};
 use utoipa::ToSchema;
 
 use crate::access::Client;
+use crate::commit::{TRIES, await_commit, busy, fenced};
 use crate::http::{Query, read_json};
 use crate::problem::Problem;
-use crate::resources::{TRIES, busy, decided, fenced};
 use crate::uploads::Upload;
 
 /// The numbers to delete: either listed, or those that meet all given conditions.
@@ -70,7 +70,7 @@ pub(crate) async fn delete(
         let numbers = turn.run(move |_| select(&wanted, &by, &all)).await??;
         if !query.dry_run && !numbers.is_empty() {
             let names = numbers.iter().map(|number| number.e164.clone()).collect();
-            match decided(node.cluster().delete_numbers_at(resources.version, names))
+            match await_commit(node.cluster().delete_numbers_at(resources.version, names))
                 .await?
                 .ok_or_else(fenced)?
             {

@@ -14,9 +14,9 @@ use trunk::{Name, clipped};
 use utoipa::ToSchema;
 
 use crate::access::Client;
-use crate::http::{Paging, Query, large};
+use crate::commit::{await_commit, await_large_commit, fenced};
+use crate::http::{Paging, Query, blocking};
 use crate::problem::Problem;
-use crate::resources::{decided, fenced};
 use crate::uploads::Upload;
 
 /// Whose prompts are meant.
@@ -84,7 +84,7 @@ pub(crate) async fn download(
     Query(query): Query<PromptQuery>,
 ) -> Result<Response, Problem> {
     let prompt = find(&node, &query.key(&client, name)?)?;
-    let file = large::off_thread(move || {
+    let file = blocking::off_thread(move || {
         let octets = prompt.audio().pieces.iter().flat_map(|piece| piece.iter());
         media::write_wave(
             &octets
@@ -134,7 +134,7 @@ pub(crate) async fn upload(
         ));
     }
     let now = node.wall();
-    match large::decided(&node, node.cluster().put_prompt(key.clone(), now, &mu_law)).await? {
+    match await_large_commit(&node, node.cluster().put_prompt(key.clone(), now, &mu_law)).await? {
         Some(Ok(())) => {}
         Some(Err(error @ Refused::UnknownTenant(_))) => {
             return Err(Problem::not_found(error.to_string()));
@@ -157,7 +157,7 @@ pub(crate) async fn delete(
 ) -> Result<Json<PromptRow>, Problem> {
     let key = query.key(&client, name)?;
     let prompt = find(&node, &key)?;
-    if !decided(node.cluster().delete_prompt(key.clone()))
+    if !await_commit(node.cluster().delete_prompt(key.clone()))
         .await?
         .ok_or_else(fenced)?
     {

@@ -2,7 +2,7 @@
 
 use cluster::Role::{Admin, Operate, Read};
 
-use super::{blocklists, forms, imports, lists, numbers, prompts, suspension};
+use super::{apply, blocklists, forms, imports, lists, numbers, prompts, suspension};
 use crate::route::Access::{Cluster, Own};
 use crate::route::{Content, Header, Route, any_object};
 
@@ -10,9 +10,9 @@ pub(crate) fn routes() -> Vec<Route> {
     vec![
 Route::get("/v1/{kind}", Own(Read), lists::list).named("list_{kinds}", "every resource of a kind: {items, next}").gives(Content::ResourceList),
 Route::get("/v1/{kind}/{name}", Own(Read), super::get).named("get_{kind}", "one resource, with every key; `ETag` names its present state").gives(Content::Resource),
-Route::put("/v1/{kind}/{name}", Own(Admin), super::put).named("put_{kind}", "creates or replaces one resource, TOML or JSON").header(IF_MATCH).header(IF_NONE_MATCH).takes_large(Content::Resource).gives(Content::json::<super::Applications>()),
+Route::put("/v1/{kind}/{name}", Own(Admin), apply::put).named("put_{kind}", "creates or replaces one resource, TOML or JSON").header(IF_MATCH).header(IF_NONE_MATCH).takes_large(Content::Resource).gives(Content::json::<apply::Applications>()),
 Route::delete("/v1/{kind}/{name}", Cluster(Admin), super::delete).named("delete_{kind}", "removes a resource, unless others name it").header(IF_MATCH),
-Route::post("/v1/apply", Own(Admin), super::apply).named("apply", "applies a file of resources, all or nothing; with `If-None-Match: *` only if all are new").header(IF_NONE_MATCH).takes_large(Content::Json(any_object)),
+Route::post("/v1/apply", Own(Admin), apply::apply).named("apply", "applies a file of resources, all or nothing; with `If-None-Match: *` only if all are new").header(IF_NONE_MATCH).takes_large(Content::Json(any_object)),
 Route::get("/v1/forms/{kind}", Own(Read), forms::get).named("get_form", "the settings that the caller may change, with help and defaults"),
 Route::post("/v1/import/rates", Cluster(Admin), imports::rates::post).named("import_rates", "imports a rate deck (CSV, XLSX or zip) into a tariff, and reports its columns and changes").takes_large(Content::File("application/octet-stream")).gives(Content::json::<imports::rates::RateImport>()),
 Route::get("/v1/tariffs/{name}/history", Cluster(Read), imports::history::page).named("list_former_rates", "a page of the rates that imports have replaced in a tariff"),

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use trunk::Sink;
 
 /// The status that `describe` adds to a sink. Reads one record if there is a backlog.
-pub(crate) fn facts(node: &NodeHandle, sink: &Sink) -> Vec<(&'static str, Value)> {
+pub(crate) fn status(node: &NodeHandle, sink: &Sink) -> Vec<(&'static str, Value)> {
     let cluster = node.cluster();
     let known = cluster.read(|state| {
         Some((

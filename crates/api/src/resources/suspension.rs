@@ -10,9 +10,9 @@ use trunk::{Kind, Resource};
 use utoipa::ToSchema;
 
 use crate::access::{self, Client};
+use crate::commit::{TRIES, await_commit, busy, fenced};
 use crate::http::Query;
 use crate::problem::Problem;
-use crate::resources::{TRIES, busy, decided, fenced};
 
 /// Query parameters of a suspension.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -76,7 +76,7 @@ async fn set(request: Request, kind: Kind, suspend: Option<SuspendQuery>) -> Ans
             _ => {}
         }
         let tenant = access::owner(&resource, &resources).cloned();
-        match decided(
+        match await_commit(
             node.cluster()
                 .put_at(Some(resources.version), vec![resource]),
         )

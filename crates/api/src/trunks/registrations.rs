@@ -1,8 +1,7 @@
 //! Inbound registrations of trunks' accounts, and our outbound registrations with carriers.
 
+use crate::commit::{await_commit, fenced};
 use crate::http::Query;
-use crate::resources::decided;
-use crate::resources::fenced;
 use std::sync::Arc;
 
 use axum::Extension;
@@ -215,7 +214,7 @@ pub(crate) async fn delete(
         .binding
         .as_ref()
         .and_then(|id| u32::from_str_radix(id, 16).ok());
-    decided(node.cluster().unbind(trunk.name.clone(), account, device))
+    await_commit(node.cluster().unbind(trunk.name.clone(), account, device))
         .await?
         .ok_or_else(fenced)?;
     client

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{SMALL_FILE_BYTES, Upload, acquire};
-use crate::http::large;
+use crate::http::blocking;
 use crate::problem::Problem;
 
 /// One file's turn. It ends when the last reference is dropped.
@@ -105,7 +105,7 @@ impl Turn {
         work: impl FnOnce(&Turn) -> T + Send + 'static,
     ) -> Result<T, Problem> {
         let turn = self.clone();
-        large::off_thread(move || work(&turn)).await
+        blocking::off_thread(move || work(&turn)).await
     }
 }
 

@@ -21,9 +21,9 @@ use super::month::{Account, Month, Usage};
 use super::{calls, unknown_tenant};
 use crate::access::Client;
 use crate::billing::usage::{Calendar, Queries};
-use crate::http::{JsonBody, large};
+use crate::commit::{await_commit, fenced};
+use crate::http::{JsonBody, blocking};
 use crate::problem::Problem;
-use crate::resources::{decided, fenced};
 
 /// An order to close a month.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -83,7 +83,7 @@ pub(crate) async fn close(
     closed::check_version(&node).await?;
     let now = node.wall();
     // A node that lags behind, or is cut off, would store outdated figures for good.
-    decided(node.cluster().catch_up())
+    await_commit(node.cluster().catch_up())
         .await?
         .ok_or_else(fenced)?;
     let statements = node.cluster().read(|state| state.statements().clone());
@@ -112,14 +112,14 @@ pub(crate) async fn close(
     };
     let (mut accounts, _, report): (VecDeque<Account>, _, _) =
         queries.run(&node, query, look).await?;
-    let usage = Arc::new(large::off_thread(move || Usage::new(report)).await?);
+    let usage = Arc::new(blocking::off_thread(move || Usage::new(report)).await?);
     let mut closed_tenants = Vec::new();
     while !accounts.is_empty() {
         let cluster = node.cluster().clone();
         let terms = terms.clone();
         let usage = usage.clone();
         let work = move || (terms.draft(&cluster, &mut accounts, &usage), accounts);
-        let (drafts, rest) = large::off_thread(work).await?;
+        let (drafts, rest) = blocking::off_thread(work).await?;
         accounts = rest;
         closed_tenants.extend(commit(&node, drafts, &mut result).await?);
     }
@@ -223,7 +223,7 @@ async fn commit(
         .iter()
         .map(|(statement, _)| statement.clone())
         .collect();
-    decided(node.cluster().close_statements(statements))
+    await_commit(node.cluster().close_statements(statements))
         .await?
         .ok_or_else(fenced)?;
     let statements = node.cluster().read(|state| state.statements().clone());

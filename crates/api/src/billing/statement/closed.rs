@@ -19,9 +19,9 @@ use super::document::Statement;
 use super::rounding;
 use crate::access::Client;
 use crate::billing::usage::{Calendar, Unit};
-use crate::http::{Paging, Query, large};
+use crate::commit::{await_commit, fenced};
+use crate::http::{Paging, Query, blocking};
 use crate::problem::Problem;
-use crate::resources::{decided, fenced};
 use crate::view;
 
 /// Which closed statements are wanted.
@@ -108,7 +108,7 @@ pub(crate) async fn list(
         after: wanted.after,
         limit: wanted.limit,
     };
-    large::off_thread(move || {
+    blocking::off_thread(move || {
         let seen = || {
             statements
                 .iter()
@@ -165,7 +165,7 @@ pub(crate) async fn delete(
         .iter()
         .filter(|closed| closed.month < before)
         .count();
-    decided(node.cluster().delete_statements(before.clone()))
+    await_commit(node.cluster().delete_statements(before.clone()))
         .await?
         .ok_or_else(fenced)?;
     client

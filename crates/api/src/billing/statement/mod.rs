@@ -21,7 +21,7 @@ use utoipa::ToSchema;
 
 use crate::access::Client;
 use crate::billing::usage::{Calendar, Queries};
-use crate::http::{Query, large};
+use crate::http::{Query, blocking};
 use crate::problem::Problem;
 use crate::view;
 pub(crate) use document::Statement;
@@ -68,7 +68,7 @@ pub(crate) async fn statement(
     if let Some(closed) =
         closed.filter(|closed| wanted.zone.is_none() || closed.zone == month.zone())
     {
-        return large::off_thread(move || closed_response(&closed, is_page)).await?;
+        return blocking::off_thread(move || closed_response(&closed, is_page)).await?;
     }
     let mut query = month.query();
     query.only.push((Dimension::Tenant, id.key().to_string()));

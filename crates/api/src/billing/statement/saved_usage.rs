@@ -12,8 +12,8 @@ use node::NodeHandle;
 use trunk::{Name, TenantId};
 
 use crate::billing::usage::{Calendar, Queries, Unit};
+use crate::commit::{await_commit, fenced};
 use crate::problem::Problem;
-use crate::resources::{decided, fenced};
 
 /// The state to back up, and the usage of exactly the CDRs that it had made. There is none if this node can't sum them.
 pub(crate) async fn for_backup(
@@ -85,7 +85,7 @@ pub(crate) async fn prepare_restore(
 /// Gives a node with restored CDR files the time to report them, which it does within a second of its start.
 async fn await_adoption(node: &NodeHandle) -> Result<(), Problem> {
     for _ in 0..ADOPTION_PAUSES {
-        decided(node.cluster().catch_up())
+        await_commit(node.cluster().catch_up())
             .await?
             .ok_or_else(fenced)?;
         if node.cluster().read(State::cdrs_made) > 0 {

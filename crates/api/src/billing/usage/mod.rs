@@ -16,7 +16,7 @@ use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 use crate::access::Client;
-use crate::http::Query;
+use crate::http::{Query, blocking};
 use crate::problem::Problem;
 use crate::view::{self, TenantView};
 pub(crate) use calendar::{Calendar, Unit};
@@ -89,7 +89,7 @@ impl Queries {
             let (looked, made) = seen.take().unwrap_or_else(read);
             let cluster = node.cluster().clone();
             let query = query.clone();
-            let work = crate::http::blocking::run(move || (cluster.usage(&query, made), permit).0);
+            let work = blocking::run(move || (cluster.usage(&query, made), permit).0);
             let found = work
                 .await
                 .map_err(|_| Problem::internal("the query failed; see the node's log"))?;

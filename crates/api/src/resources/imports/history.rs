@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use crate::http::{Query, large};
+use crate::http::{Query, blocking};
 use crate::problem::Problem;
 
 /// Which page is wanted.
@@ -61,7 +61,7 @@ pub(crate) async fn page(
             next,
         }
     };
-    large::off_thread(select).await.map(Json)
+    blocking::off_thread(select).await.map(Json)
 }
 
 const PAGE_MAX: usize = 10_000;

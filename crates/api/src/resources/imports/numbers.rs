@@ -20,7 +20,7 @@ use super::{LARGE, Refusal};
 use crate::access::Client;
 use crate::http::Query;
 use crate::http::etag::Condition;
-use crate::resources::put_all;
+use crate::resources::apply::put_all;
 use crate::uploads::{Turn, Upload};
 
 /// The result of importing a list of numbers.

@@ -19,9 +19,10 @@ use utoipa::ToSchema;
 use super::progress::Progress;
 use super::{LARGE, Refusal};
 use crate::access::Client;
-use crate::http::{Query, large};
+use crate::commit::{await_large_commit, fenced};
+use crate::http::Query;
 use crate::problem::Problem;
-use crate::resources::{fenced, refusal};
+use crate::resources::apply::refusal;
 use crate::uploads::{Turn, Upload};
 
 /// The result of importing a rate deck.
@@ -125,7 +126,7 @@ async fn run(
             turn.run(move |_| node.cluster().rehearse(set)).await?
         } else {
             progress.begin("storing");
-            match large::decided(&node, node.cluster().put_at(seen, set))
+            match await_large_commit(&node, node.cluster().put_at(seen, set))
                 .await?
                 .ok_or_else(fenced)?
             {

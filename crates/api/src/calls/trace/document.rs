@@ -1,0 +1,194 @@
+//! A trace as JSON.
+
+use std::collections::BTreeMap;
+
+use ::trace::{Head, Line, MessageDirection};
+use call::{NodeId, Side};
+use node::{NodeHandle, TraceReply};
+use serde::Serialize;
+use trunk::Word;
+use utoipa::ToSchema;
+
+use super::legs::{Leg, legs};
+use super::{TracedMessage, node_name, rfc3339_us};
+
+/// The SIP trace of one or more calls.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct Trace {
+    calls: Vec<TraceCall>,
+    nodes: Vec<TraceNode>,
+    messages: Vec<TraceMessage>,
+}
+
+/// A call summary: caller, callee, and the final response to the caller.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct TraceCall {
+    id: String,
+    at: String,
+    source: String,
+    from: String,
+    to: String,
+    status: Option<u16>,
+    reason: Option<String>,
+}
+
+/// The state of one node's trace.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct TraceNode {
+    node: u64,
+    name: String,
+    /// kept, off or silent
+    state: &'static str,
+    since: Option<String>,
+    /// Whether there was more
+    cut: bool,
+}
+
+/// A SIP message. Passwords, keys and typed digits are masked.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct TraceMessage {
+    call: Option<String>,
+    at: String,
+    after_us: u64,
+    node: u64,
+    direction: &'static str,
+    /// Whether it left
+    sent: bool,
+    transport: &'static str,
+    source: String,
+    destination: String,
+    leg: &'static str,
+    call_id: String,
+    method: String,
+    status: Option<u16>,
+    phrase: Option<String>,
+    cseq: Option<u32>,
+    sdp: bool,
+    reason: Option<String>,
+    message: String,
+}
+
+pub(super) fn build(
+    node: &NodeHandle,
+    all: &[TracedMessage<'_>],
+    trace_replies: &BTreeMap<NodeId, TraceReply>,
+) -> Trace {
+    let lines: Vec<Line> = all.iter().map(|traced| Line::of(traced.message)).collect();
+    let legs = legs(node, all, &lines);
+    let began = all
+        .first()
+        .map(|traced| traced.head.at_us)
+        .unwrap_or_default();
+    let messages = all.iter().zip(&lines).map(|(traced, line)| {
+        let (source, destination) = traced.head.ends();
+        let leg = legs.get(&line.call_id);
+        TraceMessage {
+            call: leg.map(|leg| leg.call.clone()),
+            at: rfc3339_us(traced.head.at_us),
+            after_us: traced.head.at_us - began,
+            node: traced.node.0,
+            direction: if traced.head.way == MessageDirection::In {
+                "in"
+            } else {
+                "out"
+            },
+            sent: traced.head.way != MessageDirection::Unsent,
+            transport: traced.head.transport.word(),
+            source: source.to_string(),
+            destination: destination.to_string(),
+            leg: if leg.is_some_and(|leg| leg.side == Side::Egress) {
+                "egress"
+            } else {
+                "ingress"
+            },
+            call_id: line.call_id.clone(),
+            method: line.method.clone(),
+            status: line.status.as_ref().map(|(status, _)| *status),
+            phrase: line.status.as_ref().map(|(_, phrase)| phrase.clone()),
+            cseq: line.cseq,
+            sdp: line.has_sdp,
+            reason: line.reason.clone(),
+            message: String::from_utf8_lossy(traced.message).into_owned(),
+        }
+    });
+    let nodes = trace_replies.iter().map(|(id, trace_reply)| {
+        let (state, since, cut) = match trace_reply {
+            TraceReply::Kept(found, since) => ("kept", since.map(rfc3339_us), found.is_cut),
+            TraceReply::Off => ("off", None, false),
+            TraceReply::Silent => ("silent", None, false),
+        };
+        TraceNode {
+            node: id.0,
+            name: node_name(node, *id),
+            state,
+            since,
+            cut,
+        }
+    });
+    Trace {
+        calls: summarize_calls(node, all, &lines, &legs),
+        nodes: nodes.collect(),
+        messages: messages.collect(),
+    }
+}
+
+/// Each call in short.
+fn summarize_calls(
+    node: &NodeHandle,
+    all: &[TracedMessage<'_>],
+    lines: &[Line],
+    legs: &BTreeMap<String, Leg>,
+) -> Vec<TraceCall> {
+    let mut calls: Vec<TraceCall> = Vec::new();
+    for (traced, line) in all.iter().zip(lines) {
+        let Some(leg) = legs.get(&line.call_id) else {
+            continue;
+        };
+        if !calls.iter().any(|call| call.id == leg.call) {
+            let (source, _) = traced.head.ends();
+            calls.push(TraceCall {
+                id: leg.call.clone(),
+                at: rfc3339_us(traced.head.at_us),
+                source: source.to_string(),
+                from: line.from.clone(),
+                to: line.to.clone(),
+                status: None,
+                reason: Some(explain_no_response(node, &traced.head)),
+            });
+        }
+        let Some(call) = calls.iter_mut().find(|call| call.id == leg.call) else {
+            continue;
+        };
+        if traced.head.way == MessageDirection::Out && call.status.is_none() {
+            call.reason = None;
+        }
+        let final_status = line
+            .status
+            .as_ref()
+            .filter(|(status, _)| *status >= 200 && line.method == "INVITE");
+        if leg.side == Side::Ingress
+            && let Some((status, phrase)) = final_status
+        {
+            call.status = Some(*status);
+            call.reason = Some(line.reason.as_ref().unwrap_or(phrase).clone());
+        }
+    }
+    calls
+}
+
+/// The likely reason why a request got no response.
+fn explain_no_response(node: &NodeHandle, head: &Head) -> String {
+    let resources = node.cluster().read(|state| state.resources().clone());
+    let from = head.remote;
+    let transport = head.transport;
+    if resources.is_known(from, transport, head.local.port()) {
+        return format!(
+            "not answered: it is malformed, or its source is banned for wrong passwords; `banyan get refused {}` says which",
+            from.ip()
+        );
+    }
+    format!(
+        "not answered: no trunk and no gateway admits {} over {transport}",
+        from.ip()
+    )
+}

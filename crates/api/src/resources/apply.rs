@@ -1,0 +1,354 @@
+//! Creates and replaces resources: PUT of one, and POST /v1/apply of a file.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Json, Response};
+use cluster::Refused;
+use node::NodeHandle;
+use serde::{Deserialize, Serialize};
+use trunk::{Applied, ApplyError, Change, Owners, Resource, Resources};
+use utoipa::ToSchema;
+
+use super::body::{MEMORY_PER_BYTE_MAX, notation, read};
+use super::checks::{check_allowed, check_targets};
+use super::{flows, parse_kind};
+use crate::access::{self, Client, audit};
+use crate::commit::{TRIES, await_large_commit, busy, fenced};
+use crate::http::etag::{self, Condition};
+use crate::http::{Query, blocking};
+use crate::problem::Problem;
+use crate::uploads::{Turn, Upload};
+
+/// Query parameters for applying a file.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ApplyQuery {
+    /// Report what would change, and change nothing
+    #[serde(default)]
+    dry_run: bool,
+}
+
+/// The results of applying resources.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct Applications {
+    results: Vec<Application>,
+    /// Warnings about likely mistakes, with their locations
+    pub(crate) warnings: Vec<String>,
+}
+
+/// The result for one resource.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct Application {
+    pub(super) kind: String,
+    pub(super) name: String,
+    /// created, changed, unchanged or deleted
+    pub(super) change: String,
+    /// With `dry_run`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) differences: Option<Vec<KeyChange>>,
+    /// Of a deletion: what still refers to the resource
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) warnings: Option<Vec<String>>,
+}
+
+/// A key that would have another value.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct KeyChange {
+    key: String,
+    old: Option<String>,
+    new: Option<String>,
+}
+
+/// PUT /v1/{kind}/{name}.
+pub(crate) async fn put(
+    State(node): State<NodeHandle>,
+    Extension(client): Extension<Client>,
+    Path((kind, name)): Path<(String, String)>,
+    Query(query): Query<ApplyQuery>,
+    Extension(upload): Extension<Upload>,
+    headers: HeaderMap,
+    body: String,
+) -> Result<Response, Problem> {
+    let kind = parse_kind(&kind)?;
+    let turn = upload.turn_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
+    let mut set = read(&turn, notation(&headers), Some(kind), body)
+        .await
+        .map_err(Problem::of_one_resource)?;
+    match set.resources.as_slice() {
+        [one] if one.kind() == kind && (kind.is_single() || one.name() == name) => {}
+        _ => {
+            return Err(Problem::bad(format!(
+                "the body must be the {kind} {name} and nothing else"
+            )));
+        }
+    }
+    let _turn = keep_omitted(&node, &client, &mut set, turn).await?;
+    let tag = match set.resources.first().cloned() {
+        Some(tariff @ Resource::Tariff(_)) => {
+            Some(blocking::off_thread(move || etag::of(&tariff)).await?)
+        }
+        other => other.as_ref().map(etag::of),
+    };
+    let condition = Condition::read(&headers);
+    let report = put_all(&node, &client, set, query.dry_run, &condition)
+        .await
+        .map_err(Problem::of_one_resource)?;
+    let mut response = report.into_response();
+    if !query.dry_run
+        && let Some(tag) = tag
+    {
+        response.headers_mut().insert(header::ETAG, tag);
+    }
+    Ok(response)
+}
+
+/// POST /v1/apply.
+pub(crate) async fn apply(
+    State(node): State<NodeHandle>,
+    Extension(client): Extension<Client>,
+    Query(query): Query<ApplyQuery>,
+    Extension(upload): Extension<Upload>,
+    headers: HeaderMap,
+    body: String,
+) -> Result<Json<Applications>, Problem> {
+    let turn = upload.turn_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
+    let mut set = read(&turn, notation(&headers), None, body).await?;
+    let _turn = keep_omitted(&node, &client, &mut set, turn).await?;
+    put_all(
+        &node,
+        &client,
+        set,
+        query.dry_run,
+        &Condition::read(&headers).only_absence(),
+    )
+    .await
+}
+
+/// Fills in the keys that keep their stored values. Kept rates are stored again, so the turn must cover them.
+async fn keep_omitted(
+    node: &NodeHandle,
+    client: &Client,
+    set: &mut config::ResourceSet,
+    turn: Arc<Turn>,
+) -> Result<Arc<Turn>, Problem> {
+    let (resources, version) = node
+        .cluster()
+        .read(|state| (state.resources().clone(), state.apply_version()));
+    let rate_count = |resource: &Resource| match resource {
+        Resource::Tariff(tariff) => tariff.rates.len(),
+        _ => 0,
+    };
+    let given: Vec<usize> = set.resources.iter().map(rate_count).collect();
+    set.keep_omitted(|kind, name| resources.get(kind, name), version);
+    let mut kept = Vec::new();
+    for (resource, given) in set.resources.iter().zip(given) {
+        if let Resource::Tariff(tariff) = resource
+            && tariff.rates.len() > given
+        {
+            kept.push(tariff.clone());
+        }
+    }
+    // A tenant's change of a tariff is refused before anything is stored.
+    if kept.is_empty() || client.tenant.is_some() {
+        return Ok(turn);
+    }
+    let copy_bytes =
+        blocking::off_thread(move || kept.iter().map(import::memory_to_copy).sum()).await?;
+    turn.extend(copy_bytes).await
+}
+
+/// Checks a set and commits it whole. It starts again if a concurrent change may have invalidated the checks.
+pub(crate) async fn put_all(
+    node: &NodeHandle,
+    client: &Client,
+    mut set: config::ResourceSet,
+    dry_run: bool,
+    condition: &Condition,
+) -> Result<Json<Applications>, Problem> {
+    set.resources = node.with_passwords_protected(set.resources);
+    node.cluster().version_agreed().await;
+    let given = set.resources.len();
+    // A later attempt finds the handover done already, so its warnings are kept across attempts.
+    let mut handover_warnings = BTreeSet::new();
+    for _ in 0..TRIES {
+        set.resources.truncate(given);
+        let (resources, version) = node
+            .cluster()
+            .read(|state| (state.resources().clone(), state.apply_version()));
+        let keeps_stored = set.keep_omitted(|kind, name| resources.get(kind, name), version);
+        let (mut before, known_mistakes) = check_allowed(client, &set, &resources, condition)?;
+        let handover = trunk::hand_over(&mut set.resources, &resources);
+        let changes_hands = handover.is_some();
+        handover_warnings.extend(handover.into_iter().flatten());
+        before.extend(
+            set.resources
+                .iter()
+                .skip(given)
+                .map(|new| resources.get(new.kind(), new.name())),
+        );
+        flows::check_owners(&set.resources, &resources)?;
+        let mixed_currencies = crate::billing::currencies::check(&set.resources, &resources)?;
+        // A tenant changes neither sources nor owners, and does not learn those of others.
+        let conflicts = match client.tenant {
+            Some(_) => {
+                check_targets(node, &before, &set.resources, &resources)?;
+                Vec::new()
+            }
+            None => config::conflicts(&set.resources, &resources),
+        };
+        let mut stored = client.stored(set.resources.clone(), &resources);
+        record_authors(node, client, &mut stored, &before, &resources);
+        let outcome = if dry_run {
+            node.cluster().rehearse(stored)
+        } else {
+            // If the previous state matters, a concurrent change forces the checks to run again.
+            let depends =
+                condition.is_any() || client.tenant.is_some() || keeps_stored || changes_hands;
+            let seen = depends.then_some(resources.version);
+            match await_large_commit(node, node.cluster().put_at(seen, stored))
+                .await?
+                .ok_or_else(fenced)?
+            {
+                Ok(outcome) => outcome,
+                Err(Refused::Stale) => continue,
+                Err(other) => return Err(Problem::conflict(other.to_string())),
+            }
+        };
+        let applied = outcome.map_err(|error| refusal(error, client))?;
+        if !dry_run {
+            audit_changes(node, client, &applied, &before, &set.resources).await;
+        }
+        let mut report = report(&applied, &before, &set, dry_run);
+        report.warnings.extend(known_mistakes);
+        report.warnings.extend(conflicts);
+        report.warnings.extend(mixed_currencies);
+        report.warnings.extend(crate::billing::reused_name_warnings(
+            node, &applied, &resources,
+        ));
+        report.warnings.extend(handover_warnings);
+        report
+            .warnings
+            .extend(flows::missing_prompts(node, &set.resources).await);
+        report.warnings.extend(set.kept_key_warnings(version));
+        report
+            .warnings
+            .extend(crate::recordings::missing_storage_warning(
+                node,
+                &set.resources,
+            ));
+        return Ok(Json(report));
+    }
+    Err(busy())
+}
+
+/// Records who has set the targets of each resource, as far as every node can store that.
+fn record_authors(
+    node: &NodeHandle,
+    client: &Client,
+    set: &mut [Resource],
+    before: &[Option<Resource>],
+    all: &Resources,
+) {
+    let version = node.cluster().read(cluster::State::version);
+    let is_by_tenant = client.tenant.is_some();
+    let owners_before = Owners::after(all, &[]);
+    let owners_after = Owners::after(all, set);
+    for (new, old) in set.iter_mut().zip(before) {
+        if version.restricts_targets() {
+            new.record_authors(old.as_ref(), is_by_tenant);
+        }
+        if let Some(old) = old
+            && version.has_flow_owners()
+            && owners_before.of(old) == owners_after.of(new)
+        {
+            new.record_removed(old, is_by_tenant, all);
+        }
+    }
+}
+
+/// Adds each resource that has changed to the audit log, with the keys that differ.
+async fn audit_changes(
+    node: &NodeHandle,
+    client: &Client,
+    applied: &[Applied],
+    before: &[Option<Resource>],
+    after: &[Resource],
+) {
+    let resources = node.cluster().read(|state| state.resources().clone());
+    let mut changed = Vec::new();
+    for (one, new) in applied.iter().zip(after) {
+        if one.change != Change::Unchanged {
+            let owner = access::owner(new, &resources).cloned();
+            changed.push((one.kind.to_string(), one.name.clone(), owner));
+        }
+    }
+    let keys = audit::changed_keys(changes(applied, before, after)).await;
+    client.audit_with_keys(node, "put", &changed, &keys).await;
+}
+
+/// The old and the new form of each resource that has changed.
+fn changes(
+    applied: &[Applied],
+    before: &[Option<Resource>],
+    after: &[Resource],
+) -> impl Iterator<Item = (Option<Resource>, Resource)> {
+    let all = applied.iter().zip(before.iter().zip(after));
+    all.filter(|(one, _)| one.change != Change::Unchanged)
+        .map(|(_, (old, new))| (old.clone(), new.clone()))
+}
+
+/// The response to a set that the cluster has rejected.
+pub(crate) fn refusal(error: ApplyError, client: &Client) -> Problem {
+    match error {
+        ApplyError::Dangling { .. } | ApplyError::TooLarge { .. } => {
+            Problem::file(vec![error.to_string()])
+        }
+        // Do not reveal the owner of the username to a tenant.
+        ApplyError::SharedUsername { username, .. } if client.tenant.is_some() => {
+            Problem::conflict(format!("the username {username} is taken: choose another"))
+        }
+        ApplyError::NewKind { .. }
+        | ApplyError::TooNew { .. }
+        | ApplyError::TooLargeForOlder { .. } => Problem::upgrade_needed(error.to_string()),
+        other => Problem::conflict(other.to_string()),
+    }
+}
+
+pub(crate) fn report(
+    applied: &[Applied],
+    before: &[Option<Resource>],
+    set: &config::ResourceSet,
+    dry_run: bool,
+) -> Applications {
+    let rows = applied.iter().zip(before.iter().zip(&set.resources));
+    let results = rows.map(|(one, (old, new))| Application {
+        kind: one.kind.to_string(),
+        name: one.name.clone(),
+        change: one.change.to_string(),
+        differences: dry_run.then(|| differences(old.as_ref(), new)),
+        warnings: None,
+    });
+    Applications {
+        results: results.collect(),
+        warnings: set.warnings.iter().map(ToString::to_string).collect(),
+    }
+}
+
+fn differences(old: Option<&Resource>, new: &Resource) -> Vec<KeyChange> {
+    // List no differences for a new resource: every key would be one.
+    let changed = old
+        .map(|old| config::diff(Some(old), new))
+        .unwrap_or_default();
+    changed
+        .into_iter()
+        .map(|one| KeyChange {
+            key: one.key,
+            old: one.old,
+            new: one.new,
+        })
+        .collect()
+}

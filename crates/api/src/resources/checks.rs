@@ -1,0 +1,113 @@
+//! The checks of a set of resources that depend on the client or on the stored resources.
+
+use std::collections::BTreeSet;
+
+use config::Severity;
+use node::NodeHandle;
+use trunk::{Name, Resource, Resources};
+
+use super::{LISTED_MAX, flows, reserved};
+use crate::access::Client;
+use crate::http::etag::Condition;
+use crate::problem::Problem;
+use crate::resources::reserved::OwnAddresses;
+
+/// Checks that the client may apply these resources, and returns their previous versions. With them come warnings
+/// about the mistakes that a flow has already.
+pub(super) fn check_allowed(
+    client: &Client,
+    set: &config::ResourceSet,
+    resources: &Resources,
+    condition: &Condition,
+) -> Result<(Vec<Option<Resource>>, Vec<String>), Problem> {
+    let before: Vec<Option<Resource>> = set
+        .resources
+        .iter()
+        .map(|new| {
+            resources
+                .get(new.kind(), new.name())
+                .map(|old| client.shown(old))
+        })
+        .collect();
+    let pairs = || before.iter().map(Option::as_ref).zip(&set.resources);
+    let forbidden: Vec<String> = pairs()
+        .filter_map(|(old, new)| client.refused(old, new, resources))
+        .take(LISTED_MAX)
+        .collect();
+    if !forbidden.is_empty() {
+        return Err(Problem::forbidden(forbidden.join("\n")));
+    }
+    for (old, new) in pairs() {
+        condition.check(old, new.kind(), new.name())?;
+    }
+    let (in_steps, known): (Vec<_>, Vec<_>) = flows::mistakes(client, set, resources)
+        .into_iter()
+        .partition(|mistake| mistake.severity == Severity::Error);
+    let mut errors = set.unresolved(|kind, name| resources.contains(kind, name));
+    errors.extend(in_steps);
+    if !errors.is_empty() {
+        return Err(Problem::resources(&errors));
+    }
+    let known = known.iter().map(ToString::to_string).collect();
+    let refused = cnam_conflicts(&set.resources, resources);
+    if refused.is_empty() {
+        Ok((before, known))
+    } else {
+        Err(Problem::file(refused))
+    }
+}
+
+/// Refuses a tenant's targets at addresses that it may not name.
+pub(super) fn check_targets(
+    node: &NodeHandle,
+    before: &[Option<Resource>],
+    set: &[Resource],
+    all: &Resources,
+) -> Result<(), Problem> {
+    let own = OwnAddresses::of(node);
+    let mut refused = Vec::new();
+    for (old, new) in before.iter().zip(set) {
+        match (old, new) {
+            (Some(Resource::Flow(old)), Resource::Flow(new)) => {
+                refused.extend(flows::refused(node, old, new, all, &own))
+            }
+            (Some(old), new) => refused.extend(
+                reserved::refused(node, old, new, all, &own)
+                    .or_else(|| reserved::refused_service(node, old, new, all, &own)),
+            ),
+            (None, _) => {}
+        }
+    }
+    if refused.is_empty() {
+        Ok(())
+    } else {
+        Err(Problem::forbidden(refused.join("\n")))
+    }
+}
+
+/// The numbers with a `cnam` that a stored trunk does not allow. Trunks of the set itself were checked when it was parsed.
+fn cnam_conflicts(set: &[Resource], resources: &Resources) -> Vec<String> {
+    let in_set: BTreeSet<&Name> = set
+        .iter()
+        .filter_map(|resource| match resource {
+            Resource::Trunk(trunk) => Some(&trunk.name),
+            _ => None,
+        })
+        .collect();
+    let refused = set.iter().filter_map(|resource| match resource {
+        Resource::Number(number)
+            if number
+                .trunk
+                .as_ref()
+                .is_some_and(|trunk| !in_set.contains(trunk)) =>
+        {
+            let kind = number.stored_name_conflict(resources.trunk_of(number)?)?;
+            Some(format!(
+                "number {}: no name can be stored for {kind}; leave cnam out",
+                number.e164
+            ))
+        }
+        _ => None,
+    });
+    refused.collect()
+}

@@ -1,0 +1,177 @@
+//! Checks a trunk's latest CDRs.
+
+use cluster::CdrFilter;
+use node::NodeHandle;
+use serde_json::Value;
+use trunk::Trunk;
+
+use super::{Finding, Outcome, audio};
+use crate::view::{self, TenantView};
+
+/// Checks the trunk's latest CDRs: whether calls arrived, and from which sides audio was received.
+pub(super) fn findings(
+    node: &NodeHandle,
+    trunk: &Trunk,
+    view: Option<&TenantView>,
+) -> Vec<Finding> {
+    let filter = CdrFilter {
+        trunk: Some(trunk.name.to_string()),
+        limit: Some(CALLS_MAX),
+        ..CdrFilter::default()
+    };
+    let records = view::latest_records(node, filter, view);
+    let Some(last) = records.last() else {
+        let advice =
+            "place a call to one of its numbers and one from it, then run this check again";
+        return vec![Finding::new(
+            "call",
+            Outcome::Unknown,
+            "there was no call yet".to_owned(),
+            advice,
+        )];
+    };
+    let answered = records
+        .iter()
+        .rfind(|record| !record["answered_at"].is_null());
+    let text = |record: &Value, name: &str| record[name].as_str().unwrap_or_default().to_owned();
+    let describe_call = |record: &Value| {
+        let from = text(record, "from");
+        let to = text(record, "to");
+        let at = text(record, "started_at");
+        format!("the call from {from} to {to} at {at}")
+    };
+    let mut findings = Vec::new();
+    findings.push(match answered {
+        Some(record) => Finding::new(
+            "call",
+            Outcome::Ok,
+            format!("{} was answered", describe_call(record)),
+            "",
+        ),
+        None => {
+            let found = format!(
+                "{} ended with {}: {}",
+                describe_call(last),
+                last["sip_status"],
+                text(last, "reason")
+            );
+            Finding::new(
+                "call",
+                Outcome::Failed,
+                found,
+                format!("`banyan trace {}` shows it", text(last, "id")),
+            )
+        }
+    });
+    if let Some((record, flow)) = records
+        .iter()
+        .rev()
+        .find_map(|record| Some((record, flows(record).next()?)))
+    {
+        findings.push(Finding::new(
+            "flow",
+            Outcome::Ok,
+            format!("{} reached flow {flow}", describe_call(record)),
+            "",
+        ));
+    }
+    if let Some(record) = answered {
+        let finding = check_audio(record, &describe_call(record));
+        // Audio that arrived, but damaged, has a finding of its own.
+        if finding.result != Outcome::Ok || record["bad_audio"].is_null() {
+            findings.push(finding);
+        }
+    }
+    findings.extend(audio::findings(&trunk.name, &records, describe_call));
+    let has = |record: &Value, event: &str| {
+        record["events"]
+            .as_array()
+            .is_some_and(|events| events.iter().any(|recorded| recorded == event))
+    };
+    for side in ["caller", "callee"] {
+        let hidden = records
+            .iter()
+            .rfind(|record| has(record, &format!("private-address-from-{side}")));
+        if let Some(record) = hidden {
+            let found = format!(
+                "the {side} named a private address in {}",
+                describe_call(record)
+            );
+            let advice = "configure that device's public address, or switch off its SIP ALG; the node used the source address of its packets instead";
+            findings.push(Finding::new("address", Outcome::Failed, found, advice));
+        }
+    }
+    findings
+}
+
+/// The flows among the attempts of a call.
+fn flows(record: &Value) -> impl Iterator<Item = &str> {
+    targets_tried(record).filter_map(|target| target.strip_prefix("flow:"))
+}
+
+fn targets_tried(record: &Value) -> impl DoubleEndedIterator<Item = &str> {
+    record["attempts"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|attempt| attempt["target"].as_str())
+}
+
+/// Whether the relay received RTP from both sides of an answered call.
+fn check_audio(record: &Value, call: &str) -> Finding {
+    let ended_in_flow = targets_tried(record)
+        .next_back()
+        .is_some_and(|target| target.starts_with("flow:"));
+    let has_event = |side: &str| {
+        record["events"].as_array().is_some_and(|events| {
+            events
+                .iter()
+                .any(|event| *event == format!("no-audio-from-{side}"))
+        })
+    };
+    let advice = "open the firewall there as described below, and check `media.nat`";
+    let failed = |side: &str| {
+        Finding::new(
+            "sound",
+            Outcome::Failed,
+            format!("no audio from the {side} in {call}"),
+            advice,
+        )
+    };
+    match [&record["packets_a"], &record["packets_b"]].map(Value::as_u64) {
+        _ if has_event("caller") => failed("caller"),
+        _ if has_event("callee") && !ended_in_flow => failed("callee"),
+        [None, None] => {
+            let found = format!(
+                "no packets were counted in {call}: its media may have gone from end to end"
+            );
+            Finding::new(
+                "sound",
+                Outcome::Todo,
+                found,
+                "ask both sides of a call whether they hear each other",
+            )
+        }
+        [None | Some(0), None | Some(0)] => Finding::new(
+            "sound",
+            Outcome::Unknown,
+            format!("no audio at all in {call}"),
+            "let a test call last longer",
+        ),
+        [None | Some(0), _] => failed("caller"),
+        [Some(caller), _] if ended_in_flow => Finding::new(
+            "sound",
+            Outcome::Ok,
+            format!("{caller} RTP packets came from the caller in {call}"),
+            "",
+        ),
+        [_, None | Some(0)] => failed("callee"),
+        [Some(caller), Some(callee)] => {
+            let found =
+                format!("both sides sent audio in {call}: {caller} and {callee} RTP packets");
+            Finding::new("sound", Outcome::Ok, found, "")
+        }
+    }
+}
+
+const CALLS_MAX: usize = 200;
