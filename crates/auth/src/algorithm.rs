@@ -1,4 +1,4 @@
-//! Hash algorithms of digest (RFC 8760 §2.1) and the sums that they are used for (RFC 7616 §3.4).
+//! Hash algorithms of digest (RFC 8760 §2.1) and the hashes that they compute (RFC 7616 §3.4).
 
 use md5::Md5;
 use sha2::{Digest, Sha256};
@@ -37,15 +37,15 @@ impl Algorithm {
     pub fn hash(self, parts: &[&[u8]]) -> Vec<u8> {
         let mut out = Vec::with_capacity(64);
         match self {
-            Algorithm::Md5 => push_hex(&mut out, &joined::<Md5>(parts)),
-            Algorithm::Sha256 => push_hex(&mut out, &joined::<Sha256>(parts)),
+            Algorithm::Md5 => push_hex(&mut out, &hash_joined::<Md5>(parts)),
+            Algorithm::Sha256 => push_hex(&mut out, &hash_joined::<Sha256>(parts)),
         }
         out
     }
 }
 
 /// The hash of parts that colons separate.
-pub(crate) fn joined<D: Digest>(parts: &[&[u8]]) -> impl AsRef<[u8]> + use<D> {
+pub(crate) fn hash_joined<D: Digest>(parts: &[&[u8]]) -> impl AsRef<[u8]> + use<D> {
     let mut digest = D::new();
     for (index, part) in parts.iter().enumerate() {
         if index > 0 {

@@ -25,7 +25,7 @@ pub struct Offered<'a> {
     pub nonce: &'a [u8],
     /// `algorithm=`; absent, it is MD5.
     pub algorithm: Option<&'a [u8]>,
-    /// `qop=`, a list; absent in RFC 2069's time.
+    /// `qop=`, a list; absent if the server follows RFC 2069.
     pub qop: Option<&'a [u8]>,
     /// `opaque=`, sent back as it is.
     pub opaque: Option<&'a [u8]>,
@@ -77,10 +77,10 @@ impl Credentials {
     }
 
     /// The first of a peer's challenges that can be answered, as RFC 8760 §2.4 wants it. `count` and `cnonce` are the
-    /// caller's: how often this nonce was used with this one, and a number that it drew.
+    /// caller's: the number of uses of the nonce, with this one, and a random value.
     ///
     /// # Errors
-    /// None of them can, or may.
+    /// No challenge has both this peer's realm and a supported algorithm and `qop`.
     pub fn answer<'a>(
         &mut self,
         challenges: impl IntoIterator<Item = Offered<'a>>,
@@ -150,8 +150,8 @@ pub fn respond(
     let has_qop = match offered.qop {
         None => false,
         Some(list) => {
-            let mut words = list.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
-            if !words.any(|word| word.eq_ignore_ascii_case(b"auth")) {
+            let mut options = list.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
+            if !options.any(|option| option.eq_ignore_ascii_case(b"auth")) {
                 return Err(Refusal::Unknown);
             }
             true

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use subtle::{Choice, ConstantTimeEq};
 
-use crate::algorithm::{Algorithm, joined};
+use crate::algorithm::{Algorithm, hash_joined};
 use crate::key::push_hex;
 
 /// `H(username ":" realm ":" password)` for each algorithm (RFC 7616 §3.4.2). It is enough to authenticate as the user
@@ -24,8 +24,8 @@ impl Ha1 {
         let parts = [username.as_bytes(), realm.as_bytes(), password.as_bytes()];
         let mut md5 = [0; 16];
         let mut sha256 = [0; 32];
-        fill(&mut md5, joined::<Md5>(&parts).as_ref());
-        fill(&mut sha256, joined::<Sha256>(&parts).as_ref());
+        fill(&mut md5, hash_joined::<Md5>(&parts).as_ref());
+        fill(&mut sha256, hash_joined::<Sha256>(&parts).as_ref());
         Ha1 { md5, sha256 }
     }
 
@@ -37,7 +37,7 @@ impl Ha1 {
         }
     }
 
-    /// The hash as the digits that enter the next one.
+    /// The hash in hexadecimal, as it enters a response's hash.
     pub fn hex(&self, algorithm: Algorithm) -> Vec<u8> {
         let mut out = Vec::with_capacity(64);
         match algorithm {
@@ -47,7 +47,7 @@ impl Ha1 {
         out
     }
 
-    /// Whether this is the same, in the same time wherever they differ.
+    /// Compares in constant time.
     pub fn is(&self, other: &Ha1) -> Choice {
         self.md5.ct_eq(&other.md5) & self.sha256.ct_eq(&other.sha256)
     }

@@ -1,4 +1,4 @@
-//! Keys under the cluster's key: one for each purpose (HMAC-SHA-256, RFC 2104).
+//! Keys derived from the cluster's key, one for each purpose (HMAC-SHA-256, RFC 2104).
 
 use ring::hmac;
 
@@ -23,15 +23,15 @@ pub fn twilio_signature(key: &[u8], url: &str) -> [u8; 20] {
     std::array::from_fn(|i| tag.as_ref().get(i).copied().unwrap_or_default())
 }
 
-/// A keyed sum of parts, one after another.
+/// The HMAC-SHA-256 of the concatenated parts.
 pub(crate) fn mac(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     let key = hmac::Key::new(hmac::HMAC_SHA256, key);
     let mut context = hmac::Context::with_key(&key);
     for part in parts {
         context.update(part);
     }
-    let sum = context.sign();
-    std::array::from_fn(|i| sum.as_ref().get(i).copied().unwrap_or_default())
+    let tag = context.sign();
+    std::array::from_fn(|i| tag.as_ref().get(i).copied().unwrap_or_default())
 }
 
 /// Appends lower-case hexadecimal digits.

@@ -1,4 +1,4 @@
-//! Digest authentication, as SIP uses it (RFC 7616, RFC 8760, RFC 3261 §22): the arithmetic of both sides.
+//! Digest authentication, as SIP uses it (RFC 7616, RFC 8760, RFC 3261 §22): the computations of client and server.
 //!
 //! Challenges are stateless: a nonce is a time and a number authenticated with the cluster's key ([`NonceKey`]), so any
 //! node can verify one that another issued. A password is stored as its [`Ha1`]. A server checks a [`Claim`]

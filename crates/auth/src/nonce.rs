@@ -39,12 +39,12 @@ pub struct Use {
 }
 
 /// A nonce as written in a challenge.
-pub type NonceText = [u8; TEXT];
+pub type NonceText = [u8; TEXT_LEN];
 
 /// Time (6), salt (8), failures (1) and MAC (12), in hexadecimal digits.
-const TEXT: usize = 2 * (PAYLOAD + TAG);
-const PAYLOAD: usize = 15;
-const TAG: usize = 12;
+const TEXT_LEN: usize = 2 * (PAYLOAD_LEN + TAG_LEN);
+const PAYLOAD_LEN: usize = 15;
+const TAG_LEN: usize = 12;
 
 impl NonceKey {
     /// The key of a cluster's nonces, from the cluster's key.
@@ -55,20 +55,20 @@ impl NonceKey {
     /// A nonce as text.
     pub fn write(&self, nonce: &Nonce) -> NonceText {
         let payload = payload(nonce);
-        let mut text = Vec::with_capacity(TEXT);
+        let mut text = Vec::with_capacity(TEXT_LEN);
         push_hex(&mut text, &payload);
-        push_hex(&mut text, &self.sum(&payload));
+        push_hex(&mut text, &self.tag(&payload));
         std::array::from_fn(|i| text.get(i).copied().unwrap_or(b'0'))
     }
 
-    /// Reads a nonce that this cluster made, whenever that was. `None` for any other.
+    /// Reads a nonce that this cluster issued, also an expired one. `None` for any other.
     pub fn read(&self, text: &[u8]) -> Option<Nonce> {
-        let (payload_text, tag_text) = text.split_at_checked(2 * PAYLOAD)?;
-        let mut payload = [0; PAYLOAD];
-        let mut sum = [0; TAG];
+        let (payload_text, tag_text) = text.split_at_checked(2 * PAYLOAD_LEN)?;
+        let mut payload = [0; PAYLOAD_LEN];
+        let mut tag = [0; TAG_LEN];
         read_hex(payload_text, &mut payload)?;
-        read_hex(tag_text, &mut sum)?;
-        if !bool::from(self.sum(&payload).ct_eq(&sum)) {
+        read_hex(tag_text, &mut tag)?;
+        if !bool::from(self.tag(&payload).ct_eq(&tag)) {
             return None;
         }
         let (time, rest) = payload.split_at_checked(6)?;
@@ -85,7 +85,7 @@ impl NonceKey {
         })
     }
 
-    fn sum(&self, payload: &[u8; PAYLOAD]) -> [u8; TAG] {
+    fn tag(&self, payload: &[u8; PAYLOAD_LEN]) -> [u8; TAG_LEN] {
         let whole = mac(&self.0, &[payload]);
         std::array::from_fn(|i| whole.get(i).copied().unwrap_or_default())
     }
@@ -106,22 +106,22 @@ impl std::fmt::Debug for NonceKey {
 impl Nonce {
     /// Whether the nonce has expired. One from a node whose clock is ahead counts as fresh.
     pub fn is_stale(&self, now: ClusterTime) -> bool {
-        is_past(self.issued, now)
+        has_expired(self.issued, now)
     }
 }
 
 impl Use {
     /// Whether its nonce can't be used any more.
     pub fn is_stale(&self, now: ClusterTime) -> bool {
-        is_past(self.issued, now)
+        has_expired(self.issued, now)
     }
 }
 
-fn is_past(issued: ClusterTime, now: ClusterTime) -> bool {
+fn has_expired(issued: ClusterTime, now: ClusterTime) -> bool {
     issued + NONCE_LIFETIME <= now
 }
 
-fn payload(nonce: &Nonce) -> [u8; PAYLOAD] {
+fn payload(nonce: &Nonce) -> [u8; PAYLOAD_LEN] {
     let time = nonce.issued.0.to_be_bytes().into_iter().skip(2);
     let mut bytes = time.chain(nonce.salt.to_be_bytes()).chain([nonce.failed]);
     std::array::from_fn(|_| bytes.next().unwrap_or_default())

@@ -3,7 +3,7 @@
 use md5::Md5;
 use sha2::{Sha256, Sha512_256};
 
-use crate::algorithm::joined;
+use crate::algorithm::hash_joined;
 use crate::key::push_hex;
 
 /// A value of `algorithm=`.
@@ -43,9 +43,9 @@ impl Scheme {
     pub(crate) fn hash(self, parts: &[&[u8]]) -> Vec<u8> {
         let mut out = Vec::with_capacity(64);
         match self.0.trim_end_matches("-sess") {
-            "MD5" => push_hex(&mut out, &joined::<Md5>(parts)),
-            "SHA-256" => push_hex(&mut out, &joined::<Sha256>(parts)),
-            _ => push_hex(&mut out, &joined::<Sha512_256>(parts)),
+            "MD5" => push_hex(&mut out, &hash_joined::<Md5>(parts)),
+            "SHA-256" => push_hex(&mut out, &hash_joined::<Sha256>(parts)),
+            _ => push_hex(&mut out, &hash_joined::<Sha512_256>(parts)),
         }
         out
     }

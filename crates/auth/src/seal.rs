@@ -12,7 +12,7 @@ use crate::key::{derive, mac};
 /// a file again changes nothing, and no two passwords share a nonce.
 pub struct Seal {
     key: [u8; 32],
-    nonces: [u8; 32],
+    nonce_key: [u8; 32],
     /// Decrypts what was encrypted under the cluster's other secret, during a replacement.
     secondary: Option<Box<Seal>>,
 }
@@ -22,7 +22,7 @@ impl Seal {
     pub fn new(cluster: &[u8]) -> Seal {
         Seal {
             key: derive(cluster, b"banyan passwords"),
-            nonces: derive(cluster, b"banyan password nonces"),
+            nonce_key: derive(cluster, b"banyan password nonces"),
             secondary: None,
         }
     }
@@ -41,9 +41,9 @@ impl Seal {
     /// Encrypts a password of `owner`'s account `username`.
     pub fn close(&self, owner: &str, username: &str, password: &str) -> Vec<u8> {
         let label = label(owner, username);
-        let sum = mac(&self.nonces, &[&label, password.as_bytes()]);
+        let tag = mac(&self.nonce_key, &[&label, password.as_bytes()]);
         let nonce: [u8; NONCE_LEN] =
-            std::array::from_fn(|i| sum.get(i).copied().unwrap_or_default());
+            std::array::from_fn(|i| tag.get(i).copied().unwrap_or_default());
         let mut bytes = password.as_bytes().to_vec();
         self.cipher()
             .seal_in_place_append_tag(
@@ -57,7 +57,7 @@ impl Seal {
         sealed
     }
 
-    /// The password again. `None` if it was another cluster's, or another account's.
+    /// Decrypts a password. `None` if it was encrypted for another cluster or account.
     pub fn open(&self, owner: &str, username: &str, sealed: &[u8]) -> Option<Zeroizing<String>> {
         self.decrypt(owner, username, sealed)
             .or_else(|| self.secondary.as_ref()?.decrypt(owner, username, sealed))
@@ -86,7 +86,7 @@ impl Seal {
 impl Drop for Seal {
     fn drop(&mut self) {
         self.key.zeroize();
-        self.nonces.zeroize();
+        self.nonce_key.zeroize();
     }
 }
 

@@ -1,4 +1,4 @@
-//! The server's side: is a claim right, and for a nonce that may still be used (RFC 7616 §3.4, RFC 3261 §22)?
+//! The server's side: verifies the credentials of a request and their nonce (RFC 7616 §3.4, RFC 3261 §22).
 
 use machine::ClusterTime;
 use subtle::ConstantTimeEq;
@@ -71,7 +71,7 @@ pub fn check(
         salt: nonce.salt,
     };
     let nc = match claim.qop {
-        Some(qop) if qop.eq_ignore_ascii_case(b"auth") => claim.nc.and_then(count),
+        Some(qop) if qop.eq_ignore_ascii_case(b"auth") => claim.nc.and_then(parse_nonce_count),
         Some(_) => None,
         // Without `nc` the nonce is valid for one request; no other use has count 0.
         None => taken.without_qop.then_some(0),
@@ -107,7 +107,7 @@ pub fn check(
 }
 
 /// `nc-value = 8LHEX`, at least one.
-fn count(text: &[u8]) -> Option<u32> {
+fn parse_nonce_count(text: &[u8]) -> Option<u32> {
     if text.len() != 8 || !text.iter().all(u8::is_ascii_hexdigit) {
         return None;
     }
