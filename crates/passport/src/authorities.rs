@@ -13,7 +13,7 @@ pub enum AuthoritiesError {
     /// The file contains no certificate.
     #[error("the file has no certificate in PEM form")]
     None,
-    /// One of them makes no sense.
+    /// The certificate at this position, from 1, can't be parsed.
     #[error("its certificate number {0} can't be read")]
     Unreadable(usize),
 }
@@ -60,10 +60,10 @@ impl Authorities {
 fn certificates(pem: &[u8]) -> Result<Vec<X509>, AuthoritiesError> {
     let all = CertificateDer::pem_slice_iter(pem)
         .enumerate()
-        .map(|(place, der)| {
+        .map(|(index, der)| {
             der.ok()
                 .and_then(|der| X509::read(&der))
-                .ok_or(AuthoritiesError::Unreadable(place + 1))
+                .ok_or(AuthoritiesError::Unreadable(index + 1))
         });
     let all = all.collect::<Result<Vec<_>, _>>()?;
     if all.is_empty() {

@@ -37,7 +37,9 @@ impl Certificate {
             .strip_prefix(P256)
             .ok_or(Invalid::Certificate)?
             .to_vec();
-        own.numbers.as_ref().ok_or(Invalid::NoNumbers)?;
+        if own.numbers.is_none() {
+            return Err(Invalid::NoNumbers);
+        }
         Ok(Certificate { key, path })
     }
 

@@ -43,11 +43,11 @@ fn search(
 ) -> Result<Vec<usize>, Invalid> {
     let mut chains = VecDeque::new();
     let mut diversions = Vec::new();
-    let mut why = Invalid::Called;
+    let mut error = Invalid::Called;
     for (index, token) in tokens.iter().enumerate() {
         match token.kind() {
-            _ if token.age_s(now) > FORWARDED_FRESH_S => why = Invalid::Stale,
-            _ if !is_same_number(token.caller(), orig) => why = Invalid::Caller,
+            _ if token.age_s(now) > FORWARDED_FRESH_S => error = Invalid::Stale,
+            _ if !is_same_number(token.caller(), orig) => error = Invalid::Caller,
             Kind::Shaken => chains.push_front((token, vec![index])),
             Kind::Plain => chains.push_back((token, vec![index])),
             Kind::Div => diversions.push((token, index)),
@@ -58,7 +58,7 @@ fn search(
             if last.age_s(now) <= end_fresh_s {
                 return Ok(chain);
             }
-            why = Invalid::Stale;
+            error = Invalid::Stale;
         }
         // Each token is used once, so a loop of diversions ends.
         diversions.retain(|(next, index)| {
@@ -71,7 +71,7 @@ fn search(
             !follows
         });
     }
-    Err(why)
+    Err(error)
 }
 
 /// The maximum difference between the last token's time and ours (RFC 8224 §6.2, step 4).

@@ -38,20 +38,19 @@ impl Numbers {
         while !entries.is_empty() {
             let (rest, entry) = Any::from_der(entries).ok()?;
             entries = rest;
-            ranges.push(
-                match (entry.class(), entry.header.is_constructed(), entry.tag()) {
-                    (Class::ContextSpecific, true, CARRIER) => return Some(Numbers::Any),
-                    (Class::ContextSpecific, true, RANGE) => {
-                        let (_, range) = Sequence::from_der(entry.data).ok()?;
-                        let (count, start) = Ia5String::from_der(&range.content).ok()?;
-                        Range::new(start.as_ref(), u64::from_der(count).ok()?.1)?
-                    }
-                    (Class::ContextSpecific, true, ONE) => {
-                        Range::new(Ia5String::from_der(entry.data).ok()?.1.as_ref(), 1)?
-                    }
-                    _ => return None,
-                },
-            );
+            let range = match (entry.class(), entry.header.is_constructed(), entry.tag()) {
+                (Class::ContextSpecific, true, CARRIER) => return Some(Numbers::Any),
+                (Class::ContextSpecific, true, RANGE) => {
+                    let (_, range) = Sequence::from_der(entry.data).ok()?;
+                    let (count, start) = Ia5String::from_der(&range.content).ok()?;
+                    Range::new(start.as_ref(), u64::from_der(count).ok()?.1)?
+                }
+                (Class::ContextSpecific, true, ONE) => {
+                    Range::new(Ia5String::from_der(entry.data).ok()?.1.as_ref(), 1)?
+                }
+                _ => return None,
+            };
+            ranges.push(range);
         }
         Some(Numbers::Ranges(ranges))
     }
@@ -68,14 +67,15 @@ impl Range {
 
     fn has(&self, number: &str) -> bool {
         let number = canonical(number);
-        let value: Option<u64> = if number.len() == self.digits {
-            number.parse().ok()
-        } else {
-            None
+        if number.len() != self.digits {
+            return false;
+        }
+        let Ok(value) = number.parse::<u64>() else {
+            return false;
         };
         value
-            .and_then(|value| value.checked_sub(self.start))
-            .is_some_and(|place| place < self.count)
+            .checked_sub(self.start)
+            .is_some_and(|offset| offset < self.count)
     }
 }
 

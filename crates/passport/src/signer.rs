@@ -86,7 +86,7 @@ impl Signer {
         })
     }
 
-    /// The value of the header field Identity for a call (RFC 8224 §4); nothing where the system has no chance left.
+    /// The value of the header field Identity for a call (RFC 8224 §4). `None` if the system's random source fails.
     pub fn sign(&self, claims: &Claims<'_>) -> Option<String> {
         let payload = Payload {
             attest: claims.attestation.word(),
@@ -99,7 +99,7 @@ impl Signer {
             },
             origid: claims.origid,
         };
-        self.value("shaken", &payload)
+        self.header_value("shaken", &payload)
     }
 
     /// The same for a call that is forwarded.
@@ -116,10 +116,10 @@ impl Signer {
                 tn: canonical(claims.orig),
             },
         };
-        self.value("div", &payload)
+        self.header_value("div", &payload)
     }
 
-    fn value(&self, ppt: &str, payload: &impl Serialize) -> Option<String> {
+    fn header_value(&self, ppt: &str, payload: &impl Serialize) -> Option<String> {
         let header = Header {
             alg: "ES256",
             ppt,
@@ -245,7 +245,7 @@ pub(crate) mod tests {
             .split('.')
             .map(|part| BASE64.decode(part).unwrap())
             .collect();
-        let text = |place: usize| std::str::from_utf8(&parts[place]).unwrap();
+        let text = |index: usize| std::str::from_utf8(&parts[index]).unwrap();
         assert_eq!(
             text(0),
             r#"{"alg":"ES256","ppt":"shaken","typ":"passport","x5u":"https://cert.example.org/passport.cer"}"#

@@ -31,7 +31,7 @@ pub enum Invalid {
     /// The certificate can't be parsed.
     #[error("its certificate can't be used")]
     Certificate,
-    /// No authority vouches for its signer now.
+    /// Its certificate does not chain to a trusted CA at this time.
     #[error("no authority vouches for its signer")]
     Untrusted,
     /// Its signer may not sign for the caller's number.
@@ -99,8 +99,8 @@ impl Token {
         let (signed, signature) = token.rsplit_once('.').ok_or(Invalid::Malformed)?;
         let (header, payload) = signed.split_once('.').ok_or(Invalid::Malformed)?;
         let header: Header = decoded(header)?;
-        let is_ours = header.alg == "ES256" && header.typ == "passport";
-        if !is_ours || header.ppt.as_deref() != ppt {
+        let is_supported = header.alg == "ES256" && header.typ == "passport";
+        if !is_supported || header.ppt.as_deref() != ppt {
             return Err(Invalid::Malformed);
         }
         let (_, address) = parameter("info").ok_or(Invalid::Malformed)?;
@@ -205,12 +205,12 @@ fn parameters_of(text: &str) -> impl Iterator<Item = (&str, &str)> {
         let end = rest.find(['=', ';'])?;
         let (name, after) = rest.split_at(end);
         let value = after.trim_start_matches('=').trim_start();
-        let closed = value
+        let delimited = value
             .strip_prefix('<')
             .map(|rest| (rest, '>'))
             .or(value.strip_prefix('"').map(|rest| (rest, '"')));
-        let (value, after) = match closed {
-            Some((value, closes)) => value.split_once(closes).unwrap_or((value, "")),
+        let (value, after) = match delimited {
+            Some((value, end_mark)) => value.split_once(end_mark).unwrap_or((value, "")),
             None => value.split_at(value.find(';').unwrap_or(value.len())),
         };
         rest = after;
