@@ -73,7 +73,7 @@ impl Client {
     /// GET of a file that may be larger than memory.
     pub fn open(&self, path: &str) -> Result<ureq::http::Response<ureq::Body>> {
         match self.fetch(path, Some(SEARCH_MAX)) {
-            Ok(answer) if answer.status().is_success() => Ok(answer),
+            Ok(response) if response.status().is_success() => Ok(response),
             other => Err(self
                 .read(other)
                 .expect_err("only a successful response is read")),
@@ -83,15 +83,15 @@ impl Client {
     /// GET that returns `None` for a 404.
     pub fn find(&self, path: &str) -> Result<Option<Value>> {
         match self.fetch(path, None) {
-            Ok(answer) if answer.status() == 404 => Ok(None),
+            Ok(response) if response.status() == 404 => Ok(None),
             other => self.finish(other).map(Some),
         }
     }
 
     /// GET of a resource, with its ETag.
     pub fn get_with_etag(&self, path: &str) -> Result<(Value, Option<String>)> {
-        let answer = self.fetch(path, None);
-        let tag = answer.as_ref().ok().and_then(|response| {
+        let response = self.fetch(path, None);
+        let tag = response.as_ref().ok().and_then(|response| {
             response
                 .headers()
                 .get("etag")?
@@ -99,12 +99,12 @@ impl Client {
                 .ok()
                 .map(str::to_owned)
         });
-        Ok((self.finish(answer)?, tag))
+        Ok((self.finish(response)?, tag))
     }
 
     /// PUT of a resource in JSON, conditional on this ETag.
     pub fn put(&self, path: &str, body: &[u8], tag: Option<&str>) -> Result {
-        let answer = self.write(path, |url| {
+        let response = self.write(path, |url| {
             let request = self.agent.put(url).content_type("application/json");
             let request = match tag {
                 Some(tag) => request.header("If-Match", tag),
@@ -112,7 +112,7 @@ impl Client {
             };
             self.with_token(request).send(body)
         });
-        self.finish(answer)?;
+        self.finish(response)?;
         Ok(())
     }
 
@@ -164,7 +164,7 @@ impl Client {
             spinner.enable_steady_tick(Duration::from_millis(200));
             spinner
         });
-        let answer = self.write(path, |url| {
+        let response = self.write(path, |url| {
             let request = self
                 .agent
                 .post(url)
@@ -174,7 +174,7 @@ impl Client {
             self.with_token(request.timeout_connect(Some(TIMEOUT)).build())
                 .send(body)
         });
-        match answer.as_ref().err().and_then(|failures| failures.last()) {
+        match response.as_ref().err().and_then(|failures| failures.last()) {
             Some(FailedAttempt {
                 url,
                 error: ureq::Error::Io(error),
@@ -188,7 +188,7 @@ impl Client {
                     "{url} closed the connection without an answer ({error}): the node has stopped, or refuses the token. Either all was applied or nothing: send it again"
                 )))
             }
-            _ => self.finish(answer),
+            _ => self.finish(response),
         }
     }
 
@@ -199,7 +199,7 @@ impl Client {
         body: &[u8],
         on_progress: &mut dyn FnMut(&Value),
     ) -> Result<Value> {
-        let answer = self.write(path, |url| {
+        let response = self.write(path, |url| {
             let request = self
                 .agent
                 .post(url)
@@ -216,11 +216,12 @@ impl Client {
             )
             .send(body)
         });
-        let body = match answer {
-            Ok(answer) if answer.status().is_success() => answer.into_body(),
+        let body = match response {
+            Ok(response) if response.status().is_success() => response.into_body(),
             other => return self.finish(other),
         };
-        let lines = BufReader::new(body.into_with_config().limit(ANSWER_MAX).reader()).lines();
+        let lines =
+            BufReader::new(body.into_with_config().limit(RESPONSE_BYTES_MAX).reader()).lines();
         for line in lines.map_while(|line| serde_json::from_str::<Value>(&line.ok()?).ok()) {
             match line.get("progress") {
                 Some(progress) => on_progress(progress),
@@ -243,7 +244,7 @@ impl Client {
         self.finish(self.write(path, |url| self.with_token(self.agent.delete(url)).call()))
     }
 
-    /// Sends a GET. With `per_read`, the answer may take any time, as long as it has no longer pause.
+    /// Sends a GET. With `per_read`, the response may take any time, as long as it has no longer pause.
     fn fetch(&self, path: &str, per_read: Option<Duration>) -> Outcome {
         self.send(Effect::Idempotent, |endpoint| {
             let mut request = self.agent.get(format!("{endpoint}{path}"));
@@ -277,12 +278,12 @@ impl Client {
     ) -> Outcome {
         let mut waits = 0;
         loop {
-            let answer = self.endpoints.send(&self.agent, effect, &request);
+            let response = self.endpoints.send(&self.agent, effect, &request);
             if waits >= WAITS_MAX {
-                return answer;
+                return response;
             }
-            let Some(seconds) = answer.as_ref().ok().and_then(retry_after_s) else {
-                return answer;
+            let Some(seconds) = response.as_ref().ok().and_then(retry_after_s) else {
+                return response;
             };
             eprintln!(
                 "banyan: this token has reached its rate limit (http.rate_per_minute); waiting {seconds} s"
@@ -300,8 +301,8 @@ impl Client {
     }
 
     /// The response body as JSON; null if it is not JSON.
-    fn finish(&self, answer: Outcome) -> Result<Value> {
-        Ok(serde_json::from_slice(&self.read(answer)?).unwrap_or(Value::Null))
+    fn finish(&self, response: Outcome) -> Result<Value> {
+        Ok(serde_json::from_slice(&self.read(response)?).unwrap_or(Value::Null))
     }
 
     /// GET of a list that may be longer than memory: gives its items one by one, for as long as they are wanted, and where the
@@ -311,9 +312,9 @@ impl Client {
         path: &str,
         on_item: &mut dyn FnMut(Value) -> bool,
     ) -> Result<Option<u64>> {
-        let answer = self.fetch(path, Some(SEARCH_MAX));
-        let body = match answer {
-            Ok(answer) if answer.status().is_success() => answer.into_body(),
+        let response = self.fetch(path, Some(SEARCH_MAX));
+        let body = match response {
+            Ok(response) if response.status().is_success() => response.into_body(),
             other => return self.read(other).map(|_| None),
         };
         let reader = BufReader::new(body.into_with_config().limit(u64::MAX).reader());
@@ -332,19 +333,19 @@ impl Client {
         }
     }
 
-    fn read(&self, answer: Outcome) -> Result<Vec<u8>> {
-        let mut answer = answer.map_err(|failures| unreachable(&failures))?;
-        let status = answer.status().as_u16();
+    fn read(&self, response: Outcome) -> Result<Vec<u8>> {
+        let mut response = response.map_err(|failures| unreachable(&failures))?;
+        let status = response.status().as_u16();
         // A week of CDRs exceeds the HTTP client's default limit on a body.
-        let bytes = answer
+        let bytes = response
             .body_mut()
             .with_config()
-            .limit(ANSWER_MAX)
+            .limit(RESPONSE_BYTES_MAX)
             .read_to_vec();
         let bytes = bytes.map_err(|error| {
             Failure::Unreachable(format!("the response is incomplete: {error}"))
         })?;
-        if answer.status().is_success() {
+        if response.status().is_success() {
             return Ok(bytes);
         }
         let body: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
@@ -358,11 +359,11 @@ impl Client {
 }
 
 /// The time that a 429 asks for, unless it is longer than a node's quota lasts.
-fn retry_after_s(answer: &ureq::http::Response<ureq::Body>) -> Option<u64> {
-    if answer.status() != 429 {
+fn retry_after_s(response: &ureq::http::Response<ureq::Body>) -> Option<u64> {
+    if response.status() != 429 {
         return None;
     }
-    let header = answer.headers().get("retry-after")?;
+    let header = response.headers().get("retry-after")?;
     header
         .to_str()
         .ok()?
@@ -531,8 +532,8 @@ fn describe(status: u16, body: &Value) -> String {
     text
 }
 
-/// The longest answer that is read, in bytes.
-const ANSWER_MAX: u64 = 16 << 30;
+/// The longest response that is read, in bytes.
+const RESPONSE_BYTES_MAX: u64 = 16 << 30;
 
 #[cfg(test)]
 mod tests {
@@ -541,14 +542,14 @@ mod tests {
 
     use super::*;
 
-    /// Sends a DELETE to a node that gives these answers in turn. Returns the exit code, and the answers that were left.
-    fn delete(answers: &[&'static str]) -> (u8, usize) {
+    /// Sends a DELETE to a node that gives these responses in turn. Returns the exit code, and the responses that were left.
+    fn delete(responses: &[&'static str]) -> (u8, usize) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("it is bound"));
         let (served, count) = std::sync::mpsc::channel();
-        let all = answers.to_vec();
+        let all = responses.to_vec();
         std::thread::spawn(move || {
-            for (answer, mut stream) in all
+            for (response, mut stream) in all
                 .into_iter()
                 .zip(listener.incoming().map_while(std::io::Result::ok))
             {
@@ -563,7 +564,7 @@ mod tests {
                 let _ = served.send(());
                 let _ = write!(
                     stream,
-                    "HTTP/1.1 {answer}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+                    "HTTP/1.1 {response}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
                 );
             }
         });
@@ -580,7 +581,7 @@ mod tests {
         let code = client
             .delete("/v1/numbers/1")
             .map_or_else(|failure| failure.code(), |_| 0);
-        (code, answers.len() - count.try_iter().count())
+        (code, responses.len() - count.try_iter().count())
     }
 
     #[test]
