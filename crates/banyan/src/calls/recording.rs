@@ -247,5 +247,5 @@ pub const COLUMNS: &[Column] = &[
     column("BYTES", "bytes"),
     column("SHA-256", "sha256"),
 ];
-/// A table without `--limit` has so many rows.
+/// The number of rows in a table without `--limit`.
 const TABLE_ROWS: usize = 100;

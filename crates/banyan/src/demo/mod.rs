@@ -16,7 +16,7 @@ use peer::load::Progress;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::client::Client;
-use crate::diagnostics::load::{LoadFormat, with_bar};
+use crate::diagnostics::load::{LoadFormat, run_with_progress_bar};
 use crate::failure::{Failure, Result};
 use crate::output::print_text;
 use environment::Environment;
@@ -167,7 +167,7 @@ fn run_calls(command: &DemoCommand, environment: &Environment, nodes: &Nodes) ->
             scope
                 .spawn(move || kill::kill_busiest_at(environment, nodes, middle, progress, is_over))
         });
-        let report = with_bar(&args, &progress);
+        let report = run_with_progress_bar(&args, &progress);
         is_over.store(true, Ordering::Relaxed);
         (report, join_killer(killer))
     });

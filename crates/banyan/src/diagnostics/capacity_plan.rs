@@ -66,7 +66,7 @@ const BITS_PER_LEG: u64 = (160 + 12 + 8 + 20 + 18) * 8 * 50;
 
 /// `banyan plan`.
 pub fn plan(args: &PlanArgs) -> Result {
-    let plan = Plan::of(channels(&args.expected), args.cores).with(args);
+    let plan = Plan::of(channels(&args.expected), args.cores).with_processing(args);
     match args.output {
         Format::Table => output::print_text(&plan.table()),
         format => output::item("plan", &plan.json(&args.expected), format, &[])?,
@@ -90,7 +90,7 @@ fn channels(expected: &Expected) -> u64 {
     }
 }
 
-/// The media ports that carry so many ordinary calls at one node.
+/// The media ports that one node needs for this many ordinary calls.
 fn ports_for(calls: u64) -> u64 {
     let with_reserve = Capacity::calls_with_reserve(usize::try_from(calls).unwrap_or(usize::MAX));
     (with_reserve as u64).saturating_mul(PORTS_PER_CALL)
@@ -108,7 +108,7 @@ struct Plan {
     kbit_per_second: u64,
     /// The calls at once that are transcoded.
     transcoded: u64,
-    /// And those that are recorded.
+    /// The calls at once that are recorded.
     recorded: u64,
     /// The callers who wait in queues.
     waiting: u64,
@@ -132,7 +132,7 @@ impl Plan {
     }
 
     /// Adds the work of the calls that the process must see. They are taken to be different calls, as far as there are enough.
-    fn with(self, args: &PlanArgs) -> Self {
+    fn with_processing(self, args: &PlanArgs) -> Self {
         let [transcoded, recorded, srtp] = [args.transcoded, args.recorded, args.srtp]
             .map(|percent| (self.channels * percent).div_ceil(100));
         let waiting = args.expected.seats.map_or(0, |seats| self.channels - seats);
@@ -157,30 +157,21 @@ impl Plan {
             nodes,
             ..
         } = self;
-        let (each, megabits) = (
-            transcoded.div_ceil(nodes - 1),
-            (recorded * RECORDED_KBIT).div_ceil(1_000),
-        );
-        let gigabytes = (recorded * RECORDED_KBIT * 3_600).div_ceil(8_000_000);
-        let lines = [
-            (
-                transcoded,
-                format!(
-                    "transcoded {transcoded:>7}  calls at once: [media] transcoded_calls = {each} at each node\n"
-                ),
-            ),
-            (
-                recorded,
-                format!(
-                    "recorded   {recorded:>7}  calls at once: {megabits} Mbit/s to the storage, {gigabytes} GB of WAV in a full hour\n"
-                ),
-            ),
-        ];
+        let mut lines = String::new();
+        if *transcoded > 0 {
+            let each = transcoded.div_ceil(nodes - 1);
+            lines += &format!(
+                "transcoded {transcoded:>7}  calls at once: [media] transcoded_calls = {each} at each node\n"
+            );
+        }
+        if *recorded > 0 {
+            let megabits = (recorded * RECORDED_KBIT).div_ceil(1_000);
+            let gigabytes = (recorded * RECORDED_KBIT * 3_600).div_ceil(8_000_000);
+            lines += &format!(
+                "recorded   {recorded:>7}  calls at once: {megabits} Mbit/s to the storage, {gigabytes} GB of WAV in a full hour\n"
+            );
+        }
         lines
-            .into_iter()
-            .filter(|(calls, _)| **calls > 0)
-            .map(|(_, line)| line)
-            .collect()
     }
 
     fn json(&self, expected: &Expected) -> serde_json::Value {
@@ -219,7 +210,8 @@ impl Plan {
             kbit_per_second,
             ..
         } = self;
-        let (first, services) = (10_000, self.services());
+        let services = self.services();
+        let first = 10_000;
         let last = first + ports - 1;
         // A caller who waits takes a channel of the carrier, but none of the agents' trunk.
         let limit = match self.waiting {
@@ -235,20 +227,18 @@ impl Plan {
             ""
         };
         let megabits = kbit_per_second.div_ceil(1_000);
-        let (each, mostly) = (
-            megabits.div_ceil(nodes - 1),
-            if ports > &PORTS_MAX {
-                TOO_MANY_PORTS
-            } else {
-                ""
-            },
-        );
+        let each = megabits.div_ceil(nodes - 1);
+        let port_warning = if *ports > PORTS_MAX {
+            TOO_MANY_PORTS
+        } else {
+            ""
+        };
         format!(
             "channels   {channels:>7}  the most calls at once: buy these, and set limits.concurrent = {limit}\n\
              nodes      {nodes:>7}  one may die, and the others carry every call\n\
              cores      {cores:>7}  in each node\n\
              ports      {ports:>7}  UDP at each node, four a call and the emergency reserve: [media] ports = \"{first}-{last}\", open in the firewall\n\
-             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{shards}{mostly}"
+             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{shards}{port_warning}"
         )
     }
 }
@@ -258,7 +248,7 @@ const SHARDED_FROM: u64 = 6;
 const USE_SHARDS: &str =
     "\nSet [cluster] shard_size = 3, so that three nodes keep each call, and not all.\n";
 
-/// From 10,000 on there are no more.
+/// The number of ports from 10,000 up.
 const PORTS_MAX: u64 = 55_536;
 const TOO_MANY_PORTS: &str = "\nOne address has not so many ports: take fewer cores and more nodes, or give each node several [[home]]s.\n";
 
@@ -276,7 +266,7 @@ mod tests {
             panic!("it is a plan")
         };
         Plan::of(channels(&args.expected), args.cores)
-            .with(&args)
+            .with_processing(&args)
             .json(&args.expected)
     }
 

@@ -5,28 +5,16 @@ use serde_json::Value;
 use crate::cli::Format;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
-use crate::output::{self, Column, print_text};
+use crate::output::{self, Column, column, print_text};
 
 const FINDINGS: &[Column] = &[
-    Column {
-        title: "RESULT",
-        path: "result",
-    },
-    Column {
-        title: "CHECK",
-        path: "check",
-    },
-    Column {
-        title: "FOUND",
-        path: "found",
-    },
-    Column {
-        title: "ADVICE",
-        path: "advice",
-    },
+    column("RESULT", "result"),
+    column("CHECK", "check"),
+    column("FOUND", "found"),
+    column("ADVICE", "advice"),
 ];
 
-/// Prints what was found; fails where something did.
+/// Prints the findings. Fails if a check has failed.
 pub fn doctor(client: &Client, trunk: &str, format: Format) -> Result {
     let Some(response) = client.find(&format!("/v1/doctor/{}", escape(trunk)))? else {
         return Err(Failure::No(format!(

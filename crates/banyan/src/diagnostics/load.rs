@@ -110,11 +110,11 @@ pub fn run(command: &LoadCommand) -> Result {
         LoadTransport::Tls => {
             let tls = tls(command)?;
             let host = host(&command.target);
-            with_bar_over(&args, &progress, &|network| {
+            run_on_network(&args, &progress, &|network| {
                 Arc::new(TlsNetwork::new(network, tls.clone(), host))
             })?
         }
-        LoadTransport::Udp | LoadTransport::Tcp => with_bar(&args, &progress)?,
+        LoadTransport::Udp | LoadTransport::Tcp => run_with_progress_bar(&args, &progress)?,
     };
     match command.output {
         LoadFormat::Json => {
@@ -129,18 +129,18 @@ pub fn run(command: &LoadCommand) -> Result {
     }
 }
 
-/// Makes a run behind a progress bar. Ctrl-C places no more calls and lets the others end; a second one stops.
+/// Places the calls, and shows a progress bar. Ctrl-C places no more calls and lets the others end; a second one stops.
 ///
 /// # Errors
 /// Bad usage, or a socket that the system refuses.
-pub fn with_bar(args: &LoadArgs, progress: &Arc<Progress>) -> Result<Report> {
-    with_bar_over(args, progress, &|network| network)
+pub fn run_with_progress_bar(args: &LoadArgs, progress: &Arc<Progress>) -> Result<Report> {
+    run_on_network(args, progress, &|network| network)
 }
 
-fn with_bar_over(
+fn run_on_network(
     args: &LoadArgs,
     progress: &Arc<Progress>,
-    under: &dyn Fn(Arc<dyn Network>) -> Arc<dyn Network>,
+    wrap_network: &dyn Fn(Arc<dyn Network>) -> Arc<dyn Network>,
 ) -> Result<Report> {
     stop_on_interrupt(progress);
     let bar = ProgressBar::new(args.calls);
@@ -148,11 +148,11 @@ fn with_bar_over(
     bar.set_style(
         ProgressStyle::with_template(style).unwrap_or_else(|_| ProgressStyle::default_bar()),
     );
-    let watched = (progress.clone(), bar.clone());
+    let watched = progress.clone();
     let done = Arc::new(std::sync::atomic::AtomicBool::new(false));
     let finished = done.clone();
     let watcher = std::thread::spawn(move || {
-        let (progress, bar) = watched;
+        let progress = watched;
         while !finished.load(Ordering::Relaxed) {
             bar.set_position(progress.ended.load(Ordering::Relaxed));
             let count = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
@@ -166,7 +166,7 @@ fn with_bar_over(
         }
         bar.finish_and_clear();
     });
-    let result = run_over(args, progress, under);
+    let result = run_over(args, progress, wrap_network);
     done.store(true, Ordering::Relaxed);
     let _ = watcher.join();
     result.map_err(|error| match error {
@@ -241,7 +241,7 @@ fn tls(command: &LoadCommand) -> Result<Tls> {
     });
     let tls = files.and_then(|files| Ok(Tls::new(&files, Arc::new(SystemClock::start()))?));
     // Here the files come from flags, not from a node file.
-    tls.map_err(|mistake| Failure::Usage(mistake.message.replace("sip.tls.", "--")))
+    tls.map_err(|error| Failure::Usage(error.message.replace("sip.tls.", "--")))
 }
 
 /// The host of `host:port`.
