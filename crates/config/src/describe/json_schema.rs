@@ -14,9 +14,9 @@ use crate::schema::visit::{Diagnostic, Rule, Visit};
 /// The schema of a resource of this kind.
 pub fn resource_schema(kind: Kind) -> Value {
     let meanings = meanings();
-    let mut shape = Shape::new(kind.word().to_owned(), &meanings);
-    schema::resource(&mut empty_resource(kind), &mut shape);
-    shape.finish()
+    let mut builder = SchemaBuilder::new(kind.word().to_owned(), &meanings);
+    schema::resource(&mut empty_resource(kind), &mut builder);
+    builder.finish()
 }
 
 /// The same, or null.
@@ -28,16 +28,16 @@ pub(crate) fn nullable(schema: Value) -> Value {
 }
 
 /// Collects the keys of one table.
-struct Shape<'a> {
+struct SchemaBuilder<'a> {
     path: String,
     meanings: &'a Meanings,
     properties: Map<String, Value>,
     required: Vec<&'static str>,
 }
 
-impl<'a> Shape<'a> {
-    fn new(path: String, meanings: &'a Meanings) -> Shape<'a> {
-        Shape {
+impl<'a> SchemaBuilder<'a> {
+    fn new(path: String, meanings: &'a Meanings) -> SchemaBuilder<'a> {
+        SchemaBuilder {
             path,
             meanings,
             properties: Map::new(),
@@ -54,8 +54,8 @@ impl<'a> Shape<'a> {
     }
 
     fn put(&mut self, key: &'static str, mut schema: Value, takes: &str) {
-        let means = meaning(self.meanings, &self.path, key).unwrap_or_default();
-        let description = [takes, means]
+        let explanation = meaning(self.meanings, &self.path, key).unwrap_or_default();
+        let description = [takes, explanation]
             .into_iter()
             .filter(|text| !text.is_empty())
             .collect::<Vec<_>>()
@@ -69,13 +69,13 @@ impl<'a> Shape<'a> {
     }
 
     fn within(&self, key: &str, visit: impl FnOnce(&mut Self)) -> Value {
-        let mut below = Shape::new(format!("{}.{key}", self.path), self.meanings);
+        let mut below = SchemaBuilder::new(format!("{}.{key}", self.path), self.meanings);
         visit(&mut below);
         below.finish()
     }
 }
 
-impl Visit for Shape<'_> {
+impl Visit for SchemaBuilder<'_> {
     fn field<T: Field>(&mut self, key: &'static str, _value: &mut T) {
         self.put(key, T::schema(), &T::what());
     }

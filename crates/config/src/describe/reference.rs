@@ -248,7 +248,7 @@ fn write_tables(rows: &[Row], meanings: &Meanings, page: &mut String) {
         let default = row
             .default
             .as_ref()
-            .map_or_else(|| "needed".to_owned(), shown);
+            .map_or_else(|| "needed".to_owned(), format_default);
         let meaning = format!("{}{}", meaning.unwrap_or_default(), row.restriction());
         let _ = writeln!(
             page,
@@ -282,7 +282,7 @@ fn is_repeated(table: &str) -> bool {
     .contains(&table)
 }
 
-fn shown(value: &Output) -> String {
+fn format_default(value: &Output) -> String {
     if *value == Output::Absent
         || *value == Output::List(Vec::new())
         || *value == Output::Inline(Vec::new())

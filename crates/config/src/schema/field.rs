@@ -348,27 +348,27 @@ impl Field for StirPolicy {
             return None;
         };
         let mut policy = trunk::settings::Identity::default().stir;
-        let mut is_good = true;
+        let mut is_valid = true;
         for entry in &table.entries {
             match entry.key.as_str() {
                 "sign" => match StirSign::read(&entry.node, reporter) {
                     Some(sign) => policy.sign = sign,
-                    None => is_good = false,
+                    None => is_valid = false,
                 },
                 "verify" => match bool::read(&entry.node, reporter) {
                     Some(verify) => policy.verify = verify,
-                    None => is_good = false,
+                    None => is_valid = false,
                 },
                 key => {
                     reporter.error(
                         &entry.key_span,
                         suggestion::unknown_key(key, "stir", &["sign", "verify"]),
                     );
-                    is_good = false;
+                    is_valid = false;
                 }
             }
         }
-        is_good.then_some(policy)
+        is_valid.then_some(policy)
     }
 
     fn write(&self) -> Output {

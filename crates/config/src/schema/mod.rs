@@ -1,6 +1,6 @@
 //! The keys of files: the types of their values, and the checks within one table.
 //!
-//! The tables of the resource file: their declared settings, and the accounts and rates below them.
+//! This module walks the tables of the resource file: their declared settings, and the accounts and rates below them.
 
 pub(crate) mod amounts;
 pub(crate) mod consistency;

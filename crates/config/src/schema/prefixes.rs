@@ -81,20 +81,20 @@ fn read_prefixes(
         return None;
     };
     let mut prefixes = BTreeMap::new();
-    let mut is_good = true;
+    let mut is_valid = true;
     for entry in &table.entries {
         if let Some(diagnostic) = key(&entry.key) {
             reporter.error(&entry.key_span, diagnostic);
-            is_good = false;
+            is_valid = false;
         }
         let text = String::read(&entry.node, reporter)?;
         if let Some(diagnostic) = value(&text) {
             reporter.error(&entry.node.span, diagnostic);
-            is_good = false;
+            is_valid = false;
         }
         prefixes.insert(entry.key.clone(), text);
     }
-    is_good.then_some(prefixes)
+    is_valid.then_some(prefixes)
 }
 
 fn write_prefixes(prefixes: &BTreeMap<String, String>) -> Output {
