@@ -38,11 +38,11 @@ pub use model::billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, Journ
 pub use model::calendar::CalendarReport;
 pub use model::certificate::{CertificateNote, SharedCertificate, Wanted};
 pub use model::connections::{Connection, ConnectionUpdate};
-pub use model::enrolment::{
-    OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate,
-};
 pub use model::health::{Down, Turn, Turned, Watched};
 pub use model::home::{FloatingHome, HomeKind};
+pub use model::outbound_registration::{
+    OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate,
+};
 pub use model::prompt::PromptKey;
 pub use model::quality::AttemptSums;
 pub use model::registration::{

@@ -477,7 +477,7 @@ impl Cluster {
     async fn end(&self) {
         let deadline = self.shared.seams.clock.now() + CLOSE_MAX;
         while self.shared.seams.clock.now() < deadline {
-            self.shared.shards.carry_all();
+            self.shared.shards.forward_all_events();
             self.shared.projection.flush();
             let made = self.read(State::cdrs_made);
             // If even `Leave` was not committed, nothing else will be.
@@ -492,7 +492,7 @@ impl Cluster {
                 .sleep_until(self.shared.seams.clock.now() + CLOSE_STEP)
                 .await;
         }
-        self.shared.raft.hand_over().await;
+        self.shared.raft.transfer_leadership().await;
         for task in self
             .shared
             .tasks

@@ -19,10 +19,10 @@ use crate::state::{CalendarReport, PromptKey, Restore, check_token_share, check_
 impl Cluster {
     /// Proposes this node's zone and weight unless the state has them. Call it periodically: during an upgrade it has
     /// to wait for the last node.
-    pub fn set_placement(&self, seat: &crate::NodePlacement) {
-        if self.may_send() && self.read(|state| state.lacks_placement(self.node(), seat)) {
+    pub fn set_placement(&self, placement: &crate::NodePlacement) {
+        if self.may_send() && self.read(|state| state.lacks_placement(self.node(), placement)) {
             self.proposer()
-                .submit(Command::NodePlacement(seat.clone()), Urgency::Urgent);
+                .submit(Command::NodePlacement(placement.clone()), Urgency::Urgent);
         }
     }
 
@@ -127,12 +127,12 @@ impl Cluster {
         {
             return Some(Err(why));
         }
-        self.order_access(AccessOrder::Grant(token)).await
+        self.change_access(AccessOrder::Grant(token)).await
     }
 
     /// Revokes an API token. `None` if this process was fenced off meanwhile.
     pub async fn withdraw(&self, token: Name) -> Option<Result<(), Refused>> {
-        self.order_access(AccessOrder::Withdraw(token)).await
+        self.change_access(AccessOrder::Withdraw(token)).await
     }
 
     /// Grants a right, or withdraws it. `None` if this process was fenced off meanwhile.
@@ -142,7 +142,7 @@ impl Cluster {
         right: crate::Right,
         is_granted: bool,
     ) -> Option<Result<(), Refused>> {
-        self.order_access(AccessOrder::SetRight(principal, right, is_granted))
+        self.change_access(AccessOrder::SetRight(principal, right, is_granted))
             .await
     }
 
@@ -172,7 +172,7 @@ impl Cluster {
         } else {
             AccessOrder::Note(deeds)
         };
-        self.order_access(order).await
+        self.change_access(order).await
     }
 
     /// Ends the binding with this id of an account, or all its bindings. `None`: this node has stopped.
@@ -185,14 +185,16 @@ impl Cluster {
 
     /// Proposes whether this node is out of disk, files or memory, if the state differs.
     pub fn set_exhausted(&self, exhausted: bool) {
-        let is_news = |state: &crate::State| {
+        let has_changed = |state: &crate::State| {
             state.version().records_moves()
                 && state
                     .node(self.node())
                     .is_some_and(|node| node.exhausted != exhausted)
         };
 
-        if self.read(is_news) && self.may_send() && self.proposer().backlog().commands < BACKLOG_MAX
+        if self.read(has_changed)
+            && self.may_send()
+            && self.proposer().backlog().commands < BACKLOG_MAX
         {
             self.proposer().submit(
                 Command::Exhausted(exhausted),
@@ -210,7 +212,7 @@ impl Cluster {
         }
     }
 
-    async fn order_access(&self, order: AccessOrder) -> Option<Result<(), Refused>> {
+    async fn change_access(&self, order: AccessOrder) -> Option<Result<(), Refused>> {
         match self
             .proposer()
             .ask(Command::Access(Box::new(order)))

@@ -16,8 +16,8 @@ use crate::model::access::{AccessOrder, Edit};
 use crate::model::balance::BalanceOrder;
 use crate::model::billing::BillingOrder;
 use crate::model::certificate::CertificateNote;
-use crate::model::enrolment::RegistrationUpdate;
 use crate::model::health::Turned;
+use crate::model::outbound_registration::RegistrationUpdate;
 use crate::model::prompt::PromptKey;
 use crate::model::registration::{Register, Registered};
 use crate::model::shard::{MessageBatch, Order, ShardCommand};
@@ -374,7 +374,7 @@ pub enum Refused {
     UnknownTenant(Name),
     /// The id of a payment was used for another one.
     #[error("payment id {id} was already used for {paid}: use another id")]
-    PaidOtherwise {
+    PaymentIdReused {
         /// The id.
         id: String,
         /// Its amount and currency.
@@ -392,7 +392,7 @@ pub enum Refused {
     #[error(
         "{tenant} has only {free} that is neither spent nor reserved for calls: refund at most that"
     )]
-    NotThere {
+    RefundTooLarge {
         /// The tenant.
         tenant: Name,
         /// The largest possible refund.
@@ -427,7 +427,7 @@ pub enum Refused {
     },
     /// No balance is that large.
     #[error("the balance would overflow: use a smaller amount")]
-    TooMuch,
+    BalanceOverflow,
     /// Two users would have one name.
     #[error("there is a user {0} already: take another name")]
     UserExists(String),

@@ -102,7 +102,7 @@ impl DeathNotice {
     /// Which process it is about.
     pub fn subject(&self, state: &State) -> NoticeSubject {
         let Some(node) = state.node(self.node) else {
-            return if state.has_lived(self.node) {
+            return if state.has_booted(self.node) {
                 NoticeSubject::Other
             } else {
                 NoticeSubject::Unknown

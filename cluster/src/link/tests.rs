@@ -112,7 +112,7 @@ fn frame(from: u64, purpose: Purpose, bytes: &[u8]) -> LinkEvent {
     }
 }
 
-fn acquaint(nodes: &[&Node]) {
+fn connect_all(nodes: &[&Node]) {
     let peers: Vec<Peer> = nodes.iter().map(|node| node.peer()).collect();
     for node in nodes {
         node.quic.set_peers(&peers);
@@ -122,7 +122,7 @@ fn acquaint(nodes: &[&Node]) {
 async fn pair() -> (Node, Node) {
     let mut one = Node::start(1, OURS);
     let mut two = Node::start(2, OURS);
-    acquaint(&[&one, &two]);
+    connect_all(&[&one, &two]);
     one.sees(LinkEvent::Up(2)).await;
     two.sees(LinkEvent::Up(1)).await;
     (one, two)
@@ -166,7 +166,7 @@ async fn frames_go_from_the_accepting_side_too_and_empty_ones_are_frames() {
 #[tokio::test]
 async fn three_nodes_have_three_links() {
     let mut nodes = [1, 2, 3].map(|id| Node::start(id, OURS));
-    acquaint(&nodes.each_ref());
+    connect_all(&nodes.each_ref());
     for node in &mut nodes {
         let mut up = [node.event().await, node.event().await];
         up.sort_by_key(|event| format!("{event:?}"));
@@ -215,7 +215,7 @@ async fn another_secret_is_refused_in_both_directions() {
     let one = Node::start(1, OURS);
     let two = Node::start(2, THEIRS);
     let mut three = Node::start(3, OURS);
-    acquaint(&[&one, &two, &three]);
+    connect_all(&[&one, &two, &three]);
     assert_eq!(one.refuses(2).await, Refusal::Stranger);
     assert_eq!(two.refuses(3).await, Refusal::Stranger);
     three.sees(LinkEvent::Up(1)).await;
@@ -245,7 +245,7 @@ async fn during_a_replacement_nodes_link_with_those_one_round_ahead_or_behind() 
         for (first, second) in [(behind, ahead), (ahead, behind)] {
             let mut one = start(1, rounds[first].0, rounds[first].1);
             let two = start(2, rounds[second].0, rounds[second].1);
-            acquaint(&[&one, &two]);
+            connect_all(&[&one, &two]);
             if ahead - behind == 1 {
                 one.sees(LinkEvent::Up(2)).await;
             } else {
@@ -257,9 +257,9 @@ async fn during_a_replacement_nodes_link_with_those_one_round_ahead_or_behind() 
 
 /// Takes any server: what a forger would do.
 #[derive(Debug)]
-struct Gullible;
+struct AcceptAnyCertificate;
 
-impl ServerCertVerifier for Gullible {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -305,7 +305,7 @@ async fn forge(
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Gullible));
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate));
     let mut tls = match secret {
         Some(secret) => {
             let (chain, key, _) = identity::issue(&ClusterKey::parse(secret).unwrap(), 1).unwrap();
@@ -541,14 +541,14 @@ async fn start_again(config: LinkConfig) -> Node {
 }
 
 /// A node that can crash: its runtime vanishes without closing any connection.
-struct Mortal {
+struct Crashable {
     node: Node,
     end: tokio::sync::oneshot::Sender<()>,
     thread: std::thread::JoinHandle<()>,
 }
 
-impl Mortal {
-    fn start(config: LinkConfig) -> Mortal {
+impl Crashable {
+    fn start(config: LinkConfig) -> Crashable {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -561,7 +561,7 @@ impl Mortal {
             // It ends when `end` is used or dropped; either is its death.
             let _ = runtime.block_on(ended);
         });
-        Mortal { node, end, thread }
+        Crashable { node, end, thread }
     }
 
     fn die(self) {
@@ -573,31 +573,35 @@ impl Mortal {
 }
 
 /// No idle timeout is needed: the new process resets any peer that still sends to the old one.
-async fn dies_and_returns(mortal_id: u64, other_id: u64) {
+async fn dies_and_returns(crashing_id: u64, other_id: u64) {
     let patient = |id| LinkConfig {
         detect: LONG * 2,
         ..config(id, OURS)
     };
     let mut other = Node::with(patient(other_id));
-    let mortal = Mortal::start(patient(mortal_id));
-    let peers = [other.peer(), mortal.node.peer()];
-    let listen = mortal.node.peer().at;
-    acquaint(&[&other, &mortal.node]);
-    other.sees(LinkEvent::Up(mortal_id)).await;
-    mortal.die();
+    let crashing = Crashable::start(patient(crashing_id));
+    let peers = [other.peer(), crashing.node.peer()];
+    let listen = crashing.node.peer().at;
+    connect_all(&[&other, &crashing.node]);
+    other.sees(LinkEvent::Up(crashing_id)).await;
+    crashing.die();
     let mut again = start_again(LinkConfig {
         listen,
-        ..patient(mortal_id)
+        ..patient(crashing_id)
     })
     .await;
     again.quic.set_peers(&peers);
     // The frame may or may not be sent; either way it is lost with the link.
-    other.quic.send(mortal_id, Purpose::Raft, b"lost".to_vec());
+    other
+        .quic
+        .send(crashing_id, Purpose::Raft, b"lost".to_vec());
     again.sees(LinkEvent::Up(other_id)).await;
-    other.sees(LinkEvent::Down(mortal_id)).await;
-    other.sees(LinkEvent::Up(mortal_id)).await;
+    other.sees(LinkEvent::Down(crashing_id)).await;
+    other.sees(LinkEvent::Up(crashing_id)).await;
     again.sends(other_id, Purpose::Raft, b"again");
-    other.sees(frame(mortal_id, Purpose::Raft, b"again")).await;
+    other
+        .sees(frame(crashing_id, Purpose::Raft, b"again"))
+        .await;
 }
 
 #[tokio::test]
@@ -617,10 +621,10 @@ async fn a_node_that_falls_silent_is_down() {
         ..config(id, OURS)
     };
     let mut one = Node::with(hasty(1));
-    let mortal = Mortal::start(hasty(2));
-    acquaint(&[&one, &mortal.node]);
+    let crashing = Crashable::start(hasty(2));
+    connect_all(&[&one, &crashing.node]);
     one.sees(LinkEvent::Up(2)).await;
-    mortal.die();
+    crashing.die();
     one.sees(LinkEvent::Down(2)).await;
     assert_eq!(one.quic.refusal(2), Some(Refusal::Silent));
     assert!(!one.quic.send(2, Purpose::Raft, Vec::new()));

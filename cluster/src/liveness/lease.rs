@@ -81,7 +81,7 @@ pub enum Answer {
 
 /// The result of a tick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ticked {
+pub enum TickResult {
     /// The tick was on time.
     OnTime,
     /// The node stalled for this long, and may not send until it is granted a fresh lease.
@@ -169,19 +169,19 @@ impl Holder {
     }
 
     /// The node's own tick. A late tick means that the node stalled, and voids its lease and earlier requests.
-    pub fn tick(&mut self, now: Instant) -> Ticked {
+    pub fn tick(&mut self, now: Instant) -> TickResult {
         let late = self.lateness(now);
         self.ticked_at = now;
         if late <= self.times.late {
-            return Ticked::OnTime;
+            return TickResult::OnTime;
         }
         if planted("pause-unnoticed") {
             self.until = self.until.map(|until| until + late);
-            return Ticked::OnTime;
+            return TickResult::OnTime;
         }
         self.until = None;
         self.waiting.clear();
-        Ticked::Stalled(late)
+        TickResult::Stalled(late)
     }
 
     fn lateness(&self, now: Instant) -> Duration {
@@ -414,7 +414,7 @@ mod tests {
 
     fn ticking(holder: &mut Holder, from: u64, to: u64) {
         for ms in (from..=to).step_by(10) {
-            assert_eq!(holder.tick(at(ms)), Ticked::OnTime);
+            assert_eq!(holder.tick(at(ms)), TickResult::OnTime);
         }
     }
 
@@ -497,7 +497,7 @@ mod tests {
         assert!(holder.may_send(at(145)) && !holder.may_send(at(146)));
         assert_eq!(
             holder.tick(at(150)),
-            Ticked::Stalled(Duration::from_millis(130))
+            TickResult::Stalled(Duration::from_millis(130))
         );
         assert!(!holder.may_send(at(150)));
         // A response to a request from before the stall is ignored.

@@ -53,7 +53,7 @@ fn check(bytes: &[u8]) -> Result<(Scan, usize), ScanError> {
             assert_eq!(
                 bytes.get(at..at + payload.len()),
                 Some(payload),
-                "the payload is not where it is said"
+                "the payload is not at its reported offset"
             );
         }
         push_record(&mut group, &record);

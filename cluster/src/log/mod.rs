@@ -77,7 +77,7 @@ struct Place {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Next {
     Missing,
-    InFlightBatch,
+    Allocating,
     Ready,
 }
 
@@ -441,7 +441,7 @@ impl Shared {
             None => self.submit(group),
         }
         if inner.next == Next::Missing && inner.end > self.segment_len / 2 {
-            inner.next = Next::InFlightBatch;
+            inner.next = Next::Allocating;
             let file = recover::segment_name(inner.segment + 1).into();
             let shared = self.clone();
             let len = self.segment_len;

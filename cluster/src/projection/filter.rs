@@ -238,7 +238,7 @@ impl<'a> Facts<'a> {
             take(Key::Id(id));
         }
         for number in self.numbers() {
-            take(Key::Number(tail(&spelled(number))));
+            take(Key::Number(tail(&normalize(number))));
         }
         for trunk in self.trunk.iter().chain(&self.callee_trunk) {
             take(Key::Trunk(&trunk.0));
@@ -300,7 +300,7 @@ impl Wanted {
         let prefix = filter.number.as_deref().and_then(prefix);
         let is_prefix = prefix.is_some();
         let includes_received = filter.includes_received;
-        let number = prefix.or_else(|| Some(spelled(filter.number.as_deref()?).into_owned()));
+        let number = prefix.or_else(|| Some(normalize(filter.number.as_deref()?).into_owned()));
         Wanted {
             series: Series::Cdrs,
             since,
@@ -408,15 +408,15 @@ impl Wanted {
     fn has_number(&self, facts: &Facts<'_>, number: &str, is_own: bool) -> bool {
         let is_wanted = |found: &str| match self.is_prefix {
             true => dialled(found).is_some_and(|digits| digits.starts_with(number)),
-            false => is_same(&spelled(found), number),
+            false => is_same(&normalize(found), number),
         };
         if !is_own {
             // A call from a gateway has no `callee_caller_id`.
-            let shown = match &facts.callee_caller_id {
+            let presented = match &facts.callee_caller_id {
                 None if !facts.is_withheld() => facts.presented_caller_id.as_ref(),
                 caller_id => caller_id.as_ref(),
             };
-            is_wanted(&facts.to) || shown.is_some_and(|caller_id| is_wanted(&caller_id.0))
+            is_wanted(&facts.to) || presented.is_some_and(|caller_id| is_wanted(&caller_id.0))
         } else if self.hides_withheld && facts.is_withheld() {
             is_wanted(&facts.to)
         } else {
@@ -454,7 +454,7 @@ impl Wanted {
 
 /// Strips the formatting from a number, so that `+31 (0)20 123-4567`, `0031201234567`, `tel:+31201234567` and `020
 /// 1234567` end alike. Other text, such as `anonymous`, is converted to lower case.
-fn spelled(text: &str) -> Cow<'_, str> {
+fn normalize(text: &str) -> Cow<'_, str> {
     let text = text.trim();
     let bare = ["sip:", "sips:", "tel:"].into_iter().find_map(|scheme| {
         text.get(..scheme.len())
@@ -517,7 +517,7 @@ pub fn is_withheld(direction: &str, from: &str, presented: &str) -> bool {
 
 /// Whether two texts name one number, each in any usual spelling.
 pub fn is_same_number(one: &str, other: &str) -> bool {
-    is_same(&spelled(one), &spelled(other))
+    is_same(&normalize(one), &normalize(other))
 }
 
 /// Whether two spelled numbers are one: one may lack the code of its country or region.
@@ -536,12 +536,14 @@ fn is_same(one: &str, other: &str) -> bool {
 }
 
 /// The suffix that all spellings of the same number share.
-fn tail(spelled: &str) -> &str {
-    let is_long = spelled.len() > LOCAL && spelled.bytes().all(|byte| byte.is_ascii_digit());
+fn tail(normalized: &str) -> &str {
+    let is_long = normalized.len() > LOCAL && normalized.bytes().all(|byte| byte.is_ascii_digit());
     if is_long {
-        spelled.get(spelled.len() - LOCAL..).unwrap_or(spelled)
+        normalized
+            .get(normalized.len() - LOCAL..)
+            .unwrap_or(normalized)
     } else {
-        spelled
+        normalized
     }
 }
 
@@ -567,20 +569,26 @@ mod tests {
         ];
         for one in usual {
             for other in usual {
-                assert!(is_same(&spelled(one), &spelled(other)), "{one} {other}");
-                assert_eq!(tail(&spelled(one)), "1234567");
+                assert!(is_same(&normalize(one), &normalize(other)), "{one} {other}");
+                assert_eq!(tail(&normalize(one)), "1234567");
             }
             for other in ["+31201234568", "112", "4567", "anonymous", "", "0"] {
-                assert!(!is_same(&spelled(one), &spelled(other)), "{one} {other}");
+                assert!(
+                    !is_same(&normalize(one), &normalize(other)),
+                    "{one} {other}"
+                );
             }
         }
         // An extension is not the end of a number, and 112 not that of 5112.
         assert!(
-            is_same(&spelled("112"), &spelled("112"))
-                && !is_same(&spelled("5112"), &spelled("112"))
+            is_same(&normalize("112"), &normalize("112"))
+                && !is_same(&normalize("5112"), &normalize("112"))
         );
-        assert!(is_same(&spelled("Anonymous"), &spelled("anonymous")));
-        assert!(is_same(&spelled("0"), &spelled("0")) && !is_same(&spelled("0"), &spelled("00")));
+        assert!(is_same(&normalize("Anonymous"), &normalize("anonymous")));
+        assert!(
+            is_same(&normalize("0"), &normalize("0"))
+                && !is_same(&normalize("0"), &normalize("00"))
+        );
     }
 
     fn has(to: &str, more: &str, filter: &CdrFilter) -> bool {

@@ -11,9 +11,9 @@ mod backup;
 mod expiry;
 mod filter;
 mod gaps;
-mod growing;
 mod index;
 mod line;
+mod memory_index;
 mod reader;
 mod recover;
 mod retention;
@@ -32,10 +32,10 @@ use env::{Disk, DiskOp, Lane};
 pub use filter::{CdrFilter, is_same_number, is_withheld};
 use gaps::Gaps;
 pub(crate) use gaps::{Lines, Span};
-use growing::Growing;
 use index::Index;
 use machine::Instant;
 use machine::museum::planted;
+use memory_index::MemoryIndex;
 use record::Cdr;
 pub use retention::Retention;
 pub use search::{CdrSearch, Unwritten};
@@ -64,7 +64,7 @@ pub struct Projection {
     file_len: u64,
     inner: Mutex<Inner>,
     /// Locked only by searches, never by the writer.
-    growing: Mutex<Growing>,
+    memory_index: Mutex<MemoryIndex>,
     /// Locked after `inner`, where both are.
     rollups: Mutex<usage::Catalog>,
 }
@@ -162,13 +162,13 @@ impl Projection {
         for (from, to) in spans.map_err(|error| failed(".", error))? {
             inner.gaps.open(from, to);
         }
-        let (growing, rollups) = Default::default();
+        let (memory_index, rollups) = Default::default();
         Ok(Arc::new(Projection {
             series,
             disk,
             file_len,
             inner: Mutex::new(inner),
-            growing,
+            memory_index,
             rollups,
         }))
     }

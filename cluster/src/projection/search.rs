@@ -336,7 +336,7 @@ impl Projection {
         let places = match index {
             Some(index) => index.places(disk, wanted),
             None => self
-                .growing
+                .memory_index
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .places(disk, (name, *len), wanted),

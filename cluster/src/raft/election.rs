@@ -64,7 +64,7 @@ pub(super) async fn run(raft: Raft, mut rng: Rng) {
             if planted("followers-sleep-on") && matches!(raft.group.leader().0, Leader::Other(_)) {
                 continue;
             }
-            if raft.has_vote() && raft.witness.has_asked() {
+            if raft.has_vote() && raft.rollback_guard.has_checked() {
                 rounds.push(TypeConfig::timeout(
                     election.detect * VOTE_TIMEOUT_FACTOR,
                     pre_vote(&raft),

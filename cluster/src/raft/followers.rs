@@ -55,7 +55,7 @@ struct Sent {
     term: u64,
     at: Instant,
     /// Whether it has entries that are not committed yet. The follower may defer writing others.
-    is_awaited: bool,
+    has_uncommitted: bool,
 }
 
 /// Wakes the task that replicates entries to a follower.
@@ -98,13 +98,20 @@ impl Followers {
     }
 
     /// A request of this term goes to a follower.
-    pub(super) fn sent(&self, to: u64, ticket: Ticket, term: u64, at: Instant, is_awaited: bool) {
+    pub(super) fn sent(
+        &self,
+        to: u64,
+        ticket: Ticket,
+        term: u64,
+        at: Instant,
+        has_uncommitted: bool,
+    ) {
         let mut known = self.lock();
         known.followers.entry(to).or_default().sent(Sent {
             ticket,
             term,
             at,
-            is_awaited,
+            has_uncommitted,
         });
     }
 
@@ -126,7 +133,10 @@ impl Followers {
     /// Whether a follower receives each entry at once.
     pub(super) fn is_close(&self, node: u64, now: Instant) -> bool {
         let mut known = self.lock();
-        if known.chosen_at.is_none_or(|at| now.since(at) >= CHOICE) {
+        if known
+            .chosen_at
+            .is_none_or(|at| now.since(at) >= RECHOOSE_EVERY)
+        {
             known.choose(now);
         }
         known.close.contains(&node)
@@ -219,7 +229,7 @@ impl Follower {
             return;
         }
         self.acknowledged = self.acknowledged.max(Some((newest.term, newest.at)));
-        if newest.is_awaited {
+        if newest.has_uncommitted {
             self.delay = (self.delay * 7 + now.since(newest.at)) / 8;
         }
     }
@@ -227,7 +237,7 @@ impl Follower {
     /// The follower's response time, including the age of outstanding requests.
     fn delay(&self, now: Instant) -> Duration {
         let late = |sent: &Sent| {
-            now.since(if sent.is_awaited {
+            now.since(if sent.has_uncommitted {
                 sent.at
             } else {
                 sent.at + BATCH_DELAY * 2
@@ -240,7 +250,7 @@ impl Follower {
 /// The batching delay for followers that are not close.
 pub(super) const BATCH_DELAY: Duration = Duration::from_millis(100);
 /// For how long a choice stands.
-const CHOICE: Duration = Duration::from_millis(200);
+const RECHOOSE_EVERY: Duration = Duration::from_millis(200);
 /// In a cluster of three both followers are close: the quicker one decides how long a commit takes.
 const CLOSE_MIN: usize = 2;
 /// A node without a vote gets one heartbeat in four: well within the time that an answer to entries may take.
@@ -266,7 +276,7 @@ mod tests {
             ticket,
             term,
             at,
-            is_awaited: true,
+            has_uncommitted: true,
         }
     }
 
@@ -282,13 +292,13 @@ mod tests {
         assert_eq!(
             follower.acknowledged,
             Some((7, at(120))),
-            "an older one says nothing new"
+            "an older acknowledgement changes nothing"
         );
         follower.answered(ticket(4), false, at(500));
         assert_eq!(
             follower.acknowledged,
             Some((7, at(120))),
-            "a refusal follows nobody"
+            "a refusal is no acknowledgement"
         );
         follower.answered(ticket(9), true, at(500));
         assert_eq!(follower.acknowledged, Some((7, at(120))), "never asked");
@@ -370,7 +380,7 @@ mod tests {
     fn deferred_writes_of_committed_entries_do_not_count_as_delay() {
         let mut follower = Follower::default();
         follower.sent(Sent {
-            is_awaited: false,
+            has_uncommitted: false,
             ..sent(ticket(1), 1, at(0))
         });
         assert_eq!(

@@ -110,7 +110,7 @@ impl Group {
 
     /// Starts a group without ticks or heartbeats: its leader leads until [`stand`](Group::stand) is called on another
     /// node.
-    pub(crate) async fn start_quiet(mut begin: GroupParams) -> Result<Group, Stopped> {
+    pub(crate) async fn start_without_heartbeats(mut begin: GroupParams) -> Result<Group, Stopped> {
         let mut config = Config {
             enable_tick: false,
 
@@ -132,7 +132,7 @@ impl Group {
     ///
     /// Returns whether the group waits for its founder: a majority has no entry, and this node has voted, after which
     /// openraft lets it neither found the group nor stand.
-    pub(crate) async fn stand(self, voters: Vec<NodeId>) -> bool {
+    pub(crate) async fn campaign(self, voters: Vec<NodeId>) -> bool {
         let known = || {
             self.scope(
                 self.raft
@@ -172,7 +172,7 @@ impl Group {
                 // transfer until an ordinary election has reconciled them. If Raft has stopped, the node exits.
                 let _ = self.scope(self.raft.trigger().elect(false)).await;
             }
-            self.succeed().await;
+            self.replace_leader().await;
         } else if let Err(error) = self.scope(self.raft.initialize(members)).await {
             tracing::debug!(%error, "another node founds the group");
             return self.log.last().is_none();
@@ -287,7 +287,7 @@ impl Group {
 
     /// Stands for election in the place of a leader whose process has ended, as if it had handed over its lead:
     /// the others vote without waiting for its silence. Votes need no such wait to be safe.
-    pub(crate) async fn succeed(&self) {
+    pub(crate) async fn replace_leader(&self) {
         let known = self.raft.with_raft_state(|state| *state.vote_ref());
         let stand = async {
             // The old leader's last log id is unknown. A voter with a longer log still rejects this candidate.

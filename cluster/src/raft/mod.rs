@@ -18,12 +18,12 @@ mod pending_answers;
 mod pipeline;
 pub(crate) mod removal;
 mod repair;
+mod rollback_guard;
 mod runtime;
 mod snapshot_transfer;
 mod store;
 mod types;
 mod voters;
-mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,8 +51,8 @@ use crate::replica::Replica;
 use frame::{Answer, Frame, Request};
 use machine::{Unpack, newest};
 use newcomer::Newcomer;
+use rollback_guard::RollbackGuard;
 use types::TypeConfig;
-use witness::Witness;
 
 pub(crate) use frame::of_shard;
 pub(crate) use group::{Group, GroupParams};
@@ -65,9 +65,9 @@ pub use open_error::OpenError;
 pub(crate) use pending_answers::PendingAnswers;
 pub use repair::{Repair, RepairError};
 pub(crate) use repair::{condemn, read_divergence};
+pub use rollback_guard::OlderCopy;
+pub(crate) use rollback_guard::{read_older_copy, report_durable};
 pub(crate) use store::written_from;
-pub use witness::OlderCopy;
-pub(crate) use witness::{read_older_copy, report_durable};
 
 /// Why consensus can't begin.
 #[derive(Debug, Error)]
@@ -113,7 +113,7 @@ pub(crate) struct Raft {
     node: NodeId,
     replica: Arc<Replica>,
     newcomer: Arc<Newcomer>,
-    witness: Arc<Witness>,
+    rollback_guard: Arc<RollbackGuard>,
     election: Arc<election::Election>,
 }
 
@@ -192,7 +192,7 @@ impl Raft {
         let newcomer = Newcomer::open(seams.disk.clone(), rng, (is_empty, linked), waiting).await;
         let newcomer = newcomer.map_err(|error| RaftError::Stopped(Stopped::new(&error)))?;
         begin.detect = if linked { begin.detect } else { ALONE };
-        let may_forget = !is_empty && linked;
+        let has_state = !is_empty && linked;
         let config = config(begin.detect);
         let detect = begin.detect;
         let timer_rng = ::machine::Rng::seeded(std::array::from_fn(|at| {
@@ -202,17 +202,17 @@ impl Raft {
             .await
             .map_err(RaftError::Stopped)?;
         let newcomer = Arc::new(newcomer);
-        let witness = Arc::new(Witness::new(may_forget));
+        let rollback_guard = Arc::new(RollbackGuard::new(has_state));
         let election = Arc::new(election::Election::new(detect, group.exchange.now()));
         let raft = Raft {
             group,
             node,
             replica,
             newcomer,
-            witness,
+            rollback_guard,
             election,
         };
-        raft.stand(linked).await.map_err(RaftError::Stopped)?;
+        raft.campaign(linked).await.map_err(RaftError::Stopped)?;
         if linked {
             let group = raft.group.clone();
             let elections = election::run(raft.clone(), timer_rng);
@@ -227,7 +227,7 @@ impl Raft {
     }
 
     /// A sole voter stands for election at once. Without links it is the only node.
-    async fn stand(&self, linked: bool) -> Result<(), Stopped> {
+    async fn campaign(&self, linked: bool) -> Result<(), Stopped> {
         let stopped = |error: &dyn std::fmt::Display| Stopped::new(&error.to_string());
         let begin = async {
             let is_initialized = self
@@ -415,12 +415,14 @@ impl Raft {
 
     /// Records another node's report of its durable index.
     pub(crate) fn kept(&self, by: NodeId, upto: u64) {
-        self.witness.record_durable(by, upto);
+        self.rollback_guard.record_durable(by, upto);
     }
 
     /// Why it has stopped, if it has.
     pub(crate) fn stopped(&self) -> Option<Stopped> {
-        self.witness.stopped().or_else(|| self.group.stopped())
+        self.rollback_guard
+            .stopped()
+            .or_else(|| self.group.stopped())
     }
 
     /// Whether a node is running with a different disk from the one that the cluster knows.
@@ -430,7 +432,7 @@ impl Raft {
     }
 
     /// Hands the lead to the voter that is furthest, if this node leads and there is another.
-    pub(crate) async fn hand_over(&self) {
+    pub(crate) async fn transfer_leadership(&self) {
         if self.group.leader().0 != Leader::Me || self.stopped().is_some() {
             return;
         }
@@ -438,14 +440,14 @@ impl Raft {
         let others = members.iter().filter(|member| {
             member.is_voter && member.node != self.node && member.matched.is_some()
         });
-        let Some(heir) =
+        let Some(successor) =
             others.max_by_key(|member| (member.matched, std::cmp::Reverse(member.node)))
         else {
             return;
         };
         if self
             .group
-            .scope(self.group.raft.trigger().transfer_leader(heir.node.0))
+            .scope(self.group.raft.trigger().transfer_leader(successor.node.0))
             .await
             .is_err()
         {
@@ -454,8 +456,8 @@ impl Raft {
         let mut raft = self.clone();
         let over =
             async { while raft.group.leader().0 == Leader::Me && raft.group.changed().await {} };
-        if TypeConfig::timeout(HAND_OVER_WITHIN, over).await.is_err() {
-            tracing::warn!(heir = %heir.node, "the leadership transfer timed out; the other nodes will elect a leader");
+        if TypeConfig::timeout(TRANSFER_TIMEOUT, over).await.is_err() {
+            tracing::warn!(successor = %successor.node, "the leadership transfer timed out; the other nodes will elect a leader");
         }
     }
 }
@@ -489,7 +491,7 @@ fn config(detect: Duration) -> Config {
 pub(crate) struct Place(Option<(machine::Label, machine::SnapshotFile)>);
 
 /// After this timeout, the remaining nodes elect a leader by themselves.
-const HAND_OVER_WITHIN: Duration = Duration::from_millis(500);
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
 /// A hundred years. No read relies on leadership alone, so safety does not depend on this value.
 const LEAD_MS: u64 = 100 * 365 * 86_400_000;
 const ELECTION_MAX: Duration = Duration::from_secs(30);

@@ -21,8 +21,8 @@ use record::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::frame::{Answer, Request};
+use super::rollback_guard::check_disk_age;
 use super::types::{self, TypeConfig};
-use super::witness::check_disk_age;
 use super::{Leader, Raft, Stopped};
 use crate::codec;
 use crate::log::{perform, read_file};
@@ -32,7 +32,7 @@ use crate::log::{perform, read_file};
 pub struct Waiting(Arc<Mutex<String>>);
 
 impl Waiting {
-    /// The sentence.
+    /// The message.
     pub fn words(&self) -> String {
         self.0
             .lock()
@@ -41,16 +41,16 @@ impl Waiting {
     }
 
     /// Sets the message, and logs it if it has changed.
-    pub(crate) fn set(&self, words: String) {
+    pub(crate) fn set(&self, message: String) {
         if planted("newcomer-says-nothing") {
             return;
         }
         let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if *current != words {
-            if !words.is_empty() {
-                tracing::warn!("{words}");
+        if *current != message {
+            if !message.is_empty() {
+                tracing::warn!("{message}");
             }
-            *current = words;
+            *current = message;
         }
     }
 }
@@ -103,9 +103,9 @@ pub(super) struct Newcomer {
     /// It has state to lose, or was admitted: it is an ordinary member.
     settled: AtomicBool,
     /// A leader may replicate to it.
-    welcome: AtomicBool,
+    accepts_entries: AtomicBool,
     /// The nodes that have sent a request, and so can be queried.
-    callers: Mutex<BTreeSet<u64>>,
+    requesters: Mutex<BTreeSet<u64>>,
     /// The nodes that came back with another disk, and the time of their last such request.
     lost: Mutex<BTreeMap<u64, Instant>>,
     waiting: Waiting,
@@ -133,8 +133,8 @@ impl Newcomer {
             disk,
             origin: Mutex::new(origin.clone().unwrap_or_default()),
             settled: AtomicBool::new(settled),
-            welcome: AtomicBool::default(),
-            callers: Mutex::default(),
+            accepts_entries: AtomicBool::default(),
+            requesters: Mutex::default(),
             lost: Mutex::default(),
             waiting,
         };
@@ -183,7 +183,7 @@ impl Newcomer {
 impl Raft {
     /// Whether requests of Raft's may be answered: a vote, or what a leader wants kept.
     pub(super) async fn accepts(&self, from: NodeId, request: &Request) -> bool {
-        if !self.witness.has_asked() {
+        if !self.rollback_guard.has_checked() {
             return false;
         }
         if planted("newcomer-votes") {
@@ -195,7 +195,7 @@ impl Raft {
             Request::Vote(_) | Request::PreVote(_) | Request::Transfer(_)
         );
         if newcomer.settled.load(Ordering::Relaxed)
-            || (!is_vote && newcomer.welcome.load(Ordering::Relaxed))
+            || (!is_vote && newcomer.accepts_entries.load(Ordering::Relaxed))
         {
             return true;
         }
@@ -205,7 +205,7 @@ impl Raft {
             newcomer.settled.store(true, Ordering::Relaxed);
             return true;
         }
-        lock(&newcomer.callers).insert(from.0);
+        lock(&newcomer.requesters).insert(from.0);
         if !is_vote
             && self
                 .ask(vec![from.0])
@@ -213,7 +213,7 @@ impl Raft {
                 .values()
                 .any(Met::can_replicate)
         {
-            newcomer.welcome.store(true, Ordering::Relaxed);
+            newcomer.accepts_entries.store(true, Ordering::Relaxed);
             return true;
         }
         false
@@ -262,11 +262,11 @@ impl Raft {
         let is_voter = members
             .iter()
             .any(|member| member.node == node && member.is_voter);
-        let (has_lived, last) = self
+        let (has_booted, last) = self
             .replica
-            .read(|state| (state.has_lived(node), state.last_id()));
+            .read(|state| (state.has_booted(node), state.last_id()));
         let last = members.iter().map(|member| member.node).chain(last).max();
-        let mut is_used = is_voter || has_lived;
+        let mut is_used = is_voter || has_booted;
         if planted("used-id-taken-again") {
             is_used = false;
         }
@@ -320,14 +320,14 @@ impl Raft {
             }
             self.newcomer
                 .waiting
-                .set(self.words(peers, &answers, joins));
+                .set(self.waiting_message(peers, &answers, joins));
             let nodes: Vec<u64> = others
-                .union(&lock(&self.newcomer.callers))
+                .union(&lock(&self.newcomer.requesters))
                 .copied()
                 .collect();
             answers = self.ask(nodes).await;
             self.newcomer
-                .welcome
+                .accepts_entries
                 .store(answers.values().any(Met::can_replicate), Ordering::Relaxed);
             let is_known = answers
                 .values()
@@ -420,7 +420,7 @@ impl Raft {
     }
 
     /// The message that describes what this node is waiting for.
-    fn words(&self, peers: &[Peer], answers: &BTreeMap<u64, Met>, joins: bool) -> String {
+    fn waiting_message(&self, peers: &[Peer], answers: &BTreeMap<u64, Met>, joins: bool) -> String {
         let node = self.node;
         let known = answers.iter().filter_map(|(of, met)| match met {
             Met::Cluster { is_used, next, .. } => Some((of, *is_used, *next)),
@@ -444,19 +444,19 @@ impl Raft {
                 )
             }
             None => {
-                let silent = peers
+                let unreachable = peers
                     .iter()
                     .filter(|peer| peer.node != node.0 && !answers.contains_key(&peer.node));
-                let silent: Vec<String> = silent
+                let unreachable: Vec<String> = unreachable
                     .map(|peer| format!("{}@{}", peer.node, peer.at))
                     .collect();
                 format!(
                     "the data directory is empty: a cluster is founded once every node in cluster.peers \
                      reports an empty one too. No response yet from {}",
-                    if silent.is_empty() {
+                    if unreachable.is_empty() {
                         "nodes that may know this one".to_owned()
                     } else {
-                        silent.join(", ")
+                        unreachable.join(", ")
                     }
                 )
             }

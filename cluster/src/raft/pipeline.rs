@@ -34,31 +34,31 @@ pub(super) struct Pipeline<S> {
     covered: Option<LogId>,
     /// The response timeout.
     response_timeout: Duration,
-    alarm: Option<Alarm>,
+    alarm: Option<Timer>,
     /// Of a heartbeat there is none: it goes at once.
     schedule: Option<Schedule>,
-    over: bool,
+    is_finished: bool,
 }
 
-type Alarm = Pin<Box<dyn Future<Output = ()> + Send>>;
+type Timer = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Schedules the entries and commit notifications for one follower.
 struct Schedule {
     signal: Arc<Signal>,
     /// Whether it waits for something that has happened since the last request.
-    is_woken: bool,
+    is_signalled: bool,
     /// When one that is not close gets its next entries.
     due: Instant,
     /// A commit of entries that it has, and until when that may wait for the next entries.
     commit_notice: Option<(AppendEntriesRequest<TypeConfig>, Instant)>,
-    alarm: Option<Alarm>,
+    alarm: Option<Timer>,
 }
 
 impl Schedule {
     fn new(signal: Arc<Signal>) -> Schedule {
         Schedule {
             signal,
-            is_woken: false,
+            is_signalled: false,
             due: Instant::ZERO,
             commit_notice: None,
             alarm: None,
@@ -67,10 +67,10 @@ impl Schedule {
 
     /// Whether it is to get what there is.
     fn is_due(&mut self, channel: &Channel, to: u64, cx: &mut Context<'_>) -> bool {
-        self.is_woken |= self.signal.take_raised(cx);
-        self.is_woken
+        self.is_signalled |= self.signal.take_raised(cx);
+        self.is_signalled
             || channel.followers().is_close(to, channel.now())
-            || Self::passed(&mut self.alarm, self.due, channel, cx)
+            || Self::has_passed(&mut self.alarm, self.due, channel, cx)
     }
 
     /// The deferred commit notification, once it is due.
@@ -80,7 +80,7 @@ impl Schedule {
         cx: &mut Context<'_>,
     ) -> Option<AppendEntriesRequest<TypeConfig>> {
         let (_, until) = self.commit_notice.as_ref()?;
-        let is_time = self.is_woken || Self::passed(&mut self.alarm, *until, channel, cx);
+        let is_time = self.is_signalled || Self::has_passed(&mut self.alarm, *until, channel, cx);
         if !is_time {
             return None;
         }
@@ -88,8 +88,8 @@ impl Schedule {
     }
 
     /// Whether it is so late; if not, the task is woken then.
-    fn passed(
-        alarm: &mut Option<Alarm>,
+    fn has_passed(
+        alarm: &mut Option<Timer>,
         at: Instant,
         channel: &Channel,
         cx: &mut Context<'_>,
@@ -113,7 +113,7 @@ impl Schedule {
             .sum();
         let is_full = weight >= WEIGHT_MAX || request.entries.len() as u64 >= PAYLOAD_ENTRIES_MAX;
         self.due = if is_full { now } else { now + BATCH_DELAY };
-        self.is_woken = false;
+        self.is_signalled = false;
         self.commit_notice = None;
     }
 }
@@ -147,7 +147,7 @@ where
             response_timeout,
             alarm: None,
             schedule,
-            over: false,
+            is_finished: false,
         }
     }
 
@@ -166,7 +166,7 @@ where
     ) -> Option<AppendEntriesRequest<TypeConfig>> {
         let is_commit_notice = self.is_commit_notice(&request);
         match &mut self.schedule {
-            Some(schedule) if is_commit_notice && !schedule.is_woken => {
+            Some(schedule) if is_commit_notice && !schedule.is_signalled => {
                 let rest = || self.channel.now() + COMMIT_NOTICE_DELAY;
                 let until = schedule
                     .commit_notice
@@ -229,13 +229,13 @@ where
             // Nothing can conflict with nothing.
             return self.fail();
         }
-        self.over = !is_success;
+        self.is_finished = !is_success;
         Ok(response.into_stream_result(prev, last))
     }
 
     /// Ends the conversation.
     fn fail<T>(&mut self) -> Result<T, RPCError<TypeConfig>> {
-        self.over = true;
+        self.is_finished = true;
         Err(Unreachable::from_string(format_args!("node {} does not respond", self.to)).into())
     }
 
@@ -270,7 +270,7 @@ where
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = &mut *self;
-        if this.over {
+        if this.is_finished {
             return Poll::Ready(None);
         }
         match this.channel.poll_answer(cx) {
@@ -308,7 +308,7 @@ where
             return Poll::Ready(Some(this.fail()));
         }
         if this.input.is_none() && this.window.is_empty() {
-            this.over = true;
+            this.is_finished = true;
             return Poll::Ready(None);
         }
         if this.is_late(cx) {

@@ -22,7 +22,7 @@ use super::exchange::Exchange;
 use super::frame::{Answer, Frame, Request};
 use super::machine::{Label, name_of, newest};
 use super::types::{Place, TypeConfig, from_position};
-use super::{OpenError, Raft, store, witness};
+use super::{OpenError, Raft, rollback_guard, store};
 use crate::codec;
 use crate::log::{Log, perform, read_file};
 use crate::model::shard::ShardId;
@@ -86,7 +86,7 @@ pub enum RepairError {
     #[error(
         "no other node provides its state: at least one must be running, be ready, and list this node as a member"
     )]
-    Nobody,
+    NoSource,
 }
 
 /// A node's disk, while its server does not run.
@@ -100,7 +100,7 @@ pub struct Repair {
     purged: u64,
     voters: BTreeSet<u64>,
     /// The other voters that answer, and how far their logs reach.
-    there: Vec<(u64, u64)>,
+    reachable: Vec<(u64, u64)>,
     committed: u64,
 }
 
@@ -155,7 +155,7 @@ impl Repair {
         );
         let committed = log.committed().map_or(0, |at| at.index);
         let purged = log.purged().map_or(0, |at| at.index);
-        let there = Vec::new();
+
         let mut repair = Repair {
             node,
             seams,
@@ -165,10 +165,10 @@ impl Repair {
             label,
             purged,
             voters,
-            there,
+            reachable: Vec::new(),
             committed,
         };
-        repair.there = repair.listen(repair.query_voters()).await;
+        repair.reachable = repair.listen(repair.query_voters()).await;
         Ok(repair)
     }
 
@@ -229,7 +229,9 @@ impl Repair {
             if there.len() == others.len() || self.exchange.now() >= deadline {
                 return there;
             }
-            self.exchange.sleep_until(self.exchange.now() + AGAIN).await;
+            self.exchange
+                .sleep_until(self.exchange.now() + RETRY_INTERVAL)
+                .await;
         }
     }
 
@@ -238,7 +240,7 @@ impl Repair {
     /// # Errors
     /// A majority is reachable, so nothing is lost.
     pub fn what_may_be_lost(&self) -> Result<String, RepairError> {
-        let mut there: Vec<u64> = self.there.iter().map(|(node, _)| *node).collect();
+        let mut there: Vec<u64> = self.reachable.iter().map(|(node, _)| *node).collect();
         there.push(self.node.0);
         if there.len() * 2 > self.voters.len() {
             return Err(RepairError::Majority {
@@ -255,7 +257,7 @@ impl Repair {
             .collect();
         let gone = gone.join(", ");
         let further = self
-            .there
+            .reachable
             .iter()
             .filter(|(_, reach)| *reach > last)
             .max_by_key(|(_, reach)| *reach);
@@ -309,7 +311,10 @@ impl Repair {
     /// # Errors
     /// No node provides its state, or the disk can't be written.
     pub async fn fetch_state(self) -> Result<u64, RepairError> {
-        let (index, bytes) = self.listen(self.fetch()).await.ok_or(RepairError::Nobody)?;
+        let (index, bytes) = self
+            .listen(self.fetch())
+            .await
+            .ok_or(RepairError::NoSource)?;
         let disk = &*self.seams.disk;
         // Until all is in its place, nothing starts from it.
         if read_divergence(disk)?.is_none() {
@@ -345,12 +350,14 @@ impl Repair {
     async fn fetch(&self) -> Option<(u64, Vec<u8>)> {
         let deadline = self.exchange.now() + FETCH_FOR;
         while self.exchange.now() < deadline {
-            for (node, _) in &self.there {
+            for (node, _) in &self.reachable {
                 if let Some(found) = self.fetch_from(*node).await {
                     return Some(found);
                 }
             }
-            self.exchange.sleep_until(self.exchange.now() + AGAIN).await;
+            self.exchange
+                .sleep_until(self.exchange.now() + RETRY_INTERVAL)
+                .await;
         }
         None
     }
@@ -392,7 +399,7 @@ impl Repair {
 pub(super) async fn respond(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Option<Answer> {
     let (index, exact, at) = match inquiry {
         Inquiry::Snapshot { index, exact, at } => (index, exact, at),
-        Inquiry::Kept => return Some(Answer::Told(witness::durable_reply(raft, from))),
+        Inquiry::Kept => return Some(Answer::Told(rollback_guard::durable_reply(raft, from))),
         Inquiry::Reach => {
             let last = raft
                 .group
@@ -402,9 +409,9 @@ pub(super) async fn respond(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Opti
         }
     };
     let snapshot = raft.group.raft.get_snapshot().await.ok()?;
-    let there =
+    let stored =
         snapshot.and_then(|stored| Some((stored.meta.last_log_id?.index, stored.snapshot.name)));
-    match there.filter(|(of, _)| if exact { *of == index } else { *of >= index }) {
+    match stored.filter(|(of, _)| if exact { *of == index } else { *of >= index }) {
         Some((index, name)) => {
             let disk = raft.newcomer.disk();
             let len = disk
@@ -487,7 +494,7 @@ const DIVERGED_FILE: &str = "differs";
 const CHUNK: usize = 1 << 20;
 const READ_AT_ONCE: u64 = 1_000;
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The higher id waits for two seconds before it dials the lower.
 const QUERY_FOR: Duration = Duration::from_secs(5);
 const FETCH_FOR: Duration = Duration::from_secs(60);

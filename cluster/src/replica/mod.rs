@@ -117,8 +117,8 @@ impl Replica {
             staged: AtomicU64::new(0),
             term: AtomicU64::new(0),
         };
-        replica.take_over_cdrs();
-        replica.take_over_audit_log();
+        replica.project_cdrs();
+        replica.project_audit_log();
         replica
     }
 
@@ -157,8 +157,8 @@ impl Replica {
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = state;
         self.marks().clear();
         self.applied.store(index, Ordering::Relaxed);
-        self.take_over_cdrs();
-        self.take_over_audit_log();
+        self.project_cdrs();
+        self.project_audit_log();
         if self.live.load(Ordering::Relaxed) {
             listeners.sink.replaced(index);
         }
@@ -167,7 +167,7 @@ impl Replica {
     }
 
     /// Passes a snapshot's CDRs that are on too few disks to the projection, ahead of any later CDR.
-    fn take_over_cdrs(&self) {
+    fn project_cdrs(&self) {
         self.read(|state| {
             for (number, cdr) in state.cdrs() {
                 self.projection.add(number, cdr);
@@ -176,7 +176,7 @@ impl Replica {
     }
 
     /// Passes the state's entries of the audit log to the files, unless they have them.
-    fn take_over_audit_log(&self) {
+    fn project_audit_log(&self) {
         let from = self.audit_files.newest().saturating_add(1);
         self.read(|state| {
             for (number, entry) in state.audit_from(from) {
@@ -326,7 +326,7 @@ impl Replicated for Replica {
             .iter()
             .any(|command| matches!(command, Command::Access(_)))
         {
-            self.take_over_audit_log();
+            self.project_audit_log();
         }
         if self.live.load(Ordering::Relaxed) {
             sink.deltas(index, deltas);

@@ -126,16 +126,16 @@ pub(crate) enum Step {
 
 impl Proposer {
     pub(crate) fn new(clock: Arc<dyn Clock>, pace: Pace, node: NodeId) -> Proposer {
-        Proposer::counting_in(Arc::default(), Arc::default(), clock, pace, node)
+        Proposer::with_metrics(Arc::default(), Arc::default(), clock, pace, node)
     }
 
     /// Another stream of the same node, whose commits are counted with these.
-    pub(crate) fn beside(&self, pace: Pace) -> Proposer {
+    pub(crate) fn sibling(&self, pace: Pace) -> Proposer {
         let (node, numbered) = {
             let stream = self.lock();
             (stream.node, stream.numbered.clone())
         };
-        Proposer::counting_in(
+        Proposer::with_metrics(
             self.shared.commits.clone(),
             numbered,
             self.shared.clock.clone(),
@@ -151,7 +151,7 @@ impl Proposer {
         }
     }
 
-    fn counting_in(
+    fn with_metrics(
         commits: Arc<SyncMetrics>,
         numbered: Arc<AtomicBool>,
         clock: Arc<dyn Clock>,
@@ -204,7 +204,7 @@ impl Proposer {
     }
 
     /// The commands of a kind that are not applied yet, in their order.
-    pub(crate) fn pending(&self, is_meant: impl Fn(&Command) -> bool) -> Vec<Command> {
+    pub(crate) fn pending(&self, is_selected: impl Fn(&Command) -> bool) -> Vec<Command> {
         let stream = self.lock();
         let in_flight = stream
             .in_flight
@@ -212,7 +212,7 @@ impl Proposer {
             .flat_map(|batch| &batch.stamped.batch.commands);
         in_flight
             .chain(&stream.open)
-            .filter(|command| is_meant(command))
+            .filter(|command| is_selected(command))
             .cloned()
             .collect()
     }
@@ -456,8 +456,8 @@ impl Stream {
     fn count(&mut self, now: Instant, commands: usize) {
         let (began, count, before) = &mut self.rate;
         let passed = now.since(*began);
-        if passed >= TENTH {
-            *before = if passed < TENTH * 2 { *count } else { 0 };
+        if passed >= RATE_WINDOW {
+            *before = if passed < RATE_WINDOW * 2 { *count } else { 0 };
             *began = now;
             *count = 0;
         }
@@ -533,7 +533,7 @@ impl Stream {
 /// The weight at which a batch is full: at 8 KiB for an INVITE, a batch stays below 8 MiB.
 const BATCH_MAX: usize = 512;
 /// The window over which load is measured.
-const TENTH: Duration = Duration::from_millis(100);
+const RATE_WINDOW: Duration = Duration::from_millis(100);
 const BOOT_RESEND: Duration = Duration::from_millis(5);
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use record::{Incarnation, NodeId};
 
 use crate::command::{Command, Outcome};
 use crate::liveness::detector::{Detector, Liveness};
-use crate::liveness::lease::{Answer, Ask, Grantor, Holder, Ticked, Times};
+use crate::liveness::lease::{Answer, Ask, Grantor, Holder, TickResult, Times};
 use crate::raft::{Leader, Raft};
 use crate::replica::Replica;
 use crate::replica::proposer::Proposer;
@@ -26,10 +26,10 @@ pub(crate) struct LeaseService {
     raft: Raft,
     replica: Arc<Replica>,
     proposer: Proposer,
-    watch: Mutex<Watch>,
+    inner: Mutex<Inner>,
 }
 
-struct Watch {
+struct Inner {
     /// `None` before the boot: there is no incarnation yet to hold a lease.
     holder: Option<Holder>,
     grantor: Grantor,
@@ -72,7 +72,7 @@ impl LeaseService {
         } = outbox.clone();
         let times = Times::from_detect(detect);
         let now = seams.clock.now();
-        let watch = Mutex::new(Watch {
+        let inner = Mutex::new(Inner {
             holder: None,
             grantor: Grantor::new(times),
             detector: Detector::new(detect, now),
@@ -90,16 +90,16 @@ impl LeaseService {
             raft,
             replica,
             proposer,
-            watch,
+            inner,
         })
     }
 
     /// Starts requesting leases for the incarnation that has booted.
     pub(crate) fn begin(&self, incarnation: Incarnation) {
         let now = self.seams.clock.now();
-        let mut watch = self.lock();
-        watch.holder = Some(Holder::new(self.times, incarnation, now));
-        watch.ask_at = now;
+        let mut inner = self.lock();
+        inner.holder = Some(Holder::new(self.times, incarnation, now));
+        inner.ask_at = now;
     }
 
     /// Ends this incarnation's lease: it requests no other, and never sends again.
@@ -142,31 +142,31 @@ impl LeaseService {
     pub(crate) fn lease_of(&self, node: NodeId) -> Option<Duration> {
         let now = self.seams.clock.now();
         let leading = self.raft.group.leader();
-        let watch = self.lock();
+        let inner = self.lock();
         // A leader that was deposed since the last tick grants nothing more.
-        let leads = leading.0 == Leader::Me && leading == watch.leading;
+        let leads = leading.0 == Leader::Me && leading == inner.leading;
         if !leads {
             return None;
         }
-        watch.grantor.lease_runs(node, now)
+        inner.grantor.lease_runs(node, now)
     }
 
     pub(crate) fn standing(&self) -> Standing {
         let now = self.seams.clock.now();
-        let watch = self.lock();
-        let until = watch.sends_until(now);
+        let inner = self.lock();
+        let until = inner.sends_until(now);
         let others = self
             .replica
             .read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
         let others = others.into_iter().filter(|id| *id != self.node);
         let lights = others
-            .map(|id| (id, watch.detector.liveness(id, now)))
+            .map(|id| (id, inner.detector.liveness(id, now)))
             .collect();
-        let round_trip = watch.round_trips.current();
-        let detect_needed = watch.round_trips.detect_needed();
+        let round_trip = inner.round_trips.current();
+        let detect_needed = inner.round_trips.detect_needed();
         Standing {
             until,
-            stalls: watch.stalls,
+            stalls: inner.stalls,
             round_trip,
             detect_needed,
             lights,
@@ -188,16 +188,16 @@ impl LeaseService {
     /// Records that an incarnation has ended. No current or later leader needs to wait for its lease.
     pub(crate) fn died(self: &Arc<Self>, node: NodeId, incarnation: Incarnation) {
         let now = self.seams.clock.now();
-        let mut watch = self.lock();
-        let known = watch.dead.entry(node).or_insert(incarnation);
+        let mut inner = self.lock();
+        let known = inner.dead.entry(node).or_insert(incarnation);
         *known = (*known).max(incarnation);
-        self.follow(&mut watch, now);
-        watch.grantor.died(node, incarnation);
+        self.follow(&mut inner, now);
+        inner.grantor.died(node, incarnation);
         let others = self.others_alive();
-        match watch.leading.0 {
-            Leader::Me => self.evict(&mut watch, &others, now),
+        match inner.leading.0 {
+            Leader::Me => self.evict(&mut inner, &others, now),
             Leader::Other(leader) if leader == node && others.contains(&(node, incarnation)) => {
-                self.succeed(node, &others);
+                self.replace_leader(node, &others);
             }
             Leader::Other(_) | Leader::Unknown => {}
         }
@@ -205,7 +205,7 @@ impl LeaseService {
 
     /// Replaces a leader whose process has ended. The first remaining node stands for election at once, and each next
     /// one a moment later if there is still no leader, to avoid a split vote.
-    fn succeed(self: &Arc<Self>, dead: NodeId, others: &[(NodeId, Incarnation)]) {
+    fn replace_leader(self: &Arc<Self>, dead: NodeId, others: &[(NodeId, Incarnation)]) {
         let before = others
             .iter()
             .filter(|(id, _)| *id != dead && *id < self.node)
@@ -218,7 +218,7 @@ impl LeaseService {
                 leases.seams.spawn.sleep_until(at).await;
             }
             if leases.raft.group.leader().0 == Leader::Other(dead) {
-                leases.raft.group.succeed().await;
+                leases.raft.group.replace_leader().await;
             }
         };
         self.seams.spawn.spawn("succeed", Box::pin(task));
@@ -240,22 +240,22 @@ impl LeaseService {
         let alive = self
             .replica
             .read(|state| state.is_alive(from, ask.incarnation));
-        let mut watch = self.lock();
-        self.follow(&mut watch, now);
-        watch.grantor.answer(from, ask, alive, now)
+        let mut inner = self.lock();
+        self.follow(&mut inner, now);
+        inner.grantor.answer(from, ask, alive, now)
     }
 
     /// The leader has answered.
     pub(crate) fn answered(self: &Arc<Self>, answer: Answer) {
-        let mut watch = self.lock();
-        let Some(holder) = watch.holder.as_mut() else {
+        let mut inner = self.lock();
+        let Some(holder) = inner.holder.as_mut() else {
             return;
         };
         holder.answered(answer);
         let (Answer::Granted { ask, .. } | Answer::Unable { ask } | Answer::Evicted { ask }) =
             answer;
-        if watch.leading.0 != Leader::Me {
-            watch
+        if inner.leading.0 != Leader::Me {
+            inner
                 .round_trips
                 .answered(ask.number, self.seams.clock.now());
         }
@@ -265,8 +265,8 @@ impl LeaseService {
         let is_evicted = !self
             .replica
             .read(|state| state.is_alive(self.node, ask.incarnation));
-        if is_evicted && !watch.returning {
-            watch.returning = true;
+        if is_evicted && !inner.returning {
+            inner.returning = true;
             tracing::warn!("this node was held dead by the leader and is rejoining");
             let leases = self.clone();
             let task = async move {
@@ -279,45 +279,45 @@ impl LeaseService {
 
     fn tick(self: &Arc<Self>) {
         let now = self.seams.clock.now();
-        let mut watch = self.lock();
-        watch.detector.tick(now);
-        self.follow(&mut watch, now);
-        if let Some(holder) = &mut watch.holder
-            && let Ticked::Stalled(late) = holder.tick(now)
+        let mut inner = self.lock();
+        inner.detector.tick(now);
+        self.follow(&mut inner, now);
+        if let Some(holder) = &mut inner.holder
+            && let TickResult::Stalled(late) = holder.tick(now)
         {
             tracing::warn!(
                 late_ms = late.as_millis() as u64,
                 "this node stood still and sends nothing until it gets a new lease; check CPU load and swap"
             );
-            watch.stalls += 1;
-            watch.ask_at = now;
+            inner.stalls += 1;
+            inner.ask_at = now;
         }
         self.raft.tick_if_leading();
-        if now < watch.ask_at {
+        if now < inner.ask_at {
             return;
         }
-        watch.ask_at = now.next_tick(self.times.ask);
+        inner.ask_at = now.next_tick(self.times.ask);
         let others = self.others_alive();
-        watch.detector.watch(others.iter().map(|(id, _)| *id), now);
-        if watch.leading.0 == Leader::Me {
-            self.evict(&mut watch, &others, now);
+        inner.detector.watch(others.iter().map(|(id, _)| *id), now);
+        if inner.leading.0 == Leader::Me {
+            self.evict(&mut inner, &others, now);
         }
-        let leader = watch.leading.0;
-        let ask = watch.holder.as_mut().map(|holder| holder.ask(now));
+        let leader = inner.leading.0;
+        let ask = inner.holder.as_mut().map(|holder| holder.ask(now));
         match (leader, ask) {
             (Leader::Me, _) if !others.is_empty() => {
-                let acknowledged = self.raft.acknowledged(watch.leading.1, now);
+                let acknowledged = self.raft.acknowledged(inner.leading.1, now);
                 // The last acknowledged append was sent up to one heartbeat interval before the next.
                 if let Some(at) = acknowledged {
-                    watch
+                    inner
                         .round_trips
                         .measured(now.since(at).saturating_sub(self.times.ask), now);
                 }
             }
-            (Leader::Other(_), Some(ask)) => watch.round_trips.asked(ask.number, now),
+            (Leader::Other(_), Some(ask)) => inner.round_trips.asked(ask.number, now),
             _ => {}
         }
-        drop(watch);
+        drop(inner);
         match (leader, ask) {
             (Leader::Me, Some(ask)) => self.answered(self.asked(self.node, ask)),
             // A lost request is repeated.
@@ -327,13 +327,13 @@ impl LeaseService {
     }
 
     /// Tracks the leader and the latest acknowledgement by a quorum.
-    fn follow(&self, watch: &mut Watch, now: Instant) {
+    fn follow(&self, inner: &mut Inner, now: Instant) {
         let (leader, term) = self.raft.group.leader();
-        if (leader, term) != watch.leading {
-            let before = std::mem::replace(&mut watch.leading, (leader, term));
+        if (leader, term) != inner.leading {
+            let before = std::mem::replace(&mut inner.leading, (leader, term));
             if leader == Leader::Me {
-                watch.grantor.elected(term, now);
-                let Watch { grantor, dead, .. } = watch;
+                inner.grantor.elected(term, now);
+                let Inner { grantor, dead, .. } = inner;
                 for (node, incarnation) in dead.iter() {
                     grantor.died(*node, *incarnation);
                 }
@@ -343,26 +343,26 @@ impl LeaseService {
                     .read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
                 for id in others {
                     if before.0 != Leader::Other(id) {
-                        watch.detector.frame_received(id, now);
+                        inner.detector.frame_received(id, now);
                     }
                 }
             } else {
-                watch.grantor.deposed();
+                inner.grantor.deposed();
             }
         }
         if leader == Leader::Me {
             if self.replica.term() == term {
-                watch.grantor.caught_up();
+                inner.grantor.caught_up();
             }
             if let Some(at) = self.raft.acknowledged(term, now) {
-                watch.grantor.acknowledged(at);
+                inner.grantor.acknowledged(at);
             }
         }
     }
 
     /// Evicts dead nodes whose leases have ended. A leader that may have been replaced does nothing.
-    fn evict(self: &Arc<Self>, watch: &mut Watch, others: &[(NodeId, Incarnation)], now: Instant) {
-        let term = watch.leading.1;
+    fn evict(self: &Arc<Self>, inner: &mut Inner, others: &[(NodeId, Incarnation)], now: Instant) {
+        let term = inner.leading.1;
         let has_quorum = self
             .raft
             .acknowledged(term, now)
@@ -370,16 +370,16 @@ impl LeaseService {
         if !has_quorum {
             return;
         }
-        let dead_nodes: Vec<NodeId> = watch.detector.dead_nodes(now).collect();
+        let dead_nodes: Vec<NodeId> = inner.detector.dead_nodes(now).collect();
         for (node, incarnation) in others.iter().copied() {
-            let is_dead = watch
+            let is_dead = inner
                 .dead
                 .get(&node)
                 .is_some_and(|ended| *ended >= incarnation);
             if !is_dead && !dead_nodes.contains(&node) {
                 continue;
             }
-            let Some(command) = watch.grantor.evict(node, incarnation, now) else {
+            let Some(command) = inner.grantor.evict(node, incarnation, now) else {
                 continue;
             };
             tracing::warn!(%node, is_dead, "evicting an unresponsive node: its homes move to other nodes");
@@ -395,12 +395,12 @@ impl LeaseService {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Watch> {
-        self.watch.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Watch {
+impl Inner {
     fn sends_until(&self, now: Instant) -> Option<Instant> {
         self.holder
             .as_ref()

@@ -41,7 +41,7 @@ impl Outbox {
                     } else {
                         stamped
                     };
-                    self.hand_over(leader, stamped);
+                    self.send_to_leader(leader, stamped);
                 }
                 Step::Wait(until) => {
                     tokio::select! {
@@ -68,7 +68,7 @@ impl Outbox {
     }
 
     /// Gives a batch of this node's to the leader.
-    fn hand_over(&self, leader: Leader, stamped: Arc<Stamped>) {
+    fn send_to_leader(&self, leader: Leader, stamped: Arc<Stamped>) {
         let incarnation = stamped.batch.incarnation;
         let seq = stamped.batch.seq;
         match leader {
@@ -77,7 +77,7 @@ impl Outbox {
                 let clock = self.seams.clock.clone();
                 // A leader is not writable from its very first moment on.
                 self.rounds.join(stamped, move || {
-                    proposer.refused(incarnation, seq, clock.now() + REFUSED)
+                    proposer.refused(incarnation, seq, clock.now() + RETRY_AFTER_REFUSAL)
                 });
             }
             Leader::Other(leader) => {
@@ -110,8 +110,11 @@ impl Outbox {
 
     /// A batch of this node's did not reach the log.
     pub(crate) fn refused(&self, incarnation: record::Incarnation, seq: u64) {
-        self.proposer
-            .refused(incarnation, seq, self.seams.clock.now() + REFUSED);
+        self.proposer.refused(
+            incarnation,
+            seq,
+            self.seams.clock.now() + RETRY_AFTER_REFUSAL,
+        );
     }
 
     /// Tracks the leader, and calls `changed` when the leader or the members change.
@@ -169,7 +172,7 @@ fn restamp(mut stamped: Arc<Stamped>, time: ClusterTime) -> Arc<Stamped> {
 }
 
 /// When to try again what was refused: an election takes longer than this, its last moments don't.
-const REFUSED: Duration = Duration::from_millis(5);
+const RETRY_AFTER_REFUSAL: Duration = Duration::from_millis(5);
 /// The number of scheduler turns for which a due batch stays open at most.
 const TURNS_MAX: usize = 4;
 /// A turn that adds this many commands may have ended before all tasks have run.

@@ -54,7 +54,7 @@ impl Forwarder {
             }
             leads || waited >= STEP_IN
         };
-        let Some((read, carried)) = member.delivered() else {
+        let Some((read, forwarded)) = member.delivered() else {
             return;
         };
         let (written, awaited, confirmed, orders_read) = member.read(|state| {
@@ -67,9 +67,11 @@ impl Forwarder {
         });
         let is_full = written.saturating_sub(read) >= BATCH_MESSAGES_MAX as u64;
         let is_due = awaited > read || is_full || now >= self.events_due;
-        if self.events.waited(now, read, written).is_some_and(is_mine) && carried <= read && is_due
+        if self.events.waited(now, read, written).is_some_and(is_mine)
+            && forwarded <= read
+            && is_due
         {
-            member.carry();
+            member.forward_events();
             self.events_due = now.next_tick(EVENTS_EVERY);
         }
         let owes_receipt =

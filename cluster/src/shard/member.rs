@@ -35,7 +35,7 @@ pub(crate) struct Member {
     main: Arc<MainGroup>,
     copy: Arc<ShardCopy>,
     /// The number of the shard's messages that this process has proposed to the main group.
-    carried: Mutex<u64>,
+    forwarded: Mutex<u64>,
     running: Mutex<Running>,
 }
 
@@ -76,7 +76,7 @@ impl Member {
         log.syncs().count_in(&main.syncs);
         let (state, place) = find_snapshot(&*seams.disk, ShardState::from_snapshot)?;
         // There are no heartbeats to repeat a lost commit notification.
-        let proposer = main.proposer.beside(Pace {
+        let proposer = main.proposer.sibling(Pace {
             resend: config.detect / 2,
             beat: Some(BATCH_INTERVAL),
             ..config.pace
@@ -103,7 +103,7 @@ impl Member {
             replicated,
             place,
         };
-        let group = Group::start_quiet(begin)
+        let group = Group::start_without_heartbeats(begin)
             .await
             .map_err(RaftError::Stopped)?;
         let replica = main.replica.clone();
@@ -123,7 +123,7 @@ impl Member {
             log,
             main,
             copy,
-            carried: Mutex::default(),
+            forwarded: Mutex::default(),
             running: Mutex::default(),
         })
     }
@@ -133,9 +133,9 @@ impl Member {
         let outbox = &self.outbox;
         let listeners = self.main.listeners.clone();
         outbox.proposer.begin_in(self.id, incarnation);
-        let (frames, come) = unbounded();
+        let (frames, incoming) = unbounded();
         let mut tasks = outbox.begin();
-        tasks.push(outbox.spawn("shard frames", self.clone().listen(come)));
+        tasks.push(outbox.spawn("shard frames", self.clone().listen(incoming)));
         tasks.push(outbox.spawn(
             "shard leader",
             outbox.clone().follow(move || listeners.wake()),
@@ -260,27 +260,27 @@ impl Member {
             .main
             .replica
             .read(|state| Some(state.shards().get(self.id)?.post.read))?;
-        Some((read, *lock(&self.carried)))
+        Some((read, *lock(&self.forwarded)))
     }
 
     /// Sends the next batch of events to the main group; `false` if there are none.
-    pub(super) fn carry(&self) -> bool {
+    pub(super) fn forward_events(&self) -> bool {
         let Some((read, _)) = self.delivered() else {
             return false;
         };
-        let mut carried = lock(&self.carried);
-        let batch = self.read(|state| state.events(read.max(*carried)));
+        let mut forwarded = lock(&self.forwarded);
+        let batch = self.read(|state| state.events(read.max(*forwarded)));
         let has_events = !batch.messages.is_empty();
         if has_events {
-            *carried = batch.after + batch.messages.len() as u64;
+            *forwarded = batch.after + batch.messages.len() as u64;
             self.main.submit(ShardCommand::Events(self.id, batch));
         }
         has_events
     }
 
     /// Sends all events, so that the main group has them before this node's next proposal.
-    pub(super) fn carry_all(&self) {
-        while self.carry() {}
+    pub(super) fn forward_all_events(&self) {
+        while self.forward_events() {}
     }
 }
 

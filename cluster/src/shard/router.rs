@@ -46,7 +46,7 @@ struct CallRouting {
     /// Whether the call is ending while its slots are in demand.
     is_urgent: bool,
     /// Whether commands went to the main group that its shard may have applied, too.
-    is_rescued: bool,
+    was_moved: bool,
     /// Whether it is an emergency call: it never waits, and what it did without a majority is recorded in one batch.
     is_emergency: bool,
     waiting: VecDeque<(CallCommand, Urgency)>,
@@ -169,7 +169,7 @@ impl Router {
         };
         if member.is_none() && route.is_blocked {
             // The main group decides by all that this node knows.
-            self.carry_all();
+            self.forward_all_events();
         }
         let command = if member.is_some() {
             for_shard(&self.main, command)
@@ -237,13 +237,13 @@ impl Router {
         {
             route.group = ShardId::MAIN;
             if route.is_urgent {
-                member.carry_all();
+                member.forward_all_events();
             }
         }
         let holds = |state: &State| {
             state.holds(self.main.config.node, key.0, key.1) && state.call(key.2).is_none()
         };
-        if is_stale && route.is_rescued && self.main.replica.read(holds) {
+        if is_stale && route.was_moved && self.main.replica.read(holds) {
             // Its shard had applied the End, and the main group received that event first.
             outcome = record::Outcome::Done;
         }
@@ -357,7 +357,7 @@ impl Router {
 
     /// Moves the calls that wait for an unresponsive shard to the main group, from this node's copy and with their
     /// pending commands. No other node proposes for them, so nothing is missing.
-    pub(super) fn rescue(&mut self, member: &Member) {
+    pub(super) fn move_stalled_calls(&mut self, member: &Member) {
         let mut stuck: BTreeMap<Key, Vec<CallCommand>> = BTreeMap::new();
         for command in member
             .outbox
@@ -390,7 +390,7 @@ impl Router {
             }
             route.sent = 0;
             route.is_blocked = false;
-            route.is_rescued = commands.iter().any(is_end);
+            route.was_moved = commands.iter().any(is_end);
             for command in commands.into_iter().rev() {
                 route.waiting.push_front((command, Urgency::Urgent));
             }
@@ -407,7 +407,7 @@ impl Router {
     }
 
     /// Moves at most `most` calls from a shard to the main group, of one home or of any. Returns their number.
-    pub(super) fn fetch_some(
+    pub(super) fn move_to_main(
         &mut self,
         member: &Member,
         home: Option<HomeId>,
@@ -424,9 +424,9 @@ impl Router {
         for key in requesting.copied().collect::<Vec<_>>() {
             self.end_request(key, Ruling::Unknown);
         }
-        let is_meant =
+        let is_idle =
             |key: &Key, route: &mut CallRouting| is_in_scope(key, route) && route.sent == 0;
-        let mut idle: Vec<_> = self.routes.extract_if(.., is_meant).take(most).collect();
+        let mut idle: Vec<_> = self.routes.extract_if(.., is_idle).take(most).collect();
         fetch(
             &self.main,
             member,
@@ -512,9 +512,9 @@ impl Router {
     }
 
     /// Sends all events of this node's shards to the main group.
-    pub(super) fn carry_all(&self) {
+    pub(super) fn forward_all_events(&self) {
         for member in self.members.values() {
-            member.carry_all();
+            member.forward_all_events();
         }
     }
 }
@@ -534,7 +534,7 @@ fn fetch<'a>(
         if planted("fetched-before-the-news") {
             return main.submit(ShardCommand::Fetch(records));
         }
-        from.carry_all();
+        from.forward_all_events();
         main.submit(ShardCommand::Fetch(records));
     }
 }

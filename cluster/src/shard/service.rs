@@ -79,7 +79,7 @@ impl MainGroup {
     }
 
     /// Waits for something, but no longer than this.
-    pub(super) async fn at_most(&self, limit: Duration, task: impl Future) {
+    pub(super) async fn with_timeout(&self, limit: Duration, task: impl Future) {
         futures::future::select(
             std::pin::pin!(task),
             self.seams.spawn.sleep_until(self.now() + limit),
@@ -87,21 +87,20 @@ impl MainGroup {
         .await;
     }
 
-    async fn wait_while(&self, mut is_so: impl FnMut() -> bool) {
-        while is_so() {
+    async fn wait_while(&self, mut condition: impl FnMut() -> bool) {
+        while condition() {
             self.seams.spawn.sleep_until(self.now() + POLL).await;
         }
     }
 
     /// The shards that name this node, each with its nodes.
-    fn named(&self) -> Vec<(ShardId, Vec<NodeId>)> {
+    fn own_shards(&self) -> Vec<(ShardId, Vec<NodeId>)> {
         self.replica.read(|state| {
-            let named = state
+            let own = state
                 .shards()
                 .iter()
                 .filter(|(_, shard)| shard.replicas.contains(&self.config.node));
-            named
-                .map(|(id, shard)| (id, shard.replicas.clone()))
+            own.map(|(id, shard)| (id, shard.replicas.clone()))
                 .collect()
         })
     }
@@ -122,7 +121,7 @@ impl Shards {
     pub(crate) async fn open(main: MainGroup) -> Arc<Shards> {
         let main = Arc::new(main);
         let mut opened = BTreeMap::new();
-        for (id, replicas) in main.named() {
+        for (id, replicas) in main.own_shards() {
             // One that fails is tried again.
             if let Ok(member) = Member::open(main.clone(), id).await {
                 opened.insert(id, (member, replicas));
@@ -148,7 +147,7 @@ impl Shards {
 
     /// Takes part in the shards that name this node, and, while it leads the main group, decides which there are.
     pub(crate) async fn run(self: Arc<Self>, incarnation: Incarnation) {
-        futures::join!(self.keep_shards(incarnation), self.take_over());
+        futures::join!(self.run_shards(incarnation), self.take_over());
     }
 
     /// Takes over the frozen calls of this node's homes.
@@ -160,7 +159,11 @@ impl Shards {
                 self.main.listeners.frozen_calls_read();
             }
             match next {
-                Some(next) => self.main.at_most(next.since(self.main.now()), woken).await,
+                Some(next) => {
+                    self.main
+                        .with_timeout(next.since(self.main.now()), woken)
+                        .await
+                }
                 None => woken.await,
             }
         }
@@ -181,13 +184,13 @@ impl Shards {
         }
     }
 
-    async fn keep_shards(&self, incarnation: Incarnation) {
+    async fn run_shards(&self, incarnation: Incarnation) {
         let main = &self.main;
-        let mut has_wished = false;
+        let mut has_requested = false;
         let node = main.config.node;
         let size = main.config.shard_size;
         for (id, (member, replicas)) in std::mem::take(&mut *lock(&self.opened)) {
-            self.keep(id, replicas, incarnation, Some(member));
+            self.start_upkeep(id, replicas, incarnation, Some(member));
         }
         if main
             .replica
@@ -200,12 +203,12 @@ impl Shards {
         }
         loop {
             let woken = main.listeners.woken();
-            let (may_wish, is_idle) = main.replica.read(|state| {
+            let (may_request, is_idle) = main.replica.read(|state| {
                 let wishes = &state.shards().wishes;
-                let may_wish =
+                let may_request =
                     state.version().knows_shards() && (size > 0 || wishes.contains_key(&node));
                 (
-                    may_wish,
+                    may_request,
                     size == 0 && wishes.is_empty() && state.shards().is_empty(),
                 )
             });
@@ -213,14 +216,14 @@ impl Shards {
                 woken.await;
                 continue;
             }
-            if may_wish && !std::mem::replace(&mut has_wished, true) {
+            if may_request && !std::mem::replace(&mut has_requested, true) {
                 main.submit(ShardCommand::Wish(size));
             }
             // The work for a shard that is gone ends by itself.
             lock(&self.upkeep)
                 .retain(|id, _| main.replica.read(|state| state.shards().get(*id).is_some()));
-            for (id, replicas) in main.named() {
-                self.keep(id, replicas, incarnation, None);
+            for (id, replicas) in main.own_shards() {
+                self.start_upkeep(id, replicas, incarnation, None);
             }
             lock(&self.router).retry();
             let leads = main.group.leader().0 == Leader::Me;
@@ -231,12 +234,12 @@ impl Shards {
                 }
                 main.proposer.ask(Command::Shard(Box::new(step))).await;
             }
-            main.at_most(main.now().next_tick(PLAN_EVERY).since(main.now()), woken)
+            main.with_timeout(main.now().next_tick(PLAN_EVERY).since(main.now()), woken)
                 .await;
         }
     }
 
-    fn keep(
+    fn start_upkeep(
         &self,
         id: ShardId,
         replicas: Vec<NodeId>,
@@ -300,8 +303,8 @@ impl Shards {
     }
 
     /// Sends all events of this node's shards to the main group.
-    pub(crate) fn carry_all(&self) {
-        lock(&self.router).carry_all();
+    pub(crate) fn forward_all_events(&self) {
+        lock(&self.router).forward_all_events();
     }
 
     /// Waits until the shards that answer have given back what was recalled.
@@ -380,7 +383,7 @@ impl Shards {
             !before.is_empty() && !self.main.proposer.is_fenced()
         };
         self.main.wait_while(is_busy).await;
-        self.carry_all();
+        self.forward_all_events();
         self.main.proposer.ask(Command::Tick).await.is_some()
     }
 
@@ -394,7 +397,7 @@ impl Shards {
             self.main.proposer.ask(Command::Tick).await;
         }
         for member in self.members() {
-            while lock(&self.router).fetch_some(&member, Some(home), RECORDS_MAX) == RECORDS_MAX {
+            while lock(&self.router).move_to_main(&member, Some(home), RECORDS_MAX) == RECORDS_MAX {
                 self.main.proposer.ask(Command::Tick).await;
             }
         }

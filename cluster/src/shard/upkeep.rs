@@ -48,8 +48,8 @@ impl Upkeep {
             self.serve(&member).await;
             {
                 let mut router = lock(&self.router);
-                router.rescue(&member);
-                router.fetch_some(&member, None, usize::MAX);
+                router.move_stalled_calls(&member);
+                router.move_to_main(&member, None, usize::MAX);
                 router.members.remove(&self.id);
             }
             member.stop().await;
@@ -57,7 +57,7 @@ impl Upkeep {
         files::sweep(&*self.main.seams.disk, |id| id == self.id);
     }
 
-    fn look<R>(&self, look: impl FnOnce(&Shard) -> R) -> Option<R> {
+    fn read_shard<R>(&self, look: impl FnOnce(&Shard) -> R) -> Option<R> {
         self.main
             .replica
             .read(|state| state.shards().get(self.id).map(look))
@@ -66,7 +66,7 @@ impl Upkeep {
     /// Opens the shard's files. If that keeps failing, the shard is closed: the other replicas have its calls.
     async fn open(&self) -> Option<Member> {
         for tries in 0u64.. {
-            self.look(|_| ())?;
+            self.read_shard(|_| ())?;
             match Member::open(self.main.clone(), self.id).await {
                 Ok(member) => return Some(member),
                 Err(error) if tries == OPEN_TRIES => {
@@ -103,10 +103,10 @@ impl Upkeep {
         let mut linked = 0;
         member.probe();
         if place == 0 && member.log.last().is_none() {
-            self.stand(member);
+            self.campaign(member);
         }
         while let Some((is_closing, is_lost)) =
-            self.look(|shard| (shard.is_closing, shard.lost_at.is_some()))
+            self.read_shard(|shard| (shard.is_closing, shard.lost_at.is_some()))
         {
             let woken = main.listeners.woken();
             let now = main.now();
@@ -119,7 +119,7 @@ impl Upkeep {
                 let mut router = lock(&self.router);
                 if router.waits_for(self.id) {
                     tracing::warn!(shard = %self.id, "a shard does not answer: the main group takes the calls that wait");
-                    router.rescue(member);
+                    router.move_stalled_calls(member);
                 }
             }
             let (leader, term) = group.leader();
@@ -128,7 +128,7 @@ impl Upkeep {
                 stands = false;
             }
             if stands {
-                self.stand(member);
+                self.campaign(member);
             }
             if now >= write_due {
                 // The leader waits `detect` for the answers.
@@ -148,7 +148,7 @@ impl Upkeep {
                     elector.reset_backoff();
                 }
                 if is_closing && main.proposer.backlog().oldest < UPKEEP_EVERY {
-                    lock(&self.router).fetch_some(member, None, FETCHED_AT_ONCE);
+                    lock(&self.router).move_to_main(member, None, FETCHED_AT_ONCE);
                     if is_lost {
                         self.salvage(member);
                     }
@@ -157,21 +157,21 @@ impl Upkeep {
                 if written - snapshot_at >= config.snapshot_every {
                     snapshot_at = written;
                     // If it has stopped, the node ends.
-                    main.at_most(config.detect, group.snapshot()).await;
+                    main.with_timeout(config.detect, group.snapshot()).await;
                 }
             }
-            main.at_most(now.next_tick(BATCH_INTERVAL).since(main.now()), woken)
+            main.with_timeout(now.next_tick(BATCH_INTERVAL).since(main.now()), woken)
                 .await;
         }
     }
 
-    fn stand(&self, member: &Member) {
+    fn campaign(&self, member: &Member) {
         let main = self.main.clone();
-        let stand = member.outbox.group.clone().stand(self.replicas.clone());
+        let stand = member.outbox.group.clone().campaign(self.replicas.clone());
         let id = self.id;
         let election = async move {
             let mut awaits_founder = false;
-            main.at_most(main.config.detect * 4, async {
+            main.with_timeout(main.config.detect * 4, async {
                 awaits_founder = stand.await
             })
             .await;

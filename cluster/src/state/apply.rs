@@ -7,13 +7,13 @@ use record::{CallRecord, Cdr, NodeId};
 use serde::Serialize;
 use trunk::{Kind, Name, Party, Resource, Resources, Scope};
 
-use super::billing::Bookkeeper;
+use super::billing::JournalWriter;
 use super::consistency::debug_assert_call;
 use super::digest::{self, Mixer};
 use super::quality::Counter;
-use super::shards::{Escrow, Ledger};
+use super::shards::{Ledger, Quotas};
 use super::stage::Staging;
-use super::step::Step;
+use super::step::CallStep;
 use super::succession::Succession;
 use super::third_release;
 use super::windows::AllWindows;
@@ -39,7 +39,7 @@ impl State {
         self.invites.forget(self.time);
         self.proofs.forget(self.time);
         if self.bindings.forget(self.time) {
-            self.follow_health();
+            self.prune_health();
         }
         Staging {
             state: self,
@@ -71,14 +71,14 @@ impl State {
             } => {
                 let wish = self.shards.wishes.get(&batch.node);
                 let can_wait = wish.is_some_and(|wish| wish.life == batch.incarnation);
-                let mut step = Step {
+                let mut step = CallStep {
                     state: self,
                     deltas,
                     node: batch.node,
                     call: *call,
                     home: *home,
                 };
-                if !step.state.shards.is_empty() && step.recalls(*epoch, command) && can_wait {
+                if !step.state.shards.is_empty() && step.recall_quota(*epoch, command) && can_wait {
                     return Outcome::Lent;
                 }
                 let outcome = step.run(*epoch, command);
@@ -111,7 +111,9 @@ impl State {
             Command::Remove(node) => outcome(self.remove(*node, deltas)),
             Command::RaiseVersion(to) => outcome(self.upgrade(*to, deltas)),
             Command::Register(register) => Outcome::Registered(self.register(batch.node, register)),
-            Command::RegistrationUpdate(enrol) => outcome(self.enrol(batch.node, enrol)),
+            Command::RegistrationUpdate(update) => {
+                outcome(self.update_registration(batch.node, update))
+            }
             Command::Restore(backup) => outcome(self.restore(backup, deltas)),
             Command::Health(health) => outcome(self.note_health(batch.node, health)),
             Command::Sink(report) => {
@@ -123,7 +125,9 @@ impl State {
             Command::Access(order) => outcome(self.order_access(batch.node, order)),
             Command::Edit(edit) => self.edit(batch, edit, deltas),
             Command::Certificate(note) => outcome(self.certificate.note(note)),
-            Command::NodePlacement(seat) => outcome(self.seat(batch.node, seat.clone())),
+            Command::NodePlacement(placement) => {
+                outcome(self.set_placement(batch.node, placement.clone()))
+            }
             Command::Shard(command) => {
                 Ledger {
                     state: self,
@@ -146,7 +150,7 @@ impl State {
             }
             .order(batch, order),
             Command::Billing(order) => {
-                Bookkeeper::of(self).order_billing(order);
+                JournalWriter::of(self).order_billing(order);
                 Outcome::Done
             }
             Command::User(order) => outcome(self.order_users(order)),
@@ -162,7 +166,7 @@ impl State {
         if self.version().adopts_records() && self.cdrs.made() == 0 {
             // The node's files were restored from a backup, and new CDRs follow theirs.
             self.cdrs = super::cdrs::Cdrs::restored(up_to);
-            Bookkeeper::of(self).follow_adoption(up_to);
+            JournalWriter::of(self).follow_adoption(up_to);
         }
         self.roster
             .raise_cdrs_durable(node, self.cdrs.made().min(up_to));
@@ -211,18 +215,18 @@ impl State {
     /// Counts a call in the windows of these trunks.
     pub(super) fn count(&mut self, trunks: &[Name]) {
         for name in trunks {
-            self.count_in(&Scope::Trunk(name.clone()));
+            self.count_in_windows(&Scope::Trunk(name.clone()));
         }
     }
 
     /// Counts a call to a party in its windows, if that is a gateway.
     pub(super) fn count_callee(&mut self, callee: &Party) {
         if callee.trunk().is_none() && self.version().counts_gateway_calls() {
-            self.count_in(&callee.scope());
+            self.count_in_windows(&callee.scope());
         }
     }
 
-    fn count_in(&mut self, scope: &Scope) {
+    fn count_in_windows(&mut self, scope: &Scope) {
         let Some(limits) = self.resources.rate_limits(scope) else {
             return;
         };
@@ -254,12 +258,12 @@ impl State {
                 self.windows.recount(scope, limits, *calls, now);
             }
         }
-        Bookkeeper::of(self).move_to_today(&misdated.entries);
+        JournalWriter::of(self).move_to_today(&misdated.entries);
         Ok(())
     }
 
     /// Rates a CDR, takes its price, and gives it its number. A refused call and a call of a shard have no `record`.
-    pub(super) fn keep_cdr(
+    pub(super) fn commit_cdr(
         &mut self,
         mut cdr: Arc<Cdr>,
         record: Option<&CallRecord>,
@@ -309,11 +313,11 @@ impl State {
                 .set_tenants(|trunk| owners.of_trunk(id, trunk));
         }
         self.queue_history.count(&cdr, self.time);
-        Bookkeeper::of(self).note_untaken(&cdr);
+        JournalWriter::of(self).note_unbalanced_charge(&cdr);
         if self.version().has_ratings()
             && let Some(call) = crate::UnpricedCall::of(&cdr)
         {
-            Bookkeeper::of(self).raise_unpriced(call);
+            JournalWriter::of(self).raise_unpriced(call);
         }
         if let Some(mut counter) = Counter::of(self) {
             counter.count_ended(&cdr);
@@ -359,7 +363,7 @@ impl State {
                 tenant,
                 currency,
                 payment,
-            } => Bookkeeper::of(self).pay(tenant, currency, payment),
+            } => JournalWriter::of(self).pay(tenant, currency, payment),
             BalanceOrder::Renew(calls) => {
                 let terms = super::balances::Terms {
                     resources,
@@ -534,20 +538,20 @@ impl State {
                 self.deleted_parties.follow(&live, before, &self.resources);
             }
             Succession { state: self }.follow(before, &trunks);
-            self.enrolments.follow(&self.resources);
-            self.follow_health();
+            self.outbound_registrations.follow(&self.resources);
+            self.prune_health();
             self.qualities.follow(before, &self.resources);
             self.follow_sinks(before);
             // Only a deletion removes a tenant.
             if self.resources.tenants.len() < before.tenants.len() {
-                Bookkeeper::of(self).note_deleted_tenants(before);
+                JournalWriter::of(self).note_deleted_tenants(before);
                 self.balances.follow(&self.resources);
                 self.tokens.follow(&self.resources);
                 self.prompts.follow(&self.resources);
                 self.users.follow(&self.resources);
                 self.rights.follow(&self.tokens, &self.users);
             }
-            Escrow {
+            Quotas {
                 state: self,
                 deltas,
             }

@@ -9,7 +9,7 @@ use record::HomeId;
 use serde::{Deserialize, Serialize};
 use trunk::{Kind, Name, Resources, Row, Scope, Word};
 
-use super::billing::{Bookkeeper, BooksRow, Part};
+use super::billing::{BooksRow, JournalWriter, Part};
 use super::prompts::{Piece, Prompts};
 use super::roster::Roster;
 use super::stage::Item;
@@ -353,7 +353,7 @@ impl State {
         self.resources = Arc::new(resources);
         self.windows = AllWindows::of_trunks(backup.windows.clone());
         for bound in &backup.bindings {
-            self.bind_again(bound, Device::default());
+            self.restore_binding(bound, Device::default());
         }
         self.resources_changed(&before, std::iter::empty(), &backup.resources, deltas);
         Ok(())
@@ -361,13 +361,13 @@ impl State {
 
     /// Puts back a part of a backup whose resources are in place. The cluster had no tenants, so only a token or user can be in the way:
     /// then the cluster's own stays.
-    pub(super) fn put_back(&mut self, kept: &Kept) {
+    pub(super) fn restore_item(&mut self, kept: &Kept) {
         match kept {
             Kept::Windows(trunk, windows) => {
-                self.put_back_windows(Scope::Trunk(trunk.clone()), windows)
+                self.restore_windows(Scope::Trunk(trunk.clone()), windows)
             }
             Kept::GatewayWindows(name, windows) => {
-                self.put_back_windows(Scope::Gateway(name.clone()), windows)
+                self.restore_windows(Scope::Gateway(name.clone()), windows)
             }
             Kept::FormerTenant(row) => {
                 let resources = Arc::make_mut(&mut self.resources);
@@ -375,21 +375,21 @@ impl State {
                     .former_tenants
                     .restore(row.clone(), &resources.tenants);
             }
-            Kept::Binding(device, bound) => self.bind_again(bound, device.clone()),
+            Kept::Binding(device, bound) => self.restore_binding(bound, device.clone()),
             Kept::Balance(tenant, balance) => {
                 let _ = self.balances.put(tenant, balance, &self.resources);
-                Bookkeeper::of(self).note_restored();
+                JournalWriter::of(self).note_restored();
             }
             Kept::Journal(tenant, journal) => {
                 self.billing
                     .take(Part::Journal(tenant.clone(), journal.clone()));
-                Bookkeeper::of(self).note_restored();
+                JournalWriter::of(self).note_restored();
             }
             Kept::Books(row) => {
                 let records = self.cdrs.made();
-                let mut bookkeeper = Bookkeeper::of(self);
-                bookkeeper.put_back(row.clone());
-                bookkeeper.follow_adoption(records);
+                let mut writer = JournalWriter::of(self);
+                writer.restore_item(row.clone());
+                writer.follow_adoption(records);
             }
             Kept::Delivered(sink, seq) => {
                 // Restored CDR files are not delivered a second time.
@@ -415,12 +415,12 @@ impl State {
         }
     }
 
-    fn put_back_windows(&mut self, scope: Scope, windows: &Windows) {
+    fn restore_windows(&mut self, scope: Scope, windows: &Windows) {
         self.windows
             .put(scope, windows.clone().shifted(-windows_behind_ms(self)));
     }
 
-    fn bind_again(
+    fn restore_binding(
         &mut self,
         Bound {
             trunk,
@@ -437,7 +437,7 @@ impl State {
                 .saturating_sub_signed(self.calendar.offset_ms()),
         );
         if expires > self.time
-            && let Some(here) = self.home_like(home)
+            && let Some(here) = self.equivalent_home(home)
         {
             let mut binding = Binding {
                 device,
@@ -451,7 +451,7 @@ impl State {
     }
 
     /// The home that is called like one of another cluster, and moves as little or as much.
-    fn home_like(&self, other: &Home) -> Option<HomeId> {
+    fn equivalent_home(&self, other: &Home) -> Option<HomeId> {
         let found = self
             .roster
             .homes()

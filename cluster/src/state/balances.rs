@@ -61,7 +61,7 @@ impl<'a> Payer<'a> {
     /// `None` if the trunk's calls cost nothing or its tenant has no limit.
     fn of(trunk: &Name, resources: &'a Resources) -> Option<Payer<'a>> {
         let trunk = resources.trunks.get(trunk)?;
-        let tenant = limited(trunk.tenant.as_ref()?, resources)?;
+        let tenant = limited_tenant(trunk.tenant.as_ref()?, resources)?;
         Some(Payer {
             tenant,
             tariff: resources.tariffs.get(trunk.tariff.as_ref()?)?,
@@ -70,7 +70,7 @@ impl<'a> Payer<'a> {
 }
 
 /// A tenant, if credit or a cap limits what it spends.
-fn limited<'a>(tenant: &Name, resources: &'a Resources) -> Option<&'a Tenant> {
+fn limited_tenant<'a>(tenant: &Name, resources: &'a Resources) -> Option<&'a Tenant> {
     let tenant = resources.tenants.get(tenant)?;
     tenant
         .credit
@@ -99,7 +99,7 @@ impl<'a> Terms<'a> {
         } else {
             self.resources.trunks.get(&reserve.trunk)?.tenant.as_ref()?
         };
-        let tenant = limited(payer, self.resources)?;
+        let tenant = limited_tenant(payer, self.resources)?;
         let tariff = self.pins.tariff(
             id,
             &Scope::Trunk(reserve.trunk.clone()),
@@ -199,7 +199,7 @@ impl Balances {
         let mut rest = self.clone();
         let calls: Vec<CallId> = rest.reserves.keys().copied().collect();
         for call in calls {
-            rest.take_reserve(call);
+            rest.remove_reservation(call);
         }
         rest
     }
@@ -219,13 +219,13 @@ impl Balances {
                 .filter(|(_, reserve)| reserve.tenant == name);
             let calls: Vec<CallId> = calls.map(|(id, _)| *id).collect();
             for call in calls {
-                self.take_reserve(call);
+                self.remove_reservation(call);
             }
             self.spending.remove(&name);
             let balance = self
                 .all
                 .remove(&name)
-                .map_or(0, |balance| of_balance(&name, &balance));
+                .map_or(0, |balance| balance_digest(&name, &balance));
             self.digest = self.digest.wrapping_sub(balance);
         }
     }
@@ -267,8 +267,8 @@ impl Balances {
             }
             _ => return refused(LimitedBy::Unpriced, trunk),
         };
-        self.take_reserve(call);
-        let (free, limit) = self.room(payer.tenant);
+        self.remove_reservation(call);
+        let (free, limit) = self.headroom(payer.tenant);
         let Some(covered) = rate.covers(AHEAD_S, free) else {
             return refused(limit, &payer.tenant.name);
         };
@@ -280,7 +280,7 @@ impl Balances {
             covered,
             answered,
         };
-        self.set_aside(call, reserve, currency);
+        self.insert_reservation(call, reserve, currency);
         Ok(())
     }
 
@@ -294,7 +294,7 @@ impl Balances {
         resources: &Resources,
     ) {
         if self.reserve(call, trunk, rated, None, resources).is_err() {
-            self.set_aside_for_no_time(call, trunk, rated, Money(0), resources);
+            self.reserve_amount(call, trunk, rated, Money(0), resources);
         }
     }
 
@@ -306,19 +306,19 @@ impl Balances {
         money: Money,
         resources: &Resources,
     ) {
-        self.take_reserve(account);
+        self.remove_reservation(account);
         let money = Money(
             money
                 .0
                 .min(self.free_for(trunk, resources).map_or(0, |free| free.0)),
         );
         if money.0 > 0 {
-            let nobody = Rated::outgoing("", "", WallTime(0));
-            self.set_aside_for_no_time(account, trunk, nobody, money, resources);
+            let no_call = Rated::outgoing("", "", WallTime(0));
+            self.reserve_amount(account, trunk, no_call, money, resources);
         }
     }
 
-    fn set_aside_for_no_time(
+    fn reserve_amount(
         &mut self,
         call: CallId,
         trunk: &Name,
@@ -339,7 +339,7 @@ impl Balances {
             let trunk = trunk.clone();
             let to = rated.to.to_owned();
             let covered = Covered { seconds: 0, cost };
-            self.set_aside(
+            self.insert_reservation(
                 call,
                 Reserve {
                     tenant,
@@ -383,21 +383,21 @@ impl Balances {
 
     /// The money available for a trunk's calls; `None` if money does not limit them.
     pub(super) fn free_for(&self, trunk: &Name, resources: &Resources) -> Option<Money> {
-        Payer::of(trunk, resources).map(|payer| self.room(payer.tenant).0)
+        Payer::of(trunk, resources).map(|payer| self.headroom(payer.tenant).0)
     }
 
     /// From now on the call costs something.
     pub(super) fn answered(&mut self, call: CallId, at: ClusterTime) {
         if let Some(reserve) = self.reserves.get_mut(&call) {
-            self.digest = self.digest.wrapping_sub(of_reserve(call, reserve));
+            self.digest = self.digest.wrapping_sub(reservation_digest(call, reserve));
             reserve.answered = Some(at);
-            self.digest = self.digest.wrapping_add(of_reserve(call, reserve));
+            self.digest = self.digest.wrapping_add(reservation_digest(call, reserve));
         }
     }
 
     /// Releases the money reserved for an unanswered leg.
     pub(super) fn release(&mut self, call: CallId) {
-        self.take_reserve(call);
+        self.remove_reservation(call);
     }
 
     /// Sets money aside for a minute from now on, or for as much of it as there is money for.
@@ -405,20 +405,20 @@ impl Balances {
         let Some(reserve) = self.reserves.get(&call) else {
             return;
         };
-        let Some((covered, tariff)) = self.possible(call, reserve, now, terms) else {
+        let Some((covered, tariff)) = self.affordable(call, reserve, now, terms) else {
             return;
         };
-        let Some(mut reserve) = self.take_reserve(call) else {
+        let Some(mut reserve) = self.remove_reservation(call) else {
             return;
         };
         if covered.seconds > reserve.covered.seconds {
             reserve.covered = covered;
         }
-        self.set_aside(call, reserve, &tariff.currency);
+        self.insert_reservation(call, reserve, &tariff.currency);
     }
 
     /// For how long a call can be paid from now on, a minute at most, and by which tariff; nothing where money limits it no more.
-    fn possible<'a>(
+    fn affordable<'a>(
         &self,
         call: CallId,
         reserve: &Reserve,
@@ -443,7 +443,11 @@ impl Balances {
         {
             return Some((reserve.covered, tariff));
         }
-        let money = self.room(tenant).0.0.saturating_add(reserve.covered.cost.0);
+        let money = self
+            .headroom(tenant)
+            .0
+            .0
+            .saturating_add(reserve.covered.cost.0);
         Some((
             rate.covers(lasted_s + AHEAD_S, Money(money))
                 .unwrap_or(reserve.covered),
@@ -456,8 +460,8 @@ impl Balances {
         let tenant = self
             .reserves
             .get(&call)
-            .and_then(|reserve| limited(&reserve.tenant, resources));
-        tenant.map_or(LimitedBy::Credit, |tenant| self.room(tenant).1)
+            .and_then(|reserve| limited_tenant(&reserve.tenant, resources));
+        tenant.map_or(LimitedBy::Credit, |tenant| self.headroom(tenant).1)
     }
 
     /// Whether money is reserved for any call.
@@ -484,9 +488,9 @@ impl Balances {
     ) -> Vec<(CallId, bool, u64)> {
         let ending = self.of_calls(calls).filter_map(|(id, reserve)| {
             let left_ms = reserve.ends()?.0.saturating_sub(now.0);
-            let (possible, _) =
-                (left_ms <= ahead_ms).then(|| self.possible(*id, reserve, now, terms))??;
-            Some((*id, possible.seconds > reserve.covered.seconds, left_ms))
+            let (affordable, _) =
+                (left_ms <= ahead_ms).then(|| self.affordable(*id, reserve, now, terms))??;
+            Some((*id, affordable.seconds > reserve.covered.seconds, left_ms))
         });
         ending.collect()
     }
@@ -504,8 +508,8 @@ impl Balances {
         if planted("money-kept-aside") && cdr.sip_status == 487 {
             return;
         }
-        let reserve = self.take_reserve(cdr.id);
-        let set_aside = reserve.as_ref().map_or(0, |reserve| reserve.covered.cost.0);
+        let reserve = self.remove_reservation(cdr.id);
+        let reserved = reserve.as_ref().map_or(0, |reserve| reserve.covered.cost.0);
         if cdr.price.is_none() {
             return;
         }
@@ -524,7 +528,7 @@ impl Balances {
             None if version.keeps_payers() => cdr.tenant.as_ref(),
             _ => trunk.map_or(&cdr.tenant, |trunk| &trunk.tenant).as_ref(),
         };
-        let Some(tenant) = payer.and_then(|name| limited(name, resources)) else {
+        let Some(tenant) = payer.and_then(|name| limited_tenant(name, resources)) else {
             return;
         };
         // A tenant does not pay for the call of a deleted one that had its name.
@@ -542,7 +546,7 @@ impl Balances {
         }
         // A cap or a credit limit that came after the call began does not lower its price.
         let (free, limit) = match reserve {
-            Some(_) => self.room(tenant),
+            Some(_) => self.headroom(tenant),
             None if version.keeps_payers() && !cdr.facts.is_exempt() => (cost, LimitedBy::Credit),
             None => (
                 tenant
@@ -552,7 +556,7 @@ impl Balances {
             ),
         };
         // A limit that was lowered meanwhile takes nothing back that was set aside.
-        let taken = Money(cost.0.min(free.0.max(set_aside)));
+        let taken = Money(cost.0.min(free.0.max(reserved)));
         if taken < cost {
             price.amount = Some(taken);
             let event = if limit == LimitedBy::Credit {
@@ -600,7 +604,7 @@ impl Balances {
             return if is_same {
                 Ok(())
             } else {
-                Err(Refused::PaidOtherwise {
+                Err(Refused::PaymentIdReused {
                     id: payment.id.clone(),
                     paid,
                 })
@@ -615,7 +619,7 @@ impl Balances {
         }
         let free = self.free(tenant, known.credit.unwrap_or_default());
         if payment.amount.0 < 0 && payment.amount.0.unsigned_abs() > free.0 {
-            return Err(Refused::NotThere {
+            return Err(Refused::RefundTooLarge {
                 tenant: tenant.clone(),
                 free,
             });
@@ -623,7 +627,7 @@ impl Balances {
         let money = balance
             .map_or(0, |balance| balance.money.0)
             .checked_add(payment.amount.0)
-            .ok_or(Refused::TooMuch)?;
+            .ok_or(Refused::BalanceOverflow)?;
         self.change(tenant, |balance| {
             balance.money = Sum(money);
             balance.currency = currency.to_owned();
@@ -658,7 +662,7 @@ impl Balances {
     }
 
     /// The money that a tenant may reserve, and the limit that leaves no more than that.
-    fn room(&self, tenant: &Tenant) -> (Money, LimitedBy) {
+    fn headroom(&self, tenant: &Tenant) -> (Money, LimitedBy) {
         let name = &tenant.name;
         let below = |cap: Option<Money>, minutes| {
             let cap = cap?;
@@ -695,21 +699,21 @@ impl Balances {
             .map_or(credit, |balance| balance.free(credit))
     }
 
-    fn set_aside(&mut self, call: CallId, reserve: Reserve, currency: &str) {
+    fn insert_reservation(&mut self, call: CallId, reserve: Reserve, currency: &str) {
         self.change(&reserve.tenant, |balance| {
             balance.reserved = Money(balance.reserved.0.saturating_add(reserve.covered.cost.0));
             if balance.currency != currency {
                 balance.currency = currency.to_owned();
             }
         });
-        self.digest = self.digest.wrapping_add(of_reserve(call, &reserve));
+        self.digest = self.digest.wrapping_add(reservation_digest(call, &reserve));
         let replaced = self.reserves.insert(call, reserve);
         debug_assert!(replaced.is_none(), "{call} has two reservations");
     }
 
-    fn take_reserve(&mut self, call: CallId) -> Option<Reserve> {
+    fn remove_reservation(&mut self, call: CallId) -> Option<Reserve> {
         let reserve = self.reserves.remove(&call)?;
-        self.digest = self.digest.wrapping_sub(of_reserve(call, &reserve));
+        self.digest = self.digest.wrapping_sub(reservation_digest(call, &reserve));
         self.change(&reserve.tenant, |balance| {
             debug_assert!(
                 balance.reserved.0 >= reserve.covered.cost.0,
@@ -723,13 +727,13 @@ impl Balances {
     fn change(&mut self, tenant: &Name, change: impl FnOnce(&mut Balance)) {
         let balance = match self.all.get_mut(tenant) {
             Some(balance) => {
-                self.digest = self.digest.wrapping_sub(of_balance(tenant, balance));
+                self.digest = self.digest.wrapping_sub(balance_digest(tenant, balance));
                 balance
             }
             None => self.all.entry(tenant.clone()).or_default(),
         };
         change(balance);
-        self.digest = self.digest.wrapping_add(of_balance(tenant, balance));
+        self.digest = self.digest.wrapping_add(balance_digest(tenant, balance));
     }
 
     /// Whether what is kept twice agrees.
@@ -746,11 +750,11 @@ impl Balances {
         let balances = self
             .all
             .iter()
-            .map(|(tenant, balance)| of_balance(tenant, balance));
+            .map(|(tenant, balance)| balance_digest(tenant, balance));
         let reserves = self
             .reserves
             .iter()
-            .map(|(call, reserve)| of_reserve(*call, reserve));
+            .map(|(call, reserve)| reservation_digest(*call, reserve));
         self.all
             .iter()
             .all(|(tenant, balance)| balance.reserved.0 == reserved(tenant))
@@ -758,7 +762,7 @@ impl Balances {
     }
 }
 
-fn of_balance(tenant: &Name, balance: &Balance) -> u64 {
+fn balance_digest(tenant: &Name, balance: &Balance) -> u64 {
     let mut mixer = Mixer::new(b'm');
     mixer.bytes(tenant.as_bytes());
     mixer.bytes(balance.currency.as_bytes());
@@ -771,7 +775,7 @@ fn of_balance(tenant: &Name, balance: &Balance) -> u64 {
     mixer.finish()
 }
 
-fn of_reserve(call: CallId, reserve: &Reserve) -> u64 {
+fn reservation_digest(call: CallId, reserve: &Reserve) -> u64 {
     let mut mixer = Mixer::new(b'M');
     mixer.bytes(reserve.trunk.as_bytes());
     let answered = reserve.answered.map_or(0, |at| at.0);

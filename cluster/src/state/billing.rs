@@ -287,7 +287,7 @@ impl Billing {
 }
 
 /// Makes entries in journals at one moment of the cluster's time.
-pub(super) struct Bookkeeper<'a> {
+pub(super) struct JournalWriter<'a> {
     billing: &'a mut Billing,
     calendar: &'a mut Calendar,
     balances: &'a mut Balances,
@@ -298,8 +298,8 @@ pub(super) struct Bookkeeper<'a> {
     is_on: bool,
 }
 
-impl<'a> Bookkeeper<'a> {
-    pub(super) fn of(state: &'a mut State) -> Bookkeeper<'a> {
+impl<'a> JournalWriter<'a> {
+    pub(super) fn of(state: &'a mut State) -> JournalWriter<'a> {
         let is_on = state.version().has_billing();
         let now = state.calendar.date(state.time);
         let State {
@@ -310,7 +310,7 @@ impl<'a> Bookkeeper<'a> {
             resources,
             ..
         } = state;
-        Bookkeeper {
+        JournalWriter {
             billing,
             calendar,
             balances,
@@ -419,7 +419,7 @@ impl<'a> Bookkeeper<'a> {
     }
 
     /// Notes a CDR whose amount is not taken from its tenant's balance, since the tenant has no `credit`.
-    pub(super) fn note_untaken(&mut self, cdr: &Cdr) {
+    pub(super) fn note_unbalanced_charge(&mut self, cdr: &Cdr) {
         let is_charged = cdr
             .price
             .as_ref()
@@ -435,7 +435,7 @@ impl<'a> Bookkeeper<'a> {
             .get(id.name())
             .is_some_and(|tenant| tenant.credit.is_some());
         if !has_credit || !self.resources.has_tenant(&id) {
-            self.unbalance(&id.key(), cdr.ended_at);
+            self.mark_unbalanced(&id.key(), cdr.ended_at);
         }
     }
 
@@ -460,13 +460,13 @@ impl<'a> Bookkeeper<'a> {
             .filter(|name| !resources.tenants.contains_key(*name))
         {
             if self.balances.get(tenant).is_some() {
-                self.unbalance(&before.tenant_id(tenant).key(), self.now);
+                self.mark_unbalanced(&before.tenant_id(tenant).key(), self.now);
             }
         }
     }
 
     /// A tenant's balance can be calculated back to the next quarter-hour at most. So few calls change the journal.
-    fn unbalance(&mut self, tenant: &Name, at: WallTime) {
+    fn mark_unbalanced(&mut self, tenant: &Name, at: WallTime) {
         let since = Some(WallTime(
             (at.0.div_euclid(QUARTER_MS) + 1).saturating_mul(QUARTER_MS),
         ));
@@ -487,7 +487,7 @@ impl<'a> Bookkeeper<'a> {
     }
 
     /// Puts back a row of a backup. They follow its balances and journals.
-    pub(super) fn put_back(&mut self, mut row: BooksRow) {
+    pub(super) fn restore_item(&mut self, mut row: BooksRow) {
         if let BooksRow::UsageExtent(extent) = &mut row {
             // The gaps say more exactly what is missing. The last one began with the backup, and ends now.
             self.billing.restored_at = None;

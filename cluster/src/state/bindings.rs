@@ -35,7 +35,7 @@ pub(super) struct Bindings {
     /// The sum of one digest for each.
     digest: u64,
     /// The bindings that are probed with OPTIONS at each target; derived from `bound`.
-    asked: OrdMap<SipTarget, OrdSet<Key>>,
+    by_probe_target: OrdMap<SipTarget, OrdSet<Key>>,
     /// When each runs out; follows from them, too.
     ends: OrdSet<(ClusterTime, Key)>,
     /// Their source addresses; derived from `bound`.
@@ -118,7 +118,7 @@ impl Bindings {
 
     /// Those that are asked by OPTIONS at this target, by their trunks.
     pub(super) fn at(&self, target: &SipTarget) -> impl Iterator<Item = (&Name, &Arc<Binding>)> {
-        let keys = self.asked.get(target).into_iter().flatten();
+        let keys = self.by_probe_target.get(target).into_iter().flatten();
         keys.filter_map(|key| Some((&key.0.0, self.bound.get(key)?)))
     }
 
@@ -152,7 +152,7 @@ impl Bindings {
     }
 
     /// For a planted bug: drops the bindings whose REGISTER a node received.
-    pub(super) fn lose(&mut self, node: NodeId) {
+    pub(super) fn drop_received_by(&mut self, node: NodeId) {
         self.retain(|_, binding| binding.node != node);
     }
 
@@ -175,7 +175,10 @@ impl Bindings {
                 .map_or(binding.expires, |soonest| soonest.min(binding.expires)),
         );
         if let Some(target) = binding.place.asked_at() {
-            self.asked.entry(target).or_default().insert(key.clone());
+            self.by_probe_target
+                .entry(target)
+                .or_default()
+                .insert(key.clone());
         }
         for at in sources(&binding.place) {
             self.sources.add(at, &key.0.0);
@@ -194,23 +197,23 @@ impl Bindings {
             self.ends.remove(&(old.expires, key.clone()));
             self.connections
                 .remove(&(old.place.flow.remote, key.clone()));
-            self.leave(key, &old.place);
+            self.unindex_probe_target(key, &old.place);
             for at in sources(&old.place) {
                 self.sources.remove(at, &key.0.0);
             }
         }
     }
 
-    fn leave(&mut self, key: &Key, place: &Place) {
+    fn unindex_probe_target(&mut self, key: &Key, place: &Place) {
         let Some(target) = place.asked_at() else {
             return;
         };
         let is_last = self
-            .asked
+            .by_probe_target
             .get_mut(&target)
             .is_some_and(|keys| keys.remove(key).is_some() && keys.is_empty());
         if is_last {
-            self.asked.remove(&target);
+            self.by_probe_target.remove(&target);
         }
     }
 
@@ -287,7 +290,7 @@ impl State {
     }
 
     pub(super) fn register(&mut self, node: NodeId, register: &Register) -> Registered {
-        if !self.take_proof(&register.proof) {
+        if !self.use_nonce(&register.proof) {
             return Registered::Replayed;
         }
         let accounts = self
@@ -412,7 +415,7 @@ impl State {
             self.bindings.put((trunk.clone(), account), binding);
         }
         for binding in &gone {
-            self.leave_health(&binding.place);
+            self.forget_health_of(&binding.place);
         }
     }
 
@@ -450,7 +453,7 @@ impl State {
     }
 
     /// Makes a use of a nonce; false if it was made before.
-    pub(super) fn take_proof(&mut self, proof: &auth::Use) -> bool {
+    pub(super) fn use_nonce(&mut self, proof: &auth::Use) -> bool {
         let mut is_lent = super::shards::borrower(self, proof).is_some();
         if planted("nonce-not-recalled") {
             is_lent = false;

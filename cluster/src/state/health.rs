@@ -13,7 +13,7 @@ use trunk::{Probed, SipTarget};
 
 use super::State;
 use super::digest::Mixer;
-use super::enrolments::Candidate;
+use super::outbound_registrations::Candidate;
 use super::placement::score;
 use crate::command::Refused;
 use crate::model::health::{Down, Turn, Turned, Watched};
@@ -60,20 +60,20 @@ impl Healths {
 
 /// A target's probe settings and, for a registered account, the home from which it is probed.
 struct ProbedTarget {
-    how: Probed,
+    settings: Probed,
     home: Option<HomeId>,
 }
 
 impl State {
     /// All probed targets: those that resources name, and the bindings of accounts whose trunk sets `probe`.
-    fn asked(&self) -> BTreeMap<SipTarget, ProbedTarget> {
+    fn probed_targets(&self) -> BTreeMap<SipTarget, ProbedTarget> {
         let named = self.resources.probed().iter();
-        let mut asked: BTreeMap<_, _> = named
-            .map(|(target, how)| {
+        let mut probed: BTreeMap<_, _> = named
+            .map(|(target, settings)| {
                 (
                     target.clone(),
                     ProbedTarget {
-                        how: how.clone(),
+                        settings: settings.clone(),
                         home: None,
                     },
                 )
@@ -86,24 +86,24 @@ impl State {
                 .get(trunk)
                 .filter(|trunk| !trunk.probe.interval.is_zero());
             if let (Some(owner), Some(target)) = (owner, binding.place.asked_at()) {
-                let how = Probed {
+                let settings = Probed {
                     probe: owner.probe.clone(),
                     registrar: None,
                 };
-                asked.entry(target).or_insert(ProbedTarget {
-                    how,
+                probed.entry(target).or_insert(ProbedTarget {
+                    settings,
                     home: Some(binding.place.home),
                 });
             }
         }
-        asked
+        probed
     }
 
     /// The same for one target, since many targets change at once when a network fails.
-    fn asked_target(&self, target: &SipTarget) -> Option<ProbedTarget> {
-        if let Some(how) = self.resources.probed().get(target) {
+    fn probed_target(&self, target: &SipTarget) -> Option<ProbedTarget> {
+        if let Some(settings) = self.resources.probed().get(target) {
             return Some(ProbedTarget {
-                how: how.clone(),
+                settings: settings.clone(),
                 home: None,
             });
         }
@@ -113,35 +113,35 @@ impl State {
                 .trunks
                 .get(trunk)
                 .filter(|trunk| !trunk.probe.interval.is_zero())?;
-            let how = Probed {
+            let settings = Probed {
                 probe: owner.probe.clone(),
                 registrar: None,
             };
             Some(ProbedTarget {
-                how,
+                settings,
                 home: Some(binding.place.home),
             })
         })
     }
 
     /// After a change of resources or bindings, drops the failure records of targets that are no longer probed.
-    pub(super) fn follow_health(&mut self) {
+    pub(super) fn prune_health(&mut self) {
         let gone = self
             .health
             .down
             .keys()
-            .filter(|target| self.asked_target(target).is_none());
+            .filter(|target| self.probed_target(target).is_none());
         for target in gone.cloned().collect::<Vec<_>>() {
             self.health.set(&target, None);
         }
     }
 
     /// An account is not there any more.
-    pub(super) fn leave_health(&mut self, place: &Place) {
+    pub(super) fn forget_health_of(&mut self, place: &Place) {
         let target = place
             .asked_at()
             .filter(|target| self.down(target).is_some());
-        if let Some(target) = target.filter(|target| self.asked_target(target).is_none()) {
+        if let Some(target) = target.filter(|target| self.probed_target(target).is_none()) {
             self.health.set(&target, None);
         }
     }
@@ -168,7 +168,10 @@ impl State {
 
     /// Changes whenever another target may have to be asked, or by another node; see [`State::bindings_version`], too.
     pub fn watch_version(&self) -> (u64, u64) {
-        let roster = self.roster.digest().wrapping_add(self.enrolments.digest());
+        let roster = self
+            .roster
+            .digest()
+            .wrapping_add(self.outbound_registrations.digest());
         (
             self.resources.probes_version(),
             roster.wrapping_add(u64::from(self.apply_version)),
@@ -185,26 +188,26 @@ impl State {
         if self.apply_version < FIRST {
             return Vec::new();
         }
-        let seats = self.seats_free();
-        let asked = self.asked().into_iter();
-        asked
-            .filter_map(|(target, how)| self.watch(&seats, target, how))
+        let candidates = self.sender_candidates();
+        let probed = self.probed_targets().into_iter();
+        probed
+            .filter_map(|(target, settings)| self.assign_probe(&candidates, target, settings))
             .collect()
     }
 
-    fn watch(
+    fn assign_probe(
         &self,
-        seats: &[Candidate],
+        candidates: &[Candidate],
         target: SipTarget,
-        asked: ProbedTarget,
+        probed: ProbedTarget,
     ) -> Option<Watched> {
-        let home = self.watcher(seats, &target, &asked)?;
+        let home = self.probing_home(candidates, &target, &probed)?;
         let held = self.home(home)?;
         Some(Watched {
-            is_account: asked.home.is_some(),
+            is_account: probed.home.is_some(),
             returned_at: self.returned_at(&target),
             target,
-            probe: asked.how.probe,
+            probe: probed.settings.probe,
             home,
             epoch: held.epoch,
             node: held.holder?,
@@ -223,18 +226,18 @@ impl State {
 
     /// The home from which a target is probed: the one at which it registered, which may be the only one that its NAT
     /// admits; else the one from which we register there; else one chosen by rendezvous hashing.
-    fn watcher(
+    fn probing_home(
         &self,
-        seats: &[Candidate],
+        candidates: &[Candidate],
         target: &SipTarget,
-        asked: &ProbedTarget,
+        probed: &ProbedTarget,
     ) -> Option<HomeId> {
-        let ProbedTarget { how, home } = asked;
+        let ProbedTarget { settings, home } = probed;
         let is_held = |id: &HomeId| self.home(*id).is_some_and(|home| home.holder.is_some());
         if let Some(home) = home.filter(is_held) {
             return Some(home);
         }
-        let registrar = how
+        let registrar = settings
             .registrar
             .as_ref()
             .and_then(|name| self.resources.gateways.get(name));
@@ -242,26 +245,29 @@ impl State {
             registrar.and_then(|gateway| self.seats(gateway).first().copied().flatten());
         registers.or_else(|| {
             let key = target.to_string();
-            let best = seats
-                .iter()
-                .min_by_key(|seat| (Reverse(score(b'o', key.as_bytes(), seat.node)), seat.node));
+            let best = candidates.iter().min_by_key(|candidate| {
+                (
+                    Reverse(score(b'o', key.as_bytes(), candidate.node)),
+                    candidate.node,
+                )
+            });
             best?.homes.first().copied()
         })
     }
 
-    pub(super) fn note_health(&mut self, node: NodeId, turned: &Turned) -> Result<(), Refused> {
+    pub(super) fn note_health(&mut self, node: NodeId, change: &Turned) -> Result<(), Refused> {
         let Turned {
             target,
             home,
             epoch,
             turn,
-        } = turned;
+        } = change;
         let is_holder = self.apply_version >= FIRST && self.holds(node, *home, *epoch);
         if !is_holder {
             return Err(Refused::Stale);
         }
-        let how = self.asked_target(target).ok_or(Refused::Stale)?;
-        if self.watcher(&self.seats_free(), target, &how) != Some(*home) {
+        let settings = self.probed_target(target).ok_or(Refused::Stale)?;
+        if self.probing_home(&self.sender_candidates(), target, &settings) != Some(*home) {
             return Err(Refused::Stale);
         }
         let to = match *turn {

@@ -11,7 +11,7 @@ use machine::museum::planted;
 use record::{Epoch, HomeId, NodeId};
 use trunk::Name;
 
-use super::placement::{Adopter, Place};
+use super::placement::{Adopter, Reason};
 use super::{Delta, State};
 use crate::command::{Boot, Held, Refused};
 use crate::model::connections::{Connection, ConnectionUpdate};
@@ -92,9 +92,9 @@ impl State {
         let own: Vec<HomeId> = self.homes_of(id);
         for home in own {
             if self.can_hold(id, home) {
-                self.give(home, Some(id), deltas);
+                self.assign_home(home, Some(id), deltas);
             } else {
-                self.give(home, None, deltas);
+                self.assign_home(home, None, deltas);
             }
         }
         for name in &boot.homes {
@@ -113,10 +113,10 @@ impl State {
                 .get(&home)
                 .is_some_and(|state| state.holder.is_none())
             {
-                self.give(home, Some(id), deltas);
+                self.assign_home(home, Some(id), deltas);
             }
         }
-        self.settle(deltas);
+        self.place_orphans(deltas);
     }
 
     /// A node's own addresses are its own again.
@@ -130,7 +130,7 @@ impl State {
             .map(|(id, _)| *id)
             .collect();
         for home in back {
-            self.give(home, Some(id), deltas);
+            self.assign_home(home, Some(id), deltas);
         }
     }
 
@@ -141,8 +141,8 @@ impl State {
             homes.sort_by_cached_key(|home| RandomState::new().hash_one(home.0));
         }
         for home in homes {
-            let to = self.taker(home, Place::Orphan);
-            self.give(home, to, deltas);
+            let to = self.next_holder(home, Reason::Orphan);
+            self.assign_home(home, to, deltas);
             if planted("slots-die-with-their-node") {
                 let calls = self
                     .calls
@@ -154,7 +154,7 @@ impl State {
                 }
             }
         }
-        self.settle(deltas);
+        self.place_orphans(deltas);
     }
 
     /// Moves a home away from its holder, which has stopped sending for it.
@@ -173,16 +173,16 @@ impl State {
             .homes()
             .get(&home)
             .is_some_and(|state| state.floating().is_none());
-        match self.taker(home, Place::Yielded) {
-            Some(to) => self.give(home, Some(to), deltas),
+        match self.next_holder(home, Reason::Yielded) {
+            Some(to) => self.assign_home(home, Some(to), deltas),
             None if is_fixed
                 && self
                     .adopters()
                     .iter()
                     .any(|adopter| adopter.node != from && !adopter.drained) =>
             {
-                self.give(home, None, deltas);
-                self.settle(deltas);
+                self.assign_home(home, None, deltas);
+                self.place_orphans(deltas);
             }
             None => return Err(Refused::NoTaker(home)),
         }
@@ -202,7 +202,7 @@ impl State {
     }
 
     /// Finds holders for homes without one, and other homes for the calls of those that stay so.
-    pub(super) fn settle(&mut self, deltas: &mut Vec<Delta>) {
+    pub(super) fn place_orphans(&mut self, deltas: &mut Vec<Delta>) {
         let free = self
             .roster
             .homes()
@@ -214,8 +214,8 @@ impl State {
         }
         let mut lost = BTreeSet::new();
         for home in free {
-            match self.taker(home, Place::Orphan) {
-                Some(to) => self.give(home, Some(to), deltas),
+            match self.next_holder(home, Reason::Orphan) {
+                Some(to) => self.assign_home(home, Some(to), deltas),
                 None => {
                     lost.insert(home);
                 }
@@ -302,7 +302,7 @@ impl State {
     }
 
     /// Assigns a home to a node, or to none. Always starts a new epoch.
-    fn give(&mut self, id: HomeId, to: Option<NodeId>, deltas: &mut Vec<Delta>) {
+    fn assign_home(&mut self, id: HomeId, to: Option<NodeId>, deltas: &mut Vec<Delta>) {
         debug_assert!(
             self.roster.homes().contains_key(&id),
             "only an existing home is assigned"

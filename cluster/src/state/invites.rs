@@ -37,7 +37,7 @@ pub enum Placement {
 pub(super) struct Invites {
     decided: OrdMap<u128, Decided>,
     /// When the finished ones are forgotten, in that order.
-    leaving: VecDeque<(ClusterTime, u128)>,
+    expiring: VecDeque<(ClusterTime, u128)>,
     /// The same for placed calls.
     placed: VecDeque<(ClusterTime, u128)>,
 }
@@ -45,10 +45,10 @@ pub(super) struct Invites {
 impl Invites {
     /// The outcome for an INVITE that was already decided. One that came by another path is a merged request while the
     /// first is pending or was answered. After a refusal, the next INVITE of a hunting proxy is new (`hunts`).
-    pub(super) fn known(&self, key: &InviteKey, hunts: bool) -> Option<Outcome> {
+    pub(super) fn known(&self, key: &InviteKey, allows_hunting: bool) -> Option<Outcome> {
         let decided = self.decided.get(&key.dialog)?;
         let is_refused = decided.refused.is_some() || decided.limited.is_some();
-        if decided.branch != key.branch && is_refused && hunts && !key.is_placed() {
+        if decided.branch != key.branch && is_refused && allows_hunting && !key.is_placed() {
             return None;
         }
         Some(match &decided.limited {
@@ -88,7 +88,7 @@ impl Invites {
         };
         if self.decided.insert(key.dialog, decided).is_some() {
             // The one before is forgotten now, and not the new one with it.
-            self.leaving.retain(|(_, dialog)| *dialog != key.dialog);
+            self.expiring.retain(|(_, dialog)| *dialog != key.dialog);
         }
     }
 
@@ -105,7 +105,7 @@ impl Invites {
         if key.is_placed() {
             self.placed.push_back((now + PLACED, key.dialog));
         } else {
-            self.leaving.push_back((now + LINGER, key.dialog));
+            self.expiring.push_back((now + LINGER, key.dialog));
         }
     }
 
@@ -119,7 +119,7 @@ impl Invites {
     pub(super) fn forget(&mut self, now: ClusterTime) {
         let is_due = |(at, _): &mut (ClusterTime, u128)| *at <= now;
         while let Some((_, dialog)) = self
-            .leaving
+            .expiring
             .pop_front_if(is_due)
             .or_else(|| self.placed.pop_front_if(is_due))
         {
@@ -131,10 +131,10 @@ impl Invites {
     pub(super) fn into_finished(self) -> impl Iterator<Item = (ClusterTime, u128, Decided)> {
         let Invites {
             decided,
-            leaving,
+            expiring,
             placed,
         } = self;
-        leaving
+        expiring
             .into_iter()
             .chain(placed)
             .filter_map(move |(at, dialog)| Some((at, dialog, decided.get(&dialog)?.clone())))
@@ -149,7 +149,7 @@ impl Invites {
         let queue = if key.is_placed() {
             &mut self.placed
         } else {
-            &mut self.leaving
+            &mut self.expiring
         };
         queue.push_back((at, dialog));
         self.decided.insert(dialog, decided);

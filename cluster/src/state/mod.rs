@@ -20,13 +20,13 @@ mod consistency;
 mod deleted_parties;
 mod digest;
 mod emergency_callers;
-mod enrolments;
 mod health;
 mod homes;
 mod invites;
 mod live;
 mod nodes;
 mod nonce_uses;
+mod outbound_registrations;
 mod owners;
 mod pins;
 mod placed_channel;
@@ -109,7 +109,7 @@ pub struct State {
     cdrs: cdrs::Cdrs,
     bindings: bindings::Bindings,
     proofs: nonce_uses::NonceUses,
-    enrolments: enrolments::OutboundRegistrations,
+    outbound_registrations: outbound_registrations::OutboundRegistrations,
     health: health::Healths,
     qualities: quality::Qualities,
     queue_history: QueueHistory,
@@ -414,11 +414,11 @@ impl State {
 
     /// The outcome for an INVITE that was already decided.
     fn known(&self, key: &InviteKey) -> Option<record::Outcome> {
-        self.invites.known(key, self.hunts())
+        self.invites.known(key, self.allows_hunting())
     }
 
     /// Whether a refused INVITE leaves room for another of the same Call-ID and CSeq, and a last attempt has its own end.
-    fn hunts(&self) -> bool {
+    fn allows_hunting(&self) -> bool {
         self.apply_version >= SECOND
     }
 
@@ -557,11 +557,11 @@ impl State {
     /// The digest of the state: equal on all replicas at the same index. Kept up to date change by change;
     /// [`State::full_digest`] looks at every byte.
     pub fn digest(&self) -> u64 {
-        self.history.wrapping_add(self.kept_apart())
+        self.history.wrapping_add(self.table_digests())
     }
 
     /// The digests of what keeps its own.
-    fn kept_apart(&self) -> u64 {
+    fn table_digests(&self) -> u64 {
         let tables = [
             digest::of_version(self.apply_version, self.roster.homes_made()),
             self.roster.digest(),
@@ -571,7 +571,7 @@ impl State {
             self.connections.digest(),
             self.calendar.digest(),
             self.bindings.digest(),
-            self.enrolments.digest(),
+            self.outbound_registrations.digest(),
             self.health.digest(),
             self.qualities.digest(),
             self.sinks.digest(),

@@ -164,7 +164,7 @@ impl State {
     }
 
     /// Whether a node of this id ever booted, be it forgotten since.
-    pub fn has_lived(&self, id: NodeId) -> bool {
+    pub fn has_booted(&self, id: NodeId) -> bool {
         self.roster.incarnations().values().any(|node| *node == id)
     }
 
@@ -188,25 +188,35 @@ impl State {
         self.term = term;
     }
 
-    /// Whether the state lacks this seat for a node, and every node supports the command that sets it.
-    pub fn lacks_placement(&self, id: NodeId, seat: &NodePlacement) -> bool {
+    /// Whether the state lacks this zone and weight for a node, and every node supports the command that sets it.
+    pub fn lacks_placement(&self, id: NodeId, placement: &NodePlacement) -> bool {
         self.apply_version >= SECOND
             && self
                 .roster
                 .nodes()
                 .get(&id)
-                .is_some_and(|node| node.seat != *seat)
+                .is_some_and(|node| node.seat != *placement)
     }
 
     /// Sets a node's zone and weight.
-    pub(super) fn seat(&mut self, id: NodeId, seat: NodePlacement) -> Result<(), Refused> {
+    pub(super) fn set_placement(
+        &mut self,
+        id: NodeId,
+        placement: NodePlacement,
+    ) -> Result<(), Refused> {
         let node = self
             .roster
             .nodes()
             .get(&id)
             .cloned()
             .ok_or(Refused::UnknownNode(id))?;
-        self.roster.set_node(id, Some(Node { seat, ..node }));
+        self.roster.set_node(
+            id,
+            Some(Node {
+                seat: placement,
+                ..node
+            }),
+        );
         Ok(())
     }
 
@@ -257,7 +267,7 @@ impl State {
                 "the evicted node {id} keeps a home"
             );
             if planted("bindings-die-with-their-node") {
-                self.bindings.lose(id);
+                self.bindings.drop_received_by(id);
             }
         }
         Ok(())
@@ -281,7 +291,7 @@ impl State {
             self.roster.set_node(id, Some(node));
             deltas.push(Delta::Standing(id));
             self.take_fixed_homes_back(id, deltas);
-            self.settle(deltas);
+            self.place_orphans(deltas);
         } else if self.is_homeless(id) {
             self.take_fixed_homes_back(id, deltas);
         }
@@ -334,7 +344,7 @@ impl State {
             deltas.push(Delta::Standing(id));
             if alive {
                 self.take_fixed_homes_back(id, deltas);
-                self.settle(deltas);
+                self.place_orphans(deltas);
             }
         }
         Ok(())
@@ -356,7 +366,7 @@ impl State {
         {
             return Err(Refused::HoldsHomes(id));
         }
-        self.settle(deltas);
+        self.place_orphans(deltas);
         // Calls that a shard has yet to hand over find a home when they come.
         let has_calls = |home: HomeId| {
             self.calls

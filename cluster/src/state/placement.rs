@@ -18,7 +18,7 @@ use crate::model::home::{Home, HomeKind};
 
 /// Why a home looks for a holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum Reason {
     /// It has no holder: a drained node is better than none.
     Orphan,
     /// Its holder lets go of it: another must take it, and not a drained one.
@@ -63,11 +63,11 @@ impl Adopter {
         if equals().all(|adopter| adopter.weight == first.weight) {
             return Some(first);
         }
-        let lot = draw(first) % equals().map(|adopter| adopter.weight).sum::<u64>();
+        let ticket = draw(first) % equals().map(|adopter| adopter.weight).sum::<u64>();
         let mut passed = 0;
         equals().find(|adopter| {
             passed += adopter.weight;
-            lot < passed
+            ticket < passed
         })
     }
 }
@@ -80,7 +80,7 @@ struct Shares<'a> {
 }
 
 impl<'a> Shares<'a> {
-    fn beside(state: &'a State, id: HomeId) -> Shares<'a> {
+    fn excluding(state: &'a State, id: HomeId) -> Shares<'a> {
         let region = state
             .roster
             .homes()
@@ -187,11 +187,11 @@ impl State {
                         .nodes()
                         .get(&holder)
                         .is_some_and(|holder| holder.exhausted || holder.drained.is_some());
-                    let is_only_taker = self.can_hold(node, *id)
+                    let is_only_candidate = self.can_hold(node, *id)
                         && self
-                            .taker(*id, Place::Yielded)
-                            .is_none_or(|taker| taker == node);
-                    is_leaving && is_only_taker
+                            .next_holder(*id, Reason::Yielded)
+                            .is_none_or(|next_holder| next_holder == node);
+                    is_leaving && is_only_candidate
                 }
                 None => false,
             })
@@ -216,7 +216,7 @@ impl State {
                 if holder
                     .is_some_and(|(holder, node)| then.should_yield(*holder, node, *id, self.time))
                 {
-                    let holder = then.taker(*id, Place::Yielded);
+                    let holder = then.next_holder(*id, Reason::Yielded);
                     then.roster.set_home(
                         *id,
                         then.home(*id).map(|home| Home {
@@ -252,7 +252,7 @@ impl State {
     }
 
     fn should_yield(&self, holder: NodeId, state: &Node, id: HomeId, now: ClusterTime) -> bool {
-        let Some(taker) = self.taker(id, Place::Yielded) else {
+        let Some(next_holder) = self.next_holder(id, Reason::Yielded) else {
             return false;
         };
         if state.drained.is_some() || state.exhausted || !self.can_hold(holder, id) {
@@ -261,12 +261,12 @@ impl State {
             }
             return true;
         }
-        let Some(to) = self.roster.nodes().get(&taker) else {
+        let Some(to) = self.roster.nodes().get(&next_holder) else {
             return false;
         };
-        let shares = Shares::beside(self, id);
+        let shares = Shares::excluding(self, id);
         // Each such move makes the shares more even, so that none is ever undone by the next.
-        if shares.rank(taker, to) >= shares.rank(holder, state) {
+        if shares.rank(next_holder, to) >= shares.rank(holder, state) {
             return false;
         }
         let settled = now.since(to.since) >= SETTLED && now.since(self.last_move()) >= PACE;
@@ -274,23 +274,23 @@ impl State {
     }
 
     /// The node that should take a home.
-    pub(super) fn taker(&self, id: HomeId, place: Place) -> Option<NodeId> {
+    pub(super) fn next_holder(&self, id: HomeId, reason: Reason) -> Option<NodeId> {
         let home = self
             .roster
             .homes()
             .get(&id)
             .filter(|home| home.floating().is_some())?;
-        let able = self.roster.nodes().iter().filter(|(node, state)| {
+        let eligible = self.roster.nodes().iter().filter(|(node, state)| {
             let other = home.holder != Some(**node);
             state.alive && other && self.can_hold(**node, id)
         });
-        let able = able.filter(|(_, state)| {
-            place == Place::Orphan || (state.drained.is_none() && !state.exhausted)
+        let eligible = eligible.filter(|(_, state)| {
+            reason == Reason::Orphan || (state.drained.is_none() && !state.exhausted)
         });
-        let shares = Shares::beside(self, id);
-        let is_frozen = place == Place::Orphan && self.version().freezes_calls();
+        let shares = Shares::excluding(self, id);
+        let is_frozen = reason == Reason::Orphan && self.version().freezes_calls();
         let lost_by = if is_frozen { home.holder } else { None };
-        let best = able.min_by_key(|(node, state)| {
+        let best = eligible.min_by_key(|(node, state)| {
             let score = score(b'h', home.name.as_bytes(), **node);
             (
                 state.exhausted && self.version().avoids_impaired_nodes(),

@@ -351,7 +351,7 @@ mod tests {
             let crate::state::Item::Kept(kept) = item else {
                 panic!("there is no resource")
             };
-            other.put_back(&kept);
+            other.restore_item(&kept);
         }
         assert_eq!(other.prompts, state.prompts);
     }

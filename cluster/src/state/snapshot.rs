@@ -15,7 +15,8 @@ use super::digest::Mixer;
 use super::roster::Roster;
 use super::{
     APPLY_VERSION, Home, LiveCall, Node, Shards, State, access, audit, balances, bindings, cdrs,
-    certificate, enrolments, health, invites, nonce_uses, sections, sinks, stage, windows,
+    certificate, health, invites, nonce_uses, outbound_registrations, sections, sinks, stage,
+    windows,
 };
 use crate::command::NodePlacement;
 use crate::model::registration::{Binding, Device};
@@ -61,12 +62,12 @@ enum Section {
     Invite(ClusterTime, u128, invites::Decided),
     /// The last one.
     End,
-    OutboundRegistrations(Box<enrolments::OutboundRegistrations>),
+    OutboundRegistrations(Box<outbound_registrations::OutboundRegistrations>),
     Health(Box<health::Healths>),
     /// Of an `OldCall` that stands before it.
     OldMarks(CallId, Vec<Mark>),
-    /// Of the enrolments, which stand before it.
-    RegistrationRoutes(Vec<enrolments::Led>),
+    /// Of the outbound registrations, which stand before it.
+    RegistrationRoutes(Vec<outbound_registrations::Led>),
     /// The sinks, unless they are among the rows, and how far each is.
     Sinks(Vec<v2::Sink>, Box<sinks::Sinks>),
     /// Of an `OldCdr` that stands before it.
@@ -119,7 +120,7 @@ enum Section {
 
 #[derive(Serialize, Deserialize)]
 struct Head {
-    /// Whatever the keeper of the log wants to know again.
+    /// Opaque bytes of the caller: for Raft, the position in the log and the members.
     label: Vec<u8>,
     time: ClusterTime,
     resources: v2::Resources,
@@ -185,9 +186,11 @@ impl SectionReader {
                     .ok_or(damaged)?;
             }
             Section::Invite(until, dialog, invite) => state.invites.restore(until, dialog, invite),
-            Section::OutboundRegistrations(enrolments) => state.enrolments = *enrolments,
+            Section::OutboundRegistrations(registrations) => {
+                state.outbound_registrations = *registrations
+            }
             Section::RegistrationRoutes(registration_routes) => state
-                .enrolments
+                .outbound_registrations
                 .restore_routes(registration_routes)
                 .ok_or(damaged)?,
             Section::Health(health) => state.health = *health,
@@ -228,7 +231,9 @@ impl SectionReader {
                 )))
             }
             Section::Staged(item) => state.take_staged(item, draft).ok_or(damaged)?,
-            Section::NodePlacement(node, seat) => state.seat(node, seat).map_err(|_| damaged)?,
+            Section::NodePlacement(node, placement) => {
+                state.set_placement(node, placement).map_err(|_| damaged)?
+            }
             Section::Exhausted(node) => state.set_exhausted(node, true).map_err(|_| damaged)?,
             Section::Prompt(piece) => state.prompts.put(&piece),
             Section::Shards(shards) => state.shards = *shards,
@@ -250,7 +255,7 @@ impl SectionReader {
         let window_time = state.window_time();
         state.balances.spending_mut().set_time(window_time);
         state.balances.set_matching(state.version().matching());
-        state.history = self.digest.wrapping_sub(state.kept_apart());
+        state.history = self.digest.wrapping_sub(state.table_digests());
         state
     }
 }
@@ -289,7 +294,7 @@ impl State {
         let sinks =
             (!self.resources.sinks.is_empty()).then(|| Section::Sinks(sinks, Box::new(self.sinks)));
         let routes = Some(routes).filter(|routes| !routes.is_empty());
-        let seats = node_sections(self.roster.nodes());
+        let nodes = node_sections(self.roster.nodes());
         let head = Head {
             label,
             time: self.time,
@@ -317,7 +322,7 @@ impl State {
         let sections = std::iter::once(Section::Head(Box::new(head)))
             .chain(tables)
             .chain(optional)
-            .chain(seats)
+            .chain(nodes)
             .chain(
                 Some(self.shards)
                     .filter(|shards| *shards != Shards::default())
@@ -351,9 +356,10 @@ impl State {
     fn take_optional_tables(&mut self) -> impl Iterator<Item = Section> + Send + use<> {
         let audit = (self.version().keeps_audit_files() && self.audit.made() > 0)
             .then(|| self.audit.section());
-        let routes =
-            Some(self.enrolments.registration_routes()).filter(|routes| !routes.is_empty());
-        let enrolments = Some(take(&mut self.enrolments)).filter(|table| !table.is_empty());
+        let routes = Some(self.outbound_registrations.registration_routes())
+            .filter(|routes| !routes.is_empty());
+        let registrations =
+            Some(take(&mut self.outbound_registrations)).filter(|table| !table.is_empty());
         let health = Some(take(&mut self.health)).filter(|health| !health.is_empty());
         let qualities = take(&mut self.qualities).into_rows();
         let intervals = take(&mut self.queue_history).into_rows();
@@ -371,7 +377,11 @@ impl State {
         let calendar = Some(take(&mut self.calendar)).filter(super::Calendar::is_kept);
 
         std::iter::empty()
-            .chain(enrolments.map(Box::new).map(Section::OutboundRegistrations))
+            .chain(
+                registrations
+                    .map(Box::new)
+                    .map(Section::OutboundRegistrations),
+            )
             .chain(routes.map(Section::RegistrationRoutes))
             .chain(health.map(Box::new).map(Section::Health))
             .chain(qualities.map(|(gateway, quality)| Section::Quality(gateway, quality)))
@@ -510,7 +520,7 @@ impl State {
             && self.calls.is_consistent()
             && self.roster.is_consistent()
             && self.bindings.is_consistent()
-            && self.enrolments.is_consistent()
+            && self.outbound_registrations.is_consistent()
             && self.health.is_consistent()
             && self.qualities.is_consistent()
             && self.sinks.is_consistent()
@@ -528,14 +538,14 @@ impl State {
 
 /// The fields of nodes that the head leaves out.
 fn node_sections(nodes: &BTreeMap<NodeId, Node>) -> Vec<Section> {
-    let seated = nodes
+    let placed = nodes
         .iter()
         .filter(|(_, node)| node.seat != NodePlacement::default());
     let exhausted = nodes
         .iter()
         .filter(|(_, node)| node.exhausted)
         .map(|(id, _)| Section::Exhausted(*id));
-    seated
+    placed
         .map(|(id, node)| Section::NodePlacement(*id, node.seat.clone()))
         .chain(exhausted)
         .collect()

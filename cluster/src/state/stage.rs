@@ -255,7 +255,7 @@ impl Staging<'_> {
         }
         self.state.resources = Arc::new(resources);
         for kept in &stage.kept {
-            self.state.put_back(kept);
+            self.state.restore_item(kept);
         }
         let trunks = stage
             .accounts

@@ -10,13 +10,13 @@ use record::{
 use trunk::{Direction, Forwarded, Name, Rated, Rating, Scope, Side, Slot, Target};
 
 use super::placed_channel::PlacedChannel;
-use super::shards::{Escrow, Ledger, borrower};
+use super::shards::{Ledger, Quotas, borrower};
 use super::{Delta, State};
 use crate::model::shard::tokens_for;
 use crate::model::windows::Windows;
 
 /// One command of one call, on its way through the state.
-pub(super) struct Step<'a> {
+pub(super) struct CallStep<'a> {
     pub(super) state: &'a mut State,
     pub(super) deltas: &'a mut Vec<Delta>,
     pub(super) node: NodeId,
@@ -31,12 +31,12 @@ type Ongoing<'a> = Option<(&'a CallRecord, &'a Attempt)>;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Grants {
     Count,
-    AreBack,
+    Ignore,
 }
 
-impl Step<'_> {
+impl CallStep<'_> {
     /// Recalls from shards what a command needs. Gives whether it had better wait for that.
-    pub(super) fn recalls(&mut self, epoch: Epoch, command: &CallCommand) -> bool {
+    pub(super) fn recall_quota(&mut self, epoch: Epoch, command: &CallCommand) -> bool {
         if !self.state.holds(self.node, self.home, epoch) {
             return false;
         }
@@ -46,8 +46,8 @@ impl Step<'_> {
             {
                 let waits = admit
                     .proof
-                    .is_some_and(|proof| self.escrow().free_nonce(&proof));
-                let Ok(target) = self.decide(admit, Grants::AreBack) else {
+                    .is_some_and(|proof| self.quotas().recall_nonce(&proof));
+                let Ok(target) = self.decide(admit, Grants::Ignore) else {
                     return waits;
                 };
                 let chosen = admit.plan.targets.get(usize::from(target));
@@ -55,25 +55,25 @@ impl Step<'_> {
                 let slots = record::slots_for(&admit.plan, target);
                 let tokens = tokens_for(&slots, admit.plan.windows.iter().chain(&forwarders));
                 let waits =
-                    waits | chosen.is_some_and(|chosen| self.recalls_money_for(admit, chosen));
+                    waits | chosen.is_some_and(|chosen| self.recall_money_for(admit, chosen));
                 let call = admit.facts.rated(admit.plan.direction, admit.started_at);
                 let is_short = admit
                     .billed_on()
-                    .is_some_and(|(trunk, _)| self.escrow().free_money(trunk, call));
-                self.escrow().make_room(&tokens) || is_short || waits
+                    .is_some_and(|(trunk, _)| self.quotas().recall_money(trunk, call));
+                self.quotas().make_room(&tokens) || is_short || waits
             }
             CallCommand::Refuse(refuse) => refuse
                 .proof
-                .is_some_and(|proof| self.escrow().free_nonce(&proof)),
+                .is_some_and(|proof| self.quotas().recall_nonce(&proof)),
             CallCommand::Change(Change::Attempt(attempt)) => {
-                self.recalls_for(attempt) == Some(true)
+                self.recall_for_attempt(attempt) == Some(true)
             }
-            CallCommand::Change(Change::Proof(proof)) => self.escrow().free_nonce(proof),
+            CallCommand::Change(Change::Proof(proof)) => self.quotas().recall_nonce(proof),
             CallCommand::Admit(_) | CallCommand::Change(_) | CallCommand::InShard(_) => false,
         }
     }
 
-    fn recalls_for(&mut self, attempt: &Attempt) -> Option<bool> {
+    fn recall_for_attempt(&mut self, attempt: &Attempt) -> Option<bool> {
         let record = self
             .state
             .calls
@@ -87,7 +87,7 @@ impl Step<'_> {
                 &admit,
                 attempt.from_target,
                 Some((&record, attempt)),
-                Grants::AreBack,
+                Grants::Ignore,
             )
             .ok()?;
         let target = admit.plan.targets.get(usize::from(at))?;
@@ -96,23 +96,23 @@ impl Step<'_> {
             wanted.iter().filter(|slot| !record.slots.contains(slot)),
             record.uncounted(target),
         );
-        if let Some(gateway) = self.newly_called(at, target, Some((&record, attempt))) {
+        if let Some(gateway) = self.counted_gateway(at, target, Some((&record, attempt))) {
             tokens.entry(gateway).or_insert(1);
         }
-        let is_short = self.recalls_money_for(&admit, target);
-        Some(self.escrow().make_room(&tokens) || is_short)
+        let is_short = self.recall_money_for(&admit, target);
+        Some(self.quotas().make_room(&tokens) || is_short)
     }
 
     /// Recalls the money of the trunk that pays for a leg to this target, if it is short.
-    fn recalls_money_for(&mut self, admit: &Admit, target: &Target) -> bool {
+    fn recall_money_for(&mut self, admit: &Admit, target: &Target) -> bool {
         target
             .forwarded
             .as_deref()
-            .is_some_and(|by| self.escrow().free_money(&by.trunk, rated(admit, by)))
+            .is_some_and(|by| self.quotas().recall_money(&by.trunk, rated(admit, by)))
     }
 
-    fn escrow(&mut self) -> Escrow<'_> {
-        Escrow {
+    fn quotas(&mut self) -> Quotas<'_> {
+        Quotas {
             state: self.state,
             deltas: self.deltas,
         }
@@ -130,7 +130,7 @@ impl Step<'_> {
     }
 
     /// The channels of a scope that are kept for the callers in queues before this call.
-    fn kept(&self, scope: &Scope, record: Option<&CallRecord>) -> u32 {
+    fn reserved_for_queue(&self, scope: &Scope, record: Option<&CallRecord>) -> u32 {
         let rank = record.and_then(|record| Some((record.queue()?.since, record.id)));
         self.state
             .calls
@@ -186,10 +186,10 @@ impl Step<'_> {
         let replayed = admit
             .proof
             .as_ref()
-            .is_some_and(|proof| !self.state.take_proof(proof));
+            .is_some_and(|proof| !self.state.use_nonce(proof));
         // An emergency call is put through (I-27), perhaps long before it could be recorded.
         if replayed && !admit.emergency {
-            let mut may_be_repeated = self.may_come_from_a_shard(admit);
+            let mut may_be_repeated = self.may_be_in_shard(admit);
             if planted("challenged-call-rings") {
                 may_be_repeated = false;
             }
@@ -204,15 +204,15 @@ impl Step<'_> {
             .former_owners
             .note_admission(self.call, admit, &self.state.resources);
         let decided = self.decide(admit, Grants::Count).and_then(|target| {
-            self.set_aside(admit)?;
-            self.first_paid(admit, target, None)
+            self.reserve_first_minute(admit)?;
+            self.first_funded(admit, target, None)
         });
         let target = match decided {
             Ok(target) => target,
             Err(limited) => {
                 let cdr =
                     Cdr::limited(self.call, admit, &limited, &self.state.resources, self.node);
-                self.state.keep_cdr(Arc::new(cdr), None, self.deltas);
+                self.state.commit_cdr(Arc::new(cdr), None, self.deltas);
                 self.state
                     .invites
                     .decide(&admit.key, self.call, Some(limited.clone()));
@@ -224,7 +224,7 @@ impl Step<'_> {
             self.state.count(&admit.plan.windows);
             self.state.count(&forwarders(admit, target));
             if let Some(granted) = admit.plan.targets.get(usize::from(target))
-                && self.newly_called(target, granted, None).is_some()
+                && self.counted_gateway(target, granted, None).is_some()
             {
                 self.state.count_callee(&granted.party);
             }
@@ -244,7 +244,7 @@ impl Step<'_> {
         let record = Arc::new(record);
         self.deltas.push(Delta::Call(record.clone()));
         self.state.calls.insert(record);
-        Escrow {
+        Quotas {
             state: self.state,
             deltas: self.deltas,
         }
@@ -254,7 +254,7 @@ impl Step<'_> {
 
     /// Whether an unresponsive shard may have admitted this same INVITE for the home's previous holder. The caller now
     /// continues with another INVITE, so that call must not ring when it is handed over.
-    fn may_come_from_a_shard(&self, admit: &Admit) -> bool {
+    fn may_be_in_shard(&self, admit: &Admit) -> bool {
         self.state.shards.claimed_at(self.home).is_some()
             && admit
                 .proof
@@ -272,13 +272,13 @@ impl Step<'_> {
                 .iter()
                 .any(|slot| slot.scope == *scope)
         };
-        let exempt = self.called_back(admit).filter(takes_slot);
+        let exempt = self.callback_scope(admit).filter(takes_slot);
         let mut windows = admit
             .plan
             .windows
             .iter()
             .filter(|name| exempt.as_ref().map(Scope::name) != Some(*name));
-        match windows.find_map(|name| self.window_full(&Scope::Trunk(name.clone()), grants)) {
+        match windows.find_map(|name| self.full_window(&Scope::Trunk(name.clone()), grants)) {
             Some(limited) => Err(limited),
             None => self.first_free(admit, 0, None, grants),
         }
@@ -286,7 +286,7 @@ impl Step<'_> {
 
     /// The trunk whose limits a call may exceed as the callback of an emergency service. The mark can be forged, so only a few
     /// such calls are exempt at once.
-    fn called_back(&self, admit: &Admit) -> Option<Scope> {
+    fn callback_scope(&self, admit: &Admit) -> Option<Scope> {
         if admit.facts.psap_callback.is_none() || !self.state.version().admits_callbacks() {
             return None;
         }
@@ -324,7 +324,7 @@ impl Step<'_> {
     }
 
     /// Money for the first minute of a call.
-    fn set_aside(&mut self, admit: &Admit) -> Result<(), Limited> {
+    fn reserve_first_minute(&mut self, admit: &Admit) -> Result<(), Limited> {
         let Some((trunk, _)) = admit.billed_on() else {
             return Ok(());
         };
@@ -342,7 +342,7 @@ impl Step<'_> {
     }
 
     /// The first target from `free` on whose payer has money, which is set aside; `free` has room under all limits.
-    fn first_paid(
+    fn first_funded(
         &mut self,
         admit: &Admit,
         mut free: u16,
@@ -350,7 +350,7 @@ impl Step<'_> {
     ) -> Result<u16, Limited> {
         let record = ongoing.map(|(record, _)| record);
         loop {
-            let Err(unpaid) = self.set_aside_for_forwarding(admit, free, record) else {
+            let Err(unpaid) = self.reserve_for_forwarding(admit, free, record) else {
                 return Ok(free);
             };
             match self.first_free(admit, free.saturating_add(1), ongoing, Grants::Count) {
@@ -361,7 +361,7 @@ impl Step<'_> {
     }
 
     /// Money for the first minute of a leg that a trunk forwards the call on, in place of that for the leg before.
-    fn set_aside_for_forwarding(
+    fn reserve_for_forwarding(
         &mut self,
         admit: &Admit,
         target: u16,
@@ -404,7 +404,7 @@ impl Step<'_> {
     }
 
     /// The window of a trunk or gateway that has no room for another call.
-    fn window_full(&self, scope: &Scope, grants: Grants) -> Option<Limited> {
+    fn full_window(&self, scope: &Scope, grants: Grants) -> Option<Limited> {
         let limits = self.state.resources.rate_limits(scope)?;
         let never = Windows::default();
         let lent = self.lent(scope, grants);
@@ -423,7 +423,7 @@ impl Step<'_> {
     }
 
     /// The gateway whose windows count an attempt at the target with the index `at`.
-    fn newly_called(&self, at: u16, target: &Target, ongoing: Ongoing<'_>) -> Option<Scope> {
+    fn counted_gateway(&self, at: u16, target: &Target, ongoing: Ongoing<'_>) -> Option<Scope> {
         let is_gateway =
             target.party.trunk().is_none() && self.state.version().counts_gateway_calls();
         let is_counted =
@@ -448,7 +448,7 @@ impl Step<'_> {
         };
         let passed = passed.map(|channel| channel.slot);
         let held = record.map_or(passed.as_slice(), |record| &record.slots);
-        let called_back = self.called_back(admit);
+        let callback_scope = self.callback_scope(admit);
         let mut first = None;
         for (at, target) in admit
             .plan
@@ -459,25 +459,25 @@ impl Step<'_> {
         {
             let Ok(at) = u16::try_from(at) else { break };
             let mut wanted = record::slots_for(&admit.plan, at);
-            wanted.retain(|slot| called_back.as_ref() != Some(&slot.scope));
+            wanted.retain(|slot| callback_scope.as_ref() != Some(&slot.scope));
             let full = self
                 .state
                 .slots
                 .first_full(&self.state.resources, &wanted, held, |scope| {
-                    self.lent(scope, grants) + self.kept(scope, record)
+                    self.lent(scope, grants) + self.reserved_for_queue(scope, record)
                 });
             let full = full.map(|(slot, limit)| slot_limited(slot, limit));
             // A call that a trunk forwards counts in its windows, too.
             let attempts = record.map_or(&[][..], |record| &record.attempts);
             let forwards = || {
                 record::uncounted(&admit.plan, attempts, target)
-                    .find_map(|name| self.window_full(&Scope::Trunk(name.clone()), grants))
+                    .find_map(|name| self.full_window(&Scope::Trunk(name.clone()), grants))
             };
             let carrier = || {
                 if planted("gateway-rate-ignored") {
                     return None;
                 }
-                self.window_full(&self.newly_called(at, target, ongoing)?, grants)
+                self.full_window(&self.counted_gateway(at, target, ongoing)?, grants)
             };
             match full.or_else(forwards).or_else(carrier) {
                 _ if is_exempt(admit) => return Ok(at),
@@ -504,8 +504,8 @@ impl Step<'_> {
             let _ = refuse
                 .proof
                 .as_ref()
-                .is_none_or(|proof| self.state.take_proof(proof));
-            self.state.keep_cdr(
+                .is_none_or(|proof| self.state.use_nonce(proof));
+            self.state.commit_cdr(
                 Arc::new(Cdr::refused(self.call, refuse, self.node)),
                 None,
                 self.deltas,
@@ -548,7 +548,7 @@ impl Step<'_> {
                 let record = record.clone();
                 self.change_ivr(&record, ivr, change)
             }
-            Change::Proof(proof) if self.state.take_proof(proof) => record::Outcome::Done,
+            Change::Proof(proof) if self.state.use_nonce(proof) => record::Outcome::Done,
             Change::Proof(_) => record::Outcome::Replayed,
             _ => {
                 self.update(change, None);
@@ -638,11 +638,12 @@ impl Step<'_> {
             Some((record, attempt)),
             Grants::Count,
         );
-        let paid = free.and_then(|target| self.first_paid(&admit, target, Some((record, attempt))));
+        let paid =
+            free.and_then(|target| self.first_funded(&admit, target, Some((record, attempt))));
         let target = match paid {
             Ok(target) => target,
             Err(limited) => {
-                if self.state.hunts() {
+                if self.state.allows_hunting() {
                     self.update(change, None);
                 }
                 return record::Outcome::Limited(limited);
@@ -657,7 +658,7 @@ impl Step<'_> {
                 .count(&record.uncounted(granted).cloned().collect::<Vec<_>>());
             if !admit.emergency
                 && self
-                    .newly_called(target, granted, Some((record, attempt)))
+                    .counted_gateway(target, granted, Some((record, attempt)))
                     .is_some()
             {
                 self.state.count_callee(&granted.party);
@@ -733,14 +734,14 @@ impl Step<'_> {
         self.deltas.push(Delta::CallEnded(record.clone()));
         if planted("cdr-twice") && record.attempts.len() > 1 {
             self.state
-                .keep_cdr(Arc::new(cdr.clone()), Some(record), self.deltas);
+                .commit_cdr(Arc::new(cdr.clone()), Some(record), self.deltas);
         }
         let mut forwarding = Cdr::forwarding(record, &cdr, self.state.version().bills_forwards());
         if planted("cdr-missing-of-cancelled") && end.status == 487 {
             return;
         }
         self.state
-            .keep_cdr(Arc::new(cdr), Some(record), self.deltas);
+            .commit_cdr(Arc::new(cdr), Some(record), self.deltas);
         if planted("forwarding-unbilled") {
             forwarding = None;
         }
@@ -751,7 +752,7 @@ impl Step<'_> {
                 forwarding.started_at = forwarding.started_at.min(latest);
             }
             self.state
-                .keep_cdr(Arc::new(forwarding), Some(record), self.deltas);
+                .commit_cdr(Arc::new(forwarding), Some(record), self.deltas);
         }
         self.state.former_owners.remove(self.call);
     }
@@ -761,7 +762,7 @@ impl Step<'_> {
         if planted("limit-passed-by-one") {
             return;
         }
-        let exempt = self.called_back(&record.admit).or(passed);
+        let exempt = self.callback_scope(&record.admit).or(passed);
         for slot in record
             .slots
             .iter()

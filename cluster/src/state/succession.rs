@@ -6,7 +6,7 @@ use std::sync::Arc;
 use trunk::{Name, Resources, Scope, Trunk};
 
 use super::State;
-use super::billing::Bookkeeper;
+use super::billing::JournalWriter;
 
 /// The state, while it follows a change of owners.
 pub(super) struct Succession<'a> {
@@ -52,7 +52,7 @@ impl Succession<'_> {
                 .keys()
                 .filter(|name| !after.tenants.contains_key(*name))
             {
-                Bookkeeper::of(self.state).clear_alerts(name);
+                JournalWriter::of(self.state).clear_alerts(name);
                 Arc::make_mut(&mut self.state.resources)
                     .former_tenants
                     .retire(name);

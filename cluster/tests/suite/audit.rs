@@ -9,7 +9,7 @@ use machine::WallTime;
 use trunk::{Kind, TenantId};
 
 use crate::homes::TestCluster;
-use crate::several::Nodes;
+use crate::replication::Nodes;
 use crate::support::{name, pause, virtually};
 use crate::tenant_shares::tenant;
 

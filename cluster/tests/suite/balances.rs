@@ -44,15 +44,15 @@ pub fn tariff(increments: [u32; 2], per_minute: &str, setup: &str) -> Resource {
 }
 
 /// Nodes that share a trunk whose tenant may owe so much.
-struct House {
+struct Prepaid {
     cluster: TestCluster,
     calls: u64,
     /// Milliseconds since the beginning.
     now: u64,
 }
 
-impl House {
-    fn new(nodes: u64, credit: Option<&str>, tariff: Resource) -> House {
+impl Prepaid {
+    fn new(nodes: u64, credit: Option<&str>, tariff: Resource) -> Prepaid {
         let mut cluster = TestCluster::empty(nodes, &[]);
         assert_eq!(cluster.propose(1, Command::RaiseVersion(13)), Outcome::Done);
         let line = trunk("t", |t| {
@@ -64,7 +64,7 @@ impl House {
             cluster.propose(1, Command::PutResources(set)),
             Outcome::Put(Ok(_))
         ));
-        House {
+        Prepaid {
             cluster,
             calls: 0,
             now: 0,
@@ -232,74 +232,80 @@ fn live_ids(state: &cluster::State) -> Vec<record::CallId> {
 
 #[test]
 fn the_last_money_is_for_one_call_and_free_again_when_that_is_not_answered() {
-    let mut house = House::new(2, Some("0"), tariff([60, 60], "0.06", "0"));
-    assert_eq!(house.call(1, NUMBER).1, refused(LimitedBy::Credit, "house"));
-    assert_eq!(house.pay("1", "0.10", "EUR"), Outcome::Done);
-    let first = house.admitted();
-    assert_eq!(house.figures(), figures("0.1", "0.06"));
+    let mut prepaid = Prepaid::new(2, Some("0"), tariff([60, 60], "0.06", "0"));
     assert_eq!(
-        house.call(2, NUMBER).1,
+        prepaid.call(1, NUMBER).1,
+        refused(LimitedBy::Credit, "house")
+    );
+    assert_eq!(prepaid.pay("1", "0.10", "EUR"), Outcome::Done);
+    let first = prepaid.admitted();
+    assert_eq!(prepaid.figures(), figures("0.1", "0.06"));
+    assert_eq!(
+        prepaid.call(2, NUMBER).1,
         refused(LimitedBy::Credit, "house"),
         "at any node"
     );
-    house.hang_up(first);
-    assert_eq!(house.figures(), figures("0.1", "0"));
-    let second = house.admitted();
-    house.answer(second);
-    house.pass(10_000);
-    house.hang_up(second);
-    assert_eq!(house.figures(), figures("0.04", "0"));
+    prepaid.hang_up(first);
+    assert_eq!(prepaid.figures(), figures("0.1", "0"));
+    let second = prepaid.admitted();
+    prepaid.answer(second);
+    prepaid.pass(10_000);
+    prepaid.hang_up(second);
+    assert_eq!(prepaid.figures(), figures("0.04", "0"));
     // Nothing is set aside for a number that can't be paid, and none is called.
     assert_eq!(
-        house.call(1, "+32201234567").1,
+        prepaid.call(1, "+32201234567").1,
         refused(LimitedBy::Unpriced, "t")
     );
-    assert_eq!(house.figures(), figures("0.04", "0"));
+    assert_eq!(prepaid.figures(), figures("0.04", "0"));
 }
 
 #[test]
 fn a_call_goes_on_as_long_as_there_is_money_and_no_longer() {
     // 60 × 0.001 a minute, and 0.01 for the call.
-    let mut house = House::new(1, Some("0.05"), tariff([1, 1], "0.06", "0.01"));
-    house.pay("1", "0.05", "EUR");
-    let call = house.admitted();
-    assert_eq!(house.figures(), figures("0.05", "0.07"));
-    house.answer(call);
-    house.pass(29_000);
-    house.renew_due();
+    let mut prepaid = Prepaid::new(1, Some("0.05"), tariff([1, 1], "0.06", "0.01"));
+    prepaid.pay("1", "0.05", "EUR");
+    let call = prepaid.admitted();
+    assert_eq!(prepaid.figures(), figures("0.05", "0.07"));
+    prepaid.answer(call);
+    prepaid.pass(29_000);
+    prepaid.renew_due();
     assert_eq!(
-        house.figures(),
+        prepaid.figures(),
         figures("0.05", "0.07"),
         "more than half a minute is left"
     );
-    house.pass(6_000);
-    house.renew_due();
+    prepaid.pass(6_000);
+    prepaid.renew_due();
     // 90 s, all that there is.
-    assert_eq!(house.figures(), figures("0.05", "0.1"));
-    house.pass(54_000);
-    house.renew_due();
-    assert!(house.cluster.state.call(call).is_some(), "a second is left");
-    house.pass(600);
-    house.renew_due();
-    assert!(house.cluster.state.call(call).is_none());
+    assert_eq!(prepaid.figures(), figures("0.05", "0.1"));
+    prepaid.pass(54_000);
+    prepaid.renew_due();
+    assert!(
+        prepaid.cluster.state.call(call).is_some(),
+        "a second is left"
+    );
+    prepaid.pass(600);
+    prepaid.renew_due();
+    assert!(prepaid.cluster.state.call(call).is_none());
     // 89.6 s count as 90.
-    assert_eq!(house.figures(), figures("-0.05", "0"));
+    assert_eq!(prepaid.figures(), figures("-0.05", "0"));
 }
 
 /// Money limits it no more: it goes on, and what was set aside is free.
 #[test]
 fn a_call_of_a_tenant_that_has_no_limit_any_more_goes_on() {
-    let mut house = House::new(1, Some("0"), tariff([1, 1], "0.06", "0"));
-    house.pay("1", "0.01", "EUR");
-    let call = house.admitted();
-    house.answer(call);
-    house.propose(Command::PutResources(vec![tenant(None)]));
-    house.pass(20_000);
-    house.renew_due();
-    assert!(house.cluster.state.call(call).is_some());
-    house.hang_up(call);
+    let mut prepaid = Prepaid::new(1, Some("0"), tariff([1, 1], "0.06", "0"));
+    prepaid.pay("1", "0.01", "EUR");
+    let call = prepaid.admitted();
+    prepaid.answer(call);
+    prepaid.propose(Command::PutResources(vec![tenant(None)]));
+    prepaid.pass(20_000);
+    prepaid.renew_due();
+    assert!(prepaid.cluster.state.call(call).is_some());
+    prepaid.hang_up(call);
     assert_eq!(
-        (house.figures(), house.billed()),
+        (prepaid.figures(), prepaid.billed()),
         (figures("0.01", "0"), 20_000)
     );
 }
@@ -307,14 +313,14 @@ fn a_call_of_a_tenant_that_has_no_limit_any_more_goes_on() {
 /// The call's end is recorded an hour late: the excess is not charged.
 #[test]
 fn a_call_never_costs_more_than_there_is() {
-    let mut house = House::new(1, Some("0"), tariff([1, 1], "0.06", "0"));
-    house.pay("1", "0.1", "EUR");
-    let call = house.admitted();
-    house.answer(call);
-    house.pass(3_600_000);
-    house.hang_up(call);
-    assert_eq!(house.figures(), figures("0", "0"));
-    let (_, cdr) = house.cluster.state.cdrs().last().unwrap();
+    let mut prepaid = Prepaid::new(1, Some("0"), tariff([1, 1], "0.06", "0"));
+    prepaid.pay("1", "0.1", "EUR");
+    let call = prepaid.admitted();
+    prepaid.answer(call);
+    prepaid.pass(3_600_000);
+    prepaid.hang_up(call);
+    assert_eq!(prepaid.figures(), figures("0", "0"));
+    let (_, cdr) = prepaid.cluster.state.cdrs().last().unwrap();
     assert_eq!(
         cdr.price.as_ref().unwrap().amount,
         Some(money("0.1")),
@@ -325,8 +331,8 @@ fn a_call_never_costs_more_than_there_is() {
 
 #[test]
 fn an_emergency_call_needs_no_money() {
-    let mut house = House::new(1, Some("0"), tariff([1, 1], "0.06", "0"));
-    let (home, _, epoch) = house.cluster.home("n1");
+    let mut prepaid = Prepaid::new(1, Some("0"), tariff([1, 1], "0.06", "0"));
+    let (home, _, epoch) = prepaid.cluster.home("n1");
     let call = CallId::new(Incarnation(1), 77);
     let command = CallCommand::Admit(
         record::Admit {
@@ -335,7 +341,7 @@ fn an_emergency_call_needs_no_money() {
         }
         .into(),
     );
-    let outcome = house.propose(Command::Call {
+    let outcome = prepaid.propose(Command::Call {
         call,
         home,
         epoch: Epoch(epoch),
@@ -346,34 +352,34 @@ fn an_emergency_call_needs_no_money() {
 
 #[test]
 fn a_payment_counts_once_and_an_id_is_for_one_payment() {
-    let mut house = House::new(1, Some("0"), tariff([1, 1], "0.06", "0"));
+    let mut prepaid = Prepaid::new(1, Some("0"), tariff([1, 1], "0.06", "0"));
     for _ in 0..3 {
-        assert_eq!(house.pay("INV-1", "50", "EUR"), Outcome::Done);
+        assert_eq!(prepaid.pay("INV-1", "50", "EUR"), Outcome::Done);
     }
-    assert_eq!(house.figures().0, "50");
+    assert_eq!(prepaid.figures().0, "50");
     let id = "INV-1".to_owned();
     let paid = "50 EUR".to_owned();
     assert_eq!(
-        house.pay("INV-1", "60", "EUR"),
-        Outcome::Refused(Refused::PaidOtherwise { id, paid })
+        prepaid.pay("INV-1", "60", "EUR"),
+        Outcome::Refused(Refused::PaymentIdReused { id, paid })
     );
     let other = Refused::OtherCurrency {
         tenant: name("house"),
         currency: "EUR".to_owned(),
     };
-    assert_eq!(house.pay("INV-2", "60", "USD"), Outcome::Refused(other));
-    let too_much = Refused::NotThere {
+    assert_eq!(prepaid.pay("INV-2", "60", "USD"), Outcome::Refused(other));
+    let too_much = Refused::RefundTooLarge {
         tenant: name("house"),
         free: money("50"),
     };
     assert_eq!(
-        house.pay("back-1", "-50.01", "EUR"),
+        prepaid.pay("back-1", "-50.01", "EUR"),
         Outcome::Refused(too_much)
     );
-    assert_eq!(house.pay("back-1", "-50", "EUR"), Outcome::Done);
+    assert_eq!(prepaid.pay("back-1", "-50", "EUR"), Outcome::Done);
     // A balance without money can change its currency.
-    assert_eq!(house.pay("INV-2", "60", "USD"), Outcome::Done);
-    assert_eq!(house.call(1, NUMBER).1, refused(LimitedBy::Unpriced, "t"));
+    assert_eq!(prepaid.pay("INV-2", "60", "USD"), Outcome::Done);
+    assert_eq!(prepaid.call(1, NUMBER).1, refused(LimitedBy::Unpriced, "t"));
     let payment = Payment {
         id: "1".to_owned(),
         amount: Sum(1),
@@ -386,7 +392,7 @@ fn a_payment_counts_once_and_an_id_is_for_one_payment() {
     };
     let unknown = Refused::UnknownTenant(name("nobody"));
     assert_eq!(
-        house.propose(Command::Balance(Box::new(order))),
+        prepaid.propose(Command::Balance(Box::new(order))),
         Outcome::Refused(unknown)
     );
 }
@@ -394,21 +400,21 @@ fn a_payment_counts_once_and_an_id_is_for_one_payment() {
 /// The twin: a tenant without credit pays later, and nothing is kept of its calls.
 #[test]
 fn calls_of_a_tenant_without_credit_leave_no_trace() {
-    let mut house = House::new(1, None, tariff([1, 1], "0.06", "0"));
-    let call = house.admitted();
-    house.answer(call);
-    house.pass(10_000);
-    house.hang_up(call);
-    assert!(house.billed() > 0 && house.cluster.state.balance(&name("house")).is_none());
+    let mut prepaid = Prepaid::new(1, None, tariff([1, 1], "0.06", "0"));
+    let call = prepaid.admitted();
+    prepaid.answer(call);
+    prepaid.pass(10_000);
+    prepaid.hang_up(call);
+    assert!(prepaid.billed() > 0 && prepaid.cluster.state.balance(&name("house")).is_none());
 }
 
 #[test]
 fn snapshots_and_backups_keep_balances() {
-    let mut house = House::new(2, Some("1"), tariff([1, 1], "0.06", "0"));
-    house.pay("INV-1", "50", "EUR");
-    let call = house.admitted();
-    house.answer(call);
-    let state = &house.cluster.state;
+    let mut prepaid = Prepaid::new(2, Some("1"), tariff([1, 1], "0.06", "0"));
+    prepaid.pay("INV-1", "50", "EUR");
+    let call = prepaid.admitted();
+    prepaid.answer(call);
+    let state = &prepaid.cluster.state;
     let bytes: Vec<u8> = state.clone().into_snapshot(Vec::new()).flatten().collect();
     let (_, copy) = State::from_snapshot(&bytes).unwrap();
     assert_eq!(copy.balance(&name("house")), state.balance(&name("house")));
@@ -432,7 +438,7 @@ fn snapshots_and_backups_keep_balances() {
         "its calls are over"
     );
     let restore = Command::Balance(Box::new(BalanceOrder::Restore(of.clone(), kept.clone())));
-    let mut other = House::new(1, Some("1"), tariff([1, 1], "0.06", "0"));
+    let mut other = Prepaid::new(1, Some("1"), tariff([1, 1], "0.06", "0"));
     assert_eq!(other.propose(restore.clone()), Outcome::Done);
     assert_eq!(
         other.pay("INV-1", "50", "EUR"),
@@ -486,61 +492,61 @@ proptest! {
         steps in proptest::collection::vec(step(), 1..80),
     ) {
         let credit = Money(credit);
-        let mut house = House::new(3, Some(&credit.to_string()), tariff(increments, "0.061", "0.007"));
+        let mut prepaid = Prepaid::new(3, Some(&credit.to_string()), tariff(increments, "0.061", "0.007"));
         let mut live = Vec::<CallId>::new();
 let mut paid = 0;
         for (n, step) in steps.into_iter().enumerate() {
             match step {
-                Step::Call(node) if house.cluster.home(&format!("n{node}")).1 == Some(node) => {
-                    let (call, outcome) = house.call(node, NUMBER);
+                Step::Call(node) if prepaid.cluster.home(&format!("n{node}")).1 == Some(node) => {
+                    let (call, outcome) = prepaid.call(node, NUMBER);
                     if outcome == Call::Target(0) {
                         live.push(call);
                     }
                 }
             Step::Answer(which) => {
                 if let Some(call) = live.get(which) {
-                    house.answer(*call);
+                    prepaid.answer(*call);
                 }
             }
             Step::HangUp(which) => {
                 if let Some(call) = live.get(which) {
-                    house.hang_up(*call);
+                    prepaid.hang_up(*call);
                 }
             }
                 Step::Pass(ms, renews) => {
-                    house.pass(ms);
+                    prepaid.pass(ms);
                     if renews {
-                        house.renew_due();
+                        prepaid.renew_due();
                     }
                 }
                 Step::Die(node) => {
-                    house.cluster.evict(node);
-                    house.cluster.boot(node, &[]);
+                    prepaid.cluster.evict(node);
+                    prepaid.cluster.boot(node, &[]);
                 }
                 Step::Pay(amount) => {
-                    let outcome = house.pay(&n.to_string(), &Sum(amount).to_string(), "EUR");
+                    let outcome = prepaid.pay(&n.to_string(), &Sum(amount).to_string(), "EUR");
                     paid += if outcome == Outcome::Done { amount } else { 0 };
                 }
                 Step::Call(_) => {}
             }
-            live.retain(|call| house.cluster.state.call(*call).is_some());
-            let balance = house.balance();
-            prop_assert_eq!(balance.money.0, paid - house.billed());
+            live.retain(|call| prepaid.cluster.state.call(*call).is_some());
+            let balance = prepaid.balance();
+            prop_assert_eq!(balance.money.0, paid - prepaid.billed());
             let owed = i64::try_from(credit.0).unwrap() + balance.money.0;
             prop_assert!(owed >= i64::try_from(balance.reserved.0).unwrap(), "{:?}", balance);
         }
-        for call in live { house.hang_up(call); }
-        prop_assert_eq!(house.balance().reserved, Money(0));
+        for call in live { prepaid.hang_up(call); }
+        prop_assert_eq!(prepaid.balance().reserved, Money(0));
     }
 }
 
 #[test]
 fn a_forwarded_leg_is_paid_by_its_trunk_or_skipped() {
-    let mut house = House::new(1, Some("0"), tariff([60, 60], "0.06", "0"));
-    assert_eq!(house.propose(Command::RaiseVersion(14)), Outcome::Done);
-    let forward = |house: &mut House, targets: &[&str]| {
-        house.calls += 1;
-        let mut admit = admit(house.calls, "outsider", targets);
+    let mut prepaid = Prepaid::new(1, Some("0"), tariff([60, 60], "0.06", "0"));
+    assert_eq!(prepaid.propose(Command::RaiseVersion(14)), Outcome::Done);
+    let forward = |prepaid: &mut Prepaid, targets: &[&str]| {
+        prepaid.calls += 1;
+        let mut admit = admit(prepaid.calls, "outsider", targets);
         let payer = trunk::Forwarded {
             routing_number: None,
             rating: None,
@@ -550,13 +556,13 @@ fn a_forwarded_leg_is_paid_by_its_trunk_or_skipped() {
             windows: vec![name("t")],
         };
         admit.plan.targets[0].forwarded = Some(Box::new(payer));
-        admit.started_at = house.wall();
-        let call = CallId::new(Incarnation(1), house.calls);
-        let (home, _, epoch) = house.cluster.home("n1");
+        admit.started_at = prepaid.wall();
+        let call = CallId::new(Incarnation(1), prepaid.calls);
+        let (home, _, epoch) = prepaid.cluster.home("n1");
         let command = CallCommand::Admit(admit.into());
         (
             call,
-            house.propose(Command::Call {
+            prepaid.propose(Command::Call {
                 call,
                 home,
                 epoch: Epoch(epoch),
@@ -565,45 +571,45 @@ fn a_forwarded_leg_is_paid_by_its_trunk_or_skipped() {
         )
     };
     assert_eq!(
-        forward(&mut house, &["g"]).1,
+        forward(&mut prepaid, &["g"]).1,
         Outcome::Call(refused(LimitedBy::Credit, "house"))
     );
     assert_eq!(
-        forward(&mut house, &["g", "g"]).1,
+        forward(&mut prepaid, &["g", "g"]).1,
         Outcome::Call(Call::Target(1))
     );
-    house.pay("1", "0.10", "EUR");
-    let (call, outcome) = forward(&mut house, &["g"]);
+    prepaid.pay("1", "0.10", "EUR");
+    let (call, outcome) = forward(&mut prepaid, &["g"]);
     assert_eq!(
-        (outcome, house.figures()),
+        (outcome, prepaid.figures()),
         (Outcome::Call(Call::Target(0)), figures("0.1", "0.06"))
     );
     assert_eq!(
-        house
+        prepaid
             .cluster
             .state
             .usage(&trunk::Scope::Trunk(name("t")))
             .day,
         1
     );
-    house.answer(call);
-    house.pass(10_000);
-    house.hang_up(call);
+    prepaid.answer(call);
+    prepaid.pass(10_000);
+    prepaid.hang_up(call);
     assert_eq!(
-        (house.figures(), house.billed()),
+        (prepaid.figures(), prepaid.billed()),
         (figures("0.04", "0"), 60_000)
     );
 }
 
-impl House {
+impl Prepaid {
     /// One node at the newest version.
-    fn of_today(credit: Option<&str>, tariff: Resource) -> House {
-        let mut house = House::new(1, credit, tariff);
+    fn of_today(credit: Option<&str>, tariff: Resource) -> Prepaid {
+        let mut prepaid = Prepaid::new(1, credit, tariff);
         assert_eq!(
-            house.propose(Command::RaiseVersion(cluster::APPLY_VERSION)),
+            prepaid.propose(Command::RaiseVersion(cluster::APPLY_VERSION)),
             Outcome::Done
         );
-        house
+        prepaid
     }
 
     fn put(&mut self, resource: Resource) {
@@ -657,18 +663,21 @@ fn capped(per_hour: &str, per_day: &str) -> Resource {
 fn a_call_keeps_its_rate_when_the_tariff_changes() {
     // At version 15 that is the rate of its answer: 100 s at 0.06 a minute, and 100 s at 0.6. Later it is that of its admission.
     for (version, balance) in [(15, "-1.1"), (cluster::APPLY_VERSION, "-0.2")] {
-        let mut house = House::new(1, Some("10"), tariff([1, 1], "0.06", "0"));
-        assert_eq!(house.propose(Command::RaiseVersion(version)), Outcome::Done);
-        let early = house.answered();
-        let ringing = house.admitted();
-        house.put(tariff([1, 1], "0.6", "0"));
-        house.answer(ringing);
-        house.put(tariff([60, 60], "6", "1"));
-        house.reload();
-        house.talk(early, 100);
-        house.hang_up(ringing);
-        assert_eq!(house.figures(), (balance.to_owned(), "0".to_owned()));
-        let billed = house
+        let mut prepaid = Prepaid::new(1, Some("10"), tariff([1, 1], "0.06", "0"));
+        assert_eq!(
+            prepaid.propose(Command::RaiseVersion(version)),
+            Outcome::Done
+        );
+        let early = prepaid.answered();
+        let ringing = prepaid.admitted();
+        prepaid.put(tariff([1, 1], "0.6", "0"));
+        prepaid.answer(ringing);
+        prepaid.put(tariff([60, 60], "6", "1"));
+        prepaid.reload();
+        prepaid.talk(early, 100);
+        prepaid.hang_up(ringing);
+        assert_eq!(prepaid.figures(), (balance.to_owned(), "0".to_owned()));
+        let billed = prepaid
             .cluster
             .state
             .cdrs()
@@ -681,43 +690,43 @@ fn a_call_keeps_its_rate_when_the_tariff_changes() {
 fn caps_count_the_last_hour_and_the_last_24_hours() {
     const MINUTE: u64 = 60_000;
     // A second costs 0.01.
-    let mut house = House::of_today(None, tariff([1, 1], "0.6", "0"));
-    house.put(capped("1", "1.5"));
-    let call = house.answered();
-    house.talk(call, 110);
-    assert_eq!(house.billed(), 1_000_000, "it was ended after 100 s");
+    let mut prepaid = Prepaid::of_today(None, tariff([1, 1], "0.6", "0"));
+    prepaid.put(capped("1", "1.5"));
+    let call = prepaid.answered();
+    prepaid.talk(call, 110);
+    assert_eq!(prepaid.billed(), 1_000_000, "it was ended after 100 s");
     assert_eq!(
-        house.call(1, NUMBER).1,
+        prepaid.call(1, NUMBER).1,
         refused(LimitedBy::CapPerHour, "house")
     );
-    house.pass(59 * MINUTE);
-    house.reload();
+    prepaid.pass(59 * MINUTE);
+    prepaid.reload();
     assert_eq!(
-        house.call(1, NUMBER).1,
+        prepaid.call(1, NUMBER).1,
         refused(LimitedBy::CapPerHour, "house")
     );
-    house.pass(2 * MINUTE);
-    let call = house.answered();
+    prepaid.pass(2 * MINUTE);
+    let call = prepaid.answered();
     assert_eq!(
-        house.call(1, NUMBER).1,
+        prepaid.call(1, NUMBER).1,
         refused(LimitedBy::CapPerDay, "house"),
         "the rest is reserved"
     );
-    house.talk(call, 60);
-    assert_eq!(house.billed(), 1_500_000);
-    house.pass(22 * 60 * MINUTE);
+    prepaid.talk(call, 60);
+    assert_eq!(prepaid.billed(), 1_500_000);
+    prepaid.pass(22 * 60 * MINUTE);
     assert_eq!(
-        house.call(1, NUMBER).1,
+        prepaid.call(1, NUMBER).1,
         refused(LimitedBy::CapPerDay, "house")
     );
-    house.pass(60 * MINUTE);
+    prepaid.pass(60 * MINUTE);
     assert_eq!(
-        house.cluster.state.spent(&name("house")),
+        prepaid.cluster.state.spent(&name("house")),
         [money("0"), money("0.5")]
     );
-    house.admitted();
+    prepaid.admitted();
     assert_eq!(
-        house.balance().money,
+        prepaid.balance().money,
         Sum(0),
         "without credit nothing is taken from a balance"
     );

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use record::{CallCommand, CallId, HomeId, NodeId, Outcome as CallOutcome};
 
 use crate::homes::floating;
-use crate::several::Nodes;
+use crate::replication::Nodes;
 use crate::shards::{ask_at, kept, pbx, read};
 use crate::support::{admit, confirm, end, gateway, pause, trunk, virtually};
 
@@ -16,14 +16,14 @@ use crate::support::{admit, confirm, end, gateway, pause, trunk, virtually};
 const CALLS: usize = 300;
 
 /// Nine nodes in the shards 1 to 3, 4 to 6 and 7 to 9, and a floating home with answered calls.
-struct Scene {
+struct Failover {
     nodes: Nodes,
     home: HomeId,
     calls: Vec<CallId>,
 }
 
-impl Scene {
-    async fn new(candidates: &[u64], supports: u32) -> Scene {
+impl Failover {
+    async fn new(candidates: &[u64], supports: u32) -> Failover {
         let settings = |config: &mut Nodes| {
             config.shard_size = 3;
             config.supports = supports;
@@ -44,13 +44,13 @@ impl Scene {
                 .unwrap()
                 .0
         });
-        let mut scene = Scene {
+        let mut failover = Failover {
             nodes,
             home,
             calls: Vec::new(),
         };
-        let nodes = &scene.nodes;
-        let holder = scene.holder().unwrap();
+        let nodes = &failover.nodes;
+        let holder = failover.holder().unwrap();
         let place = async |number: u64| {
             pause(number * 5).await;
             let id = CallId::new(nodes.node(holder).booted().incarnation, number);
@@ -65,10 +65,10 @@ impl Scene {
             );
             id
         };
-        scene.calls = join_all((0..CALLS as u64).map(place)).await;
+        failover.calls = join_all((0..CALLS as u64).map(place)).await;
         pause(500).await;
-        assert!(kept(&scene.nodes).1 > 200, "{:?}", kept(&scene.nodes));
-        scene
+        assert!(kept(&failover.nodes).1 > 200, "{:?}", kept(&failover.nodes));
+        failover
     }
 
     fn holder(&self) -> Option<u64> {
@@ -122,18 +122,21 @@ impl Scene {
 fn the_next_holder_has_all_calls_before_the_main_group_has_any() {
     for (candidates, is_replica) in [([7, 8], true), ([7, 5], false)] {
         virtually(|| async move {
-            let mut scene = Scene::new(&candidates, cluster::APPLY_VERSION).await;
-            let before = kept(&scene.nodes);
-            let frames = scene.nodes.net.sent(Purpose::Snapshot);
-            let taker = scene.fail_over().await;
-            assert_eq!(scene.known_to(taker), scene.calls.iter().copied().collect());
-            assert_eq!(kept(&scene.nodes), before);
+            let mut failover = Failover::new(&candidates, cluster::APPLY_VERSION).await;
+            let before = kept(&failover.nodes);
+            let frames = failover.nodes.net.sent(Purpose::Snapshot);
+            let taker = failover.fail_over().await;
             assert_eq!(
-                scene.nodes.net.sent(Purpose::Snapshot) == frames,
+                failover.known_to(taker),
+                failover.calls.iter().copied().collect()
+            );
+            assert_eq!(kept(&failover.nodes), before);
+            assert_eq!(
+                failover.nodes.net.sent(Purpose::Snapshot) == frames,
                 is_replica
             );
             pause(2_000).await;
-            scene.assert_moved(CALLS).await;
+            failover.assert_moved(CALLS).await;
         });
     }
 }
@@ -141,26 +144,26 @@ fn the_next_holder_has_all_calls_before_the_main_group_has_any() {
 #[test]
 fn a_frozen_call_ends_before_its_turn_to_move_and_leaves_one_record() {
     virtually(|| async {
-        let mut scene = Scene::new(&[7, 5], cluster::APPLY_VERSION).await;
-        let taker = scene.fail_over().await;
-        let last = scene.calls[CALLS - 1];
+        let mut failover = Failover::new(&[7, 5], cluster::APPLY_VERSION).await;
+        let taker = failover.fail_over().await;
+        let last = failover.calls[CALLS - 1];
         let replies = ask_at(
-            &scene.nodes,
+            &failover.nodes,
             taker,
-            scene.home,
+            failover.home,
             last,
             end(200, 1_800_000_061_000),
         )
         .await;
         assert_eq!(
-            (replies, kept(&scene.nodes).1 > 256),
+            (replies, kept(&failover.nodes).1 > 256),
             (CallOutcome::Done, true)
         );
-        assert!(!scene.known_to(taker).contains(&last));
+        assert!(!failover.known_to(taker).contains(&last));
         pause(2_000).await;
-        scene.assert_moved(CALLS - 1).await;
+        failover.assert_moved(CALLS - 1).await;
         assert_eq!(
-            scene
+            failover
                 .nodes
                 .node(1)
                 .cdrs(&CdrFilter::default())
@@ -175,23 +178,23 @@ fn a_frozen_call_ends_before_its_turn_to_move_and_leaves_one_record() {
 fn a_holder_that_dies_halfway_leaves_all_calls_to_the_next_or_to_the_main_group() {
     for candidates in [&[2, 5, 8][..], &[5, 8]] {
         virtually(|| async move {
-            let mut scene = Scene::new(candidates, cluster::APPLY_VERSION).await;
-            let first = scene.fail_over().await;
-            while kept(&scene.nodes).0 < 128 {
+            let mut failover = Failover::new(candidates, cluster::APPLY_VERSION).await;
+            let first = failover.fail_over().await;
+            while kept(&failover.nodes).0 < 128 {
                 pause(1).await;
             }
-            assert!(kept(&scene.nodes).1 > 0);
+            assert!(kept(&failover.nodes).1 > 0);
             if candidates.len() == 3 {
-                let second = scene.fail_over().await;
+                let second = failover.fail_over().await;
                 assert_eq!(
-                    (second != first, scene.known_to(second).len()),
+                    (second != first, failover.known_to(second).len()),
                     (true, CALLS)
                 );
             } else {
-                scene.nodes.kill(first);
+                failover.nodes.kill(first);
             }
             pause(4_000).await;
-            scene.assert_moved(CALLS).await;
+            failover.assert_moved(CALLS).await;
         });
     }
 }
@@ -199,22 +202,22 @@ fn a_holder_that_dies_halfway_leaves_all_calls_to_the_next_or_to_the_main_group(
 #[test]
 fn a_holder_that_reaches_no_replica_gets_the_calls_through_the_main_group() {
     virtually(|| async {
-        let mut scene = Scene::new(&[6, 9], cluster::APPLY_VERSION).await;
-        let dead = scene.holder().unwrap();
+        let mut failover = Failover::new(&[6, 9], cluster::APPLY_VERSION).await;
+        let dead = failover.holder().unwrap();
         let taker = 15 - dead;
-        assert!(scene.nodes.leader().await <= 3);
-        scene.nodes.kill(dead);
+        assert!(failover.nodes.leader().await <= 3);
+        failover.nodes.kill(dead);
         for replica in [dead - 2, dead - 1] {
-            scene.nodes.net.separate(taker, replica);
+            failover.nodes.net.separate(taker, replica);
         }
         pause(4_000).await;
-        assert!(read(&scene.nodes, |state| state
-            .home(scene.home)
+        assert!(read(&failover.nodes, |state| state
+            .home(failover.home)
             .unwrap()
             .holder
             == Some(NodeId(taker))));
-        assert_eq!(scene.known_to(taker).len(), CALLS);
-        scene.assert_moved(CALLS).await;
+        assert_eq!(failover.known_to(taker).len(), CALLS);
+        failover.assert_moved(CALLS).await;
     });
 }
 
@@ -222,20 +225,20 @@ fn a_holder_that_reaches_no_replica_gets_the_calls_through_the_main_group() {
 #[test]
 fn before_version_14_the_shard_hands_the_calls_over_at_once() {
     virtually(|| async {
-        let mut scene = Scene::new(&[7, 8], 13).await;
-        let dead = scene.holder().unwrap();
-        scene.nodes.kill(dead);
-        while scene.holder() == Some(dead) || kept(&scene.nodes).1 > 0 {
+        let mut failover = Failover::new(&[7, 8], 13).await;
+        let dead = failover.holder().unwrap();
+        failover.nodes.kill(dead);
+        while failover.holder() == Some(dead) || kept(&failover.nodes).1 > 0 {
             assert!(
-                !scene
+                !failover
                     .nodes
                     .node(15 - dead)
                     .shards()
-                    .has_read_frozen_calls(scene.home)
+                    .has_read_frozen_calls(failover.home)
             );
             pause(1).await;
         }
         pause(1_000).await;
-        scene.assert_moved(CALLS).await;
+        failover.assert_moved(CALLS).await;
     });
 }

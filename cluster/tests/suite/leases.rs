@@ -7,7 +7,7 @@ use machine::Rng;
 use record::{HomeId, Incarnation, NodeId};
 
 use crate::homes::floating;
-use crate::several::Nodes;
+use crate::replication::Nodes;
 use crate::support::{pause, virtually};
 
 fn counts(seen_by: &Cluster, node: &Cluster) -> bool {
@@ -184,7 +184,7 @@ async fn listen(nodes: &Nodes, ms: u64, voices: &mut BTreeMap<HomeId, BTreeMap<N
                 assert_eq!(
                     senders.insert(held.home, id),
                     None,
-                    "two speak for {:?}",
+                    "two nodes send for {:?}",
                     held.home
                 );
                 *voices.entry(held.home).or_default().entry(id).or_default() += 1;
@@ -220,7 +220,7 @@ fn two_nodes_never_send_for_one_home_in_crashes_or_partitions() {
                 }
                 _ => {
                     // It can send but not receive.
-                    nodes.net.deafen(id);
+                    nodes.net.drop_incoming(id);
                     listen(&nodes, rng.below(2000), &mut voices).await;
                     nodes.net.heal();
                 }

@@ -4,7 +4,7 @@ use cluster::{ChangeError, Cluster, Waiting};
 use record::NodeId;
 
 use crate::net::peer;
-use crate::several::{Nodes, has, put};
+use crate::replication::{Nodes, has, put};
 use crate::support::{World, pause, virtually};
 
 type Coming = tokio::task::JoinHandle<(World, Cluster)>;
@@ -84,7 +84,10 @@ fn an_empty_disk_makes_no_majority_that_forgets_what_was_committed() {
             nodes.start(3 - lost).await;
             nodes.up.insert(3, third.await.unwrap());
             assert!(has(nodes.node(3), "t") && has(nodes.node(3 - lost), "t"));
-            assert!(!empty.is_finished(), "it has no vote, and is fed by nobody");
+            assert!(
+                !empty.is_finished(),
+                "it has no vote, and no leader replicates to it"
+            );
 
             // Under its old id it does not come back, be it removed or not; under the next it does.
             let used = Err(ChangeError::Used {

@@ -96,7 +96,7 @@ impl Net {
     }
 
     /// Drops the frames that others send to `node` from now on, without a link event.
-    pub fn deafen(&self, node: u64) {
+    pub fn drop_incoming(&self, node: u64) {
         self.lock().cut.extend((1..10).map(|other| (other, node)));
     }
 

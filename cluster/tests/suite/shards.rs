@@ -12,7 +12,7 @@ use trunk::{Resource, Scope};
 
 use crate::balances::{tariff, tenant};
 use crate::net::peer;
-use crate::several::Nodes;
+use crate::replication::Nodes;
 use crate::support::{admit, confirm, end, gateway, name, pause, trunk, virtually};
 
 /// `count` nodes in shards of three, with a trunk `t` and gateways `g` and `h`, which `set` may override.
@@ -141,7 +141,7 @@ async fn calls(nodes: &Nodes, at: &[u64], numbers: std::ops::Range<u64>) -> Vec<
     replies
 }
 
-fn let_in(replies: &[CallOutcome]) -> usize {
+fn count_admitted(replies: &[CallOutcome]) -> usize {
     replies
         .iter()
         .filter(|outcome| **outcome == CallOutcome::Target(0))
@@ -194,7 +194,10 @@ fn every_kind_of_limit_is_reached_to_the_last_call_and_never_passed() {
                 other => by.is_none() && **other == CallOutcome::Target(1),
             };
             assert_eq!(
-                (let_in(&replies), replies.iter().filter(is_right).count()),
+                (
+                    count_admitted(&replies),
+                    replies.iter().filter(is_right).count()
+                ),
                 (300, 30),
                 "{by:?}"
             );
@@ -209,10 +212,10 @@ fn every_kind_of_limit_is_reached_to_the_last_call_and_never_passed() {
 fn a_lower_limit_holds_once_acknowledged_and_an_unused_loan_is_returned() {
     virtually(|| async {
         let nodes = sharded(6, Vec::new()).await;
-        assert_eq!(let_in(&calls(&nodes, &[1, 6], 0..60).await), 60);
+        assert_eq!(count_admitted(&calls(&nodes, &[1, 6], 0..60).await), 60);
         let lower = trunk("t", |trunk| trunk.settings.limits.concurrent = Some(62));
         nodes.node(1).put(vec![lower]).await.unwrap().unwrap();
-        assert_eq!(let_in(&calls(&nodes, &[6], 60..70).await), 2);
+        assert_eq!(count_admitted(&calls(&nodes, &[6], 60..70).await), 2);
         let lent = || {
             read(&nodes, |state| {
                 state.shards().lent(&Scope::Gateway(name("g")))
@@ -337,7 +340,7 @@ fn a_nonce_counts_once_at_any_node() {
                 pause(late).await;
                 show(node, 100 + ms * 10 + node, proof).await
             });
-            assert_eq!(let_in(&join_all(shown).await), 1, "{ms} ms");
+            assert_eq!(count_admitted(&join_all(shown).await), 1, "{ms} ms");
         }
     });
 }
@@ -471,12 +474,15 @@ fn a_shard_without_a_majority_holds_up_only_the_calls_of_its_dead() {
         );
         // The amount that it has spent of its quota is unknown.
         assert_eq!(
-            let_in(&calls(&nodes, &[1, 4, 7], 100..400).await),
+            count_admitted(&calls(&nodes, &[1, 4, 7], 100..400).await),
             300 - 89 - lent
         );
         nodes.start(8).await;
         pause(2_000).await;
-        assert_eq!(let_in(&calls(&nodes, &[1, 4, 7], 400..500).await), lent);
+        assert_eq!(
+            count_admitted(&calls(&nodes, &[1, 4, 7], 400..500).await),
+            lent
+        );
         assert_eq!(read(&nodes, |state| state.usage(&pbx()).concurrent), 300);
     });
 }
@@ -731,7 +737,10 @@ fn a_busy_shard_writes_once_a_beat_on_two_disks_and_on_the_third_when_that_is_ne
         assert!(seldom <= 42 && second >= 50 && most <= 65, "{made:?}");
 
         nodes.kill(if one == 7 { other } else { one });
-        assert_eq!(let_in(&calls(&nodes, &[7, far], 500..700).await), 200);
+        assert_eq!(
+            count_admitted(&calls(&nodes, &[7, far], 500..700).await),
+            200
+        );
         assert!(
             kept(&nodes).1 > 450,
             "the shard has gone on: {:?}",

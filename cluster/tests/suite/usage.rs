@@ -12,14 +12,14 @@ use trunk::{Money, Resource, Sum, Tenant};
 
 use crate::balances::tariff;
 use crate::net::peer;
-use crate::several::Nodes;
+use crate::replication::Nodes;
 use crate::support::{admit, confirm, end, gateway, name, pause, trunk, virtually};
 
 /// 2027-01-15T08:00:00Z, when the nodes' clocks start.
 const START: i64 = 1_800_000_000_000;
 
 /// Three nodes with a tenant whose calls cost 0.01 a second.
-async fn house(seed: u64, change: impl FnOnce(&mut Tenant)) -> Nodes {
+async fn nodes_with_tenant(seed: u64, change: impl FnOnce(&mut Tenant)) -> Nodes {
     let nodes = Nodes::found_with(seed, 3, |config| config.snapshot_every = 32 << 10).await;
     pause(2_000).await;
     let mut tenant = Tenant {
@@ -94,7 +94,7 @@ fn usage(cluster: &Cluster) -> Option<(u64, u64, String)> {
 #[test]
 fn a_node_that_joins_after_retention_has_removed_the_records_has_their_usage() {
     virtually(|| async {
-        let mut nodes = house(80, |_| ()).await;
+        let mut nodes = nodes_with_tenant(80, |_| ()).await;
         let leader = nodes.leader().await;
         for n in 1..=500 {
             call(nodes.node(leader), n, START + n as i64 * 60_000, n as i64).await;
@@ -181,7 +181,7 @@ async fn pay(cluster: &Cluster, id: &str, amount: &str) {
 #[test]
 fn a_low_balance_is_one_alert_for_the_cluster_whichever_node_leads() {
     virtually(|| async {
-        let mut nodes = house(81, |tenant| {
+        let mut nodes = nodes_with_tenant(81, |tenant| {
             tenant.credit = Money::parse("1");
             tenant.balance_alert = Money::parse("5");
         })
@@ -202,7 +202,7 @@ fn a_low_balance_is_one_alert_for_the_cluster_whichever_node_leads() {
 #[test]
 fn spending_is_unusual_above_its_floor_and_three_times_the_usual_dearest_hour() {
     virtually(|| async {
-        let nodes = house(82, |tenant| tenant.spending_alert = Money::parse("1")).await;
+        let nodes = nodes_with_tenant(82, |tenant| tenant.spending_alert = Money::parse("1")).await;
         // The dearest hour of each of seven days costs 2, and another hour 1.
         for day in 1..=7 {
             call(nodes.node(1), day as u64, START - day * DAY_MS, 200).await;
@@ -232,7 +232,7 @@ fn spending_is_unusual_above_its_floor_and_three_times_the_usual_dearest_hour() 
 #[test]
 fn a_journal_keeps_holdings_by_day_and_all_payments_through_snapshots_and_backups() {
     virtually(|| async {
-        let nodes = house(83, |_| ()).await;
+        let nodes = nodes_with_tenant(83, |_| ()).await;
         let Resource::Tariff(mut fees) = tariff([1, 1], "0.6", "0") else {
             panic!("a tariff")
         };

@@ -8,7 +8,7 @@ use machine::museum::planted;
 use record::{CallId, CallRecord, Cdr, End, HangupBy, NodeId, Phase};
 use trunk::{Money, Rated, Scope};
 
-use super::escrow::{Escrow, Need};
+use super::quotas::{Need, Quotas};
 use super::requests::ShardCall;
 use super::{Shard, Wish};
 use crate::command::Batch;
@@ -71,11 +71,11 @@ impl Ledger<'_> {
             ShardCommand::Found { .. } => {}
             ShardCommand::Close(id) => {
                 self.change(*id, |shard| shard.is_closing = true);
-                self.escrow().revoke_all(|_, of, _, _| of == *id);
+                self.quotas().revoke_all(|_, of, _, _| of == *id);
             }
             ShardCommand::Recall(grants) => {
                 for (scope, id) in grants {
-                    self.escrow().recall(*id, scope);
+                    self.quotas().recall(*id, scope);
                 }
             }
             ShardCommand::Events(id, batch) => self.read(*id, batch),
@@ -117,8 +117,8 @@ impl Ledger<'_> {
         let mut spent = BTreeMap::new();
         let mut is_awaited = false;
         let mut has_orphans = false;
-        for news in shard.post.open(batch) {
-            match news {
+        for event in shard.post.open(batch) {
+            match event {
                 ShardEvent::Admitted(admitted) => self.admit(id, admitted, false, &mut spent),
                 ShardEvent::AdmittedFree(admitted) => self.admit(id, admitted, true, &mut spent),
                 ShardEvent::Changed(call, slots, status) => {
@@ -152,7 +152,7 @@ impl Ledger<'_> {
                     has_orphans = true;
                 }
                 ShardEvent::Returned(scope) => {
-                    self.escrow().end(id, scope);
+                    self.quotas().end(id, scope);
                     spent.remove(scope);
                     is_awaited = true;
                 }
@@ -162,11 +162,11 @@ impl Ledger<'_> {
             }
         }
         for (scope, tokens) in &spent {
-            self.escrow()
+            self.quotas()
                 .grant_quota(id, scope, Need::Spent(*tokens), Money(0));
         }
         if has_orphans {
-            self.state.settle(self.deltas);
+            self.state.place_orphans(self.deltas);
         }
         if is_awaited || has_orphans {
             self.deltas.push(Delta::Shards);
@@ -184,7 +184,7 @@ impl Ledger<'_> {
         let mut summary = admitted.summary.clone();
         let call = admitted.summary.id;
         for (scope, tokens) in admitted.tokens(is_free) {
-            self.escrow().spend(id, &scope, tokens);
+            self.quotas().spend(id, &scope, tokens);
             *spent.entry(scope).or_default() += tokens;
         }
         let state = &mut *self.state;
@@ -240,7 +240,7 @@ impl Ledger<'_> {
     fn end(&mut self, cdr: Arc<Cdr>, refused: Option<u16>) {
         let Some(summary) = self.remove(cdr.id) else {
             if planted("cdr-from-both-groups") {
-                self.state.keep_cdr(cdr, None, self.deltas);
+                self.state.commit_cdr(cdr, None, self.deltas);
             }
             return;
         };
@@ -248,7 +248,7 @@ impl Ledger<'_> {
         self.state
             .invites
             .finish(&summary.key, refused, self.state.time);
-        self.state.keep_cdr(cdr, None, self.deltas);
+        self.state.commit_cdr(cdr, None, self.deltas);
         debug_assert_call(self.state, summary.id);
     }
 
@@ -270,7 +270,7 @@ impl Ledger<'_> {
             }
         }
         if has_orphans {
-            self.state.settle(self.deltas);
+            self.state.place_orphans(self.deltas);
         }
     }
 
@@ -295,7 +295,7 @@ impl Ledger<'_> {
             self.take_orphan(record);
         }
         if has_no_holder {
-            self.state.settle(self.deltas);
+            self.state.place_orphans(self.deltas);
         }
     }
 
@@ -314,14 +314,14 @@ impl Ledger<'_> {
             .is_some_and(|summary| summary.key != record.admit.key);
         let was_repeated =
             is_second && self.state.known(&record.admit.key) != Some(record::Outcome::Merged);
-        let mut is_overtaken = was_repeated && matches!(record.phase, Phase::Ringing { .. });
+        let mut is_merged = was_repeated && matches!(record.phase, Phase::Ringing { .. });
         if planted("late-call-rings-too") {
-            is_overtaken = false;
+            is_merged = false;
         }
-        if is_overtaken {
+        if is_merged {
             let node = self.state.node_of(record.id).unwrap_or(NodeId(0));
             self.end(
-                Arc::new(Cdr::ended(record, &overtaken(record), None, (node, node))),
+                Arc::new(Cdr::ended(record, &merged_end(record), None, (node, node))),
                 Some(MERGED),
             );
             return false;
@@ -369,7 +369,7 @@ impl Ledger<'_> {
         }
         let grants: Vec<Scope> = shard.grants.keys().cloned().collect();
         for scope in &grants {
-            self.escrow().end(id, scope);
+            self.quotas().end(id, scope);
         }
         for summary in self
             .state
@@ -397,8 +397,8 @@ impl Ledger<'_> {
         }
     }
 
-    fn escrow(&mut self) -> Escrow<'_> {
-        Escrow {
+    fn quotas(&mut self) -> Quotas<'_> {
+        Quotas {
             state: self.state,
             deltas: self.deltas,
         }
@@ -406,7 +406,7 @@ impl Ledger<'_> {
 }
 
 /// The end of a call whose caller has repeated its INVITE, and has another call, while its shard did not answer.
-fn overtaken(record: &CallRecord) -> End {
+fn merged_end(record: &CallRecord) -> End {
     End {
         status: MERGED,
         reason: "its INVITE came again, and is another call".to_owned(),

@@ -1,7 +1,7 @@
 //! The main group's view of shards: which exist, their quotas, and what each has yet to deliver.
 
-mod escrow;
 mod ledger;
+mod quotas;
 mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,10 +14,10 @@ use trunk::{Money, Scope};
 use super::State;
 use crate::model::shard::{ChannelEnd, MessageBatch, Nonce, Order, ShardId};
 
-pub(super) use escrow::{Escrow, borrower};
-pub(crate) use escrow::{first_tokens, is_free, is_revoking, may_admit, overdue};
 pub(super) use ledger::Ledger;
 pub(crate) use ledger::is_orphan;
+pub(super) use quotas::{Quotas, borrower};
+pub(crate) use quotas::{first_tokens, is_free, is_revoking, may_admit, overdue};
 
 /// All shards beside the main group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use machine::museum::planted;
 use record::{CallId, Limited};
 use trunk::Slot;
 
-use super::Escrow;
+use super::Quotas;
 use crate::model::shard::{
     CallStatus, CallSummary, Candidate, Decision, Need, QueuedCaller, Request, Ruling, tokens_for,
 };
@@ -96,7 +96,7 @@ impl<'a> ShardCall<'a> {
     fn take_slots(self, candidates: &[Candidate]) -> Ruling {
         if let Ok(candidate) = self.first_free(candidates, false) {
             let tokens = tokens_for(&self.lacking(candidate), std::iter::empty());
-            if (Escrow {
+            if (Quotas {
                 state: self.state,
                 deltas: self.deltas,
             })

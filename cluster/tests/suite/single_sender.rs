@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::rc::Rc;
 use std::time::Duration;
 
-use cluster::lease::{Answer, Ask, Grantor, Holder, Ticked, Times};
+use cluster::lease::{Answer, Ask, Grantor, Holder, TickResult, Times};
 use cluster::{Batch, Boot, Command, DrainedUntil, Outcome, Stamped, State, Verdict};
 use machine::{ClusterTime, Instant, Rng};
 use record::{HomeId, Incarnation, NodeId};
@@ -98,13 +98,13 @@ struct Node {
     role: Role,
     leader: Option<usize>,
     received_at: Instant,
-    patience: Duration,
+    election_timeout: Duration,
     log: Rc<Vec<Entry>>,
     log_term: u64,
     commit: usize,
     applied: usize,
     acked: Vec<(Instant, usize)>,
-    beat_at: Instant,
+    heartbeat_at: Instant,
     // Its replica and its leases.
     state: State,
     holder: Holder,
@@ -113,15 +113,15 @@ struct Node {
     // Its stream.
     incarnation: Incarnation,
     seq: u64,
-    under_way: Option<Rc<Stamped>>,
+    in_flight: Option<Rc<Stamped>>,
     sent_at: Instant,
     yielding: Option<HomeId>,
     nonce: u64,
 }
 
-/// That something happened at all.
+/// Counts of what happened, to show that the faults had an effect.
 #[derive(Debug, Default)]
-struct Seen {
+struct Coverage {
     evictions: u32,
     returns: u32,
     yields: u32,
@@ -136,7 +136,7 @@ struct Seen {
 struct World {
     broken: Broken,
     times: Times,
-    beat: Duration,
+    heartbeat: Duration,
     scale: u64,
     rng: Rng,
     now: u64,
@@ -145,8 +145,8 @@ struct World {
     next: u64,
     cut: Vec<Vec<bool>>,
     nodes: Vec<Node>,
-    seen: Seen,
-    doubles: Vec<String>,
+    coverage: Coverage,
+    violations: Vec<String>,
 }
 
 impl World {
@@ -159,8 +159,8 @@ impl World {
         if broken == Broken::Margin {
             times.wait = times.lease;
         }
-        let beat = Duration::from_millis([10, 40][rng.below(2) as usize]);
-        let (state, lives) = booted(count);
+        let heartbeat = Duration::from_millis([10, 40][rng.below(2) as usize]);
+        let (state, incarnations) = booted(count);
         let nodes = (0..count).map(|n| {
             let rate = [990, 990, 1010, 1010, 990 + rng.below(21)][rng.below(5) as usize];
             let offset = 100_000_000_000 + rng.below(1_000_000_000);
@@ -176,20 +176,20 @@ impl World {
                 role: Role::Follower,
                 leader: None,
                 received_at: start,
-                patience: Duration::from_millis(100 + rng.below(60)),
+                election_timeout: Duration::from_millis(100 + rng.below(60)),
                 log: Rc::default(),
                 log_term: 0,
                 commit: 0,
                 applied: 0,
                 acked: vec![(Instant::ZERO, 0); count],
-                beat_at: start,
+                heartbeat_at: start,
                 state: state.clone(),
-                holder: Holder::new(times, lives[n], start),
+                holder: Holder::new(times, incarnations[n], start),
                 grantor: Grantor::new(times),
                 asked_at: start,
-                incarnation: lives[n],
+                incarnation: incarnations[n],
                 seq: 0,
-                under_way: None,
+                in_flight: None,
                 sent_at: start,
                 yielding: None,
                 nonce: 0,
@@ -199,14 +199,14 @@ impl World {
         let cut = vec![vec![false; count]; count];
         let heap = BinaryHeap::new();
         let events = BTreeMap::new();
-        let seen = Seen::default();
+        let coverage = Coverage::default();
         let now = 0;
         let next = 0;
-        let doubles = Vec::new();
+        let violations = Vec::new();
         let mut world = World {
             broken,
             times,
-            beat,
+            heartbeat,
             scale,
             rng,
             now,
@@ -215,8 +215,8 @@ impl World {
             next,
             cut,
             nodes,
-            seen,
-            doubles,
+            coverage,
+            violations,
         };
         for n in 0..count {
             world.at(n as u64 * 700, Event::Tick(n));
@@ -239,17 +239,17 @@ impl World {
     fn run(&mut self) {
         let us = 2_000_000 * self.scale;
         while let Some(Reverse((at, id))) = self.heap.pop() {
-            if at > us || !self.doubles.is_empty() {
+            if at > us || !self.violations.is_empty() {
                 return;
             }
             self.now = at;
             let event = self.events.remove(&id).unwrap();
-            self.happen(event);
-            self.look();
+            self.handle(event);
+            self.check_senders();
         }
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle(&mut self, event: Event) {
         match event {
             Event::Tick(n) => {
                 if !self.nodes[n].paused && !self.nodes[n].down {
@@ -271,7 +271,7 @@ impl World {
             Event::Heal(from, to) => self.cut[from][to] = false,
             Event::Resume(n) => {
                 self.nodes[n].paused = false;
-                // The first thing it does may be to send: `look` sees it before its tick and its inbox.
+                // The first thing it does may be to send: `check_senders` sees it before its tick and its inbox.
                 let inbox = std::mem::take(&mut self.nodes[n].inbox);
                 for (from, message) in inbox {
                     self.at(
@@ -289,11 +289,11 @@ impl World {
     }
 
     /// Checks which node may send for each home at this instant.
-    fn look(&mut self) {
+    fn check_senders(&mut self) {
         let sends = |n: &usize| {
             let node = &self.nodes[*n];
-            let lives = !node.paused && !node.down && node.incarnation.0 != 0;
-            lives && node.holder.may_send(self.local(*n))
+            let is_running = !node.paused && !node.down && node.incarnation.0 != 0;
+            is_running && node.holder.may_send(self.local(*n))
         };
         let mut by_home: BTreeMap<HomeId, usize> = BTreeMap::new();
         let sending: Vec<usize> = (0..self.nodes.len()).filter(sends).collect();
@@ -309,15 +309,15 @@ impl World {
                     continue;
                 }
                 if let Some(other) = by_home.insert(home, n) {
-                    self.doubles.push(format!(
-                        "{} µs: {other} and {n} speak for {home:?}",
+                    self.violations.push(format!(
+                        "{} µs: {other} and {n} send for {home:?}",
                         self.now
                     ));
                 }
             }
         }
-        self.seen.sent_count += by_home.len() as u64;
-        self.seen.homes += self.nodes[0].state.homes().len() as u64;
+        self.coverage.sent_count += by_home.len() as u64;
+        self.coverage.homes += self.nodes[0].state.homes().len() as u64;
     }
 
     fn fault(&mut self) {
@@ -383,7 +383,7 @@ impl World {
         node.holder = Holder::new(times, Incarnation(0), now);
         node.incarnation = Incarnation(0);
         node.seq = 0;
-        node.under_way = None;
+        node.in_flight = None;
         node.yielding = None;
         node.nonce += 1;
         let nonce = node.nonce * 100 + n as u64;
@@ -410,7 +410,7 @@ impl World {
         let at = self.local(n);
         let node = &mut self.nodes[n];
         let boots = matches!(command, Command::Boot(_));
-        if node.under_way.is_some()
+        if node.in_flight.is_some()
             || node.down
             || node.paused
             || (node.incarnation.0 == 0 && !boots)
@@ -431,7 +431,7 @@ impl World {
             encoding: cluster::Encoding::Numbered,
             commands: vec![command],
         };
-        node.under_way = Some(Rc::new(Stamped {
+        node.in_flight = Some(Rc::new(Stamped {
             time: ClusterTime(0),
             batch,
         }));
@@ -440,7 +440,7 @@ impl World {
     }
 
     fn propose(&mut self, n: usize) {
-        if let (Some(batch), Some(leader)) = (self.nodes[n].under_way.clone(), self.nodes[n].leader)
+        if let (Some(batch), Some(leader)) = (self.nodes[n].in_flight.clone(), self.nodes[n].leader)
         {
             self.send(n, leader, Message::Propose(batch));
         }
@@ -449,19 +449,19 @@ impl World {
     fn tick(&mut self, n: usize) {
         let now = self.local(n);
         let node = &mut self.nodes[n];
-        if let Ticked::Stalled(_) = node.holder.tick(now) {
-            self.seen.stalls += 1;
+        if let TickResult::Stalled(_) = node.holder.tick(now) {
+            self.coverage.stalls += 1;
         }
         if node.role == Role::Leader {
-            if now >= node.beat_at + self.beat {
-                self.beat(n);
+            if now >= node.heartbeat_at + self.heartbeat {
+                self.heartbeat(n);
             }
             self.evict(n);
-        } else if now.since(node.received_at) > node.patience {
-            self.stand(n);
+        } else if now.since(node.received_at) > node.election_timeout {
+            self.campaign(n);
         }
         let node = &mut self.nodes[n];
-        if node.under_way.is_some() && now.since(node.sent_at) > Duration::from_millis(15) {
+        if node.in_flight.is_some() && now.since(node.sent_at) > Duration::from_millis(15) {
             node.sent_at = now;
             self.propose(n);
         }
@@ -495,7 +495,7 @@ impl World {
         if self.broken == Broken::QuorumLease {
             node.grantor.acknowledged(now);
         }
-        if node.under_way.is_some() || node.incarnation.0 == 0 {
+        if node.in_flight.is_some() || node.incarnation.0 == 0 {
             return;
         }
         let others = node
@@ -507,7 +507,7 @@ impl World {
             .collect();
         let due = others
             .into_iter()
-            .find_map(|(other, life)| node.grantor.evict(other, life, now));
+            .find_map(|(other, incarnation)| node.grantor.evict(other, incarnation, now));
         if let Some(command) = due {
             if let (
                 Broken::Evicting,
@@ -526,16 +526,16 @@ impl World {
 
     // ---- consensus
 
-    fn stand(&mut self, n: usize) {
+    fn campaign(&mut self, n: usize) {
         let now = self.local(n);
-        let patience = Duration::from_millis(100 + self.rng.below(60));
+        let election_timeout = Duration::from_millis(100 + self.rng.below(60));
         let node = &mut self.nodes[n];
         node.term += 1;
         node.voted = Some(n);
         node.role = Role::Candidate(vec![n]);
         node.leader = None;
         node.received_at = now;
-        node.patience = patience;
+        node.election_timeout = election_timeout;
         let term = node.term;
         let last = last(&node.log);
         for other in self.others(n) {
@@ -548,7 +548,7 @@ impl World {
     }
 
     fn lead(&mut self, n: usize) {
-        self.seen.elections += 1;
+        self.coverage.elections += 1;
         let now = self.local(n);
         let early = if self.broken == Broken::ElectionWait {
             Duration::from_secs(10)
@@ -562,12 +562,12 @@ impl World {
         node.acked.fill((Instant::ZERO, 0));
         node.grantor.elected(node.term, now - early);
         Rc::make_mut(&mut node.log).push((node.term, None));
-        self.beat(n);
+        self.heartbeat(n);
     }
 
-    fn beat(&mut self, n: usize) {
+    fn heartbeat(&mut self, n: usize) {
         let now = self.local(n);
-        self.nodes[n].beat_at = now;
+        self.nodes[n].heartbeat_at = now;
         let node = &self.nodes[n];
         let term = node.term;
         let log = node.log.clone();
@@ -642,7 +642,10 @@ impl World {
                 let len = log.len();
                 if term > node.log_term || len >= node.log.len() {
                     let same = |at: usize| log.get(at).map(|entry| entry.0) == Some(node.log[at].0);
-                    assert!((0..node.applied).all(same), "this Raft is none");
+                    assert!(
+                        (0..node.applied).all(same),
+                        "an applied entry was overwritten"
+                    );
                     node.log = log;
                     node.log_term = term;
                 }
@@ -696,7 +699,7 @@ impl World {
             node.commit = held;
             self.apply(n);
             // Followers receive the commit at once, as in the product.
-            self.beat(n);
+            self.heartbeat(n);
         }
     }
 
@@ -717,7 +720,7 @@ impl World {
             batch: batch.batch.clone(),
         };
         Rc::make_mut(&mut node.log).push((node.term, Some(Rc::new(stamped))));
-        self.beat(n);
+        self.heartbeat(n);
     }
 
     fn apply(&mut self, n: usize) {
@@ -760,23 +763,23 @@ impl World {
     fn outcome(&mut self, n: usize, stamped: &Stamped, verdict: Verdict, now: Instant) {
         let times = self.times;
         let node = &mut self.nodes[n];
-        let Some(under_way) = node.under_way.take_if(|sent| sent.batch == stamped.batch) else {
+        let Some(in_flight) = node.in_flight.take_if(|sent| sent.batch == stamped.batch) else {
             return;
         };
         node.yielding = None;
         let Verdict::Applied(outcomes) = verdict else {
             panic!("{verdict:?}")
         };
-        match (&under_way.batch.commands[0], &outcomes[0]) {
+        match (&in_flight.batch.commands[0], &outcomes[0]) {
             (_, Outcome::Booted(booted)) => {
                 node.incarnation = booted.incarnation;
                 node.seq = 0;
                 node.holder = Holder::new(times, booted.incarnation, now);
-                self.seen.boots += 1;
+                self.coverage.boots += 1;
             }
-            (Command::Evict { .. }, Outcome::Done) => self.seen.evictions += 1,
-            (Command::Return, Outcome::Done) => self.seen.returns += 1,
-            (Command::Yield { .. }, Outcome::Done) => self.seen.yields += 1,
+            (Command::Evict { .. }, Outcome::Done) => self.coverage.evictions += 1,
+            (Command::Return, Outcome::Done) => self.coverage.returns += 1,
+            (Command::Yield { .. }, Outcome::Done) => self.coverage.yields += 1,
             _ => {}
         }
     }
@@ -804,7 +807,7 @@ fn boot(n: usize, nonce: u64) -> Boot {
 /// The state after every node has booted, and their incarnations.
 fn booted(count: usize) -> (State, Vec<Incarnation>) {
     let mut state = State::default();
-    let lives = (0..count).map(|n| {
+    let incarnations = (0..count).map(|n| {
         let commands = vec![Command::Boot(boot(n, 1_000_000 + n as u64))];
         let batch = Batch {
             node: id(n),
@@ -826,47 +829,54 @@ fn booted(count: usize) -> (State, Vec<Incarnation>) {
         };
         booted.incarnation
     });
-    let lives = lives.collect();
-    (state, lives)
+    let incarnations = incarnations.collect();
+    (state, incarnations)
 }
 
 /// The first seed in which two nodes send for one home, and when.
-fn first_double(broken: Broken, from: u64) -> Option<(u64, String)> {
+fn first_violation(broken: Broken, from: u64) -> Option<(u64, String)> {
     (from..from + 2000).find_map(|seed| {
         let mut world = World::new(seed, broken);
         world.run();
-        world.doubles.first().map(|double| (seed, double.clone()))
+        world
+            .violations
+            .first()
+            .map(|violation| (seed, violation.clone()))
     })
 }
 
 #[test]
 fn i07_two_nodes_never_send_for_one_home() {
-    let mut seen = Seen::default();
+    let mut coverage = Coverage::default();
     for seed in 0..SCHEDULES {
         let mut world = World::new(seed, Broken::None);
         world.run();
-        assert!(world.doubles.is_empty(), "seed {seed}: {:?}", world.doubles);
-        let run = &world.seen;
-        seen.evictions += run.evictions;
-        seen.returns += run.returns;
-        seen.yields += run.yields;
-        seen.boots += run.boots;
-        seen.elections += run.elections;
-        seen.stalls += run.stalls;
-        seen.sent_count += run.sent_count;
-        seen.homes += run.homes;
+        assert!(
+            world.violations.is_empty(),
+            "seed {seed}: {:?}",
+            world.violations
+        );
+        let run = &world.coverage;
+        coverage.evictions += run.evictions;
+        coverage.returns += run.returns;
+        coverage.yields += run.yields;
+        coverage.boots += run.boots;
+        coverage.elections += run.elections;
+        coverage.stalls += run.stalls;
+        coverage.sent_count += run.sent_count;
+        coverage.homes += run.homes;
     }
-    // The faults bit, and homes were spoken for most of the time nevertheless.
+    // The faults had an effect, and homes still had a sender most of the time.
     let each = SCHEDULES as u32;
     assert!(
-        seen.evictions > each && seen.returns > each / 2 && seen.elections > each,
-        "{seen:?}"
+        coverage.evictions > each && coverage.returns > each / 2 && coverage.elections > each,
+        "{coverage:?}"
     );
     assert!(
-        seen.yields > each && seen.boots > each / 2 && seen.stalls > each / 4,
-        "{seen:?}"
+        coverage.yields > each && coverage.boots > each / 2 && coverage.stalls > each / 4,
+        "{coverage:?}"
     );
-    assert!(seen.sent_count * 2 > seen.homes, "{seen:?}");
+    assert!(coverage.sent_count * 2 > coverage.homes, "{coverage:?}");
 }
 
 #[test]
@@ -882,8 +892,8 @@ fn i07_breaking_any_rule_is_detected() {
         (Broken::Silence, 0),
     ];
     for (broken, from) in rules {
-        let found = first_double(broken, from);
-        assert!(found.is_some(), "nobody misses {broken:?}");
+        let found = first_violation(broken, from);
+        assert!(found.is_some(), "breaking {broken:?} is not detected");
         println!("{broken:?}: {found:?}");
     }
 }

@@ -42,25 +42,25 @@ pub struct OlderCopy {
 
 /// The durable indexes of the other nodes, and whether this node has checked its own against their records.
 #[derive(Default)]
-pub(super) struct Witness {
+pub(super) struct RollbackGuard {
     /// The durable index that each other node has reported.
     kept: Mutex<BTreeMap<u64, u64>>,
-    has_asked: AtomicBool,
+    has_checked: AtomicBool,
     found: OnceLock<OlderCopy>,
 }
 
-impl Witness {
-    /// `may_forget` is set if the disk has state, and so may be an older copy.
-    pub(super) fn new(may_forget: bool) -> Witness {
-        Witness {
-            has_asked: AtomicBool::new(!may_forget),
-            ..Witness::default()
+impl RollbackGuard {
+    /// `has_state` is set if the disk has state, and so may be an older copy.
+    pub(super) fn new(has_state: bool) -> RollbackGuard {
+        RollbackGuard {
+            has_checked: AtomicBool::new(!has_state),
+            ..RollbackGuard::default()
         }
     }
 
     /// Whether this node may vote, and be given entries.
-    pub(super) fn has_asked(&self) -> bool {
-        self.has_asked.load(Ordering::Relaxed)
+    pub(super) fn has_checked(&self) -> bool {
+        self.has_checked.load(Ordering::Relaxed)
     }
 
     /// Records a node's report of its durable index.
@@ -93,7 +93,7 @@ pub(crate) fn report_durable(raft: &Raft, upto: u64) {
 /// This node's record of another node's durable index.
 pub(super) fn durable_reply(raft: &Raft, of: NodeId) -> Reply {
     let kept = raft
-        .witness
+        .rollback_guard
         .kept
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
@@ -118,7 +118,7 @@ pub(super) fn durable_reply(raft: &Raft, of: NodeId) -> Reply {
 
 /// Compares this disk with the other voters' records of it. The node takes part only if it is not an older copy.
 pub(super) async fn check_disk_age(raft: &Raft) -> Result<(), Stopped> {
-    if raft.witness.has_asked() {
+    if raft.rollback_guard.has_checked() {
         return Ok(());
     }
     let own = raft.group.raft.with_raft_state(|state| {
@@ -148,7 +148,7 @@ pub(super) async fn check_disk_age(raft: &Raft) -> Result<(), Stopped> {
                 is_older = false;
             }
             if is_older {
-                return give_up(
+                return record_older_copy(
                     raft,
                     OlderCopy {
                         node: raft.node,
@@ -170,10 +170,12 @@ pub(super) async fn check_disk_age(raft: &Raft) -> Result<(), Stopped> {
         }
         raft.group
             .exchange
-            .sleep_until(raft.group.exchange.now() + AGAIN)
+            .sleep_until(raft.group.exchange.now() + RETRY_INTERVAL)
             .await;
     }
-    raft.witness.has_asked.store(true, Ordering::Relaxed);
+    raft.rollback_guard
+        .has_checked
+        .store(true, Ordering::Relaxed);
 
     Ok(())
 }
@@ -202,7 +204,7 @@ async fn query_durable(
 }
 
 /// Notes it on the disk, so that it stays known when the others have forgotten, and ends.
-async fn give_up(raft: &Raft, found: OlderCopy) -> Result<(), Stopped> {
+async fn record_older_copy(raft: &Raft, found: OlderCopy) -> Result<(), Stopped> {
     let mut bytes = Vec::new();
     codec::encode(&found, &mut bytes);
     let chunks = Box::new(std::iter::once(bytes));
@@ -218,7 +220,7 @@ async fn give_up(raft: &Raft, found: OlderCopy) -> Result<(), Stopped> {
         tracing::warn!(%error, "can't mark the data directory as an older copy");
     }
     // Nothing else sets it.
-    let _ = raft.witness.found.set(found);
+    let _ = raft.rollback_guard.found.set(found);
     Err(Stopped::new(&found))
 }
 
@@ -235,7 +237,7 @@ pub(crate) fn read_older_copy(disk: &dyn Disk) -> io::Result<Option<OlderCopy>> 
 
 const FILE: &str = "older-copy";
 const ANSWER_WITHIN: Duration = Duration::from_millis(300);
-const AGAIN: Duration = Duration::from_millis(25);
+const RETRY_INTERVAL: Duration = Duration::from_millis(25);
 /// The time allowed for the remaining voters to connect when there is no leader.
 const NO_LEADER_WAIT: Duration = Duration::from_millis(300);
 /// Nodes of an older program never answer.

@@ -16,7 +16,7 @@ use crate::state::placed_channel::PlacedChannel;
 use crate::state::{Delta, State};
 
 /// The state, as a lender.
-pub(in crate::state) struct Escrow<'a> {
+pub(in crate::state) struct Quotas<'a> {
     pub(in crate::state) state: &'a mut State,
     pub(in crate::state) deltas: &'a mut Vec<Delta>,
 }
@@ -30,7 +30,7 @@ pub(super) enum Need {
     More,
 }
 
-impl Escrow<'_> {
+impl Quotas<'_> {
     /// Grants a node's shard the quota for more calls like one that the main group has just admitted. Each such call
     /// adds to the quota: event batches are small while calls go to the main group, and would keep it too small.
     pub(in crate::state) fn grant_quota_for(&mut self, node: NodeId, admit: &Admit) {
@@ -74,7 +74,7 @@ impl Escrow<'_> {
                 (
                     u64::from(grant.tokens),
                     grant.price,
-                    now.since(grant.used_at) < PATIENCE,
+                    now.since(grant.used_at) < RECALL_TIMEOUT,
                 )
             }
             None => (0, Money(0), false),
@@ -83,14 +83,14 @@ impl Escrow<'_> {
         let afforded = free
             .and_then(|free| (free.0.saturating_add(has * paid.0) / parts).checked_div(price.0));
         // The target size of the quota, and the minimum size that justifies a message.
-        let (wanted, worth) = match need {
+        let (wanted, block_min_to_send) = match need {
             Need::Spent(tokens) => (u64::from(tokens.saturating_mul(AHEAD)), has * 2),
             Need::More if is_in_use => (has + MORE, has + has.min(MORE)),
             Need::More => (0, has * 2),
         };
         let wanted = wanted.max(BLOCK_MIN).min((u64::from(unlent) + has) / parts);
         let block = wanted.max(has).min(afforded.unwrap_or(u64::MAX));
-        if block == 0 || block < has || (block < worth && price == paid) {
+        if block == 0 || block < has || (block < block_min_to_send && price == paid) {
             return;
         }
         let grant = shard.grants.entry(scope.clone()).or_insert_with(|| {
@@ -165,18 +165,18 @@ impl Escrow<'_> {
         self.state
             .time
             .since(*grant.recalled_at.get_or_insert(self.state.time))
-            < PATIENCE
+            < RECALL_TIMEOUT
     }
 
     /// The same for all loans of a kind.
     pub(super) fn revoke_all(
         &mut self,
-        is_meant: impl Fn(&State, ShardId, &Scope, &Grant) -> bool,
+        is_selected: impl Fn(&State, ShardId, &Scope, &Grant) -> bool,
     ) -> bool {
-        let meant =
-            grants(self.state).filter(|(id, scope, grant)| is_meant(self.state, *id, scope, grant));
-        let meant: Vec<_> = meant.map(|(id, scope, _)| (id, scope.clone())).collect();
-        meant
+        let selected = grants(self.state)
+            .filter(|(id, scope, grant)| is_selected(self.state, *id, scope, grant));
+        let selected: Vec<_> = selected.map(|(id, scope, _)| (id, scope.clone())).collect();
+        selected
             .iter()
             .filter(|(id, scope)| self.recall(*id, scope))
             .count()
@@ -210,7 +210,7 @@ impl Escrow<'_> {
     }
 
     /// The same for the money of its first minute.
-    pub(in crate::state) fn free_money(&mut self, trunk: &Name, call: Rated<'_>) -> bool {
+    pub(in crate::state) fn recall_money(&mut self, trunk: &Name, call: Rated<'_>) -> bool {
         let State {
             balances,
             resources,
@@ -230,7 +230,7 @@ impl Escrow<'_> {
     }
 
     /// The same for its nonce.
-    pub(in crate::state) fn free_nonce(&mut self, proof: &auth::Use) -> bool {
+    pub(in crate::state) fn recall_nonce(&mut self, proof: &auth::Use) -> bool {
         if planted("nonce-not-recalled") {
             return false;
         }
@@ -246,7 +246,7 @@ impl Escrow<'_> {
             self.deltas.push(Delta::Shards);
             Some(now)
         });
-        recalled_at.is_some_and(|at| now.since(at) < PATIENCE)
+        recalled_at.is_some_and(|at| now.since(at) < RECALL_TIMEOUT)
     }
 }
 
@@ -307,7 +307,11 @@ pub(crate) fn overdue(state: &State, now: ClusterTime) -> Vec<(Scope, ShardId)> 
 
 /// Whether a shard is about to give a loan back.
 pub(crate) fn is_revoking(state: &State, now: ClusterTime) -> bool {
-    grants(state).any(|(.., grant)| grant.recalled_at.is_some_and(|at| now.since(at) < PATIENCE))
+    grants(state).any(|(.., grant)| {
+        grant
+            .recalled_at
+            .is_some_and(|at| now.since(at) < RECALL_TIMEOUT)
+    })
 }
 
 /// The tokens that a call takes at its first target.
@@ -414,4 +418,4 @@ const BLOCK_MIN: u64 = 32;
 /// A quota is revoked after this long without a call of its shard.
 const LEASE: Duration = Duration::from_secs(20);
 /// The longest that calls wait for revoked quota. After that it counts as used, until the shard responds.
-const PATIENCE: Duration = Duration::from_secs(1);
+const RECALL_TIMEOUT: Duration = Duration::from_secs(1);

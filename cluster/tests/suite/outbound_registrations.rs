@@ -65,7 +65,7 @@ fn nodes(cluster: &TestCluster) -> Vec<u64> {
     seats(cluster).into_iter().map(|(_, node)| node).collect()
 }
 
-fn enrol(cluster: &TestCluster, account: u8, home: HomeId, step: RegistrationStep) -> Command {
+fn update(cluster: &TestCluster, account: u8, home: HomeId, step: RegistrationStep) -> Command {
     let epoch = cluster.state.home(home).map_or(Epoch(0), |home| home.epoch);
     Command::RegistrationUpdate(Box::new(RegistrationUpdate {
         gateway: name("carrier"),
@@ -96,7 +96,7 @@ fn bound() -> RegistrationStep {
 fn settle(cluster: &mut TestCluster) {
     for ((home, node), account) in seats(cluster).into_iter().zip(1u8..) {
         for step in [claim(account, home), bound()] {
-            let command = enrol(cluster, account, home, step);
+            let command = update(cluster, account, home, step);
             assert_eq!(cluster.propose(node, command), Outcome::Done);
         }
     }
@@ -109,7 +109,7 @@ fn an_older_version_refuses_outbound_registrations() {
     let mut cluster = TestCluster::new(2);
     put(&mut cluster, true);
     let (home, node) = seats(&cluster)[0];
-    let command = enrol(&cluster, 1, home, claim(1, home));
+    let command = update(&cluster, 1, home, claim(1, home));
     assert!(!cluster.state.version().enrols());
     assert_eq!(cluster.propose(node, command.clone()), STALE);
     assert_eq!(cluster.propose(1, Command::RaiseVersion(3)), Outcome::Done);
@@ -152,10 +152,10 @@ fn a_second_node_takes_one_of_two_and_a_drained_one_gives_its_own() {
     assert_eq!(spread, [1, 2]);
     // The first stays with its claim; the second is claimed still, until its node lets go of it.
     let (home, node) = seats(&cluster)[1];
-    let takes = enrol(&cluster, 2, home, claim(2, home));
+    let takes = update(&cluster, 2, home, claim(2, home));
     assert_eq!(cluster.propose(node, takes.clone()), STALE);
     let (old, _, _) = cluster.home("n1");
-    let release = enrol(&cluster, 2, old, RegistrationStep::Release);
+    let release = update(&cluster, 2, old, RegistrationStep::Release);
     assert_eq!(cluster.propose(1, release), Outcome::Done);
     assert_eq!(cluster.propose(node, takes), Outcome::Done);
 
@@ -180,22 +180,22 @@ fn a_claim_is_its_nodes_alone_and_ends_with_its_epoch() {
     let other = (1..=3).find(|id| !nodes(&cluster).contains(id)).unwrap();
     let (elsewhere, ..) = cluster.home(&format!("n{other}"));
     for step in [claim(1, elsewhere), bound(), RegistrationStep::Release] {
-        let command = enrol(&cluster, 1, elsewhere, step);
+        let command = update(&cluster, 1, elsewhere, step);
         assert_eq!(cluster.propose(other, command), STALE, "it is another's");
     }
-    let late = enrol(&cluster, 1, home, bound());
+    let late = update(&cluster, 1, home, bound());
     cluster.evict(node);
     assert_eq!(cluster.propose(node, late), STALE, "its epoch is over");
     let (next, taker) = seats(&cluster)[0];
     assert_eq!(taker, other);
-    let command = enrol(&cluster, 1, next, bound());
+    let command = update(&cluster, 1, next, bound());
     assert_eq!(cluster.propose(taker, command), STALE, "it was not claimed");
-    let command = enrol(&cluster, 1, next, claim(1, next));
+    let command = update(&cluster, 1, next, claim(1, next));
     assert_eq!(cluster.propose(taker, command), Outcome::Done);
     // The former Contact is kept for the next REGISTER, and dropped after it.
     let former = |state: &State| state.enrolment(&name("carrier"), 1).unwrap().former.clone();
     assert_eq!(former(&cluster.state), [format!("sip:1@home-{}", home.0)]);
-    let command = enrol(&cluster, 1, next, bound());
+    let command = update(&cluster, 1, next, bound());
     assert_eq!(cluster.propose(taker, command), Outcome::Done);
     assert!(former(&cluster.state).is_empty());
 }
@@ -211,7 +211,7 @@ fn a_home_that_moves_takes_its_registration_along() {
     assert_eq!(seats(&cluster)[index].0, home);
     cluster.evict(1);
     assert_eq!(seats(&cluster)[index], (home, 2));
-    let command = enrol(&cluster, account, home, claim(account, home));
+    let command = update(&cluster, account, home, claim(account, home));
     assert_eq!(cluster.propose(2, command), Outcome::Done);
     // The carrier's binding still points there, so no former Contact has to be removed.
     let registration = cluster.state.enrolment(&name("carrier"), account).unwrap();
@@ -230,15 +230,15 @@ fn a_claim_requires_the_account_and_the_assigned_home() {
         username: "two".to_owned(),
         contact: "sip:x".to_owned(),
     };
-    let command = enrol(&cluster, 1, home, wrong);
+    let command = update(&cluster, 1, home, wrong);
     assert_eq!(cluster.propose(node, command), STALE);
     for account in [0, 3] {
-        let command = enrol(&cluster, account, home, claim(1, home));
+        let command = update(&cluster, account, home, claim(1, home));
         assert_eq!(cluster.propose(node, command), STALE);
     }
     let other = (1..=3).find(|id| *id != node).unwrap();
     let (elsewhere, ..) = cluster.home(&format!("n{other}"));
-    let command = enrol(&cluster, 1, elsewhere, claim(1, elsewhere));
+    let command = update(&cluster, 1, elsewhere, claim(1, elsewhere));
     assert_eq!(cluster.propose(other, command), STALE);
 }
 
@@ -284,7 +284,7 @@ fn calls_use_the_route_of_a_registration_until_it_expires() {
         panic!("two accounts")
     };
     let propose = |cluster: &mut TestCluster, node, account, home, step| {
-        let command = enrol(cluster, account, home, step);
+        let command = update(cluster, account, home, step);
         cluster.propose(node, command)
     };
     // Nodes of version 3 could not read it.

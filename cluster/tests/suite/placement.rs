@@ -5,10 +5,10 @@ use proptest::prelude::*;
 use record::NodeId;
 
 use crate::homes::{TestCluster, floats};
-use crate::several::Nodes;
+use crate::replication::Nodes;
 use crate::support::{name, pause, virtually};
 
-fn seat(zone: &str, weight: u32) -> NodePlacement {
+fn placement(zone: &str, weight: u32) -> NodePlacement {
     NodePlacement {
         zone: Some(name(zone)),
         weight: weight.try_into().unwrap(),
@@ -16,11 +16,11 @@ fn seat(zone: &str, weight: u32) -> NodePlacement {
 }
 
 /// A node for each seat; the first holds all homes.
-fn seated(homes: usize, seats: &[(&str, u32)]) -> TestCluster {
+fn placed(homes: usize, seats: &[(&str, u32)]) -> TestCluster {
     let mut cluster = TestCluster::with_homes(seats.len() as u64, &floats(homes));
     for (node, (zone, weight)) in (1..).zip(seats) {
         assert_eq!(
-            cluster.propose(node, Command::NodePlacement(seat(zone, *weight))),
+            cluster.propose(node, Command::NodePlacement(placement(zone, *weight))),
             Outcome::Done
         );
     }
@@ -29,7 +29,7 @@ fn seated(homes: usize, seats: &[(&str, u32)]) -> TestCluster {
 
 #[test]
 fn homes_are_shared_by_weight_also_after_a_death() {
-    let mut cluster = seated(12, &[("a", 2), ("a", 4), ("a", 6)]);
+    let mut cluster = placed(12, &[("a", 2), ("a", 4), ("a", 6)]);
     while cluster.yields() > 0 {}
     assert_eq!(cluster.shares(&[1, 2, 3]), [2, 4, 6]);
     cluster.evict(3);
@@ -38,7 +38,7 @@ fn homes_are_shared_by_weight_also_after_a_death() {
 
 #[test]
 fn fewer_homes_than_nodes_are_in_as_many_zones() {
-    let mut cluster = seated(
+    let mut cluster = placed(
         3,
         &["a", "a", "a", "a", "a", "a", "a", "b", "c"].map(|zone| (zone, 1)),
     );
@@ -48,7 +48,7 @@ fn fewer_homes_than_nodes_are_in_as_many_zones() {
 
 #[test]
 fn calls_of_a_lost_address_are_shared_by_weight() {
-    let mut cluster = seated(0, &[("a", 1), ("a", 3), ("a", 1)]);
+    let mut cluster = placed(0, &[("a", 1), ("a", 3), ("a", 1)]);
     for _ in 0..400 {
         cluster.call_on("n3");
     }
@@ -62,7 +62,7 @@ fn calls_of_a_lost_address_are_shared_by_weight() {
 
 #[test]
 fn moves_are_known_before_they_are_made() {
-    let mut cluster = seated(4, &[("a", 1), ("a", 3)]);
+    let mut cluster = placed(4, &[("a", 1), ("a", 3)]);
     let takers = |cluster: &TestCluster| {
         cluster
             .state
@@ -86,7 +86,7 @@ fn moves_are_known_before_they_are_made() {
 #[test]
 fn placement_is_gated_by_version_and_survives_restarts_and_snapshots() {
     let mut cluster = TestCluster::new(1);
-    let own = seat("a", 8);
+    let own = placement("a", 8);
     cluster.propose(1, Command::RaiseVersion(3));
     assert!(!cluster.state.lacks_placement(NodeId(1), &own));
     cluster.propose(1, Command::RaiseVersion(13));
@@ -124,7 +124,7 @@ fn a_removal_during_a_change_of_voters_removes_no_other_node() {
         };
         nodes
             .node(without_vote().unwrap())
-            .set_placement(&seat("elsewhere", 1));
+            .set_placement(&placement("elsewhere", 1));
         // Halfway through the change all six vote, and there its leader dies.
         for waited_ms in 0.. {
             if without_vote().is_none() {
@@ -155,7 +155,7 @@ proptest! {
         homes in 1..12_usize,
         seats in prop::collection::vec((prop::sample::select(vec!["a", "b", "c"]), 1..5_u32), 2..9),
     ) {
-        let mut cluster = seated(homes, &seats);
+        let mut cluster = placed(homes, &seats);
         prop_assert!((0..10).any(|_| cluster.yields() == 0));
         prop_assert!(cluster.state.moves_ahead().is_empty());
     }

@@ -302,7 +302,7 @@ fn kw10_ex8_ps10_a_limit_holds_over_all_nodes_and_so_does_a_change_of_it() {
                 .unwrap()
                 .unwrap();
         };
-        let is_let_in = async |id: u64, n: u64, account: u8| {
+        let is_admitted = async |id: u64, n: u64, account: u8| {
             let node = nodes.node(id);
             let mut admit = admit(n, "t", &["g"]);
             admit.party = trunk::Party::Trunk {
@@ -324,15 +324,15 @@ fn kw10_ex8_ps10_a_limit_holds_over_all_nodes_and_so_does_a_change_of_it() {
             )
         };
         limit(2).await;
-        assert!(is_let_in(2, 1, 1).await && is_let_in(3, 2, 2).await);
-        assert!(!is_let_in(2, 3, 1).await && !is_let_in(3, 4, 2).await);
+        assert!(is_admitted(2, 1, 1).await && is_admitted(3, 2, 2).await);
+        assert!(!is_admitted(2, 3, 1).await && !is_admitted(3, 4, 2).await);
         limit(3).await;
         pause(1_000).await;
         let known = |cluster: &Cluster| {
             cluster.read(|state| state.resources().trunks[&name("t")].limits.concurrent)
         };
         assert_eq!(nodes.all().map(known).collect::<Vec<_>>(), [Some(3); 3]);
-        assert!(is_let_in(3, 5, 2).await && !is_let_in(2, 6, 1).await);
+        assert!(is_admitted(3, 5, 2).await && !is_admitted(2, 6, 1).await);
     });
 }
 
@@ -615,7 +615,7 @@ fn an_outcome_that_arrives_in_a_snapshot_is_reported_as_unknown() {
             tokio::spawn(async move { cluster.put(vec![trunk("t", |_| ())]).await })
         };
         // Its batch reaches the leader, and not the entry that it becomes.
-        nodes.net.deafen(lone);
+        nodes.net.drop_incoming(lone);
         while !has(nodes.node(leader), "t") {
             pause(1).await;
         }

@@ -12,7 +12,7 @@ use super::{Series, index, reader};
 
 /// The in-memory index of the file that was searched last.
 #[derive(Default)]
-pub(super) struct Growing {
+pub(super) struct MemoryIndex {
     file: Arc<str>,
     /// Up to where it was read.
     read: u64,
@@ -20,7 +20,7 @@ pub(super) struct Growing {
     found: Vec<(u32, u32)>,
 }
 
-impl Growing {
+impl MemoryIndex {
     /// The ascending offsets of candidate lines in a file of this length; `None` if the whole file must be scanned.
     pub(super) fn places(
         &mut self,
@@ -32,13 +32,13 @@ impl Growing {
             return Ok(None);
         }
         if self.file != *file || len < self.read {
-            *self = Growing {
+            *self = MemoryIndex {
                 file: file.clone(),
                 read: 0,
                 found: Vec::new(),
             };
         }
-        self.read_on(disk, wanted.series, len)?;
+        self.extend_to(disk, wanted.series, len)?;
         index::places_of(wanted, |hash| {
             let mut places: Vec<u32> = self
                 .found
@@ -51,8 +51,8 @@ impl Growing {
         })
     }
 
-    fn read_on(&mut self, disk: &dyn Disk, series: Series, len: u64) -> io::Result<()> {
-        let Growing { file, read, found } = self;
+    fn extend_to(&mut self, disk: &dyn Disk, series: Series, len: u64) -> io::Result<()> {
+        let MemoryIndex { file, read, found } = self;
         reader::each_line(disk, file, (*read, len), |line| {
             index::keys_of(series, line, *read as u32, found);
             *read += line.len() as u64;

@@ -17,7 +17,7 @@ use super::State;
 use super::digest::Mixer;
 use super::placement::score;
 use crate::command::Refused;
-use crate::model::enrolment::{
+use crate::model::outbound_registration::{
     OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate,
 };
 
@@ -111,12 +111,14 @@ pub(super) struct Candidate {
 impl State {
     /// A registration of ours.
     pub fn enrolment(&self, gateway: &Name, account: u8) -> Option<&OutboundRegistration> {
-        self.enrolments.all.get(&(gateway.clone(), account))
+        self.outbound_registrations
+            .all
+            .get(&(gateway.clone(), account))
     }
 
     /// Registrations of ours, by gateway and account.
     pub fn enrolments(&self) -> impl ExactSizeIterator<Item = (&Name, u8, &OutboundRegistration)> {
-        self.enrolments
+        self.outbound_registrations
             .all
             .iter()
             .map(|((gateway, account), registration)| (gateway, *account, registration))
@@ -131,8 +133,8 @@ impl State {
     ) -> Option<(&OutboundRegistration, &RegistrationRoute)> {
         // A key is made for the look-up: few gateways register.
         let accounts = (gateway.clone(), 0)..=(gateway.clone(), u8::MAX);
-        self.nearest(
-            self.enrolments
+        self.find_route(
+            self.outbound_registrations
                 .all
                 .range(accounts)
                 .map(|(_, registration)| registration),
@@ -145,22 +147,22 @@ impl State {
     pub fn way_to(
         &self,
         home: HomeId,
-        is_it: impl Fn(&SipTarget) -> bool,
+        is_target: impl Fn(&SipTarget) -> bool,
     ) -> Option<(&OutboundRegistration, &RegistrationRoute)> {
-        self.nearest(self.enrolments.all.values(), home, is_it)
+        self.find_route(self.outbound_registrations.all.values(), home, is_target)
     }
 
-    fn nearest<'a>(
+    fn find_route<'a>(
         &self,
         all: impl Iterator<Item = &'a OutboundRegistration>,
         home: HomeId,
         is_target: impl Fn(&SipTarget) -> bool,
     ) -> Option<(&'a OutboundRegistration, &'a RegistrationRoute)> {
-        let leads = |registration: &'a OutboundRegistration| {
+        let unexpired_route = |registration: &'a OutboundRegistration| {
             let (way, until) = registration.way.as_ref()?;
             (*until > self.time && is_target(&way.target)).then_some((registration, way))
         };
-        all.filter_map(leads)
+        all.filter_map(unexpired_route)
             .min_by_key(|(registration, _)| registration.home != home)
     }
 
@@ -185,70 +187,70 @@ impl State {
     /// The home from which each account of a gateway is to be registered: at two nodes, as long as there are two. What
     /// can stay where it is stays; the rest goes by rendezvous hashing to nodes that have none of them.
     pub fn seats(&self, gateway: &Gateway) -> Vec<Option<HomeId>> {
-        let seats = self.seats_free();
+        let candidates = self.sender_candidates();
         let mut chosen = vec![None; gateway.accounts.len()];
         let mut taken: Vec<NodeId> = Vec::with_capacity(chosen.len());
         // Those that are made now come before those whose home has moved, perhaps to where another is made.
-        for is_made in [true, false] {
-            for (place, account) in chosen
+        for is_claimed in [true, false] {
+            for (assigned, account) in chosen
                 .iter_mut()
                 .zip(1u8..)
-                .filter(|(place, _)| place.is_none())
+                .filter(|(assigned, _)| assigned.is_none())
             {
                 let known = self.enrolment(&gateway.name, account);
                 let Some(known) =
-                    known.filter(|registration| self.is_claimed(registration) == is_made)
+                    known.filter(|registration| self.is_claimed(registration) == is_claimed)
                 else {
                     continue;
                 };
-                let holds = |seat: &&Candidate| {
-                    seat.homes.contains(&known.home) && !taken.contains(&seat.node)
+                let holds = |candidate: &&Candidate| {
+                    candidate.homes.contains(&known.home) && !taken.contains(&candidate.node)
                 };
-                if let Some(seat) = seats.iter().find(holds) {
-                    *place = Some(known.home);
-                    taken.push(seat.node);
+                if let Some(candidate) = candidates.iter().find(holds) {
+                    *assigned = Some(known.home);
+                    taken.push(candidate.node);
                 }
             }
         }
-        for (place, account) in chosen
+        for (assigned, account) in chosen
             .iter_mut()
             .zip(1u8..)
-            .filter(|(place, _)| place.is_none())
+            .filter(|(assigned, _)| assigned.is_none())
         {
-            let best = seats.iter().min_by_key(|seat| {
+            let best = candidates.iter().min_by_key(|candidate| {
                 let key = [gateway.name.as_bytes(), &[account]].concat();
                 (
-                    taken.contains(&seat.node),
-                    Reverse(score(b'r', &key, seat.node)),
-                    seat.node,
+                    taken.contains(&candidate.node),
+                    Reverse(score(b'r', &key, candidate.node)),
+                    candidate.node,
                 )
             });
-            let Some(seat) = best else { continue };
-            taken.push(seat.node);
+            let Some(candidate) = best else { continue };
+            taken.push(candidate.node);
             let known = self
                 .enrolment(&gateway.name, account)
                 .map(|registration| registration.home);
-            *place = known
-                .filter(|home| seat.homes.contains(home))
-                .or_else(|| seat.homes.first().copied());
+            *assigned = known
+                .filter(|home| candidate.homes.contains(home))
+                .or_else(|| candidate.homes.first().copied());
         }
         chosen
     }
 
     /// The nodes from which registrations and probes may be sent, each with the homes for that. Peers know the cluster
     /// by its floating homes, so the others are used only while no floating home is held.
-    pub(super) fn seats_free(&self) -> Vec<Candidate> {
+    pub(super) fn sender_candidates(&self) -> Vec<Candidate> {
         if self.version().prefers_floating_homes() {
-            let floating = self.floating_seats();
+            let floating = self.floating_candidates();
             if !floating.is_empty() {
                 return floating;
             }
         }
-        self.all_seats()
+        self.all_candidates()
     }
 
     /// The holders of floating homes. A drained one counts until its homes have moved.
-    fn floating_seats(&self) -> Vec<Candidate> {
+    fn floating_candidates(&self) -> Vec<Candidate> {
         let mut by_node: BTreeMap<NodeId, Vec<HomeId>> = BTreeMap::new();
         for (id, home) in self.roster.homes() {
             if let (Some(holder), Some(_)) = (home.holder, home.floating()) {
@@ -262,8 +264,8 @@ impl State {
     }
 
     /// The nodes that count and stay, each with its homes: first those that move with their bindings when it dies.
-    fn all_seats(&self) -> Vec<Candidate> {
-        let seat = |node: NodeId| {
+    fn all_candidates(&self) -> Vec<Candidate> {
+        let candidate = |node: NodeId| {
             let held = || {
                 self.roster
                     .homes()
@@ -284,8 +286,8 @@ impl State {
                 .iter()
                 .filter(move |(_, node)| node.alive && node.drained.is_some() == drained);
             nodes
-                .map(|(node, _)| seat(*node))
-                .filter(|seat| !seat.homes.is_empty())
+                .map(|(node, _)| candidate(*node))
+                .filter(|candidate| !candidate.homes.is_empty())
         };
         let staying: Vec<Candidate> = alive(false).collect();
         // A node that is about to go is better than none.
@@ -296,25 +298,25 @@ impl State {
         }
     }
 
-    pub(super) fn enrol(
+    pub(super) fn update_registration(
         &mut self,
         node: NodeId,
-        enrol: &RegistrationUpdate,
+        update: &RegistrationUpdate,
     ) -> Result<(), Refused> {
-        if !self.version().enrols() || !self.holds(node, enrol.home, enrol.epoch) {
+        if !self.version().enrols() || !self.holds(node, update.home, update.epoch) {
             return Err(Refused::Stale);
         }
-        let key = (enrol.gateway.clone(), enrol.account);
-        let known = self.enrolments.all.get(&key);
-        let next = match &enrol.step {
+        let key = (update.gateway.clone(), update.account);
+        let known = self.outbound_registrations.all.get(&key);
+        let next = match &update.step {
             RegistrationStep::Claim { username, contact } => {
-                self.claimed(node, enrol, username, contact)?
+                self.after_claim(node, update, username, contact)?
             }
             step => {
                 let is_owner = |registration: &&OutboundRegistration| {
                     self.is_claimed(registration)
                         && (registration.node, registration.home, registration.epoch)
-                            == (node, enrol.home, enrol.epoch)
+                            == (node, update.home, update.epoch)
                 };
                 let is_supported =
                     self.version().leads() || !matches!(step, RegistrationStep::Led { .. });
@@ -322,37 +324,37 @@ impl State {
                     Some(known) if is_owner(&known) && is_supported => known,
                     _ => return Err(Refused::Stale),
                 };
-                self.advanced(known, step)
+                self.after_step(known, step)
             }
         };
-        self.enrolments.set(&key, Some(next));
+        self.outbound_registrations.set(&key, Some(next));
         Ok(())
     }
 
-    fn claimed(
+    fn after_claim(
         &self,
         node: NodeId,
-        enrol: &RegistrationUpdate,
+        update: &RegistrationUpdate,
         name: &str,
         contact: &str,
     ) -> Result<OutboundRegistration, Refused> {
-        let index = usize::from(enrol.account)
+        let index = usize::from(update.account)
             .checked_sub(1)
             .ok_or(Refused::Stale)?;
         let gateway = self
             .resources
             .gateways
-            .get(&enrol.gateway)
+            .get(&update.gateway)
             .ok_or(Refused::Stale)?;
-        let is_account = username(&self.resources, &enrol.gateway, enrol.account)
+        let is_account = username(&self.resources, &update.gateway, update.account)
             .is_some_and(|username| username == name);
-        let is_seat = self.seats(gateway).get(index).copied().flatten() == Some(enrol.home);
-        let known = self.enrolment(&enrol.gateway, enrol.account);
+        let is_assigned = self.seats(gateway).get(index).copied().flatten() == Some(update.home);
+        let known = self.enrolment(&update.gateway, update.account);
         let is_free = known.is_none_or(|registration| {
             !self.is_claimed(registration)
-                || registration.node == node && registration.home == enrol.home
+                || registration.node == node && registration.home == update.home
         });
-        let mut may_claim = is_account && is_seat && is_free;
+        let mut may_claim = is_account && is_assigned && is_free;
         if planted("everyone-registers") {
             may_claim = true;
         }
@@ -361,8 +363,8 @@ impl State {
         }
         let fresh = OutboundRegistration {
             username: name.to_owned(),
-            home: enrol.home,
-            epoch: enrol.epoch,
+            home: update.home,
+            epoch: update.epoch,
             node,
             released: false,
             contact: contact.to_owned(),
@@ -376,10 +378,10 @@ impl State {
         let Some(known) = known else { return Ok(fresh) };
         if known.contact == contact {
             // The same Contact in other hands: what the registrar has still leads there.
-            let epoch = enrol.epoch;
+            let epoch = update.epoch;
             let released = false;
             return Ok(OutboundRegistration {
-                home: enrol.home,
+                home: update.home,
                 epoch,
                 node,
                 released,
@@ -398,7 +400,7 @@ impl State {
         })
     }
 
-    fn advanced(
+    fn after_step(
         &self,
         known: &OutboundRegistration,
         step: &RegistrationStep,
