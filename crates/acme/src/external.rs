@@ -1,10 +1,12 @@
 //! External account binding (RFC 8555 §7.3.4): the CA has given its customer a key identifier and a MAC key.
 
+use std::io;
 use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use instant_acme::ExternalAccountKey;
+use thiserror::Error;
 use zeroize::Zeroizing;
 
 /// An account at the CA, outside ACME.
@@ -22,24 +24,34 @@ impl ExternalAccount {
     /// # Errors
     /// The file can't be read, or holds no key. No message quotes it.
     pub fn check(&self) -> Result<(), String> {
-        self.key().map(drop)
+        self.key().map(drop).map_err(|error| error.to_string())
     }
 
-    pub(crate) fn key(&self) -> Result<ExternalAccountKey, String> {
-        let name = format!("sip.tls.acme.eab_key_file {}", self.key_file.display());
-        let text = Zeroizing::new(
-            std::fs::read_to_string(&self.key_file).map_err(|error| format!("{name}: {error}"))?,
-        );
-        let key = decoded(&text).ok_or_else(|| {
-            format!("{name} must hold the CA's MAC key in base64url, and nothing else")
-        })?;
+    pub(crate) fn key(&self) -> Result<ExternalAccountKey, KeyFileError> {
+        let path = || self.key_file.clone();
+        let text = std::fs::read_to_string(&self.key_file)
+            .map_err(|error| KeyFileError::Unreadable(path(), error))?;
+        let text = Zeroizing::new(text);
+        let key = decode_key(&text).ok_or_else(|| KeyFileError::Malformed(path()))?;
         Ok(ExternalAccountKey::new(self.id.clone(), &key))
     }
 }
 
+/// Why the file of a MAC key can't be used.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum KeyFileError {
+    /// The file can't be read.
+    #[error("sip.tls.acme.eab_key_file {}: {}", .0.display(), .1)]
+    Unreadable(PathBuf, io::Error),
+    /// The file holds no key.
+    #[error("sip.tls.acme.eab_key_file {} must hold the CA's MAC key in base64url, and nothing else", .0.display())]
+    Malformed(PathBuf),
+}
+
 /// Some CAs show the key padded, or in the standard alphabet.
-fn decoded(text: &str) -> Option<Zeroizing<Vec<u8>>> {
-    let plain = |character| match character {
+fn decode_key(text: &str) -> Option<Zeroizing<Vec<u8>>> {
+    let to_url_safe = |character| match character {
         '+' => '-',
         '/' => '_',
         other => other,
@@ -48,7 +60,7 @@ fn decoded(text: &str) -> Option<Zeroizing<Vec<u8>>> {
         text.trim()
             .trim_end_matches('=')
             .chars()
-            .map(plain)
+            .map(to_url_safe)
             .collect::<String>(),
     );
     URL_SAFE_NO_PAD
@@ -65,12 +77,12 @@ mod tests {
     #[test]
     fn a_key_is_read_in_both_alphabets() {
         for text in ["-_8", "+/8=", " -_8=\r\n"] {
-            assert_eq!(decoded(text).unwrap().as_slice(), [0xFB, 0xFF], "{text}");
+            assert_eq!(decode_key(text).unwrap().as_slice(), [0xFB, 0xFF], "{text}");
         }
         assert!(
             ["", "\n", "key: -_8"]
                 .iter()
-                .all(|text| decoded(text).is_none())
+                .all(|text| decode_key(text).is_none())
         );
     }
 }

@@ -2,18 +2,21 @@
 //!
 //! `cluster::SharedCertificate` holds the shared state and decides when an order is due. This crate is the ACME client.
 
-mod answers;
+mod error;
 mod external;
-mod keeper;
+mod http01;
+mod http_client;
+mod options;
 mod order;
 mod renewal;
+mod renewer;
 mod secrets;
-mod web;
 
 use std::io;
 
-pub use external::ExternalAccount;
-pub use keeper::{Certificates, Hook, Options, Proof, Put};
+pub use external::{ExternalAccount, KeyFileError};
+pub use options::{Hook, Options, Proof, Put};
+pub use renewer::Certificates;
 pub use secrets::{has_unreadable_key, reencrypted};
 
 /// A self-signed certificate and its key, both in PEM form, for a node that has no other yet.

@@ -1,4 +1,4 @@
-//! ACME renewal information (RFC 9773): the CA says when a certificate is to be replaced, also before it revokes one.
+//! ACME renewal information (RFC 9773): the CA suggests when to replace a certificate, also before it revokes one.
 
 use std::time::Duration;
 
@@ -8,6 +8,8 @@ use machine::WallTime;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, Der};
 use serde_json::Value;
+use thiserror::Error;
+use ureq::http::StatusCode;
 use x509_parser::extensions::ParsedExtension;
 
 /// The CA's suggestion for one certificate.
@@ -16,7 +18,25 @@ pub(crate) struct Suggestion {
     /// A time in the suggested window; `None` if the CA has no renewal information.
     pub(crate) renew_at: Option<WallTime>,
     /// The time until the next request (§4.3).
-    pub(crate) again: Duration,
+    pub(crate) poll_after: Duration,
+}
+
+/// Why there is no renewal information.
+#[derive(Debug, Error)]
+pub(crate) enum RenewalInfoError {
+    #[error("{url}: {error}")]
+    Request { url: String, error: ureq::Error },
+    #[error("{url}: {status}")]
+    Status { url: String, status: StatusCode },
+    #[error("{url}: {error}")]
+    Malformed {
+        url: String,
+        error: serde_json::Error,
+    },
+    #[error("the renewal information has no valid window")]
+    NoWindow,
+    #[error(transparent)]
+    Panicked(#[from] tokio::task::JoinError),
 }
 
 /// The identifier of the first certificate of a chain in PEM form (§4.1).
@@ -40,24 +60,30 @@ pub(crate) fn identifier(chain: &str) -> Option<CertificateIdentifier<'static>> 
 ///
 /// # Errors
 /// The CA can't be reached, or its response is not valid.
-pub(crate) fn ask(agent: &ureq::Agent, directory: &str, id: &str) -> Result<Suggestion, String> {
+pub(crate) fn fetch(
+    agent: &ureq::Agent,
+    directory: &str,
+    id: &str,
+) -> Result<Suggestion, RenewalInfoError> {
     let (directory, _) = get(agent, directory)?;
     let Some(url) = directory.get("renewalInfo").and_then(Value::as_str) else {
         return Ok(Suggestion {
             renew_at: None,
-            again: AGAIN_MAX,
+            poll_after: POLL_INTERVAL_MAX,
         });
     };
     let (info, retry_after) = get(agent, &format!("{}/{id}", url.trim_end_matches('/')))?;
-    let renew_at = chosen(&info, id).ok_or("the renewal information has no valid window")?;
+    let renew_at = time_in_window(&info, id).ok_or(RenewalInfoError::NoWindow)?;
     Ok(Suggestion {
         renew_at: Some(renew_at),
-        again: retry_after.unwrap_or(AGAIN).clamp(AGAIN_MIN, AGAIN_MAX),
+        poll_after: retry_after
+            .unwrap_or(POLL_INTERVAL_DEFAULT)
+            .clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX),
     })
 }
 
 /// A time in the window (§4.2). The serial number is random, so it spreads the CA's clients, and every node chooses alike.
-fn chosen(info: &Value, id: &str) -> Option<WallTime> {
+fn time_in_window(info: &Value, id: &str) -> Option<WallTime> {
     let time = |key: &str| {
         let text = info.get("suggestedWindow")?.get(key)?.as_str()?;
         text.parse().ok().map(Timestamp::as_second)
@@ -70,13 +96,18 @@ fn chosen(info: &Value, id: &str) -> Option<WallTime> {
     (end > start).then(|| WallTime((start + draw.rem_euclid(end - start)) * 1_000))
 }
 
-fn get(agent: &ureq::Agent, url: &str) -> Result<(Value, Option<Duration>), String> {
-    let mut response = agent
-        .get(url)
-        .call()
-        .map_err(|error| format!("{url}: {error}"))?;
-    if !response.status().is_success() {
-        return Err(format!("{url}: {}", response.status()));
+fn get(agent: &ureq::Agent, url: &str) -> Result<(Value, Option<Duration>), RenewalInfoError> {
+    let request_failed = |error| RenewalInfoError::Request {
+        url: url.to_owned(),
+        error,
+    };
+    let mut response = agent.get(url).call().map_err(request_failed)?;
+    let status = response.status();
+    if !status.is_success() {
+        return Err(RenewalInfoError::Status {
+            url: url.to_owned(),
+            status,
+        });
     }
     let seconds = response
         .headers()
@@ -86,19 +117,20 @@ fn get(agent: &ureq::Agent, url: &str) -> Result<(Value, Option<Duration>), Stri
         .body_mut()
         .with_config()
         .limit(BODY_MAX)
-        .read_to_vec();
-    let json = serde_json::from_slice(&body.map_err(|error| format!("{url}: {error}"))?);
-    Ok((
-        json.map_err(|error| format!("{url}: {error}"))?,
-        seconds.map(Duration::from_secs),
-    ))
+        .read_to_vec()
+        .map_err(request_failed)?;
+    let json = serde_json::from_slice(&body).map_err(|error| RenewalInfoError::Malformed {
+        url: url.to_owned(),
+        error,
+    })?;
+    Ok((json, seconds.map(Duration::from_secs)))
 }
 
 /// The time until the next request, where the CA names none or has failed (§4.3.3).
-pub(crate) const AGAIN: Duration = Duration::from_secs(6 * 3_600);
+pub(crate) const POLL_INTERVAL_DEFAULT: Duration = Duration::from_secs(6 * 3_600);
 /// The bounds for the CA's Retry-After (§4.3.2).
-const AGAIN_MIN: Duration = Duration::from_secs(60);
-const AGAIN_MAX: Duration = Duration::from_secs(86_400);
+const POLL_INTERVAL_MIN: Duration = Duration::from_secs(60);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(86_400);
 const BODY_MAX: u64 = 1 << 16;
 
 #[cfg(test)]
@@ -132,7 +164,9 @@ mod tests {
     }
 
     /// Asks a CA that gives these responses, each as its headers and body, and gives the request lines too.
-    fn asked(responses: &[(&str, &str)]) -> (Result<Suggestion, String>, Vec<String>) {
+    fn fetch_from(
+        responses: &[(&str, &str)],
+    ) -> (Result<Suggestion, RenewalInfoError>, Vec<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let base = format!("http://{}", listener.local_addr().expect("an address"));
         let serve = |(headers, body): &(&str, &str)| {
@@ -155,7 +189,7 @@ mod tests {
         std::thread::scope(|scope| {
             let server = scope.spawn(|| responses.iter().map(serve).collect());
             (
-                ask(&agent, &format!("{base}/dir"), ID),
+                fetch(&agent, &format!("{base}/dir"), ID),
                 server.join().expect("it serves"),
             )
         })
@@ -167,7 +201,7 @@ mod tests {
     #[test]
     fn the_time_of_renewal_lies_in_the_suggested_window() {
         let window = r#"{"suggestedWindow": {"start": "2025-01-02T04:00:00Z", "end": "2025-01-03T04:00:00Z"}}"#;
-        let (suggestion, requests) = asked(&[DIRECTORY, ("Retry-After: 7200\r\n", window)]);
+        let (suggestion, requests) = fetch_from(&[DIRECTORY, ("Retry-After: 7200\r\n", window)]);
         assert_eq!(
             requests,
             [
@@ -175,28 +209,31 @@ mod tests {
                 format!("GET /renewal-info/{ID} HTTP/1.1")
             ]
         );
-        let Suggestion { renew_at, again } = suggestion.unwrap();
+        let Suggestion {
+            renew_at,
+            poll_after,
+        } = suggestion.unwrap();
         let at = renew_at.unwrap().to_rfc3339();
         assert!(
             ("2025-01-02T04".."2025-01-03T04").contains(&at.as_str()),
             "{at}"
         );
-        assert_eq!(again, Duration::from_secs(7_200));
+        assert_eq!(poll_after, Duration::from_secs(7_200));
         assert_eq!(
-            asked(&[DIRECTORY, ("Retry-After: 1\r\n", window)])
+            fetch_from(&[DIRECTORY, ("Retry-After: 1\r\n", window)])
                 .0
                 .unwrap()
-                .again,
+                .poll_after,
             Duration::from_secs(60)
         );
     }
 
     #[test]
     fn a_ca_without_renewal_information_or_with_an_empty_window_suggests_nothing() {
-        assert_eq!(asked(&[("", "{}")]).0.unwrap().renew_at, None);
+        assert_eq!(fetch_from(&[("", "{}")]).0.unwrap().renew_at, None);
         let empty = r#"{"suggestedWindow": {"start": "2025-01-02T04:00:00Z", "end": "2025-01-02T04:00:00Z"}}"#;
         for info in [empty, r#"{"suggestedWindow": 7}"#, "<html>"] {
-            assert!(asked(&[DIRECTORY, ("", info)]).0.is_err(), "{info}");
+            assert!(fetch_from(&[DIRECTORY, ("", info)]).0.is_err(), "{info}");
         }
     }
 }

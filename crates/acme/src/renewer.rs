@@ -1,62 +1,32 @@
 //! The thread that orders certificates on the leader, and installs the shared certificate on every node.
 
 use std::io;
-use std::net::SocketAddr;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use cluster::{SharedCertificate, State, Wanted};
-use env::Clock;
+use cluster::{SharedCertificate, State};
+
 use instant_acme::{Account, AccountCredentials, NewAccount};
-use machine::Instant;
+use machine::{Instant, WallTime};
 use node::NodeHandle;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
-use crate::answers::{self, Thumbprint};
+use crate::error::OrderError;
 use crate::external::ExternalAccount;
-use crate::order::{self, Issued, Refusal};
-use crate::renewal;
+use crate::http_client::{RetryAfter, UreqClient};
+use crate::http01::{self, Thumbprint};
+use crate::options::{Options, Proof};
+use crate::order::{self, Issued};
+use crate::renewal::{self, RenewalInfoError};
 use crate::secrets::{ACCOUNT, KEY, OWNER};
-use crate::web::{Pause, Web};
 
-/// Puts a TXT record into DNS (`add`) or takes it out (`del`), by its name and value.
-pub type Hook = Arc<dyn Fn(&str, &str, &str) -> io::Result<()> + Send + Sync>;
-
-/// Makes a node use a certificate with its key, both in PEM form.
-pub type Put = Box<dyn Fn(&str, &str) -> Result<(), String> + Send>;
-
-/// The challenge that proves control of a name to the CA.
-pub enum Proof {
-    /// The CA sends an HTTP request, which any node answers at this address (http-01).
-    Http(SocketAddr),
-    /// The CA queries DNS (dns-01).
-    Dns(Hook),
-}
-
-/// Options for ordering certificates.
-pub struct Options {
-    /// The time.
-    pub clock: Arc<dyn Clock>,
-    /// The HTTP client for the CA.
-    pub agent: ureq::Agent,
-    /// The certificate that the node file requests.
-    pub wanted: Wanted,
-    /// The contact mail address for the CA.
-    pub contact: Option<String>,
-    /// The account that the CA demands, if it does.
-    pub external: Option<ExternalAccount>,
-    /// The challenge type.
-    pub proof: Proof,
-    /// Installs a certificate.
-    pub put: Put,
-}
-
-/// Keeps a node's certificate fresh until this is dropped.
+/// Renews and installs a node's certificate until this is dropped.
 pub struct Certificates {
     stop: Option<oneshot::Sender<()>>,
     skips_backoff: Arc<AtomicBool>,
@@ -74,26 +44,26 @@ impl Certificates {
             .build()?;
         let (stop, stopped) = oneshot::channel::<()>();
         let skips_backoff: Arc<AtomicBool> = Arc::default();
-        let mut keeper = Keeper {
+        let mut renewer = Renewer {
             started: options.clock.now(),
             node,
             options,
             skips_backoff: skips_backoff.clone(),
-            pause: Pause::default(),
+            retry_after: RetryAfter::default(),
             thumbprint: Thumbprint::default(),
-            used: String::new(),
-            listener_state: ListenerState::No,
+            installed_chain: String::new(),
+            listener_state: ListenerState::Unbound,
             next_renewal_poll: Instant::ZERO,
         };
-        let (_, shared) = keeper.shared();
-        keeper.put(&shared);
+        let (_, shared) = renewer.shared();
+        renewer.install(&shared);
         let work = move || {
             node::world::lower_thread_priority();
             runtime.block_on(async {
                 tokio::select! {
                     biased;
                     _ = stopped => {}
-                    () = keeper.run() => {}
+                    () = renewer.run() => {}
                 }
             });
             // The CA may be slow, and its response is no longer needed.
@@ -127,15 +97,16 @@ impl Drop for Certificates {
     }
 }
 
-struct Keeper {
+/// The state of the thread.
+struct Renewer {
     started: Instant,
     node: NodeHandle,
     options: Options,
     skips_backoff: Arc<AtomicBool>,
-    pause: Pause,
+    retry_after: RetryAfter,
     thumbprint: Thumbprint,
     /// The chain that was installed last, whether or not that succeeded.
-    used: String,
+    installed_chain: String,
     listener_state: ListenerState,
     /// When this node asks for renewal information next, if it leads.
     next_renewal_poll: Instant,
@@ -144,12 +115,12 @@ struct Keeper {
 /// Whether this node serves HTTP challenges.
 #[derive(PartialEq)]
 enum ListenerState {
-    No,
-    Refused,
-    Yes,
+    Unbound,
+    BindFailed,
+    Listening,
 }
 
-impl Keeper {
+impl Renewer {
     async fn run(&mut self) {
         loop {
             self.listen().await;
@@ -158,7 +129,7 @@ impl Keeper {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .clone_from(&shared.thumbprint);
-            self.put(&shared);
+            self.install(&shared);
             self.renew_if_due(revision, shared).await;
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -173,44 +144,46 @@ impl Keeper {
         let Proof::Http(at) = self.options.proof else {
             return;
         };
-        if self.listener_state == ListenerState::Yes {
+        if self.listener_state == ListenerState::Listening {
             return;
         }
         match TcpListener::bind(at).await {
             Ok(listener) => {
                 tracing::info!("serving ACME challenges at http://{at}");
-                tokio::spawn(answers::serve(listener, self.thumbprint.clone()));
-                self.listener_state = ListenerState::Yes;
+                tokio::spawn(http01::serve(listener, self.thumbprint.clone()));
+                self.listener_state = ListenerState::Listening;
             }
-            Err(error) if self.listener_state == ListenerState::No => {
+            Err(error) if self.listener_state == ListenerState::Unbound => {
                 let advice =
                     "cannot serve ACME challenges; free the port, or set sip.tls.acme.hook";
                 tracing::warn!(%error, "sip.tls.acme.listen {at}: {advice}");
-                self.listener_state = ListenerState::Refused;
+                self.listener_state = ListenerState::BindFailed;
             }
+            // The failure has been logged.
             Err(_) => {}
         }
     }
 
     /// Installs the shared certificate, if it is new.
-    fn put(&mut self, shared: &SharedCertificate) {
-        if shared.chain == self.used {
+    fn install(&mut self, shared: &SharedCertificate) {
+        if shared.chain == self.installed_chain {
             return;
         }
-        self.used.clone_from(&shared.chain);
+        self.installed_chain.clone_from(&shared.chain);
         self.next_renewal_poll = Instant::ZERO;
-        let key = self
-            .node
-            .unseal(OWNER, KEY, &shared.key)
-            .ok_or_else(|| SEALED.to_owned());
-        match key.and_then(|key| (self.options.put)(&shared.chain, &key)) {
+        let installed = match self.node.unseal(OWNER, KEY, &shared.key) {
+            Some(key) => (self.options.put)(&shared.chain, &key),
+            None => Err(UNREADABLE_KEY.into()),
+        };
+        match installed {
             Ok(()) => tracing::info!(
                 names = shared.of.names.join(", "),
                 ends = shared.ends.to_rfc3339(),
                 "installed a certificate from the CA; open connections keep the old one"
             ),
             Err(error) => {
-                tracing::error!(error, "cannot install the certificate from the CA")
+                let error = error.to_string();
+                tracing::error!(error, "cannot install the certificate from the CA");
             }
         }
     }
@@ -224,7 +197,7 @@ impl Keeper {
         }
         if self.skips_backoff.swap(false, Ordering::Relaxed) && shared.hurry(now) {
             // The leader reads it from the shared state.
-            self.share(revision, &shared).await;
+            self.replicate(revision, &shared).await;
             return;
         }
         if cluster.status().leads && shared.is_due(now, &self.options.wanted) {
@@ -232,7 +205,7 @@ impl Keeper {
                 return;
             }
             shared.begin(now, &self.options.wanted);
-            if let Some(revision) = self.share(revision, &shared).await {
+            if let Some(revision) = self.replicate(revision, &shared).await {
                 self.order(revision, shared).await;
             }
         } else if cluster.status().leads
@@ -263,40 +236,39 @@ impl Keeper {
     /// Asks the CA when to renew, and shares a changed time.
     async fn poll_renewal_info(&mut self, revision: u64, mut shared: SharedCertificate) {
         let now = self.options.clock.now();
-        self.next_renewal_poll = now + renewal::AGAIN;
+        self.next_renewal_poll = now + renewal::POLL_INTERVAL_DEFAULT;
         let Some(id) = renewal::identifier(&shared.chain) else {
             return;
         };
         let agent = self.options.agent.clone();
         let directory = shared.of.directory.clone();
         let id = id.to_string();
-        let asked =
-            tokio::task::spawn_blocking(move || renewal::ask(&agent, &directory, &id)).await;
-        let suggestion = match asked.map_err(|error| error.to_string()).flatten() {
+        let fetched =
+            tokio::task::spawn_blocking(move || renewal::fetch(&agent, &directory, &id)).await;
+        let suggestion = match fetched.map_err(RenewalInfoError::from).flatten() {
             Ok(suggestion) => suggestion,
-            Err(why) => {
+            Err(error) => {
                 self.next_renewal_poll = now + RENEWAL_POLL_BACKOFF;
-                return tracing::info!(
-                    why,
-                    "no renewal information; the renewal time is unchanged"
-                );
+                let why = error.to_string();
+                tracing::info!(why, "no renewal information; the renewal time is unchanged");
+                return;
             }
         };
-        self.next_renewal_poll = now + suggestion.again;
+        self.next_renewal_poll = now + suggestion.poll_after;
         if shared.suggested != suggestion.renew_at {
             shared.suggested = suggestion.renew_at;
             tracing::info!(
                 at = shared.renews_at().to_rfc3339(),
                 "the CA has suggested a time of renewal"
             );
-            if self.share(revision, &shared).await.is_none() {
+            if self.replicate(revision, &shared).await.is_none() {
                 self.next_renewal_poll = now + RENEWAL_POLL_BACKOFF;
             }
         }
     }
 
     /// Replicates the shared state. Returns the new revision, or `None` if another node changed it first.
-    async fn share(&self, revision: u64, shared: &SharedCertificate) -> Option<u64> {
+    async fn replicate(&self, revision: u64, shared: &SharedCertificate) -> Option<u64> {
         let outcome = self
             .node
             .cluster()
@@ -323,24 +295,17 @@ impl Keeper {
                 };
                 order::order(&account, &shared.asked, replaces, &self.options.proof).await
             }
-            Err(refusal) => Err(refusal),
+            Err(error) => Err(error),
         };
-        if issued.as_ref().is_err_and(|refusal| refusal.is_unknown) {
+        if issued.as_ref().is_err_and(OrderError::is_account_unknown) {
             // The next order makes another one.
             shared.account.clear();
         }
         let now = self.options.clock.wall();
-        let taken = issued
-            .map_err(|refusal| refusal.why)
-            .and_then(|Issued { chain, key }| {
-                let first = CertificateDer::from_pem_slice(chain.as_bytes())
-                    .map_err(|error| error.to_string())?;
-                let ends = transport::certificate_ends(&first)
-                    .ok_or("the certificate's expiry date cannot be read")?;
-                shared.take(now, chain, self.node.seal(OWNER, KEY, &key), ends)
-            });
-        if let Err(why) = taken {
-            shared.fail(now, why.clone(), self.pause.take());
+        let result = issued.and_then(|issued| self.store(now, &mut shared, issued));
+        if let Err(error) = result {
+            let why = error.to_string();
+            shared.fail(now, why.clone(), self.retry_after.take());
             let next = shared.not_before.to_rfc3339();
             tracing::warn!(
                 names,
@@ -349,7 +314,23 @@ impl Keeper {
                 "the certificate order failed; SIGHUP tries again at once"
             );
         }
-        self.share(revision, &shared).await;
+        self.replicate(revision, &shared).await;
+    }
+
+    /// Puts an issued certificate into the shared state, with its key encrypted.
+    fn store(
+        &self,
+        now: WallTime,
+        shared: &mut SharedCertificate,
+        issued: Issued,
+    ) -> Result<(), OrderError> {
+        let Issued { chain, key } = issued;
+        let leaf = CertificateDer::from_pem_slice(chain.as_bytes())
+            .map_err(|error| OrderError::Unusable(error.into()))?;
+        let ends = transport::certificate_ends(&leaf).ok_or(OrderError::NoExpiry)?;
+        shared
+            .take(now, chain, self.node.seal(OWNER, KEY, &key), ends)
+            .map_err(|error| OrderError::Unusable(error.into()))
     }
 
     /// The cluster's account with the CA, created if there is none.
@@ -357,12 +338,12 @@ impl Keeper {
         &self,
         revision: &mut u64,
         shared: &mut SharedCertificate,
-    ) -> Result<Account, Refusal> {
-        let web = Web {
+    ) -> Result<Account, OrderError> {
+        let client = UreqClient {
             agent: self.options.agent.clone(),
-            pause: self.pause.clone(),
+            retry_after: self.retry_after.clone(),
         };
-        let builder = Account::builder_with_http(Box::new(web));
+        let builder = Account::builder_with_http(Box::new(client));
         let external = self.options.external.as_ref();
         if shared.account_of == shared.asked.directory
             && shared.external_account.as_ref() == external.map(|account| &account.id)
@@ -386,14 +367,14 @@ impl Keeper {
             .create(&account, shared.asked.directory.clone(), key.as_ref())
             .await?;
         shared.external_account = external.map(|account| account.id.clone());
-        let credentials = serde_json::to_string(&credentials).map_err(|error| error.to_string())?;
+        let credentials = serde_json::to_string(&credentials)?;
         shared.account = self.node.seal(OWNER, ACCOUNT, &credentials);
         shared.account_of.clone_from(&shared.asked.directory);
         account.key_thumbprint().clone_into(&mut shared.thumbprint);
         *revision = self
-            .share(*revision, shared)
+            .replicate(*revision, shared)
             .await
-            .ok_or_else(|| "another node has begun an order".to_owned())?;
+            .ok_or(OrderError::Superseded)?;
         // The local poll loop is blocked until the order ends, so set the thumbprint here.
         self.thumbprint
             .lock()
@@ -405,7 +386,7 @@ impl Keeper {
     }
 }
 
-const SEALED: &str = "its key was encrypted under another cluster's secret";
+const UNREADABLE_KEY: &str = "its key was encrypted under another cluster's secret";
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long after its own start a leader delays an order for nodes that have not reported yet.
 const MEMBERS_WAIT_MAX: Duration = Duration::from_secs(60);

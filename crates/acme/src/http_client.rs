@@ -13,63 +13,63 @@ use ureq::http::{Method, Request, Response};
 
 /// The delay that the CA has requested, if any.
 #[derive(Clone, Default)]
-pub(crate) struct Pause(Arc<Mutex<Option<Duration>>>);
+pub(crate) struct RetryAfter(Arc<Mutex<Option<Duration>>>);
 
-impl Pause {
+impl RetryAfter {
     pub(crate) fn take(&self) -> Option<Duration> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
     /// Records the Retry-After of a 429 or 503 response (RFC 8555 §6.6).
-    fn record<T>(&self, answer: &Response<T>) {
-        let refuses = [429, 503].contains(&answer.status().as_u16());
-        let seconds = answer
+    fn record<T>(&self, response: &Response<T>) {
+        let is_refusal = [429, 503].contains(&response.status().as_u16());
+        let seconds = response
             .headers()
             .get("retry-after")
             .and_then(|value| value.to_str().ok()?.trim().parse().ok());
-        if refuses && let Some(seconds) = seconds {
+        if is_refusal && let Some(seconds) = seconds {
             *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
                 Some(Duration::from_secs(seconds));
         }
     }
 }
 
-/// The client.
-pub(crate) struct Web {
+/// Sends the requests of `instant_acme` with ureq, on blocking threads.
+pub(crate) struct UreqClient {
     pub(crate) agent: ureq::Agent,
-    pub(crate) pause: Pause,
+    pub(crate) retry_after: RetryAfter,
 }
 
-impl HttpClient for Web {
+impl HttpClient for UreqClient {
     fn request(
         &self,
         request: Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
         let agent = self.agent.clone();
-        let pause = self.pause.clone();
+        let retry_after = self.retry_after.clone();
         Box::pin(async move {
             let (parts, body) = request.into_parts();
             let body = body.collect().await.map_err(other)?.to_bytes();
             let request = Request::from_parts(parts, body);
-            let answer = tokio::task::spawn_blocking(move || ask(&agent, request))
+            let response = tokio::task::spawn_blocking(move || send(&agent, request))
                 .await
                 .map_err(other)??;
-            pause.record(&answer);
-            Ok(BytesResponse::from(answer))
+            retry_after.record(&response);
+            Ok(BytesResponse::from(response))
         })
     }
 }
 
-fn ask(agent: &ureq::Agent, request: Request<Bytes>) -> Result<Response<Full<Bytes>>, Error> {
-    let answer = if request.method() == Method::POST {
+fn send(agent: &ureq::Agent, request: Request<Bytes>) -> Result<Response<Full<Bytes>>, Error> {
+    let response = if request.method() == Method::POST {
         agent.run(request.map(|body| body.to_vec()))
     } else {
         agent.run(request.map(|_| ()))
     };
-    let (parts, mut body) = answer.map_err(other)?.into_parts();
+    let (parts, mut body) = response.map_err(other)?.into_parts();
     let body = body
         .with_config()
-        .limit(ANSWER_MAX)
+        .limit(BODY_BYTES_MAX)
         .read_to_vec()
         .map_err(other)?;
     Ok(Response::from_parts(parts, Full::from(body)))
@@ -79,8 +79,8 @@ fn other(error: impl StdError + Send + Sync + 'static) -> Error {
     Error::Other(Box::new(error))
 }
 
-/// A chain of certificates has some kilobytes.
-const ANSWER_MAX: u64 = 1 << 20;
+/// A certificate chain has a few kilobytes.
+const BODY_BYTES_MAX: u64 = 1 << 20;
 
 #[cfg(test)]
 mod tests {
@@ -88,26 +88,26 @@ mod tests {
 
     #[test]
     fn retry_after_of_a_refusal_is_recorded() {
-        let pause = Pause::default();
-        let answer = |status: u16, after: &str| {
+        let retry_after = RetryAfter::default();
+        let response = |status: u16, after: &str| {
             Response::builder()
                 .status(status)
                 .header("Retry-After", after)
                 .body(())
                 .unwrap()
         };
-        pause.record(&answer(200, "5"));
+        retry_after.record(&response(200, "5"));
         assert_eq!(
-            pause.take(),
+            retry_after.take(),
             None,
             "an order under way is asked again after that"
         );
-        pause.record(&answer(429, "3600"));
+        retry_after.record(&response(429, "3600"));
         assert_eq!(
-            (pause.take(), pause.take()),
+            (retry_after.take(), retry_after.take()),
             (Some(Duration::from_secs(3_600)), None)
         );
-        pause.record(&answer(503, "soon"));
-        assert_eq!(pause.take(), None);
+        retry_after.record(&response(503, "soon"));
+        assert_eq!(retry_after.take(), None);
     }
 }

@@ -34,8 +34,8 @@ pub(crate) async fn serve(listener: TcpListener, thumbprint: Thumbprint) {
                     .lock()
                     .unwrap_or_else(PoisonError::into_inner)
                     .clone();
-                let answer = answer(request.method(), request.uri().path(), &known);
-                async move { Ok::<_, Infallible>(answer) }
+                let response = respond(request.method(), request.uri().path(), &known);
+                async move { Ok::<_, Infallible>(response) }
             });
             let connection = http1::Builder::new()
                 .keep_alive(false)
@@ -47,7 +47,7 @@ pub(crate) async fn serve(listener: TcpListener, thumbprint: Thumbprint) {
     }
 }
 
-fn answer(method: &Method, path: &str, thumbprint: &str) -> Response<Full<Bytes>> {
+fn respond(method: &Method, path: &str, thumbprint: &str) -> Response<Full<Bytes>> {
     let token = path
         .strip_prefix("/.well-known/acme-challenge/")
         .filter(|token| {
@@ -81,10 +81,10 @@ mod tests {
     use super::*;
 
     async fn response_to(method: Method, path: &str, thumbprint: &str) -> (u16, Bytes) {
-        let answer = answer(&method, path, thumbprint);
+        let response = respond(&method, path, thumbprint);
         (
-            answer.status().as_u16(),
-            answer.into_body().collect().await.unwrap().to_bytes(),
+            response.status().as_u16(),
+            response.into_body().collect().await.unwrap().to_bytes(),
         )
     }
 
