@@ -1,4 +1,4 @@
-//! A node's cluster membership: recovery from disk, consensus, proposals and reads of the state.
+//! A node's cluster membership: the handle through which it proposes commands, reads the state and changes the members.
 
 mod audit;
 pub(crate) mod billing_watch;
@@ -6,6 +6,8 @@ pub(crate) mod dispatch;
 pub(crate) mod loader;
 mod orders;
 mod records;
+mod startup;
+mod upkeep;
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -14,29 +16,26 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use env::{BoxFuture, Purpose, Task};
-use futures::future::Either;
-use machine::{ClusterTime, Instant, Rng};
+use machine::{ClusterTime, Instant};
 use record::{Incarnation, NodeId};
 use tokio::sync::Notify;
 use trunk::Kind;
 
-use crate::command::{Boot, Booted, Command, Outcome, Refused};
+use crate::command::{Boot, Booted, Command, Outcome};
 use crate::config::Config;
-use crate::log::{Log, LogHealth, SyncSample};
-use crate::projection::{Projection, Series};
+use crate::log::{Log, SyncSample};
+use crate::projection::Projection;
 use crate::raft::removal::{self, Removal};
-use crate::raft::{
-    Change, ChangeError, GroupParams, Leader, Member, OpenError, Place, Raft, RaftError, condemn,
-    find_snapshot, read_divergence, read_older_copy, report_durable,
-};
+use crate::raft::{Change, ChangeError, GroupParams, Leader, Member, OpenError, Raft, condemn};
 use crate::replica::marks::Mark;
-use crate::replica::proposer::{Backlog, Proposer, Urgency};
+use crate::replica::proposer::{Backlog, Proposer};
 use crate::replica::{Applied, Replica};
 use crate::seams::{Seams, seeded_rng};
 use crate::services::lease_service::{LeaseService, Standing};
 use crate::shard::{Listeners, MainGroup, ShardId, Shards};
 use crate::state::State;
 use dispatch::{Dispatch, FrameSink};
+use startup::{Recovered, Retries, boot, recover};
 
 /// The health of a node's membership.
 #[derive(Clone, Debug)]
@@ -522,314 +521,12 @@ struct MembershipProgress {
     leave_failed: AtomicBool,
 }
 
-impl Shared {
-    /// The health of the membership.
-    fn health(&self) -> Health {
-        let failed = self
-            .failed
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
-        match (failed, self.log.health()) {
-            (Some(why), _) => Health::Failed(why),
-            (None, LogHealth::Full) => Health::DiskFull,
-            (None, LogHealth::ReadOnly) if self.seams.frames.is_none() => Health::DiskReadOnly,
-            (None, LogHealth::ReadOnly) => Health::Failed("the disk is read-only".to_owned()),
-            (None, LogHealth::Hangs) => Health::DiskHangs,
-            (None, LogHealth::Failed(kind)) => {
-                Health::Failed(format!("the log can't be written: {kind}"))
-            }
-            (None, LogHealth::Writing)
-                if self.replica.read(|state| state.cdrs().len()) >= CDRS_MAX =>
-            {
-                Health::CdrsPile
-            }
-            (None, LogHealth::Writing) => Health::Ready,
-        }
-    }
-
-    /// Starts the tasks that run for the node's lifetime.
-    fn start_tasks(self: &Arc<Shared>) {
-        // Raise the version now, so that the first call does not have to wait for it.
-        self.lead();
-        let spawn = &self.seams.spawn;
-        let weak = || Arc::downgrade(self);
-        let upkeep = spawn.spawn("upkeep", Box::pin(run_upkeep(weak(), self.seams.clone())));
-        let pulse = spawn.spawn(
-            "pulse",
-            Box::pin(watch_failures(weak(), self.seams.clone())),
-        );
-        let shards = self
-            .raft
-            .group
-            .clone()
-            .run_critical("shards", self.shards.clone().run(self.booted.incarnation));
-        let shards = spawn.spawn("shards", Box::pin(shards));
-        self.tasks
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .extend([upkeep, pulse, shards]);
-    }
-
-    /// A dead node that is in the state but is not a member. Versions below 5 let a node boot again while it was being
-    /// removed.
-    fn stale_node(&self) -> Option<NodeId> {
-        let members: Vec<NodeId> = self
-            .raft
-            .members()
-            .into_iter()
-            .map(|member| member.node)
-            .collect();
-        self.replica.read(|state| {
-            let mut dead = state
-                .nodes()
-                .filter(|(_, node)| !node.alive)
-                .map(|(id, _)| id);
-            dead.find(|id| !members.contains(id) && state.held(*id).is_empty())
-        })
-    }
-
-    /// The leader's periodic work.
-    fn lead(&self) {
-        if self.raft.group.leader().0 != Leader::Me || self.proposer.backlog().commands > 0 {
-            return;
-        }
-        if let Some(version) = self.replica.read(State::version_to_raise) {
-            tracing::info!(version, "raising the format version: all nodes support it");
-            self.proposer
-                .submit(Command::RaiseVersion(version), Urgency::Urgent);
-        } else if let Some(node) = self.stale_node() {
-            tracing::info!(%node, "removing a former member from the state");
-            self.proposer.submit(Command::Remove(node), Urgency::Urgent);
-        } else if self
-            .seams
-            .clock
-            .now()
-            .since(self.replica.last_batch_time().1)
-            >= self.replica.read(State::idle_max)
-        {
-            // Windows and cached responses must expire in an idle cluster too.
-            self.proposer.submit(Command::Tick, Urgency::Lazy);
-        }
-    }
-}
-
-/// The parts that a process recovers from disk before it joins the cluster.
-struct Recovered {
-    log: Log,
-    place: Place,
-    proposer: Proposer,
-    projection: Arc<Projection>,
-    replica: Arc<Replica>,
-}
-
-/// Opens what the disk holds.
-async fn recover(
-    config: &Config,
-    seams: &Seams,
-    sink: Box<dyn Applied>,
-    rng: &mut Rng,
-) -> Result<Recovered, OpenError> {
-    if let Some(agreed) = read_divergence(&*seams.disk)? {
-        return Err(OpenError::Differs(agreed));
-    }
-    if let Some(found) = read_older_copy(&*seams.disk)? {
-        return Err(found.into());
-    }
-    let disk = seams.disk.clone();
-    let clock = seams.clock.clone();
-    let log = Log::open(
-        disk.clone(),
-        clock.clone(),
-        config.segment_len,
-        rng.next_u64(),
-    )
-    .await
-    .map_err(RaftError::Log)?;
-    let (state, place) = find_snapshot(&*disk, State::from_snapshot)?;
-    let projection = Projection::open(disk.clone(), config.cdr_file_len).await?;
-    let audit_files = Projection::open_series(Series::Audit, disk, config.cdr_file_len).await?;
-    let proposer = Proposer::new(clock.clone(), config.pace, config.node);
-
-    let replica = Arc::new(Replica::new(
-        config.node,
-        clock,
-        state,
-        sink,
-        proposer.clone(),
-        projection.clone(),
-        audit_files,
-    ));
-    Ok(Recovered {
-        log,
-        place,
-        proposer,
-        projection,
-        replica,
-    })
-}
-
-/// Waits until a node is part of the cluster, or can't be.
-async fn boot(
-    node: NodeId,
-    asked: impl Future<Output = Option<Outcome>>,
-    failed: impl Future<Output = OpenError>,
-    report_removed: impl FnOnce(),
-) -> Result<Booted, OpenError> {
-    match futures::future::select(pin!(asked), pin!(failed)).await {
-        Either::Left((Some(Outcome::Booted(booted)), _)) => Ok(booted),
-        Either::Left((Some(Outcome::Refused(Refused::Removed(_))), failed)) => {
-            report_removed();
-            // The node is still a Raft member, and its vote may be needed to complete its removal.
-            Err(failed.await)
-        }
-        Either::Left((refused, _)) => Err(boot_error(node, refused)),
-        Either::Right((failed, _)) => Err(failed),
-    }
-}
-
-fn boot_error(node: NodeId, refused: Option<Outcome>) -> OpenError {
-    match refused {
-        Some(Outcome::Refused(refused)) => OpenError::Refused(refused),
-        _ => OpenError::Fenced(node),
-    }
-}
-
-/// Retries writes to a full disk until it is dropped.
-struct Retries(Box<dyn Task>);
-
-impl Retries {
-    fn begin(log: &Log, seams: &Seams) -> Retries {
-        let log = log.clone();
-        let spawn = seams.spawn.clone();
-        let clock = seams.clock.clone();
-        let retries = async move {
-            loop {
-                spawn.sleep_until(clock.now() + UPKEEP).await;
-                log.retry();
-            }
-        };
-        Retries(seams.spawn.spawn("retries", Box::pin(retries)))
-    }
-}
-
-impl Drop for Retries {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
-/// Detects promptly that consensus or the log has stopped. A separate task, since upkeep may block on a response.
-async fn watch_failures(shared: std::sync::Weak<Shared>, seams: Seams) {
-    loop {
-        seams
-            .spawn
-            .sleep_until(seams.clock.now().next_tick(FAILURE_CHECK))
-            .await;
-        let Some(shared) = shared.upgrade() else {
-            return;
-        };
-        if let Some(why) = shared
-            .raft
-            .stopped()
-            .map(|stopped| stopped.to_string())
-            .or_else(|| shared.shards.failure())
-        {
-            let mut failed = shared.failed.lock().unwrap_or_else(PoisonError::into_inner);
-            failed.get_or_insert(why);
-        }
-        if matches!(shared.health(), Health::Failed(_)) {
-            shared.failing.notify_waiters();
-        }
-    }
-}
-
-/// Periodic upkeep: writes CDRs, retries a full disk and requests snapshots.
-async fn run_upkeep(shared: std::sync::Weak<Shared>, seams: Seams) {
-    let mut was_joint = false;
-    let mut reported = 0;
-    let mut ticks_until_report = 0;
-    let mut cdrs_due = Instant::ZERO;
-    loop {
-        seams
-            .spawn
-            .sleep_until(seams.clock.now().next_tick(UPKEEP))
-            .await;
-        let Some(shared) = shared.upgrade() else {
-            return;
-        };
-        let is_joint = shared.raft.group.leader().0 == Leader::Me && shared.raft.is_joint_config();
-        if is_joint && was_joint {
-            shared.raft.end_change().await;
-        }
-        was_joint = is_joint;
-        shared.raft.adjust_voters().await;
-        let kept = shared
-            .replica
-            .applied()
-            .min(shared.log.durable().saturating_sub(1));
-        if kept != reported || ticks_until_report == 0 {
-            report_durable(&shared.raft, kept);
-            reported = kept;
-            ticks_until_report = REPORT_AGAIN;
-        }
-        ticks_until_report -= 1;
-        removal::notify_links(shared.node, &shared.raft, &shared.replica, &seams);
-        shared.lead();
-        // With shards, flush less often: the resulting reports would be most of the main group's entries.
-        if seams.clock.now() >= cdrs_due || shared.replica.read(|state| state.shards().is_empty()) {
-            cdrs_due = seams.clock.now().next_tick(CDRS_BESIDE_SHARDS);
-            shared.projection.flush();
-        }
-        let peers: Vec<u64> = shared.raft.peers().iter().map(|peer| peer.node).collect();
-        shared
-            .projection
-            .skip_to(shared.replica.read(State::cdrs_released));
-        if let Some((node, span)) = shared.projection.wants(seams.clock.now(), &peers) {
-            shared.raft.ask_cdrs(NodeId(node), span);
-        }
-        shared.sync_audit_files(&peers);
-        shared.log.retry();
-        let durable = shared.projection.durable();
-        let known = shared.replica.read(|state| {
-            state
-                .nodes()
-                .find(|(id, _)| *id == shared.node)
-                .map_or(0, |(_, node)| node.cdrs_durable)
-        });
-        if durable > known && shared.proposer.backlog().commands < REPORT_MAX {
-            shared
-                .proposer
-                .submit(Command::CdrsDurable(durable), Urgency::Lazy);
-        }
-        let written = shared.log.syncs().sample().bytes + shared.replica.replay_surcharge();
-        if written.saturating_sub(shared.progress.snapshot_at.load(Ordering::Relaxed))
-            >= shared.snapshot_every
-        {
-            shared
-                .progress
-                .snapshot_at
-                .store(written, Ordering::Relaxed);
-            if let Err(error) = shared.raft.group.snapshot().await {
-                tracing::warn!(%error, "can't take a snapshot; the log keeps growing until the next one");
-            }
-        }
-    }
-}
-
 /// The lease duration that a node without links reports.
 const ALONE_FOR: Duration = Duration::from_secs(2);
-const FAILURE_CHECK: Duration = Duration::from_millis(100);
-const UPKEEP: Duration = Duration::from_millis(250);
 const CHANGE_MAX: Duration = Duration::from_secs(5);
 const CHANGE_AGAIN: Duration = Duration::from_millis(50);
-/// An unchanged durable index is resent after this many upkeep ticks, because a restarted peer has lost it.
-const REPORT_AGAIN: u32 = 8;
 const LEAVE_MAX: Duration = Duration::from_secs(1);
 const CLOSE_MAX: Duration = Duration::from_secs(5);
 const CLOSE_STEP: Duration = Duration::from_millis(10);
 /// While the log is slow, reports of CDRs do not add to it.
 const REPORT_MAX: usize = 1000;
-const CDRS_BESIDE_SHARDS: Duration = Duration::from_secs(1);
-/// The number of unwritten CDRs at which the node stops being ready.
-const CDRS_MAX: usize = 1_000_000;

@@ -7,8 +7,8 @@ use cluster::{
 use machine::WallTime;
 use trunk::{Kind, Resource, Tenant};
 
-use crate::homes::TestCluster;
 use crate::support::{name, trunk};
+use crate::test_cluster::TestCluster;
 
 fn tenant(called: &str, domain: Option<&str>) -> Resource {
     let domain = domain.map(str::to_owned);

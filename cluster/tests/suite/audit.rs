@@ -8,10 +8,10 @@ use env::Disk as _;
 use machine::WallTime;
 use trunk::{Kind, TenantId};
 
-use crate::homes::TestCluster;
-use crate::replication::Nodes;
+use crate::nodes::Nodes;
 use crate::support::{name, pause, virtually};
 use crate::tenant_shares::tenant;
+use crate::test_cluster::TestCluster;
 
 /// An entry about an object that is named by a number.
 fn deed(number: u64, tenant: &str) -> Deed {

@@ -8,8 +8,8 @@ use record::HomeId;
 use trunk::settings::{Qop, Refresh};
 use trunk::{Account, Host, Scope, Secret, Transport};
 
-use crate::homes::{TestCluster, floating};
 use crate::support::{flow, gateway, name, trunk};
+use crate::test_cluster::{TestCluster, floating};
 
 /// A cluster with a trunk whose account is registered at the floating home, and some calls admitted today.
 fn busy() -> TestCluster {

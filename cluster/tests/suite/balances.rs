@@ -6,8 +6,8 @@ use proptest::prelude::*;
 use record::{CallCommand, CallId, Epoch, Incarnation, LimitedBy, NodeId, Outcome as Call};
 use trunk::{ApplyError, Money, Rate, Resource, Sum, Tariff, Tenant};
 
-use crate::homes::TestCluster;
 use crate::support::{admit, confirm, end, gateway, name, trunk};
+use crate::test_cluster::TestCluster;
 
 const NUMBER: &str = "+31201234567";
 

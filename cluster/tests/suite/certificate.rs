@@ -2,7 +2,7 @@
 
 use cluster::{CertificateNote, Command, Outcome, Refused, SharedCertificate, State};
 
-use crate::homes::TestCluster;
+use crate::test_cluster::TestCluster;
 
 fn note(follows: u64, chain: &str) -> Command {
     let shared = SharedCertificate {

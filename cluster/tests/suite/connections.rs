@@ -3,7 +3,7 @@
 use cluster::{Command, Connection, ConnectionUpdate, Outcome, Refused, State};
 use record::Epoch;
 
-use crate::homes::{TestCluster, floating};
+use crate::test_cluster::{TestCluster, floating};
 
 const STALE: Outcome = Outcome::Refused(Refused::Stale);
 

@@ -7,10 +7,10 @@ use env::Purpose;
 use futures::future::join_all;
 use record::{CallCommand, CallId, HomeId, NodeId, Outcome as CallOutcome};
 
-use crate::homes::floating;
-use crate::replication::Nodes;
+use crate::nodes::Nodes;
 use crate::shards::{ask_at, kept, pbx, read};
 use crate::support::{admit, confirm, end, gateway, pause, trunk, virtually};
+use crate::test_cluster::floating;
 
 /// More than two batches.
 const CALLS: usize = 300;

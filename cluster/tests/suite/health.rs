@@ -8,8 +8,8 @@ use machine::{ClusterTime, WallTime};
 use record::{Epoch, HomeId, NodeId};
 use trunk::{Account, Host, Resource, Secret, SipTarget, Transport, Trunk};
 
-use crate::homes::TestCluster;
 use crate::support::{flow, name};
+use crate::test_cluster::TestCluster;
 
 /// Nodes with a gateway of `targets` targets, at a version that probes them.
 fn test_cluster(nodes: u64, targets: u8) -> TestCluster {

@@ -6,9 +6,9 @@ use cluster::Cluster;
 use machine::Rng;
 use record::{HomeId, Incarnation, NodeId};
 
-use crate::homes::floating;
-use crate::replication::Nodes;
+use crate::nodes::Nodes;
 use crate::support::{pause, virtually};
+use crate::test_cluster::floating;
 
 fn counts(seen_by: &Cluster, node: &Cluster) -> bool {
     let id = node.node();

@@ -4,7 +4,7 @@ use cluster::{ChangeError, Cluster, Waiting};
 use record::NodeId;
 
 use crate::net::peer;
-use crate::replication::{Nodes, has, put};
+use crate::nodes::{Nodes, has, put};
 use crate::support::{World, pause, virtually};
 
 type Coming = tokio::task::JoinHandle<(World, Cluster)>;

@@ -8,8 +8,8 @@ use machine::WallTime;
 use record::{Epoch, HomeId, NodeId};
 use trunk::{Account, Gateway, Resource, Secret, SipTarget, Transport};
 
-use crate::homes::{TestCluster, floating};
 use crate::support::name;
+use crate::test_cluster::{TestCluster, floating};
 
 fn carrier(register: bool) -> Gateway {
     let account = |username: &str| Account {

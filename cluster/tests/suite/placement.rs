@@ -4,9 +4,9 @@ use cluster::{Command, DrainedUntil, NodePlacement, Outcome, State};
 use proptest::prelude::*;
 use record::NodeId;
 
-use crate::homes::{TestCluster, floats};
-use crate::replication::Nodes;
+use crate::nodes::Nodes;
 use crate::support::{name, pause, virtually};
+use crate::test_cluster::{TestCluster, floats};
 
 fn placement(zone: &str, weight: u32) -> NodePlacement {
     NodePlacement {

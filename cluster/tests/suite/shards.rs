@@ -12,7 +12,7 @@ use trunk::{Resource, Scope};
 
 use crate::balances::{tariff, tenant};
 use crate::net::peer;
-use crate::replication::Nodes;
+use crate::nodes::Nodes;
 use crate::support::{admit, confirm, end, gateway, name, pause, trunk, virtually};
 
 /// `count` nodes in shards of three, with a trunk `t` and gateways `g` and `h`, which `set` may override.

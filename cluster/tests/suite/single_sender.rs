@@ -15,8 +15,8 @@ use cluster::{Batch, Boot, Command, DrainedUntil, Outcome, Stamped, State, Verdi
 use machine::{ClusterTime, Instant, Rng};
 use record::{HomeId, Incarnation, NodeId};
 
-use crate::homes::floating;
 use crate::support::name;
+use crate::test_cluster::floating;
 
 /// The rule that is broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

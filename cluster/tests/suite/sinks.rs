@@ -5,8 +5,8 @@ use machine::WallTime;
 use record::Epoch;
 use trunk::{ApplyError, Destination, Kind, Resource, Sink, Start};
 
-use crate::homes::TestCluster;
 use crate::support::{end, name};
+use crate::test_cluster::TestCluster;
 
 fn sink(of: &str, start: Start) -> Resource {
     let to = Destination::Files {

@@ -3,8 +3,8 @@
 use cluster::{Activation, Command, Outcome, Refused, StageOrder, State};
 use trunk::{Account, ApplyError, Kind, Money, Number, Rate, Resource, Row, Secret, Tariff};
 
-use crate::homes::TestCluster;
 use crate::support::{name, trunk};
+use crate::test_cluster::TestCluster;
 
 fn test_cluster() -> TestCluster {
     let mut cluster = TestCluster::new(2);

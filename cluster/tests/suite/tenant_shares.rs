@@ -4,7 +4,7 @@ use cluster::{AccessOrder, Cluster, Command, PasswordHash, Refused, Role, Token,
 use machine::WallTime;
 use trunk::{Resource, Tenant};
 
-use crate::replication::Nodes;
+use crate::nodes::Nodes;
 use crate::support::{name, pause, virtually};
 
 pub fn tenant(called: &str) -> Resource {

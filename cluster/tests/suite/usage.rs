@@ -12,7 +12,7 @@ use trunk::{Money, Resource, Sum, Tenant};
 
 use crate::balances::tariff;
 use crate::net::peer;
-use crate::replication::Nodes;
+use crate::nodes::Nodes;
 use crate::support::{admit, confirm, end, gateway, name, pause, trunk, virtually};
 
 /// 2027-01-15T08:00:00Z, when the nodes' clocks start.

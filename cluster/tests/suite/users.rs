@@ -3,7 +3,7 @@
 use cluster::{Command, Outcome, PasswordHash, Refused, Role, Session, State, User, UserOrder};
 use machine::WallTime;
 
-use crate::homes::TestCluster;
+use crate::test_cluster::TestCluster;
 
 fn password(text: &str) -> PasswordHash {
     PasswordHash(text.to_owned())

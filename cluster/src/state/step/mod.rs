@@ -1,19 +1,23 @@
-//! Calls in the main group: admission, the choice of target, and CDRs.
+//! Applies the commands of a call in the main group: its admission, its changes, and its end with the CDR.
+
+mod limits;
+mod recall;
 
 use std::sync::Arc;
 
 use machine::museum::planted;
 use record::{
     Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, End, Epoch, HomeId, IvrState,
-    Limited, LimitedBy, NodeId, Phase, QueueId, Refuse,
+    NodeId, Phase, QueueId, Refuse,
 };
-use trunk::{Direction, Forwarded, Name, Rated, Rating, Scope, Side, Slot, Target};
+use trunk::{Direction, Forwarded, Name, Rated, Slot};
 
 use super::placed_channel::PlacedChannel;
 use super::shards::{Ledger, Quotas, borrower};
 use super::{Delta, State};
-use crate::model::shard::tokens_for;
-use crate::model::windows::Windows;
+use limits::Grants;
+
+pub(super) use limits::slot_limited;
 
 /// One command of one call, on its way through the state.
 pub(super) struct CallStep<'a> {
@@ -24,120 +28,7 @@ pub(super) struct CallStep<'a> {
     pub(super) home: HomeId,
 }
 
-/// The call that goes on to another target, and its attempt. There is none at admission.
-type Ongoing<'a> = Option<(&'a CallRecord, &'a Attempt)>;
-
-/// Whether what is lent to shards counts as used.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Grants {
-    Count,
-    Ignore,
-}
-
 impl CallStep<'_> {
-    /// Recalls from shards what a command needs. Gives whether it had better wait for that.
-    pub(super) fn recall_quota(&mut self, epoch: Epoch, command: &CallCommand) -> bool {
-        if !self.state.holds(self.node, self.home, epoch) {
-            return false;
-        }
-        match command {
-            CallCommand::Admit(admit)
-                if !admit.emergency && self.state.known(&admit.key).is_none() =>
-            {
-                let waits = admit
-                    .proof
-                    .is_some_and(|proof| self.quotas().recall_nonce(&proof));
-                let Ok(target) = self.decide(admit, Grants::Ignore) else {
-                    return waits;
-                };
-                let chosen = admit.plan.targets.get(usize::from(target));
-                let forwarders = forwarders(admit, target);
-                let slots = record::slots_for(&admit.plan, target);
-                let tokens = tokens_for(&slots, admit.plan.windows.iter().chain(&forwarders));
-                let waits =
-                    waits | chosen.is_some_and(|chosen| self.recall_money_for(admit, chosen));
-                let call = admit.facts.rated(admit.plan.direction, admit.started_at);
-                let is_short = admit
-                    .billed_on()
-                    .is_some_and(|(trunk, _)| self.quotas().recall_money(trunk, call));
-                self.quotas().make_room(&tokens) || is_short || waits
-            }
-            CallCommand::Refuse(refuse) => refuse
-                .proof
-                .is_some_and(|proof| self.quotas().recall_nonce(&proof)),
-            CallCommand::Change(Change::Attempt(attempt)) => {
-                self.recall_for_attempt(attempt) == Some(true)
-            }
-            CallCommand::Change(Change::Proof(proof)) => self.quotas().recall_nonce(proof),
-            CallCommand::Admit(_) | CallCommand::Change(_) | CallCommand::InShard(_) => false,
-        }
-    }
-
-    fn recall_for_attempt(&mut self, attempt: &Attempt) -> Option<bool> {
-        let record = self
-            .state
-            .calls
-            .records()
-            .get(&self.call)
-            .filter(|record| !record.admit.emergency)?
-            .clone();
-        let admit = attempt.admit(&record.admit);
-        let at = self
-            .first_free(
-                &admit,
-                attempt.from_target,
-                Some((&record, attempt)),
-                Grants::Ignore,
-            )
-            .ok()?;
-        let target = admit.plan.targets.get(usize::from(at))?;
-        let wanted = record::slots_for(&admit.plan, at);
-        let mut tokens = tokens_for(
-            wanted.iter().filter(|slot| !record.slots.contains(slot)),
-            record.uncounted(target),
-        );
-        if let Some(gateway) = self.counted_gateway(at, target, Some((&record, attempt))) {
-            tokens.entry(gateway).or_insert(1);
-        }
-        let is_short = self.recall_money_for(&admit, target);
-        Some(self.quotas().make_room(&tokens) || is_short)
-    }
-
-    /// Recalls the money of the trunk that pays for a leg to this target, if it is short.
-    fn recall_money_for(&mut self, admit: &Admit, target: &Target) -> bool {
-        target
-            .forwarded
-            .as_deref()
-            .is_some_and(|by| self.quotas().recall_money(&by.trunk, rated(admit, by)))
-    }
-
-    fn quotas(&mut self) -> Quotas<'_> {
-        Quotas {
-            state: self.state,
-            deltas: self.deltas,
-        }
-    }
-
-    fn lent(&self, scope: &Scope, grants: Grants) -> u32 {
-        if planted("lent-room-used") {
-            return 0;
-        }
-        if grants == Grants::Count {
-            self.state.shards.lent(scope)
-        } else {
-            0
-        }
-    }
-
-    /// The channels of a scope that are kept for the callers in queues before this call.
-    fn reserved_for_queue(&self, scope: &Scope, record: Option<&CallRecord>) -> u32 {
-        let rank = record.and_then(|record| Some((record.queue()?.since, record.id)));
-        self.state
-            .calls
-            .queues()
-            .ahead(scope, rank, &self.state.resources)
-    }
-
     /// Decides it.
     pub(super) fn run(&mut self, epoch: Epoch, command: &CallCommand) -> record::Outcome {
         let mut holds = self.state.holds(self.node, self.home, epoch);
@@ -261,58 +152,6 @@ impl CallStep<'_> {
                 .is_some_and(|proof| borrower(self.state, &proof).is_some())
     }
 
-    /// The first target with room under all limits, or the limit that refuses the call.
-    fn decide(&self, admit: &Admit, grants: Grants) -> Result<u16, Limited> {
-        if is_exempt(admit) {
-            return Ok(0);
-        }
-        // Callbacks are bounded by the slots that they hold, so one that takes none stays under the rate limits.
-        let takes_slot = |scope: &Scope| {
-            record::slots_for(&admit.plan, 0)
-                .iter()
-                .any(|slot| slot.scope == *scope)
-        };
-        let exempt = self.callback_scope(admit).filter(takes_slot);
-        let mut windows = admit
-            .plan
-            .windows
-            .iter()
-            .filter(|name| exempt.as_ref().map(Scope::name) != Some(*name));
-        match windows.find_map(|name| self.full_window(&Scope::Trunk(name.clone()), grants)) {
-            Some(limited) => Err(limited),
-            None => self.first_free(admit, 0, None, grants),
-        }
-    }
-
-    /// The trunk whose limits a call may exceed as the callback of an emergency service. The mark can be forged, so only a few
-    /// such calls are exempt at once.
-    fn callback_scope(&self, admit: &Admit) -> Option<Scope> {
-        if admit.facts.psap_callback.is_none() || !self.state.version().admits_callbacks() {
-            return None;
-        }
-        let scope = Scope::Trunk(
-            self.state
-                .resources
-                .number(&admit.plan.called)?
-                .trunk
-                .clone()?,
-        );
-        let is_other_callback = |call: &CallId| {
-            *call != self.call
-                && self
-                    .state
-                    .call(*call)
-                    .is_some_and(|record| record.admit.facts.psap_callback.is_some())
-        };
-        let others = self
-            .state
-            .slots
-            .holders(&scope)
-            .filter(is_other_callback)
-            .count();
-        (others < CALLBACKS_MAX).then_some(scope)
-    }
-
     /// Starts the callback period of the trunk that makes an emergency call.
     fn note_emergency_call(&mut self, admit: &Admit) {
         if admit.emergency
@@ -321,181 +160,6 @@ impl CallStep<'_> {
         {
             self.state.emergency_callers.note(trunk, self.state.time);
         }
-    }
-
-    /// Money for the first minute of a call.
-    fn reserve_first_minute(&mut self, admit: &Admit) -> Result<(), Limited> {
-        let Some((trunk, _)) = admit.billed_on() else {
-            return Ok(());
-        };
-        if admit.emergency || admit.facts.is_exempt() {
-            return Ok(());
-        }
-        // The trunk's new tenant does not pay for a call that a lagging node has admitted for the former.
-        if self.state.former_owners.has_left(self.call, trunk) {
-            return Ok(());
-        }
-        let call = admit.facts.rated(admit.plan.direction, admit.started_at);
-        self.state
-            .balances
-            .reserve(self.call, trunk, call, None, &self.state.resources)
-    }
-
-    /// The first target from `free` on whose payer has money, which is set aside; `free` has room under all limits.
-    fn first_funded(
-        &mut self,
-        admit: &Admit,
-        mut free: u16,
-        ongoing: Ongoing<'_>,
-    ) -> Result<u16, Limited> {
-        let record = ongoing.map(|(record, _)| record);
-        loop {
-            let Err(unpaid) = self.reserve_for_forwarding(admit, free, record) else {
-                return Ok(free);
-            };
-            match self.first_free(admit, free.saturating_add(1), ongoing, Grants::Count) {
-                Ok(next) if next > free && self.state.version().bills_forwards() => free = next,
-                _ => return Err(unpaid),
-            }
-        }
-    }
-
-    /// Money for the first minute of a leg that a trunk forwards the call on, in place of that for the leg before.
-    fn reserve_for_forwarding(
-        &mut self,
-        admit: &Admit,
-        target: u16,
-        record: Option<&CallRecord>,
-    ) -> Result<(), Limited> {
-        let id = self.call.forwarded();
-        let is_per_leg = self.state.version().bills_forwards();
-        if is_per_leg {
-            self.state.balances.release(id);
-        }
-        if admit.emergency {
-            return Ok(());
-        }
-        let target = admit.plan.targets.get(usize::from(target));
-        let Some(by) = target.and_then(|target| target.forwarded.as_deref()) else {
-            return Ok(());
-        };
-        if by.rating.as_deref() == Some(&Rating::Exempt) {
-            return Ok(());
-        }
-        // The former tenant is billed for this leg, as for one of a deleted trunk.
-        if self
-            .state
-            .owners()
-            .handed_over(self.call)
-            .contains(&by.trunk)
-        {
-            return Ok(());
-        }
-        let in_flow =
-            record.filter(|record| !is_per_leg && matches!(record.phase, Phase::Answered { .. }));
-        let answered = in_flow.map(|record| record.moments.answered);
-        self.state.balances.reserve(
-            id,
-            &by.trunk,
-            rated(admit, by),
-            answered,
-            &self.state.resources,
-        )
-    }
-
-    /// The window of a trunk or gateway that has no room for another call.
-    fn full_window(&self, scope: &Scope, grants: Grants) -> Option<Limited> {
-        let limits = self.state.resources.rate_limits(scope)?;
-        let never = Windows::default();
-        let lent = self.lent(scope, grants);
-        let exceeded = self.state.windows.get(scope).unwrap_or(&never).exceeded(
-            self.state.window_time(),
-            limits,
-            lent,
-        )?;
-        Some(Limited {
-            kind: exceeded.kind,
-            scope: scope.name().clone(),
-            limit: exceeded.limit,
-            egress: matches!(scope, Scope::Gateway(_)),
-            retry_after_s: exceeded.retry_after_s,
-        })
-    }
-
-    /// The gateway whose windows count an attempt at the target with the index `at`.
-    fn counted_gateway(&self, at: u16, target: &Target, ongoing: Ongoing<'_>) -> Option<Scope> {
-        let is_gateway =
-            target.party.trunk().is_none() && self.state.version().counts_gateway_calls();
-        let is_counted =
-            ongoing.is_some_and(|(record, attempt)| record.continues_at(attempt, at, target));
-        (is_gateway && !is_counted && !self.state.resources.gate().is_emergency_leg(target))
-            .then(|| target.party.scope())
-    }
-
-    /// The first target from `from` on for which everything is free.
-    fn first_free(
-        &self,
-        admit: &Admit,
-        from: u16,
-        ongoing: Ongoing<'_>,
-        grants: Grants,
-    ) -> Result<u16, Limited> {
-        let record = ongoing.map(|(record, _)| record);
-        let passed = if record.is_none() {
-            PlacedChannel::passing_to(self.state, admit)
-        } else {
-            None
-        };
-        let passed = passed.map(|channel| channel.slot);
-        let held = record.map_or(passed.as_slice(), |record| &record.slots);
-        let callback_scope = self.callback_scope(admit);
-        let mut first = None;
-        for (at, target) in admit
-            .plan
-            .targets
-            .iter()
-            .enumerate()
-            .skip(usize::from(from))
-        {
-            let Ok(at) = u16::try_from(at) else { break };
-            let mut wanted = record::slots_for(&admit.plan, at);
-            wanted.retain(|slot| callback_scope.as_ref() != Some(&slot.scope));
-            let full = self
-                .state
-                .slots
-                .first_full(&self.state.resources, &wanted, held, |scope| {
-                    self.lent(scope, grants) + self.reserved_for_queue(scope, record)
-                });
-            let full = full.map(|(slot, limit)| slot_limited(slot, limit));
-            // A call that a trunk forwards counts in its windows, too.
-            let attempts = record.map_or(&[][..], |record| &record.attempts);
-            let forwards = || {
-                record::uncounted(&admit.plan, attempts, target)
-                    .find_map(|name| self.full_window(&Scope::Trunk(name.clone()), grants))
-            };
-            let carrier = || {
-                if planted("gateway-rate-ignored") {
-                    return None;
-                }
-                self.full_window(&self.counted_gateway(at, target, ongoing)?, grants)
-            };
-            match full.or_else(forwards).or_else(carrier) {
-                _ if is_exempt(admit) => return Ok(at),
-                None => return Ok(at),
-                Some(limited) => {
-                    first.get_or_insert(limited);
-                }
-            }
-        }
-        // A plan always has a target (`trunk`), and an attempt names one of its plan (`call`). A caller that violates
-        // this gets a limit of 0.
-        Err(first.unwrap_or_else(|| Limited {
-            kind: LimitedBy::Concurrent,
-            scope: admit.party.name().clone(),
-            limit: 0,
-            egress: false,
-            retry_after_s: 0,
-        }))
     }
 
     fn refuse(&mut self, refuse: &Refuse) -> record::Outcome {
@@ -756,27 +420,6 @@ impl CallStep<'_> {
         }
         self.state.former_owners.remove(self.call);
     }
-
-    /// Only an emergency call or its callback takes a scope above its limit. A channel that was `passed` on may be above it.
-    fn check_limits(&self, record: &CallRecord, passed: Option<Scope>) {
-        if planted("limit-passed-by-one") {
-            return;
-        }
-        let exempt = self.callback_scope(&record.admit).or(passed);
-        for slot in record
-            .slots
-            .iter()
-            .filter(|slot| exempt.as_ref() != Some(&slot.scope))
-        {
-            let used = self.state.slots.used(&slot.scope);
-            let limit = self.state.resources.concurrent(&slot.scope);
-            assert!(
-                record.admit.emergency || limit.is_none_or(|limit| used <= limit as usize),
-                "{used} slots of {:?} are held",
-                slot.scope
-            );
-        }
-    }
 }
 
 /// The trunks whose windows count a call that is admitted to this target, beside those of its plan.
@@ -796,28 +439,3 @@ fn rated<'a>(admit: &'a Admit, by: &'a Forwarded) -> Rated<'a> {
         ..admit.facts.rated(Direction::Forward, admit.started_at)
     }
 }
-
-pub(super) fn slot_limited(slot: &Slot, limit: u32) -> Limited {
-    Limited {
-        kind: if matches!(slot.scope, Scope::PaidLegs(_)) {
-            LimitedBy::PaidLegs
-        } else {
-            LimitedBy::Concurrent
-        },
-        scope: slot.scope.name().clone(),
-        limit,
-        egress: slot.side == Side::Egress,
-        retry_after_s: 0,
-    }
-}
-
-/// Whether no limit applies to a call.
-fn is_exempt(admit: &Admit) -> bool {
-    if planted("help-is-limited") {
-        return false;
-    }
-    admit.emergency
-}
-
-/// The number of an emergency service's callbacks to one trunk that are exempt from its limits at once.
-const CALLBACKS_MAX: usize = 2;

@@ -1,0 +1,214 @@
+//! The periodic work of a running node: health checks, the leader's duties, CDR files and snapshots.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError, Weak};
+use std::time::Duration;
+
+use machine::Instant;
+use record::NodeId;
+
+use super::{Health, REPORT_MAX, Shared};
+use crate::command::Command;
+use crate::log::LogHealth;
+use crate::raft::{Leader, removal, report_durable};
+use crate::replica::proposer::Urgency;
+use crate::seams::Seams;
+use crate::state::State;
+
+impl Shared {
+    /// The health of the membership.
+    pub(super) fn health(&self) -> Health {
+        let failed = self
+            .failed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        match (failed, self.log.health()) {
+            (Some(why), _) => Health::Failed(why),
+            (None, LogHealth::Full) => Health::DiskFull,
+            (None, LogHealth::ReadOnly) if self.seams.frames.is_none() => Health::DiskReadOnly,
+            (None, LogHealth::ReadOnly) => Health::Failed("the disk is read-only".to_owned()),
+            (None, LogHealth::Hangs) => Health::DiskHangs,
+            (None, LogHealth::Failed(kind)) => {
+                Health::Failed(format!("the log can't be written: {kind}"))
+            }
+            (None, LogHealth::Writing)
+                if self.replica.read(|state| state.cdrs().len()) >= CDRS_MAX =>
+            {
+                Health::CdrsPile
+            }
+            (None, LogHealth::Writing) => Health::Ready,
+        }
+    }
+
+    /// Starts the tasks that run for the node's lifetime.
+    pub(super) fn start_tasks(self: &Arc<Shared>) {
+        // Raise the version now, so that the first call does not have to wait for it.
+        self.lead();
+        let spawn = &self.seams.spawn;
+        let weak = || Arc::downgrade(self);
+        let upkeep = spawn.spawn("upkeep", Box::pin(run_upkeep(weak(), self.seams.clone())));
+        let pulse = spawn.spawn(
+            "pulse",
+            Box::pin(watch_failures(weak(), self.seams.clone())),
+        );
+        let shards = self
+            .raft
+            .group
+            .clone()
+            .run_critical("shards", self.shards.clone().run(self.booted.incarnation));
+        let shards = spawn.spawn("shards", Box::pin(shards));
+        self.tasks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .extend([upkeep, pulse, shards]);
+    }
+
+    /// A dead node that is in the state but is not a member. Versions below 5 let a node boot again while it was being
+    /// removed.
+    fn stale_node(&self) -> Option<NodeId> {
+        let members: Vec<NodeId> = self
+            .raft
+            .members()
+            .into_iter()
+            .map(|member| member.node)
+            .collect();
+        self.replica.read(|state| {
+            let mut dead = state
+                .nodes()
+                .filter(|(_, node)| !node.alive)
+                .map(|(id, _)| id);
+            dead.find(|id| !members.contains(id) && state.held(*id).is_empty())
+        })
+    }
+
+    /// The leader's periodic work.
+    fn lead(&self) {
+        if self.raft.group.leader().0 != Leader::Me || self.proposer.backlog().commands > 0 {
+            return;
+        }
+        if let Some(version) = self.replica.read(State::version_to_raise) {
+            tracing::info!(version, "raising the format version: all nodes support it");
+            self.proposer
+                .submit(Command::RaiseVersion(version), Urgency::Urgent);
+        } else if let Some(node) = self.stale_node() {
+            tracing::info!(%node, "removing a former member from the state");
+            self.proposer.submit(Command::Remove(node), Urgency::Urgent);
+        } else if self
+            .seams
+            .clock
+            .now()
+            .since(self.replica.last_batch_time().1)
+            >= self.replica.read(State::idle_max)
+        {
+            // Windows and cached responses must expire in an idle cluster too.
+            self.proposer.submit(Command::Tick, Urgency::Lazy);
+        }
+    }
+}
+
+/// Detects promptly that consensus or the log has stopped. A separate task, since upkeep may block on a response.
+async fn watch_failures(shared: Weak<Shared>, seams: Seams) {
+    loop {
+        seams
+            .spawn
+            .sleep_until(seams.clock.now().next_tick(FAILURE_CHECK))
+            .await;
+        let Some(shared) = shared.upgrade() else {
+            return;
+        };
+        if let Some(why) = shared
+            .raft
+            .stopped()
+            .map(|stopped| stopped.to_string())
+            .or_else(|| shared.shards.failure())
+        {
+            let mut failed = shared.failed.lock().unwrap_or_else(PoisonError::into_inner);
+            failed.get_or_insert(why);
+        }
+        if matches!(shared.health(), Health::Failed(_)) {
+            shared.failing.notify_waiters();
+        }
+    }
+}
+
+/// Periodic upkeep: writes CDRs, retries a full disk and requests snapshots.
+async fn run_upkeep(shared: Weak<Shared>, seams: Seams) {
+    let mut was_joint = false;
+    let mut reported = 0;
+    let mut ticks_until_report = 0;
+    let mut cdrs_due = Instant::ZERO;
+    loop {
+        seams
+            .spawn
+            .sleep_until(seams.clock.now().next_tick(UPKEEP))
+            .await;
+        let Some(shared) = shared.upgrade() else {
+            return;
+        };
+        let is_joint = shared.raft.group.leader().0 == Leader::Me && shared.raft.is_joint_config();
+        if is_joint && was_joint {
+            shared.raft.end_change().await;
+        }
+        was_joint = is_joint;
+        shared.raft.adjust_voters().await;
+        let kept = shared
+            .replica
+            .applied()
+            .min(shared.log.durable().saturating_sub(1));
+        if kept != reported || ticks_until_report == 0 {
+            report_durable(&shared.raft, kept);
+            reported = kept;
+            ticks_until_report = REPORT_AGAIN;
+        }
+        ticks_until_report -= 1;
+        removal::notify_links(shared.node, &shared.raft, &shared.replica, &seams);
+        shared.lead();
+        // With shards, flush less often: the resulting reports would be most of the main group's entries.
+        if seams.clock.now() >= cdrs_due || shared.replica.read(|state| state.shards().is_empty()) {
+            cdrs_due = seams.clock.now().next_tick(CDRS_BESIDE_SHARDS);
+            shared.projection.flush();
+        }
+        let peers: Vec<u64> = shared.raft.peers().iter().map(|peer| peer.node).collect();
+        shared
+            .projection
+            .skip_to(shared.replica.read(State::cdrs_released));
+        if let Some((node, span)) = shared.projection.wants(seams.clock.now(), &peers) {
+            shared.raft.ask_cdrs(NodeId(node), span);
+        }
+        shared.sync_audit_files(&peers);
+        shared.log.retry();
+        let durable = shared.projection.durable();
+        let known = shared.replica.read(|state| {
+            state
+                .nodes()
+                .find(|(id, _)| *id == shared.node)
+                .map_or(0, |(_, node)| node.cdrs_durable)
+        });
+        if durable > known && shared.proposer.backlog().commands < REPORT_MAX {
+            shared
+                .proposer
+                .submit(Command::CdrsDurable(durable), Urgency::Lazy);
+        }
+        let written = shared.log.syncs().sample().bytes + shared.replica.replay_surcharge();
+        if written.saturating_sub(shared.progress.snapshot_at.load(Ordering::Relaxed))
+            >= shared.snapshot_every
+        {
+            shared
+                .progress
+                .snapshot_at
+                .store(written, Ordering::Relaxed);
+            if let Err(error) = shared.raft.group.snapshot().await {
+                tracing::warn!(%error, "can't take a snapshot; the log keeps growing until the next one");
+            }
+        }
+    }
+}
+
+const FAILURE_CHECK: Duration = Duration::from_millis(100);
+pub(super) const UPKEEP: Duration = Duration::from_millis(250);
+/// An unchanged durable index is resent after this many upkeep ticks, because a restarted peer has lost it.
+const REPORT_AGAIN: u32 = 8;
+const CDRS_BESIDE_SHARDS: Duration = Duration::from_secs(1);
+/// The number of unwritten CDRs at which the node stops being ready.
+const CDRS_MAX: usize = 1_000_000;
