@@ -1,6 +1,6 @@
 //! Validation rules for text values.
 
-use trunk::Quirk;
+use trunk::{Quirk, Word as _};
 
 use crate::schema::field::clip;
 use crate::schema::visit::Diagnostic;
