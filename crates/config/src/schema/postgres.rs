@@ -2,6 +2,7 @@
 //! `banyan check` and the sink read them with this one parser.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::IpAddr;
 
 use trunk::{Destination, Resource, SinkTls};
@@ -55,6 +56,22 @@ pub enum SslMode {
     VerifyFull,
 }
 
+/// Why a connection string is invalid. It never has the password.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConnectionError(Diagnostic);
+
+impl fmt::Display for ConnectionError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Diagnostic { message, hint } = &self.0;
+        match hint {
+            Some(hint) => write!(f, "{message} ({hint})"),
+            None => f.write_str(message),
+        }
+    }
+}
+
+impl std::error::Error for ConnectionError {}
+
 type Parameters = BTreeMap<String, String>;
 
 /// The values that a parameter takes.
@@ -69,11 +86,8 @@ impl Connection {
     ///
     /// # Errors
     /// The first mistake, with a hint. It never has the password.
-    pub fn parse(text: &str) -> Result<Connection, String> {
-        Connection::read(text).map_err(|Diagnostic { message, hint }| match hint {
-            Some(hint) => format!("{message} ({hint})"),
-            None => message,
-        })
+    pub fn parse(text: &str) -> Result<Connection, ConnectionError> {
+        Connection::read(text).map_err(ConnectionError)
     }
 
     pub(crate) fn read(text: &str) -> Result<Connection, Diagnostic> {
@@ -529,7 +543,7 @@ mod tests {
             ),
             ("host=h sslkey=/k", "`sslkey` needs `sslcert`"),
         ] {
-            let why = Connection::parse(text).expect_err(text);
+            let why = Connection::parse(text).expect_err(text).to_string();
             assert!(
                 why.starts_with(expected) && !why.contains("canary"),
                 "{text}: {why}"
