@@ -16,7 +16,6 @@ use node::world::{
 use node::{NodeConfig, SystemClock};
 
 use crate::failure::{Failure, Result};
-use crate::resources::read;
 use crate::server::relay;
 use crate::server::virtual_ips::ip_methods;
 

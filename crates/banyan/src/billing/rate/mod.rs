@@ -7,9 +7,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Value, json};
-use tariffs::Tariffs;
 use trunk::Money;
 
+use self::tariffs::Tariffs;
 use crate::calls::cdrs;
 use crate::cli::Format;
 use crate::client::Client;
