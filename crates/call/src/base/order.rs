@@ -2,8 +2,11 @@
 
 use record::{CallId, Side};
 use serde::{Deserialize, Serialize};
+use thiserror::Error;
 use trunk::settings::RecordingFormat;
 use trunk::{Name, Party, ServiceUrl, TargetSpec};
+
+use crate::wire::reject::Answer;
 
 /// One order. It is repeated until the call's record shows it, and carried out once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,4 +76,32 @@ pub enum Target {
     Call(CallId),
     /// A target as in `delivery`.
     Spec(TargetSpec),
+}
+
+/// Why an order was not carried out. The text goes into the call's record, and from there to the API's client.
+#[derive(Debug, Error)]
+pub(crate) enum OrderError {
+    #[error("the call's media does not pass through the cluster; set media.mode = \"anchored\"")]
+    DirectMedia,
+    #[error("a flow is playing to the caller")]
+    FlowIsPlaying,
+    #[error("that leg has no audio in PCMA, PCMU, G.722 or Opus")]
+    NoAudio,
+    #[error("the call's codec can't be decoded; limit media.codecs to PCMA, PCMU, G722 and opus")]
+    Undecodable,
+    #[error("the call has four streams already")]
+    TooManyStreams,
+    #[error(
+        "the other party's tenant controls the pauses of this call until all nodes are upgraded"
+    )]
+    PauseOfOtherTenant,
+    #[error("no flow or bot has the call any more")]
+    NoApplication,
+    #[error("a target is being called; try again in a moment")]
+    AlreadyDialling,
+    #[error("the trunk may not call this target, or it leads nowhere")]
+    NoTarget,
+    /// A REFER for the same transfer would get this response.
+    #[error("{}", .0.text)]
+    Transfer(Answer),
 }

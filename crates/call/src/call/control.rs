@@ -3,12 +3,13 @@
 use bytes::Bytes;
 use record::Side;
 use sip::{Framing, Method, Name, OwnedMessage, Writer};
-use trunk::Party;
+use trunk::{Party, TargetSpec};
 
-use crate::base::order::{Action, Control};
+use crate::base::order::{Action, Control, OrderError};
 use crate::call::Call;
 use crate::dialogs::leg::Role;
-use crate::services::{self, Services, Serving};
+use crate::services;
+use crate::services::{Services, Serving};
 use crate::wire::{placing, route};
 
 impl Call {
@@ -177,36 +178,30 @@ impl Call {
             Action::Transfer(transfer) => self
                 .transferring()
                 .order(transfer, None, order.tenant.is_some())
-                .map_err(|refusal| refusal.text),
+                .map_err(OrderError::Transfer),
             Action::TransferFor(party, transfer) => self
                 .transferring()
                 .order(transfer, Some(party), order.tenant.is_some())
-                .map_err(|refusal| refusal.text),
-            Action::Connect(spec) => {
-                let connected = match self.runner() {
-                    Some(mut runner) => runner.connect(order.id, spec, order.tenant.is_some()),
-                    None => Err("no flow or bot has the call any more"),
-                };
-                match connected {
-                    Ok(next) => {
-                        self.run(|_| Some(next));
-                        Ok(())
-                    }
-                    Err(why) => Err(why.to_owned()),
-                }
-            }
+                .map_err(OrderError::Transfer),
+            Action::Connect(spec) => self.connect_by_order(order, spec),
             _ => {
                 let is_in_menu = self
                     .application
                     .as_ref()
                     .is_some_and(|application| !application.has_bot());
-                self.begin_services()
-                    .carry_out(order, is_in_menu)
-                    .map_err(str::to_owned)
+                self.begin_services().carry_out(order, is_in_menu)
             }
         };
         self.begin_services()
             .decide(order.id, order.tenant.as_ref(), order.action.word(), result);
+    }
+
+    /// Takes the caller from its flow or bot to the target of an order.
+    fn connect_by_order(&mut self, order: &Control, spec: &TargetSpec) -> Result<(), OrderError> {
+        let mut runner = self.runner().ok_or(OrderError::NoApplication)?;
+        let next = runner.connect(order.id, spec, order.tenant.is_some())?;
+        self.run(|_| Some(next));
+        Ok(())
     }
 
     /// The first target of a placed call has answered. Its empty leg is transferred to the second one, and acknowledges the 200.

@@ -5,6 +5,7 @@ use dialog::{Answered, Dialog};
 use machine::museum::planted;
 use record::{AttemptEnd, CdrEvent, Change, Flow, HangupBy, Outcome, Side};
 use sip::{Message, OwnedMessage};
+use thiserror::Error;
 use transaction::ClientInput;
 
 use crate::base::hangup::Hangup;
@@ -472,7 +473,7 @@ impl Call {
             _ if !dialogs.early().may_answer(&ok.view()) => return dialer.hold(ok, flow),
             _ => match self.connect(&ok.view(), flow) {
                 Ok(()) => return,
-                Err(reason) => (Answer::new(502, reason), HangupBy::System),
+                Err(error) => (Answer::new(502, error.to_string()), HangupBy::System),
             },
         };
         if let Some(dialer) = &mut self.dialer {
@@ -482,9 +483,11 @@ impl Call {
     }
 
     /// Bridges the caller to the callee that has answered, and proposes that.
-    fn connect(&mut self, ok: &Message<'_>, flow: Flow) -> Result<(), &'static str> {
-        const NO_DIALOG: &str = "the callee's answer opens no dialog";
-        let caller = self.flow_mut(Side::Ingress).copied().ok_or(NO_DIALOG)?;
+    fn connect(&mut self, ok: &Message<'_>, flow: Flow) -> Result<(), ConnectError> {
+        let caller = self
+            .flow_mut(Side::Ingress)
+            .copied()
+            .ok_or(ConnectError::NoDialog)?;
         let Call {
             cx,
             media,
@@ -496,7 +499,7 @@ impl Call {
         let dialer = dialer.as_mut().expect("its attempt is answered");
         let early = dialer
             .take_early(cx, media, dialogs.early_mut(), ok)
-            .ok_or(NO_DIALOG)?;
+            .ok_or(ConnectError::NoDialog)?;
         if early.answered != Answered::Success {
             return Ok(());
         }
@@ -507,7 +510,7 @@ impl Call {
             .is_some_and(Dialog::has_exchanged);
         let agreed = media
             .agree(cx, &early, ok, caller_has_answer)
-            .ok_or("the callee's session description is unusable")?;
+            .ok_or(ConnectError::UnusableSdp)?;
         let legs = dialer.answered(
             cx,
             dialogs.early_mut(),
@@ -515,7 +518,7 @@ impl Call {
             caller,
             !agreed.body.is_empty(),
         );
-        let (caller, callee) = legs.ok_or(NO_DIALOG)?;
+        let (caller, callee) = legs.ok_or(ConnectError::NoDialog)?;
         if let Some(invitation) = invitation {
             let state = caller.dialog().state();
             let mut extra = Vec::with_capacity(64);
@@ -713,4 +716,13 @@ impl Call {
         self.cx.timers().clear(CallTimer::Uncommitted);
         self.send_verdict();
     }
+}
+
+/// Why a callee's 2xx can't be bridged to the caller.
+#[derive(Debug, Error)]
+enum ConnectError {
+    #[error("the callee's answer opens no dialog")]
+    NoDialog,
+    #[error("the callee's session description is unusable")]
+    UnusableSdp,
 }

@@ -4,8 +4,6 @@
 //! connect the caller, the application asks the call for a dialer. It goes on serving the caller's requests until a callee
 //! answers and takes its place on the bridge.
 
-use crate::flow::bot::Bot;
-use crate::flow::queue::Wait;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,10 +18,13 @@ use sip::Method;
 use trunk::{Chosen, InFlow, Name, Target, TargetSpec};
 
 use crate::base::io::RelayChange;
+use crate::base::order::OrderError;
 use crate::base::scope::{CallTimer, Scope, Waiting};
 use crate::dialogs::Dialogs;
 use crate::dialogs::leg::Leg;
+use crate::flow::bot::Bot;
 use crate::flow::ivr::{Act, Ivr, IvrEvent};
+use crate::flow::queue::Wait;
 use crate::flow::session;
 use crate::media::digits::digit_in;
 use crate::media::{Described, Media, playback};
@@ -503,13 +504,13 @@ impl Runner<'_> {
         order: u64,
         spec: &TargetSpec,
         is_restricted: bool,
-    ) -> Result<Next, &'static str> {
+    ) -> Result<Next, OrderError> {
         if !self.cx.is_answered()
             || !self.app.ivr.answered
             || self.dialer.is_some()
             || self.app.next.is_some()
         {
-            return Err("a target is being called; try again in a moment");
+            return Err(OrderError::AlreadyDialling);
         }
         let targets = Chosen {
             spec,
@@ -517,7 +518,7 @@ impl Runner<'_> {
         }
         .targets(self.cx.resources(), &self.in_flow(false));
         if targets.is_empty() {
-            return Err("the trunk may not call this target, or it leads nowhere");
+            return Err(OrderError::NoTarget);
         }
         self.leave_bot();
         self.cx.timers().clear(CallTimer::Digits);

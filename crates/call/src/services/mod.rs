@@ -16,10 +16,12 @@ use std::time::Duration;
 use env::{Attachment, AttachmentEvent, FileRecording, Sound};
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
+use offer::Offer;
 use record::{
     CdrEvent, Change, Facts, Flow, Listener, RecordedFile, RecorderLeg, ServiceRecord, Side,
     recording_name,
 };
+use recorder::{Recorder, RecorderError};
 use sip::{Message, OwnedMessage};
 use trunk::settings::{Recording, RecordingFormat, SiprecMode};
 use trunk::{Hop, Name, Party, RecorderUri, Word as _};
@@ -31,8 +33,6 @@ use crate::dialogs::Dialogs;
 use crate::media::samples::Samples;
 use crate::media::{Media, playback};
 use crate::wire::bot::StreamFacts;
-use offer::Offer;
-use recorder::{DIALOG_GONE, HUNG_UP, Recorder};
 
 /// The services of a call. A call that has none has no such state.
 #[derive(Debug)]
@@ -691,13 +691,16 @@ impl Serving<'_> {
         for tenant in tenants {
             self.note(CdrEvent::Siprec.name(), tenant.as_ref());
         }
-        for (leg, why) in failed {
+        for (leg, error) in failed {
             let tenant = self.state.record.tenant_of(&leg.party).cloned();
-            self.note(&CdrEvent::SiprecFailed.with(why), tenant.as_ref());
-            self.cx.report(Event::RecorderFailed(why));
+            self.note(
+                &CdrEvent::SiprecFailed.with(error.reason()),
+                tenant.as_ref(),
+            );
+            self.cx.report(Event::RecorderFailed(error.reason()));
             let terms = (leg.is_required, leg.wants_srtp);
-            let is_restarting =
-                [HUNG_UP, DIALOG_GONE].contains(&why) || self.state.recalled.contains(&leg.uri);
+            let is_restarting = matches!(error, RecorderError::HungUp | RecorderError::DialogGone)
+                || self.state.recalled.contains(&leg.uri);
             if leg.fallbacks.is_empty() && is_restarting && self.state.recalled.len() < RECALLS_MAX
             {
                 self.state.recalled.push(leg.uri.clone());

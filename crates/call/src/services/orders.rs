@@ -7,7 +7,7 @@ use trunk::settings::Dtmf;
 
 use super::{Serving, millis};
 use crate::base::io::RelayChange;
-use crate::base::order::{Action, Control};
+use crate::base::order::{Action, Control, OrderError};
 use crate::media::playback;
 
 impl Serving<'_> {
@@ -26,7 +26,7 @@ impl Serving<'_> {
         order: u64,
         tenant: Option<&Name>,
         action: &str,
-        result: Result<(), String>,
+        result: Result<(), OrderError>,
     ) {
         let tenant = if self.cx.context().features().separates_tenants {
             tenant.cloned()
@@ -40,42 +40,40 @@ impl Serving<'_> {
             id: order,
             number,
             action: action.to_owned(),
-            refusal: result.err(),
+            refusal: result.err().map(|error| error.to_string()),
             tenant,
         });
         self.state.is_changed = true;
     }
 
     /// Carries out an order. `is_in_menu`: a flow is playing to the caller.
-    pub fn carry_out(&mut self, order: &Control, is_in_menu: bool) -> Result<(), &'static str> {
+    pub fn carry_out(&mut self, order: &Control, is_in_menu: bool) -> Result<(), OrderError> {
         if !self.media.holds_ports() {
-            return Err(
-                "the call's media does not pass through the cluster; set media.mode = \"anchored\"",
-            );
+            return Err(OrderError::DirectMedia);
         }
         self.prepare();
         let tenant = order.tenant.as_ref();
         match &order.action {
-            Action::Play(..) if is_in_menu => return Err("a flow is playing to the caller"),
+            Action::Play(..) if is_in_menu => return Err(OrderError::FlowIsPlaying),
             Action::Play(to, name) => return self.begin_prompt(*to, name, tenant),
             Action::Digits(to, _)
                 if !self.takes_info(*to) && !playback::is_possible(self.media, *to) =>
             {
-                return Err(NO_AUDIO);
+                return Err(OrderError::NoAudio);
             }
             Action::Digits(to, digits) => self.state.digits.push((*to, digits.clone())),
             Action::Record(..) if self.media.is_decodable() == Some(false) => {
                 self.note(&CdrEvent::RecordingFailed.with("codec"), tenant);
-                return Err(UNDECODABLE);
+                return Err(OrderError::Undecodable);
             }
             Action::Listen(..) if self.media.is_decodable() == Some(false) => {
                 self.note(&CdrEvent::StreamFailed.with("codec"), tenant);
-                return Err(UNDECODABLE);
+                return Err(OrderError::Undecodable);
             }
             Action::Record(format, tenant) => self.record_to_file(*format, tenant.as_ref(), false),
             Action::Pause(is_paused) => return self.pause(*is_paused, tenant),
             Action::Listen(..) if self.listeners_of(tenant) >= LISTENERS_MAX => {
-                return Err("the call has four streams already");
+                return Err(OrderError::TooManyStreams);
             }
             Action::Listen(url, tracks) => {
                 let listener = Listener {
@@ -117,12 +115,12 @@ impl Serving<'_> {
         mut to: Side,
         name: &str,
         tenant: Option<&Name>,
-    ) -> Result<(), &'static str> {
+    ) -> Result<(), OrderError> {
         if planted("prompt-for-the-other-leg") {
             to = to.other();
         }
         if !playback::is_possible(self.media, to) {
-            return Err(NO_AUDIO);
+            return Err(OrderError::NoAudio);
         }
         let of_trunk = |side| {
             self.cx
@@ -142,7 +140,7 @@ impl Serving<'_> {
             tenant,
             began_ms,
         });
-        self.play().ok_or(NO_AUDIO)
+        self.play().ok_or(OrderError::NoAudio)
     }
 
     fn takes_info(&self, side: Side) -> bool {
@@ -170,9 +168,6 @@ impl Serving<'_> {
     }
 }
 
-const NO_AUDIO: &str = "that leg has no audio in PCMA, PCMU, G.722 or Opus";
-const UNDECODABLE: &str =
-    "the call's codec can't be decoded; limit media.codecs to PCMA, PCMU, G722 and opus";
 const ORDERS_MAX: usize = 64;
 const LISTENERS_MAX: usize = 4;
 const DIGIT_MS: u16 = 100;

@@ -5,6 +5,7 @@ use trunk::Name;
 
 use super::{Serving, tenant_of};
 use crate::base::io::RelayChange;
+use crate::base::order::OrderError;
 
 impl Serving<'_> {
     /// Carries out the order of a tenant, or of the operator. It is in effect before it is committed, and so before the API responds.
@@ -12,16 +13,14 @@ impl Serving<'_> {
         &mut self,
         is_paused: bool,
         tenant: Option<&Name>,
-    ) -> Result<(), &'static str> {
+    ) -> Result<(), OrderError> {
         let is_foreign = |(_, owner): &(Name, Option<Name>)| {
             tenant.is_some() && owner.is_some() && owner.as_ref() != tenant
         };
         if !self.cx.context().features().separates_tenants
             && self.state.record.parties.iter().any(is_foreign)
         {
-            return Err(
-                "the other party's tenant controls the pauses of this call until all nodes are upgraded",
-            );
+            return Err(OrderError::PauseOfOtherTenant);
         }
         self.set_paused(is_paused, tenant);
         Ok(())

@@ -10,6 +10,7 @@ use env::{Attachment, ForkTrack};
 use machine::Instant;
 use record::{Flow, RecorderLeg, RecorderSession};
 use sip::{Message, Method, OwnedMessage};
+use thiserror::Error;
 use transaction::{ClientInput, Output as Tx};
 use trunk::{Hop, Host, Transport};
 
@@ -31,7 +32,7 @@ pub(super) struct Recorder {
     /// The tracks that the relay has.
     attached: Option<[Option<ForkTrack>; 2]>,
     /// Why it has failed, until that is reported.
-    failure: Option<&'static str>,
+    failure: Option<RecorderError>,
     /// Whether the recorder may have answered a predecessor's INVITE, with another body than ours.
     is_repeated: bool,
     /// The CSeqs after the leg's that have been used without a commit: by probes, or perhaps by a predecessor.
@@ -64,6 +65,40 @@ enum State {
     /// It has failed or the call has ended. It is forgotten then at the latest.
     Closing(Instant),
     Over,
+}
+
+/// Why a recorder has failed.
+#[derive(Clone, Copy, Debug, Error)]
+#[error("{}", self.reason())]
+pub(super) enum RecorderError {
+    Unreachable,
+    /// A tenant's recorder may not be at this address.
+    Barred(trunk::Barred),
+    NoAnswer,
+    Refused,
+    UnusableAnswer,
+    /// It has sent BYE.
+    HungUp,
+    /// It does not know its dialog any more.
+    DialogGone,
+    /// The relay can't serve it, for this reason.
+    Relay(&'static str),
+}
+
+impl RecorderError {
+    /// The reason in the CDR and in metrics.
+    pub fn reason(self) -> &'static str {
+        match self {
+            RecorderError::Unreachable => "unreachable",
+            RecorderError::Barred(barred) => trunk::Barred::word(barred),
+            RecorderError::NoAnswer => "no-answer",
+            RecorderError::Refused => "refused",
+            RecorderError::UnusableAnswer => "unusable-answer",
+            RecorderError::HungUp => "hung-up",
+            RecorderError::DialogGone => "dialog-gone",
+            RecorderError::Relay(reason) => reason,
+        }
+    }
 }
 
 impl Recorder {
@@ -182,7 +217,7 @@ impl Recorder {
 
     /// The relay can't serve this recorder.
     pub const fn fail(&mut self, why: &'static str) {
-        self.failure = Some(why);
+        self.failure = Some(RecorderError::Relay(why));
     }
 
     pub fn unreachable(&mut self, now: Instant, flow: Flow) {
@@ -200,7 +235,7 @@ impl Recorder {
         &mut self,
         cx: &mut Scope,
         offer: &Offer<'_>,
-    ) -> Option<(RecorderLeg, &'static str)> {
+    ) -> Option<(RecorderLeg, RecorderError)> {
         if let Some((flow, response)) = self.response.take() {
             cx.send(flow, response);
         }
@@ -227,22 +262,22 @@ impl Recorder {
         Some((self.leg.clone(), failure?))
     }
 
-    fn advance(&mut self, cx: &mut Scope, offer: &Offer<'_>) -> Result<(), &'static str> {
+    fn advance(&mut self, cx: &mut Scope, offer: &Offer<'_>) -> Result<(), RecorderError> {
         let now = cx.now();
         if matches!(self.state, State::New(at) if at <= now) {
             self.locate(cx);
         }
         self.attach(cx, offer)?;
         match &mut self.state {
-            State::Locating(until) if now >= *until => return Err("unreachable"),
+            State::Locating(until) if now >= *until => return Err(RecorderError::Unreachable),
             State::Inviting(hops, until) if now >= *until || self.request.is_none() => {
                 let refusal = |hop: &Hop| barred(cx, &self.leg, hop.address);
                 let why = if self.request.is_some() {
-                    "no-answer"
+                    RecorderError::NoAnswer
                 } else {
                     hops.iter()
                         .find_map(refusal)
-                        .map_or("unreachable", trunk::Barred::word)
+                        .map_or(RecorderError::Unreachable, RecorderError::Barred)
                 };
                 hops.retain(|hop| {
                     refusal(hop).is_none()
@@ -312,8 +347,13 @@ impl Recorder {
         cx: &mut Scope,
         offer: &Offer<'_>,
         method: Method<'static>,
-    ) -> Result<(), &'static str> {
-        let flow = self.leg.session.as_ref().ok_or("unreachable")?.flow;
+    ) -> Result<(), RecorderError> {
+        let flow = self
+            .leg
+            .session
+            .as_ref()
+            .ok_or(RecorderError::Unreachable)?
+            .flow;
         let body = (method == Method::Invite).then(|| offer.body(cx, &self.leg, flow));
         let cseq = self.leg.cseq + self.uncommitted;
         let request =
@@ -361,13 +401,13 @@ impl Recorder {
     }
 
     /// Gives the relay the tracks of the recorder's last SDP.
-    fn attach(&mut self, cx: &mut Scope, offer: &Offer<'_>) -> Result<(), &'static str> {
+    fn attach(&mut self, cx: &mut Scope, offer: &Offer<'_>) -> Result<(), RecorderError> {
         let Some(session) = &self.leg.session else {
             return Ok(());
         };
         let tracks = offer
             .tracks(cx, &self.leg, session.flow, &session.theirs)
-            .ok_or("unusable-answer")?;
+            .ok_or(RecorderError::UnusableAnswer)?;
         if self.attached.replace(tracks) != Some(tracks) {
             cx.relay(RelayChange::Attach(
                 offer.stream,
@@ -392,14 +432,14 @@ impl Recorder {
             if matches!(output, Tx::TimedOut(_) | Tx::TransportFailed) {
                 self.request = None;
                 if matches!(self.state, State::Up { .. }) {
-                    self.failure.get_or_insert("no-answer");
+                    self.failure.get_or_insert(RecorderError::NoAnswer);
                 }
             }
         }
         // A recorder that is gone must not cost the 32 s of a transaction.
         if matches!(self.state, State::Up { probe_at, .. } if self.request.is_some() && cx.now() + PROBE >= probe_at + SILENT)
         {
-            self.failure = Some("no-answer");
+            self.failure = Some(RecorderError::NoAnswer);
         }
     }
 
@@ -467,8 +507,8 @@ impl Recorder {
         client.acknowledge(cx, response);
         match (&mut self.state, status) {
             (State::Inviting(hops, _), 503) if !hops.is_empty() => {}
-            (State::Inviting(..), _) => self.failure = Some("refused"),
-            (State::Up { .. }, 408 | 481) => self.failure = Some(DIALOG_GONE),
+            (State::Inviting(..), _) => self.failure = Some(RecorderError::Refused),
+            (State::Up { .. }, 408 | 481) => self.failure = Some(RecorderError::DialogGone),
             // RFC 3261 §14.1.
             (State::Up { reinvite_at, .. }, 491 | 500) if method == Method::Invite => {
                 *reinvite_at = Some(cx.now() + Duration::from_millis(2_100))
@@ -522,7 +562,7 @@ impl Recorder {
             Dialog::from_response(&invite_sent(invite, None)?, ok, dialog::Settings::default()).ok()
         });
         let Some(dialog) = dialog.map(|dialog| dialog.state().clone()) else {
-            self.failure = Some("unusable-answer");
+            self.failure = Some(RecorderError::UnusableAnswer);
             return;
         };
         let told = if self.is_repeated { 0 } else { told };
@@ -572,7 +612,7 @@ impl Recorder {
             (Some(Method::Bye), _) => {
                 self.leg.session = None;
                 self.request = None;
-                self.failure = Some(HUNG_UP);
+                self.failure = Some(RecorderError::HungUp);
                 200
             }
             (_, None) => 481,
@@ -639,10 +679,7 @@ fn uncommitted_max(cx: &Scope) -> u32 {
 
 /// At one probe in 20 s, a commit is needed every five and a half hours.
 const UNCOMMITTED_PROBES: u32 = 1_000;
-/// The failure of a recorder that has sent BYE.
-pub(super) const HUNG_UP: &str = "hung-up";
-/// The failure of one that does not know its dialog any more.
-pub(super) const DIALOG_GONE: &str = "dialog-gone";
+
 /// The pause before such a recorder is called again.
 const RESTART: Duration = Duration::from_secs(2);
 /// The time that the last recorder has to answer after a provisional response.
