@@ -440,8 +440,8 @@ impl Scope {
         }
     }
 
-    /// The caller waits for a commit from here on, if it did not already. When this ends a
-    /// callee that answered has stopped repeating its 2xx too (RFC 3261 §13.3.1.4).
+    /// The caller waits for a commit from here on, if it did not already. The wait ends after 64·T1, when
+    /// a callee that answered has stopped repeating its 2xx too (RFC 3261 §13.3.1.4).
     pub fn await_commit(&mut self) {
         let until = self
             .timers

@@ -1,8 +1,6 @@
 //! Connects a call to its services: starts recordings at the answer, dispatches orders, and completes a placed call.
 
-use bytes::Bytes;
 use record::Side;
-use sip::{Framing, Method, Name, OwnedMessage, Writer};
 use trunk::{Party, TargetSpec};
 
 use crate::base::order::{Action, Control, OrderError};
@@ -86,12 +84,11 @@ impl Call {
     ///
     /// This runs after the commits that make the call visible to the API. So a pause is either seen here, or ordered by the API.
     pub(super) fn inherit_first_pause(&mut self) {
-        if self
+        let has_orders = self
             .services
             .as_ref()
-            .is_none_or(|services| services.record().orders.is_empty())
-            && self.follow_pauses(Side::Ingress)
-        {
+            .is_some_and(|services| !services.record().orders.is_empty());
+        if !has_orders && self.follow_pauses(Side::Ingress) {
             self.begin_services().prepare();
         }
     }
@@ -206,38 +203,33 @@ impl Call {
 
     /// The first target of a placed call has answered. Its empty leg is transferred to the second one, and acknowledges the 200.
     /// The INVITE stays in the record until then, so a successor does the same.
-    pub(super) fn connect_placed(&mut self) -> Option<()> {
-        if !self.cx.is_answered() || !self.cx.is_placed() {
-            return None;
+    pub(super) fn connect_placed(&mut self) {
+        if !self.cx.is_answered() || !self.cx.is_placed() || !self.dialogs.awaits_ack() {
+            return;
         }
-        let invite = self.invitation.as_ref()?.message().clone();
-        let view = invite.view();
-        let mut ack = Vec::new();
-        if !self.dialogs.awaits_ack() {
-            return None;
-        }
-        let tag = self
+        let Some(invitation) = &self.invitation else {
+            debug_assert!(false, "the INVITE is kept while its 200 awaits the ACK");
+            return;
+        };
+        let invite = invitation.message().clone();
+        let invite = invite.view();
+        let caller = self
             .dialogs
-            .dialog(Side::Ingress)?
-            .state()
-            .local_tag
-            .clone();
-        let mut writer = Writer::request(&mut ack, Method::Ack, view.uri()?);
-        writer
-            .copy(&view, Name::Via)
-            .copy(&view, Name::From)
-            .copy(&view, Name::CallId)
-            .cseq(1, Method::Ack);
-        writer
-            .header(Name::To, &[view.get(Name::To)?, b";tag=", tag.as_bytes()])
-            .end();
+            .dialog(Side::Ingress)
+            .expect("the caller's leg awaits the ACK");
+        let Some(ack) = placing::ack(&invite, &caller.state().local_tag) else {
+            debug_assert!(false, "we wrote the INVITE, so it can be acknowledged");
+            return;
+        };
         self.dialogs.stop_awaiting_ack();
-        let (spec, is_restricted) = placing::second_target(&view)?;
+        // Another release may have written a target that this one can't read. The call then ends for lack of an ACK.
+        let Some((spec, is_restricted)) = placing::second_target(&invite) else {
+            return;
+        };
         let hangup = self.transferring().connect_placed(&spec, is_restricted);
-        self.receive_ack(&OwnedMessage::parse(Bytes::from(ack), Framing::Datagram).ok()?);
+        self.receive_ack(&ack);
         if let Some(hangup) = hangup {
             self.hang_up(hangup);
         }
-        Some(())
     }
 }

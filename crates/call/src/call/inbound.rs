@@ -67,23 +67,16 @@ impl Call {
     /// leaves the session as it is (RFC 3261 §14.1); without a response its sender would end the call.
     pub(super) fn receive_cut_off(&mut self, message: OwnedMessage, flow: Flow) {
         let view = message.view();
-        let side = view
-            .to_tag()
-            .ok()
-            .flatten()
-            .and_then(route::call_of_tag)
-            .map(|(_, side)| side);
-        let changes =
+        let side = side_of(&view);
+        let changes_session =
             matches!(view.method(), Some(Method::Invite | Method::Update)) && self.cx.is_answered();
-        if !side.is_some_and(|side| changes && self.may_ask(side, flow)) {
-            if let Some(held) = self.media.hold(&mut self.cx, message, flow) {
-                self.receive(held, flow);
+        let Some(side) = side.filter(|side| changes_session && self.may_ask(*side, flow)) else {
+            if let Some(message) = self.media.hold(&mut self.cx, message, flow) {
+                self.receive(message, flow);
             }
             return;
-        }
-        if let Some(side) = side {
-            self.follow_connection(side, flow);
-        }
+        };
+        self.follow_connection(side, flow);
         let key = self.cx.transaction_key(&view);
         if !self.dialogs.is_repeated(&mut self.cx, key) {
             let answer = Answer {
@@ -96,8 +89,12 @@ impl Call {
 
     /// More ports were drawn, or none are free: then the streams that want them are refused.
     pub(super) fn ports_drawn(&mut self, more: Option<Ports>) {
-        let more = more.zip(self.flow_mut(Side::Ingress).map(|flow| flow.local));
-        if !more.is_some_and(|(more, local)| self.media.add_ports(&mut self.cx, more, local)) {
+        let local = self.flow_mut(Side::Ingress).map(|flow| flow.local);
+        let awaits_commit = match (more, local) {
+            (Some(more), Some(local)) => self.media.add_ports(&mut self.cx, more, local),
+            _ => false,
+        };
+        if !awaits_commit {
             self.receive_held();
         }
     }
@@ -294,12 +291,7 @@ impl Call {
     /// Handles an in-dialog request other than ACK and CANCEL.
     fn receive_request(&mut self, message: OwnedMessage, flow: Flow) {
         let view = message.view();
-        let side = view
-            .to_tag()
-            .ok()
-            .flatten()
-            .and_then(route::call_of_tag)
-            .map(|(_, side)| side);
+        let side = side_of(&view);
         // An unknown source gets no response, even if it has the right tags.
         let Some(side) = side.filter(|side| self.may_ask(*side, flow)) else {
             return;
@@ -409,18 +401,24 @@ impl Call {
 
     /// Whether a request may come along this flow: from the leg's own peer, or from another address of its party.
     fn may_ask(&mut self, side: Side, flow: Flow) -> bool {
-        self.flow_mut(side)
-            .is_some_and(|known| known.remote.ip() == flow.remote.ip())
-            || self
-                .dialogs
-                .legs()
-                .with_role(Role::of(side))
-                .is_some_and(|leg| leg.names(&self.cx, flow.remote.ip()))
-            || self.cx.party_of(side).is_some_and(|party| {
-                self.cx
-                    .resources()
-                    .admits(party, flow.remote, flow.transport, flow.local.port())
-            })
+        let source = flow.remote.ip();
+        if self
+            .flow_mut(side)
+            .is_some_and(|known| known.remote.ip() == source)
+        {
+            return true;
+        }
+        if let Some(leg) = self.dialogs.legs().with_role(Role::of(side))
+            && leg.names(&self.cx, source)
+        {
+            return true;
+        }
+        let Some(party) = self.cx.party_of(side) else {
+            return false;
+        };
+        self.cx
+            .resources()
+            .admits(party, flow.remote, flow.transport, flow.local.port())
     }
 
     /// An ACK: of our 200, of a refusal, or of the response to a re-INVITE.
@@ -563,4 +561,11 @@ impl Call {
             }
         }
     }
+}
+
+/// The side of an in-dialog request, which our To tag contains.
+fn side_of(request: &Message<'_>) -> Option<Side> {
+    let tag = request.to_tag().ok()??;
+    let (_, side) = route::call_of_tag(tag)?;
+    Some(side)
 }

@@ -332,10 +332,8 @@ impl Call {
         }
         self.dialogs.reconnect(&mut self.cx);
         self.dialogs.liveness_timeout(&mut self.cx);
-        if let Some(dialled) = self
-            .dialer
-            .as_mut()
-            .and_then(|dialer| dialer.handle_timeout(&mut self.cx, &mut self.media))
+        if let Some(dialer) = &mut self.dialer
+            && let Some(dialled) = dialer.handle_timeout(&mut self.cx, &mut self.media)
         {
             self.go_on(Some(dialled), None);
         }
@@ -442,6 +440,7 @@ impl Call {
     }
 
     fn applied(&mut self, outcome: Outcome) {
+        // A call that has passed to another owner has forgotten its proposals.
         let Some(waiting) = self.cx.applied() else {
             return;
         };
@@ -541,7 +540,9 @@ impl Call {
             self.hang_up(hangup);
         }
         self.inherit_pause_of_new_leg();
-        while let Some(hangup) = self.serving().and_then(|mut serving| serving.drive()) {
+        while let Some(mut serving) = self.serving()
+            && let Some(hangup) = serving.drive()
+        {
             self.hang_up(hangup);
         }
     }
@@ -580,7 +581,8 @@ impl Call {
             &mut self.cx,
             self.dialogs.exchanges().requests().chain(of_transfers),
         );
-        let has_requests = self.dialogs.settle(&mut self.cx) | self.abandoned.settle();
+        let has_requests = self.dialogs.settle(&mut self.cx);
+        let has_invites = self.abandoned.settle();
         let is_busy = || {
             self.invitation.is_some()
                 || self.cx.waiting().next().is_some()
@@ -593,7 +595,7 @@ impl Call {
                     .as_ref()
                     .is_some_and(|services| services.is_busy())
         };
-        if self.cx.is_over() && !has_requests && !is_busy() {
+        if self.cx.is_over() && !has_requests && !has_invites && !is_busy() {
             self.cx.finish(self.dialogs.exchanges().remains(&self.cx));
         }
     }
@@ -622,10 +624,10 @@ impl Call {
 
     /// Ends the call on a local decision or a received BYE. Ends already decided are sent at once.
     fn hang_up(&mut self, hangup: Hangup) {
+        // A transfer goes on without its transferor.
         if self.transfers.is_some()
-            && hangup
-                .from
-                .is_some_and(|side| self.transferring().transferor_leaves(side))
+            && let Some(side) = hangup.from
+            && self.transferring().transferor_leaves(side)
         {
             return;
         }
@@ -684,7 +686,9 @@ impl Call {
         if matches!(self.cx.stage(), Stage::Measuring(_))
             && let Stage::Measuring(mut end) = self.cx.enter(Stage::Ending)
         {
-            [end.ingress_quality, end.egress_quality] = self.media.scored([ingress, egress]);
+            let [ingress, egress] = self.media.scored([ingress, egress]);
+            end.ingress_quality = ingress;
+            end.egress_quality = egress;
             self.cx.timers().clear(CallTimer::Unmeasured);
             self.cx.propose_end(end);
         }

@@ -146,13 +146,10 @@ impl Call {
         if let (Some(application), Some(dialer)) = (&self.application, &mut self.dialer) {
             application.configure(dialer);
         }
-        self.resume_attempt(
-            record,
-            early
-                .iter()
-                .rfind(|early| early.attempt == record.attempt)
-                .map(|early| &early.dialog),
-        );
+        let last_progress = early
+            .iter()
+            .rfind(|progress| progress.attempt == record.attempt);
+        self.resume_attempt(record, last_progress.map(|progress| &progress.dialog));
         if let Some(mut ringing) = self.ringing() {
             ringing.restore(record, early);
         }
@@ -160,11 +157,7 @@ impl Call {
             self.give_up();
             self.conclude_cancelled();
         }
-        self.check_restored_ringing(
-            early
-                .iter()
-                .any(|progress| progress.attempt == record.attempt),
-        );
+        self.check_restored_ringing(last_progress.is_some());
     }
 
     /// Begins the current attempt of a record again, under its own number. `rings` is an early dialog of it.
@@ -324,10 +317,8 @@ impl Call {
             runner.play_while_ringing();
             self.open_dialer();
             let dialer = self.dialer.as_mut().expect("it was just made");
-            self.application
-                .as_ref()
-                .expect("it is dialling")
-                .configure(dialer);
+            let application = self.application.as_ref().expect("it is dialling");
+            application.configure(dialer);
             dialer.restore(record);
             self.resume_attempt(record, None);
             self.keep_ringing(time, record);

@@ -49,6 +49,10 @@ impl Call {
             ..
         } = self
         else {
+            debug_assert!(
+                false,
+                "a call has its INVITE and its dialer until it is admitted"
+            );
             return;
         };
         let answer = match outcome {
@@ -76,6 +80,7 @@ impl Call {
             ..
         } = self
         else {
+            debug_assert!(false, "a call has its INVITE until it is admitted");
             return;
         };
         cx.timers().clear(CallTimer::Uncommitted);
@@ -90,18 +95,21 @@ impl Call {
             return self.end(status, reason, HangupBy::System, None);
         }
         invitation.send_provisional(cx, 100);
-        match self.postponed.take() {
+        let postponed = self.postponed.take();
+        if invitation.is_cancelled() {
             // The CANCEL overtook the commit: no INVITE goes out at all (RFC 3261 §9.2).
-            _ if invitation.is_cancelled() => self.conclude_as_cancelled(),
-            Some(hangup) => {
-                self.conclude(Verdict::Ours(Answer::new(503, hangup.reason)), hangup.by)
-            }
-            _ if self
-                .dialer
-                .as_mut()
-                .is_some_and(|dialer| dialer.look_up(cx, |lookup| lookup.admitted(target))) => {}
-            _ => self.start_attempt(target),
+            return self.conclude_as_cancelled();
         }
+        if let Some(hangup) = postponed {
+            return self.conclude(Verdict::Ours(Answer::new(503, hangup.reason)), hangup.by);
+        }
+        // After slow lookups, the first attempt starts when their results are committed.
+        if let Some(dialer) = &mut self.dialer
+            && dialer.look_up(cx, |lookup| lookup.admitted(target))
+        {
+            return;
+        }
+        self.start_attempt(target);
     }
 
     /// Takes the results of slow lookups about the caller.
@@ -128,6 +136,7 @@ impl Call {
             ..
         } = self
         else {
+            debug_assert!(false, "a call has its INVITE until it is refused");
             return;
         };
         cx.timers().clear(CallTimer::Uncommitted);
@@ -199,9 +208,10 @@ impl Call {
         match status {
             100 => {}
             101..200 => {
-                let has_early_media = self
-                    .ringing()
-                    .is_some_and(|mut ringing| ringing.progress(status, &with_tag(message), flow));
+                let Some(mut ringing) = self.ringing() else {
+                    return;
+                };
+                let has_early_media = ringing.progress(status, &with_tag(message), flow);
                 if has_early_media && let Some(application) = &mut self.application {
                     application.stop_playback(&mut self.cx);
                 }
@@ -234,19 +244,19 @@ impl Call {
         if !dialer.fail(cx, response.clone()) {
             return;
         }
-        let failure = match (status, &response) {
+        let host_failure = match (status, &response) {
             (403 | 503, Some(_)) => Some(HostFailure::Rejected),
             (_, None) if !dialer.has_response() => Some(HostFailure::Silent),
             _ => None,
         };
-        if let (Some(failure), Some(invite)) = (failure, dialer.invite())
+        if let (Some(host_failure), Some(invite)) = (host_failure, dialer.invite())
             && cx
                 .party_of(Side::Egress)
                 .is_some_and(|party| party.trunk().is_none())
         {
-            cx.report(Event::HostFailed(invite.flow().remote, failure));
+            cx.report(Event::HostFailed(invite.flow().remote, host_failure));
         }
-        if let (Some(HostFailure::Silent), Some(invite)) = (failure, dialer.invite())
+        if let (Some(HostFailure::Silent), Some(invite)) = (host_failure, dialer.invite())
             && dialer.is_at_contact()
         {
             let host = trunk::Hop {
@@ -448,8 +458,8 @@ impl Call {
         }
     }
 
-    /// A 2xx to the attempt's INVITE. The first one wins; the callee repeats it until it is acknowledged. Another fork's
-    /// turn comes when it repeats its own.
+    /// A 2xx to the attempt's INVITE. The first one wins; the callee repeats it until it is acknowledged. The 2xx of
+    /// another fork is handled when it is retransmitted.
     pub(super) fn answered(&mut self, ok: OwnedMessage, flow: Flow) {
         let is_cancelled = self.is_cancelled();
         let Call {
@@ -585,11 +595,16 @@ impl Call {
         }
         cx.enter(Stage::Answered);
         cx.timers().clear(CallTimer::Uncommitted);
-        let mut left = application.take_if(|_| !dialogs.legs().has_application());
-        if let Some(application) = &mut left {
+        // A callee that has answered takes the application's end of the bridge.
+        let mut replaced = if dialogs.legs().has_application() {
+            None
+        } else {
+            application.take()
+        };
+        if let Some(application) = &mut replaced {
             application.stop_playback(cx);
         }
-        let lasted = left.and_then(|application| application.lasted(cx.now()));
+        let lasted = replaced.and_then(|application| application.lasted(cx.now()));
         if lasted.is_none() {
             cx.report(Event::Answered);
         }
@@ -603,7 +618,8 @@ impl Call {
             self.dialogs.ask_for_description(&mut self.cx, &self.media);
         }
         match &mut self.invitation {
-            None => self.end_setup(), // The caller has acknowledged the answer of the application.
+            // The caller has acknowledged the answer of the application.
+            None => self.end_setup(),
             // The caller's BYE overtook the commit: its INVITE gets 487 instead of an answer (RFC 3261 §15.1.2).
             Some(invitation)
                 if self
@@ -636,10 +652,8 @@ impl Call {
         if let Some(invite) = invite {
             invite.handle_timeout(&mut self.cx);
         }
-        if self
-            .invitation
-            .as_mut()
-            .is_some_and(|invitation| invitation.handle_timeout(&mut self.cx))
+        if let Some(invitation) = &mut self.invitation
+            && invitation.handle_timeout(&mut self.cx)
         {
             self.never_acknowledged();
         }
@@ -647,7 +661,9 @@ impl Call {
             .invitation
             .as_ref()
             .map(|invitation| invitation.response_flow(&self.cx));
-        if response_flow.is_some_and(|flow| self.dialogs.early_mut().pump(&mut self.cx, flow)) {
+        if let Some(flow) = response_flow
+            && self.dialogs.early_mut().pump(&mut self.cx, flow)
+        {
             // RFC 3262 §3: a caller that never sends PRACK gets 5xx.
             self.give_up();
             self.conclude(

@@ -114,14 +114,12 @@ impl Abandoned {
         }
         abandoned.is_answered = true;
         // The connection that carried the response is open; the INVITE's may be closed.
-        Some(Some((
-            abandoned.invite.message(),
-            if flow.is_reliable() {
-                flow
-            } else {
-                abandoned.invite.flow()
-            },
-        )))
+        let flow = if flow.is_reliable() {
+            flow
+        } else {
+            abandoned.invite.flow()
+        };
+        Some(Some((abandoned.invite.message(), flow)))
     }
 
     /// Acknowledges a failure response to an attempt that a previous owner ended without sending the ACK. The callee
@@ -175,19 +173,13 @@ impl Abandoned {
                 .call_id()
                 .is_ok_and(|own| own == call_id)
         };
-        let abandoned = self
-            .invites
-            .iter()
-            .find(has_call_id)
-            .map(|abandoned| abandoned.account.clone());
-        let left = || {
-            (0..)
-                .zip(&self.left)
-                .find(|(number, _)| identity.egress_call_id(*number) == *call_id)
-        };
-        abandoned
-            .or_else(|| Some(left()?.1.account.clone()))
-            .flatten()
+        if let Some(abandoned) = self.invites.iter().find(has_call_id) {
+            return abandoned.account.clone();
+        }
+        let (_, attempt) = (0..)
+            .zip(&self.left)
+            .find(|(number, _)| identity.egress_call_id(*number) == *call_id)?;
+        attempt.account.clone()
     }
 }
 

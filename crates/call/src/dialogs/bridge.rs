@@ -140,10 +140,13 @@ impl Dialogs {
             .legs
             .get(side)
             .is_some_and(|leg| leg.flow.is_internal());
-        known == body
-            || (is_internal && media.is_anchored() && only_moves(known, body))
-            || Session::parse(known)
-                .is_ok_and(|old| Session::parse(body).is_ok_and(|new| new.repeats(&old)))
+        if known == body || (is_internal && media.is_anchored() && only_moves(known, body)) {
+            return true;
+        }
+        let Ok(old) = Session::parse(known) else {
+            return false;
+        };
+        Session::parse(body).is_ok_and(|new| new.repeats(&old))
     }
 
     /// Commits a session refresh, or a change that the application has accepted. The 2xx follows with our current SDP.
@@ -154,6 +157,7 @@ impl Dialogs {
             ..
         }) = self.exchanges.get_mut(index)
         else {
+            debug_assert!(false, "a refresh is a request that was received");
             return;
         };
         let side = asked.side;
@@ -226,14 +230,17 @@ impl Dialogs {
         &mut self,
         cx: &mut Scope,
         index: usize,
-        (side, asked): (Side, &Message<'_>),
+        (side, request): (Side, &Message<'_>),
         body: &[u8],
     ) {
-        let Some(method) = asked.method() else { return };
+        let Some(method) = request.method() else {
+            debug_assert!(false, "only a request is passed on");
+            return;
+        };
         let extra = match method {
             Method::Refer => self.refer_lines(cx, index),
-            Method::Notify | Method::Subscribe => Ok(self.event_lines(cx, asked, side)),
-            _ => Ok(cx.bridged_lines(asked, side)),
+            Method::Notify | Method::Subscribe => Ok(self.event_lines(cx, request, side)),
+            _ => Ok(cx.bridged_lines(request, side)),
         };
         let extra = match extra {
             Ok(extra) => extra,
@@ -241,7 +248,7 @@ impl Dialogs {
         };
         let content_type = match method {
             Method::Invite | Method::Update => None,
-            _ => asked.get(Name::ContentType),
+            _ => request.get(Name::ContentType),
         };
         let body = sdp_body(body).map(|sdp| dialog::Body {
             content_type: content_type.unwrap_or(sdp.content_type),
@@ -249,7 +256,7 @@ impl Dialogs {
         });
         let is_first = self.exchanges.sent(index).is_none();
         let passed_cseq = if is_first {
-            self.passed_cseq(side.other(), asked)
+            self.passed_cseq(side.other(), request)
         } else {
             None
         };
@@ -443,6 +450,7 @@ impl Dialogs {
             ..
         }) = self.exchanges.get_mut(index)
         else {
+            debug_assert!(false, "a 2xx belongs to a request that was sent");
             return;
         };
         let far = sent.side;
@@ -744,11 +752,12 @@ impl Dialogs {
     fn failed(&mut self, cx: &mut Scope, fired: Fired) -> Option<Hangup> {
         let mut hangup = None;
         for number in fired.silent {
-            let index = self.exchanges.find(number);
-            let Some(index) = index.filter(|index| !self.fallback_fails(cx, None, *index, None))
-            else {
+            let Some(index) = self.exchanges.find(number) else {
                 continue;
             };
+            if self.fallback_fails(cx, None, index, None) {
+                continue;
+            }
             let Some(Exchange {
                 kind,
                 sent: Some(sent),

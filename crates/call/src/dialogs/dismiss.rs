@@ -18,7 +18,7 @@ use crate::wire::description::description;
 use crate::wire::next_hop::target_address;
 
 /// More CSeqs than any early dialog has used.
-const UNKNOWN: u32 = 16 * dialog::CSEQ_BLOCK;
+const EARLY_CSEQS_MAX: u32 = 16 * dialog::CSEQ_BLOCK;
 
 impl Dialogs {
     /// Sends ACK and BYE for a 2xx that arrived along `flow`. Without its INVITE, the dialog is built from the response.
@@ -40,7 +40,7 @@ impl Dialogs {
         )?;
         // Early-dialog requests used CSeqs too; those of a previous owner are unknown.
         let last = if media.is_resumed() {
-            sent.cseq + UNKNOWN
+            sent.cseq + EARLY_CSEQS_MAX
         } else {
             self.spent.max(sent.cseq)
         };
@@ -59,7 +59,7 @@ impl Dialogs {
         {
             dialog.set_default_route(route);
         }
-        let mut lost = Leg::new(Side::Egress, dialog, cx.flow_here(flow).unwrap_or(flow));
+        let mut leg = Leg::new(Side::Egress, dialog, cx.flow_here(flow).unwrap_or(flow));
         let offer = if sent.offered {
             None
         } else {
@@ -68,11 +68,11 @@ impl Dialogs {
         let answer = offer
             .and_then(|offer| media.refuse_all(cx, offer))
             .unwrap_or_default();
-        lost.send_ack(cx, lost.flow, sent.cseq, &answer);
-        let cseq = lost.dialog.take_cseq().ok()?;
+        leg.send_ack(cx, leg.flow, sent.cseq, &answer);
+        let cseq = leg.dialog.take_cseq().ok()?;
         let reason = cx.reason_for(Side::Egress);
-        lost.detach(cx);
-        let bye = lost.start_request(
+        leg.detach(cx);
+        let bye = leg.start_request(
             cx,
             &Request {
                 method: Method::Bye,

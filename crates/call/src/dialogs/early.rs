@@ -209,6 +209,7 @@ impl Dialogs {
     /// Notes the step that an exchange takes after a commit, and the SDP for its 2xx. Gives what waits for that commit.
     pub fn await_step(&mut self, index: usize, step: Step, answer: Bytes) -> Waiting {
         let Some(exchange) = self.exchanges.get_mut(index) else {
+            debug_assert!(false, "an exchange is removed only between inputs");
             return Waiting::Lazy;
         };
         exchange.step = step;

@@ -536,6 +536,7 @@ impl Exchanges {
     /// Sends the request of the exchange at `index`, for the first time or in the place of another.
     pub(super) fn send(&mut self, cx: &mut Scope, index: usize, sent: Sent) {
         let Some(exchange) = self.all.get_mut(index) else {
+            debug_assert!(false, "an exchange is removed only between inputs");
             return;
         };
         if let Some(former) = exchange.sent.replace(sent)

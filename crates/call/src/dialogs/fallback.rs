@@ -44,7 +44,7 @@ impl Dialogs {
             let local = own
                 .zip(cx.party_of(side))
                 .and_then(|(own, party)| own.address_towards(party, home.transport, home.remote));
-            // NAT lets nothing in from another address.
+            // A NAT drops packets from an address to which its client has not sent.
             let may_offer = cx.is_answered()
                 && cx.awaits_address(home)
                 && cx.may_reinvite(side)
@@ -79,11 +79,10 @@ impl Dialogs {
             .into_iter()
             .filter_map(|side| media.fallback_trial(side))
             .min();
-        if let Some(wait) = is_busy
-            .then_some(AGAIN)
-            .or(trial.map(|until| until.since(cx.now())))
-        {
-            cx.set_timer(CallTimer::Fallback, wait);
+        if is_busy {
+            cx.set_timer(CallTimer::Fallback, AGAIN);
+        } else if let Some(until) = trial {
+            cx.set_timer(CallTimer::Fallback, until.since(cx.now()));
         }
     }
 

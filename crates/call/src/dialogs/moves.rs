@@ -159,6 +159,7 @@ impl Dialogs {
 
     fn move_to(&mut self, cx: &mut Scope, media: &mut Media, side: Side, flow: Flow) {
         let Some(leg) = self.legs.get_mut(side) else {
+            debug_assert!(false, "only a bridged leg moves");
             return;
         };
         let before = std::mem::replace(&mut leg.flow, flow).remote;

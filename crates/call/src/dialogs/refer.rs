@@ -226,16 +226,15 @@ impl Dialogs {
             Some(format!("Event: refer;id={}", other?).into_bytes())
         };
         let passage = identity.passage(request, to);
-        let lines = request.headers().filter(|header| passage.lets(header));
+        let mut lines = Vec::new();
+        for header in request.headers().filter(|header| passage.lets(header)) {
+            match translated(&header) {
+                Some(line) => lines.extend(line),
+                None => lines.extend_from_slice(header.line),
+            }
+            lines.extend_from_slice(b"\r\n");
+        }
         lines
-            .flat_map(|header| {
-                [
-                    translated(&header).unwrap_or_else(|| header.line.to_vec()),
-                    b"\r\n".to_vec(),
-                ]
-            })
-            .flatten()
-            .collect()
     }
 
     /// The CSeq that is committed for passing on this REFER of a side.

@@ -288,11 +288,10 @@ impl Dialogs {
     }
 
     fn finish_rehoming(&mut self, cx: &mut Scope) {
-        if self
+        let finished = self
             .rehoming
-            .take_if(|rehoming| rehoming.until == Sides::default())
-            .is_some_and(|rehoming| rehoming.cause == Cause::Move)
-        {
+            .take_if(|rehoming| rehoming.until == Sides::default());
+        if finished.is_some_and(|rehoming| rehoming.cause == Cause::Move) {
             cx.note(CdrEvent::Rehomed);
             cx.report(Event::Rehomed);
         }

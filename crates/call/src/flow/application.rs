@@ -74,7 +74,7 @@ impl Application {
     /// A bot is a part of the step that has called it.
     pub fn begin(cx: &Scope, dialer: &Dialer, before: Option<&Application>) -> Option<Application> {
         let target = dialer.target()?;
-        let owner = dialer.target()?.party.name();
+        let owner = target.party.name();
         let bot = target
             .stream()
             .and(dialer.target_index())
@@ -142,7 +142,12 @@ impl Application {
                 .map(|place| Box::new(Wait::new(cx.now(), time.since(place.since)))),
             was_limited: false,
             again: None,
-            played: time.since(state.since) * u32::from(is_acked),
+            // Playback begins with the ACK.
+            played: if is_acked {
+                time.since(state.since)
+            } else {
+                Duration::ZERO
+            },
             ivr: Ivr::resume(
                 cx.resources().flows.get(&recorded.flow).map(|flow| &**flow),
                 state,
@@ -373,14 +378,13 @@ impl Runner<'_> {
             }
             Act::Fallout => {
                 let flow = self.cx.resources().flows.get(&self.app.ivr.state.flow);
-                return self.dial(
-                    flow.map(|flow| {
-                        self.in_flow(false)
-                            .fallout_targets(self.cx.resources(), flow)
-                    })
-                    .unwrap_or_default(),
-                    None,
-                );
+                let targets = match flow {
+                    Some(flow) => self
+                        .in_flow(false)
+                        .fallout_targets(self.cx.resources(), flow),
+                    None => Vec::new(),
+                };
+                return self.dial(targets, None);
             }
             Act::Hangup(_) if self.cx.is_answered() => return Some(Next::HangUp),
             Act::Hangup(status) => {
@@ -432,13 +436,12 @@ impl Runner<'_> {
 
     /// Answers a request of the caller: a change of the session after its commit, any other at once.
     pub fn serve(&mut self, index: usize) -> Option<Next> {
-        let request = self
+        let (_, request, _) = self
             .dialogs
             .exchanges()
             .request(index)
-            .expect("the request has just arrived")
-            .1
-            .clone();
+            .expect("the request has just arrived");
+        let request = request.clone();
         if matches!(
             request.view().method(),
             Some(Method::Invite | Method::Update)
@@ -489,13 +492,8 @@ impl Runner<'_> {
 
     /// The tenant whose prompts take precedence.
     pub(super) fn tenant(&self) -> Option<String> {
-        Some(
-            self.cx
-                .trunk(self.app.owner())?
-                .tenant
-                .as_ref()?
-                .to_string(),
-        )
+        let trunk = self.cx.trunk(self.app.owner())?;
+        Some(trunk.tenant.as_ref()?.to_string())
     }
 
     /// Takes the caller to a target that the API names. If that does not answer, the next step follows.

@@ -285,13 +285,13 @@ impl Ivr {
         Act::Connect(connect)
     }
 
-    /// The flow can't handle the call: once it is handed back, then it ends.
+    /// The flow can't handle the call: tries its fallout once, and ends the call otherwise.
     fn give_back(&mut self) -> Act {
         let was_given_back = usize::from(self.state.step) > self.steps.len();
         if was_given_back || !self.gives_back {
             return Act::Hangup(UNPLACED);
         }
-        // Behind the last step nothing follows on its failure.
+        // Move past the last step, so that a failure of the fallout ends the call.
         self.state.step = u16::try_from(self.steps.len()).unwrap_or(u16::MAX);
         self.state.connecting = true;
         Act::Fallout

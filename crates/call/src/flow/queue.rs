@@ -153,13 +153,11 @@ impl Runner<'_> {
     /// A channel is free, and no caller before this one waits for it.
     pub fn turn(&mut self) -> Option<Next> {
         let now = self.cx.now();
-        let connect = self
-            .waiting()
-            .filter(|wait| now >= wait.retry_at)?
-            .queue
-            .as_ref()?
-            .connect
-            .clone();
+        let wait = self.waiting()?;
+        if now < wait.retry_at {
+            return None;
+        }
+        let connect = wait.queue.as_ref()?.connect.clone();
         let call = self.in_flow(false);
         let targets = call.connected_by(self.cx.resources(), &connect);
         if self.has_refused_number(&call, &connect.targets) {

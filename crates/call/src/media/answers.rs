@@ -125,8 +125,8 @@ impl Media {
         self.write(identity, to, &session, rewrite)
     }
 
-    /// An answer as the offer that its author got wants it: line by line, what it can't have refused. `None`: it answers
-    /// something else. Direct media is left to the other end.
+    /// Aligns the `m=` lines of an answer with its offer, and rejects the streams that don't match. `None`: it can't be
+    /// aligned. Direct media is left to the other end.
     pub fn fit(&self, offer: &[u8], answer: Bytes) -> Option<Bytes> {
         if self.ports.is_none() || answer.is_empty() || offer.is_empty() {
             return Some(answer);

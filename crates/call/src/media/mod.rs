@@ -406,7 +406,7 @@ impl Media {
         result
     }
 
-    /// The far end is another: its session begins anew.
+    /// Resets the session for a new callee.
     pub fn restart(&mut self) {
         if let Some(offers) = &mut self.offers {
             offers.sent = Bytes::new();
@@ -480,7 +480,7 @@ impl Media {
         }
     }
 
-    /// Whether a side's peer knows our media where it is.
+    /// Whether our last SDP to a side has the present address and ports.
     pub fn is_described(&self, identity: &Identity, side: Side) -> bool {
         self.anchor(identity, side)
             .is_none_or(|anchor| names(&self.ours(side), anchor.address, anchor.ports))

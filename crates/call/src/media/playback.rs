@@ -10,7 +10,7 @@ use crate::base::identity::Identity;
 use crate::media::Media;
 
 /// The playback of a sound to a side, with the index of its stream. There is none unless the relay has its codec. `source` selects
-/// the SSRC, which also differs in each life of the call.
+/// the SSRC, which also differs at each owner of the call.
 pub(crate) fn to(
     identity: &Identity,
     media: &Media,
@@ -30,15 +30,14 @@ pub(crate) fn to(
     let is_theirs = |name: &str| theirs.codecs().any(|codec| codec.is(name));
     let id = identity.id().0.to_be_bytes();
     let epoch = identity.context().epoch.0.to_be_bytes();
+    let codec = ours
+        .codecs()
+        .filter(|codec| is_theirs(codec.name))
+        .find_map(|codec| AudioCodec::from_name(codec.name))?;
     let playback = Playback {
         number,
         to: side.into(),
-        law: ours
-            .codecs()
-            .filter(|codec| is_theirs(codec.name))
-            .find_map(|codec| AudioCodec::from_name(codec.name))?
-            .law()
-            .unwrap_or(Law::Mu),
+        law: codec.law().unwrap_or(Law::Mu),
         events: ours
             .codecs()
             .find(sdp::Codec::is_telephone_event)
@@ -67,12 +66,10 @@ pub(crate) fn codec(media: &Media, side: Side) -> Option<AudioCodec> {
     let theirs = Session::parse(&leg.theirs).ok()?;
     let ours = audio_of(&ours)?.1;
     let theirs = audio_of(&theirs)?.1;
-    AudioCodec::from_name(
-        theirs
-            .codecs()
-            .find(|codec| codec.is_primary() && ours.codecs().any(|known| known.is(codec.name)))?
-            .name,
-    )
+    let shared = theirs
+        .codecs()
+        .find(|codec| codec.is_primary() && ours.codecs().any(|known| known.is(codec.name)))?;
+    AudioCodec::from_name(shared.name)
 }
 
 /// The index of the caller's audio stream.

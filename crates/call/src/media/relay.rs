@@ -248,10 +248,9 @@ impl Media {
         if self.holds_ports() {
             cx.relay(RelayChange::Remove);
         }
-        matches!(
-            std::mem::replace(&mut self.relay, Relay::Released),
-            Relay::Set { .. }
-        )
+        let had_entries = matches!(self.relay, Relay::Set { .. });
+        self.relay = Relay::Released;
+        had_entries
     }
 
     /// The relay has learned where a side really sends from.
@@ -342,12 +341,13 @@ impl Media {
 
     fn missing_streams(&self, message: &Message<'_>) -> Option<usize> {
         let known = self.ports.as_ref()?.ingress.len();
-        let is_first = message.is_request() && message.to_tag().ok().flatten().is_none();
+        let is_initial = message.is_request() && message.to_tag().ok().flatten().is_none();
+        let body = description(message)?;
         // Most SDP adds no stream and need not be parsed.
-        let session = Session::parse(
-            description(message).filter(|body| !is_first && lines_of_media(body) > known)?,
-        )
-        .ok()?;
+        if is_initial || lines_of_media(body) <= known {
+            return None;
+        }
+        let session = Session::parse(body).ok()?;
         let unrelayable = session.unrelayable();
         let is_carried = |stream: &usize| {
             session

@@ -31,7 +31,7 @@ impl Media {
     ) -> Result<Securities, Answer> {
         let offer = match role {
             SdpRole::Offer => None,
-            // Keys travel under TLS alone: nothing else can have offered any.
+            // Keys are accepted only over TLS, so the answer has none.
             SdpRole::Answer(_) if !self.can_secure(to) => return Ok(in_clear(theirs)),
             SdpRole::Answer(offer) => Some(Session::parse(offer).ok()),
         };
@@ -51,7 +51,7 @@ impl Media {
         Ok(all)
     }
 
-    /// As its offer has it, with the first key of it that we can use.
+    /// The security of a stream in our answer: the offered form, with the suite of the first usable key.
     fn answering(
         &self,
         identity: &Identity,
@@ -234,9 +234,11 @@ impl Media {
         let may = status == 488
             && self.srtp_policy(identity, Side::Egress) == Srtp::Optional
             && is_secured(&self.offer());
-        let retries = may && self.refusals == 0;
-        self.refusals += u8::from(retries);
-        retries
+        if !may || self.refusals > 0 {
+            return false;
+        }
+        self.refusals = 1;
+        true
     }
 
     /// The next attempt goes to another host, which may take SRTP and the caller's codecs.
@@ -365,7 +367,7 @@ const OFFERED: [SrtpSuite; 3] = [
     SrtpSuite::AesGcm128,
 ];
 
-/// Whether a caller that offers nothing yet may be called back by the callee's offer. `can`: keys may be agreed on this leg.
+/// Checks that an INVITE without an offer can meet its party's SRTP policy. `can`: keys may be agreed on this leg.
 pub(crate) fn check_late_offer(settings: Option<&Settings>, can: bool) -> Result<(), Answer> {
     if srtp_policy(settings, can) == Srtp::Required && !can {
         Err(reject::media(NEEDS_TLS))

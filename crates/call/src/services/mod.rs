@@ -491,21 +491,18 @@ impl Serving<'_> {
 
     /// A playback has finished. `is_in_menu`: a flow has begun its own meanwhile, which must go on.
     pub fn played(&mut self, number: u32, was_found: bool, is_in_menu: bool) {
-        if self
-            .state
-            .record
-            .playing
-            .take_if(|playing| PLAYBACKS + u32::from(playing.number) == number)
-            .is_some()
-        {
-            if !is_in_menu {
-                self.cx
-                    .relay(RelayChange::PlayAudio(self.state.stream, None));
-            }
-            self.state.is_changed = true;
-            if !was_found {
-                self.cx.note(CdrEvent::PromptMissing);
-            }
+        let is_finished =
+            |playing: &mut record::Playing| PLAYBACKS + u32::from(playing.number) == number;
+        if self.state.record.playing.take_if(is_finished).is_none() {
+            return;
+        }
+        if !is_in_menu {
+            self.cx
+                .relay(RelayChange::PlayAudio(self.state.stream, None));
+        }
+        self.state.is_changed = true;
+        if !was_found {
+            self.cx.note(CdrEvent::PromptMissing);
         }
     }
 
@@ -616,9 +613,9 @@ impl Serving<'_> {
             .filter_map(Recorder::leg)
             .cloned()
             .collect();
-        if (std::mem::take(&mut self.state.is_changed) || legs != self.state.record.recorders)
-            && self.cx.is_active()
-        {
+        let is_changed =
+            std::mem::take(&mut self.state.is_changed) || legs != self.state.record.recorders;
+        if is_changed && self.cx.is_active() {
             self.state.record.recorders = legs;
             self.follow_pause();
             self.cx.propose(
@@ -713,14 +710,13 @@ impl Serving<'_> {
             } else {
                 self.add_recorder(&leg.party, &leg.fallbacks, terms);
             }
-            if leg.is_required
-                && !self
-                    .state
-                    .recorders
-                    .iter()
-                    .filter_map(Recorder::leg)
-                    .any(|other| other.party == leg.party && other.is_required)
-            {
+            let is_replaced = self
+                .state
+                .recorders
+                .iter()
+                .filter_map(Recorder::leg)
+                .any(|other| other.party == leg.party && other.is_required);
+            if leg.is_required && !is_replaced {
                 self.state.lost = Some("recording.required: no recorder takes the call");
             }
         }

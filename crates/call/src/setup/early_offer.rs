@@ -24,6 +24,7 @@ impl Ringing<'_> {
             .request(index)
             .map(|(_, request, _)| described(request))
         else {
+            debug_assert!(false, "the exchange of the PRACK has just been opened");
             return;
         };
         let session = self.media.early_session(fork);
@@ -151,6 +152,7 @@ impl Ringing<'_> {
             .request(index)
             .map(|(side, request, _)| (side.other(), described(request)))
         else {
+            debug_assert!(false, "the exchange of the offer has just been opened");
             return;
         };
         let takes_update = |dialog: &Dialog| {

@@ -302,9 +302,9 @@ impl Transferring<'_> {
     /// Takes a response to an internal INVITE of this call.
     pub(super) fn receive_dialled(&mut self, response: &OwnedMessage) -> bool {
         let view = response.view();
-        let shown = view.top_via().ok().and_then(|via| via.branch);
+        let via_branch = view.top_via().ok().and_then(|via| via.branch);
         let is_our_branch =
-            |number: u16| shown == Some(&branch(self.cx, Method::Invite, number.into())[..]);
+            |number: u16| via_branch == Some(&branch(self.cx, Method::Invite, number.into())[..]);
         if !(1..=self.state.legs_added).rev().any(is_our_branch) {
             return false;
         }
@@ -374,16 +374,9 @@ impl Transferring<'_> {
         {
             self.dialogs.relay_answered(self.cx, self.media);
         }
-        let playback = playback::to(
-            self.cx,
-            self.media,
-            side,
-            (0, Sound::Ringing),
-            number
-                .map(u16::to_be_bytes)
-                .as_ref()
-                .map_or(&[], |bytes| bytes),
-        );
+        let source = number.map(u16::to_be_bytes);
+        let source: &[u8] = source.as_ref().map_or(&[], |bytes| bytes);
+        let playback = playback::to(self.cx, self.media, side, (0, Sound::Ringing), source);
         if let Some((stream, playback)) = playback
             && self.media.holds_ports()
         {
@@ -450,14 +443,12 @@ fn write_invite(
     );
     let mut out = Vec::with_capacity(1024);
     let mut writer = begin_request(&mut out, identity, (Method::Invite, number.into()), &uri)?;
+    let to_address = to
+        .name()
+        .map_or_else(|| format!("<{uri}>"), |name| address(&name));
     writer
         .header(Name::From, &[from.as_bytes(), b";tag=", &tag])
-        .header(
-            Name::To,
-            &[to.name()
-                .map_or_else(|| format!("<{uri}>"), |name| address(&name))
-                .as_bytes()],
-        );
+        .header(Name::To, &[to_address.as_bytes()]);
     writer.header(Name::PAssertedIdentity, &[from.as_bytes()]);
     if is_withheld {
         writer.header(Name::Privacy, &[b"id"]);

@@ -35,7 +35,7 @@ enum State {
     Reporting,
     /// The transferor is expected to send BYE until then (RFC 5589 §6.1).
     Waiting(Instant),
-    /// BYE is sent at the next turn.
+    /// BYE is sent at the next call of `drive`.
     Due,
     Closing(Box<Outbound>),
     /// Retransmitted requests are answered until then.

@@ -77,13 +77,18 @@ impl Transfers {
         if is_committing(cx) {
             return None;
         }
-        let dialer = self.dialer.iter().filter_map(Dialer::poll_timeout);
-        let own = dialer.chain(self.query.iter().filter_map(Query::poll_timeout));
-        let own = own.chain(self.acceptance.iter().filter_map(Acceptance::poll_timeout));
-        let own = own.chain(self.waiting_join.iter().map(WaitingJoin::poll_timeout));
-        let reports = self.notifiers.iter().filter_map(Notifier::poll_timeout);
-        let former = self.former.iter().filter_map(Former::poll_timeout);
-        own.chain(reports).chain(former).min()
+        let deadlines = [
+            self.dialer.as_ref().and_then(Dialer::poll_timeout),
+            self.query.as_ref().and_then(Query::poll_timeout),
+            self.acceptance.as_ref().and_then(Acceptance::poll_timeout),
+            self.waiting_join.as_ref().map(WaitingJoin::poll_timeout),
+            self.notifiers
+                .iter()
+                .filter_map(Notifier::poll_timeout)
+                .min(),
+            self.former.iter().filter_map(Former::poll_timeout).min(),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     /// The side whose replacement by the leg to another party's call is being committed.
@@ -148,12 +153,10 @@ impl Transferring<'_> {
         if is_committing(self.cx) {
             return hangup;
         }
-        let is_changed = [
-            self.drive_reports(),
-            self.renegotiate(),
-            self.dialogs.note_resent_refers(),
-        ];
-        if is_changed.contains(&true) && self.cx.is_answered() {
+        let mut is_changed = self.drive_reports();
+        is_changed |= self.renegotiate();
+        is_changed |= self.dialogs.note_resent_refers();
+        if is_changed && self.cx.is_answered() {
             self.cx.lazy(Change::Transfers(Box::new(self.record())));
         }
         hangup
@@ -216,17 +219,17 @@ impl Transferring<'_> {
     fn receive_response(&mut self, message: &OwnedMessage, flow: Flow) -> bool {
         let now = self.cx.now();
         let view = message.view();
-        self.state
-            .notifiers
-            .iter_mut()
-            .any(|notifier| notifier.receive(now, &view))
-            || self
-                .state
-                .former
-                .iter_mut()
-                .any(|former| former.receive_response(now, &view))
-            || (flow.is_internal()
-                && (self.receive_query_response(&view) || self.receive_dialled(message)))
+        for notifier in &mut self.state.notifiers {
+            if notifier.receive(now, &view) {
+                return true;
+            }
+        }
+        for former in &mut self.state.former {
+            if former.receive_response(now, &view) {
+                return true;
+            }
+        }
+        flow.is_internal() && (self.receive_query_response(&view) || self.receive_dialled(message))
     }
 
     /// Takes a request that neither of the present legs owns.

@@ -370,17 +370,13 @@ impl Transferring<'_> {
     }
 
     pub(super) fn drive_query(&mut self) {
-        let Some(status) = self
-            .state
-            .query
-            .as_mut()
-            .and_then(|query| query.request.drive(self.cx))
-        else {
+        let Some(query) = &mut self.state.query else {
             return;
         };
-        let Some(query) = self.state.query.take() else {
+        let Some(status) = query.request.drive(self.cx) else {
             return;
         };
+        let query = self.state.query.take().expect("it has just been answered");
         let Some(index) = self.dialogs.exchanges().find(query.exchange) else {
             return;
         };

@@ -57,7 +57,7 @@ impl<'a> Passage<'a> {
         })
     }
 
-    /// Whether a header field goes on.
+    /// Whether a header field is relayed.
     pub(crate) fn lets(&self, header: &Header<'_>) -> bool {
         // Most header fields are per-leg ones, recognised by id without comparing names.
         if is_ours(header)
@@ -107,13 +107,13 @@ pub(crate) fn asks(message: &Message<'_>, kinds: &[&str]) -> bool {
     let Some(value) = message.get(Name::Privacy) else {
         return false;
     };
-    let words = value
+    let values = value
         .split(|byte| matches!(byte, b';' | b','))
         .map(<[u8]>::trim_ascii);
-    words.into_iter().any(|word| {
+    values.into_iter().any(|asked| {
         kinds
             .iter()
-            .any(|kind| word.eq_ignore_ascii_case(kind.as_bytes()))
+            .any(|kind| asked.eq_ignore_ascii_case(kind.as_bytes()))
     })
 }
 

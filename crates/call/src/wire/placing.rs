@@ -1,11 +1,11 @@
-//! Calls that the API places. Such a call begins with an internal INVITE that no dialog stands behind. Once its first target has
+//! Calls that the API places. Such a call begins with an internal INVITE that no peer has sent. Once its first target has
 //! answered, it transfers that empty leg to the second target.
 
 use std::net::IpAddr;
 
 use bytes::Bytes;
 use record::{Fingerprint, InviteKey};
-use sip::{Framing, Message, Method, Name, Writer};
+use sip::{Framing, Message, Method, Name, OwnedMessage, Writer};
 use trunk::{Party, TargetSpec};
 
 use crate::wire::context::{Context, Secret};
@@ -96,6 +96,24 @@ impl Placing {
         )?;
         Some(invite.bytes().clone())
     }
+}
+
+/// The ACK that the absent caller of a placed call would send for our 200, which has `to_tag`.
+pub(crate) fn ack(invite: &Message<'_>, to_tag: &str) -> Option<OwnedMessage> {
+    let mut out = Vec::new();
+    let mut writer = Writer::request(&mut out, Method::Ack, invite.uri()?);
+    writer
+        .copy(invite, Name::Via)
+        .copy(invite, Name::From)
+        .copy(invite, Name::CallId)
+        .cseq(1, Method::Ack);
+    writer
+        .header(
+            Name::To,
+            &[invite.get(Name::To)?, b";tag=", to_tag.as_bytes()],
+        )
+        .end();
+    OwnedMessage::parse(Bytes::from(out), Framing::Datagram).ok()
 }
 
 /// Early media goes to the discard port (RFC 863).

@@ -10,7 +10,7 @@ pub(crate) struct Shown {
     pub who: Presented,
     /// Whether P-Asserted-Identity has the name, too.
     pub named: bool,
-    /// Parameters of the URIs, each behind its semicolon.
+    /// Parameters of the URIs, each with its leading semicolon.
     pub parameters: String,
 }
 

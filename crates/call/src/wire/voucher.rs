@@ -26,7 +26,7 @@ pub struct Voucher {
 }
 
 impl Voucher {
-    /// The voucher of a party that has authenticated.
+    /// The assertion for a party that has authenticated.
     pub const fn new(party: Party, proof: Option<auth::Use>) -> Voucher {
         Voucher {
             party,
@@ -37,7 +37,7 @@ impl Voucher {
         }
     }
 
-    /// A copy of a request with this voucher as its first header field.
+    /// A copy of a request with this assertion as its first header field.
     pub fn attach(&self, secret: &Secret, request: &Message<'_>) -> Option<OwnedMessage> {
         let (kind, account) = match &self.party {
             Party::Trunk { account, .. } => ("trunk", account.unwrap_or(0)),
@@ -69,17 +69,17 @@ impl Voucher {
         .ok()
     }
 
-    /// The voucher of a request, if it has one with the right MAC.
+    /// The assertion in a request, if it has one with the right MAC.
     pub fn read(secret: &Secret, request: &Message<'_>) -> Option<Voucher> {
-        let (shown, claim) = std::str::from_utf8(request.find(VOUCHER)?)
+        let (received_mac, claim) = std::str::from_utf8(request.find(VOUCHER)?)
             .ok()?
             .split_once(' ')?;
-        if u128::from_str_radix(shown, 16).ok()? != mac(secret, request, claim)? {
+        if u128::from_str_radix(received_mac, 16).ok()? != mac(secret, request, claim)? {
             return None;
         }
-        let mut words = claim.splitn(10, ' ');
-        let kind = words.next()?;
-        let mut number = || words.next()?.parse::<u64>().ok();
+        let mut fields = claim.splitn(10, ' ');
+        let kind = fields.next()?;
+        let mut number = || fields.next()?.parse::<u64>().ok();
         let account = u8::try_from(number()?).ok()?;
         let depth = u8::try_from(number()?).ok()?;
         let [shows_transferee, names_call_only, has_proof] =
@@ -89,7 +89,7 @@ impl Voucher {
             salt: number()?,
             nc: u32::try_from(number()?).ok()?,
         };
-        let name = Name::new(words.next()?).ok()?;
+        let name = Name::new(fields.next()?).ok()?;
         let party = match kind {
             "trunk" => Party::Trunk {
                 name,

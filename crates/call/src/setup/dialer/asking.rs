@@ -24,7 +24,7 @@ struct Routed {
 }
 
 impl Dialer {
-    /// Sends the question of the current attempt. A successor sends it again.
+    /// Sends the HTTP request of the current attempt. A successor sends it again.
     pub(super) fn ask(&mut self, cx: &mut Scope, url: &ServiceUrl) -> Option<Dialled> {
         let attempt = self.attempt()?;
         let trunk = self.target()?.party.name().clone();
@@ -81,16 +81,14 @@ impl Dialer {
                 .take(100)
                 .collect();
             self.fail(cx, None);
+            let reason = if reason.is_empty() {
+                "refused"
+            } else {
+                &reason
+            };
             return Some(Dialled::Refuse(Answer::new(
                 status,
-                format!(
-                    "lookup: {}",
-                    if reason.is_empty() {
-                        "refused"
-                    } else {
-                        &reason
-                    }
-                ),
+                format!("lookup: {reason}"),
             )));
         }
         let onward = self.routed_targets(cx, &routed)?;

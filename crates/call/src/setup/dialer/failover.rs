@@ -188,13 +188,16 @@ impl Dialer {
             };
             has_failed && !attempt.hops.is_empty()
         });
-        self.hosts.passed += u16::from(hunts);
+        if hunts {
+            self.hosts.passed += 1;
+        }
         hunts
     }
 
     /// Whether the current target is a Contact that the call skips: none of its hosts responds, and another target follows.
     pub(super) fn skips_contact(&self, cx: &Scope, media: &Media, hops: &[Hop]) -> bool {
         let Some(attempt) = &self.attempt else {
+            debug_assert!(false, "hosts are chosen for the current attempt");
             return false;
         };
         // A predecessor may have sent this INVITE already.
@@ -227,7 +230,7 @@ impl Dialer {
         let targets = &self.admit.plan.targets;
         let next_person = hunt::next_person(targets, current);
         if is_response && hunt::is_stopped(identity.resources(), targets, current, status) {
-            // Another way to the same person is still a matter of failover.
+            // Another route to the same person still follows the rules of failover.
             return failover.filter(|next| next_person.is_none_or(|person| *next < person));
         }
         failover.or(next_person)
@@ -284,7 +287,7 @@ impl Dialer {
         if planted("redirect-waiting-contact-twice") {
             waiting = &[];
         }
-        // A URI to which the call was sent before, and whose turn will come, is in the target set (RFC 3261 §8.1.3.4).
+        // A URI to which the call was sent before, and that is still to be tried, is in the target set (RFC 3261 §8.1.3.4).
         let waiting = waiting.iter().filter(|target| target.redirected.is_some());
         let known: Vec<&str> = tried
             .iter()

@@ -78,7 +78,7 @@ pub(crate) struct Dialer {
     hosts: HostFailover,
     /// The hosts that the name of the current target has led to. They stay the same for all of its attempts.
     located: Option<Box<[Hop]>>,
-    /// Hosts of the current target that wanted no requests when its turn came.
+    /// Hosts of the current target that were overloaded or silent when it was first tried. They are tried last.
     resting: SmallVec<[SocketAddr; 1]>,
     /// Names that are being looked up; only the answer to the last one counts.
     resolving: u32,
@@ -110,7 +110,7 @@ struct Try {
     rings: bool,
     /// The target's hosts that are left to try.
     hops: SmallVec<[Hop; 1]>,
-    /// The host that was asked by TCP for the size of the INVITE alone; by UDP it is asked next.
+    /// The host that gets the INVITE over TCP only because of its size. UDP is tried next.
     outgrown: Option<SocketAddr>,
     /// The deadline for any response (`timers.no_response`), and then for one other than 100 (`timers.progress`).
     respond_by: Option<Instant>,
@@ -261,7 +261,14 @@ impl Dialer {
 
     /// Whether the current attempt has ended with a 3xx.
     pub fn was_redirected(&self) -> bool {
-        matches!(&self.attempt, Some(Try { end: End::Response(response), .. }) if matches!(response.view().status(), Some(300..400)))
+        let Some(Try {
+            end: End::Response(response),
+            ..
+        }) = &self.attempt
+        else {
+            return false;
+        };
+        matches!(response.view().status(), Some(300..400))
     }
 
     /// Notes that an 18x is relayed. Gives whether it is the first.
@@ -621,9 +628,10 @@ impl Dialer {
         };
         cx.store_credentials(target, challenge, &invite.view());
         // A stream connection to this address closed with the previous owner: resend the INVITE to get a response.
-        let client = match flow.is_reliable() {
-            false if rings => InviteClient::proceed(cx.times(), false, bytes),
-            is_reliable => InviteClient::start(cx.now(), cx.times(), is_reliable, bytes),
+        let client = if rings && !flow.is_reliable() {
+            InviteClient::proceed(cx.times(), false, bytes)
+        } else {
+            InviteClient::start(cx.now(), cx.times(), flow.is_reliable(), bytes)
         };
         attempt.invite = Some(ClientInvite::new(flow, branch, invite, client));
         attempt.hops = hops;
@@ -705,12 +713,12 @@ impl Dialer {
         let tag = identity.ingress_tag(&[&attempt.to_be_bytes(), remote_tag]);
         let view = self.invite.view();
         // A successor's numbers begin above those that its predecessors may have used while it rang.
-        let lives = if media.is_resumed() {
+        let epoch = if media.is_resumed() {
             identity.context().epoch.0 % EPOCHS
         } else {
             0
         };
-        let first = 1 + u32::try_from(lives).unwrap_or(0) * dialog::CSEQ_BLOCK;
+        let first = 1 + u32::try_from(epoch).unwrap_or(0) * dialog::CSEQ_BLOCK;
         let has_sdp = description(&view).is_some();
         let settings = identity.dialog_settings(Side::Ingress);
         Dialog::from_invite(
@@ -919,5 +927,5 @@ fn connection_to(target: &trunk::Target) -> u64 {
 /// branch, so a host that was merely slow treats it as a retransmission.
 const OUTGROWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Numbers are 31 bits long (RFC 3261 §8.1.1.5), and each life of a home has a block of them.
+/// Numbers are 31 bits long (RFC 3261 §8.1.1.5), and each epoch of a home has a block of them.
 const EPOCHS: u64 = 1 << 20;
