@@ -6,7 +6,7 @@ use sip::{Framing, OwnedMessage};
 use crate::base::hangup::Hangup;
 use crate::base::scope::CallTimer;
 use crate::call::Call;
-use crate::dialogs::message::Verdict;
+use crate::dialogs::failure_response::Verdict;
 use crate::flow::application::{Application, NO_ATTEMPT, Next, Runner};
 use crate::flow::ivr::IvrEvent;
 use crate::setup::dialer::Dialer;

@@ -30,7 +30,7 @@ use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::Abandoned;
 use crate::dialogs::deferred::Deferred;
 use crate::dialogs::exchange::Kind;
-use crate::dialogs::message::Verdict;
+use crate::dialogs::failure_response::Verdict;
 use crate::dialogs::{pending_invite, request_order};
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;

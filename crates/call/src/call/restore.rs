@@ -18,7 +18,7 @@ use crate::base::scope::{OkAgain, Scope, Stage, Waiting};
 use crate::base::sides::Sides;
 use crate::call::Call;
 use crate::dialogs::abandoned::Abandoned;
-use crate::dialogs::message::Verdict;
+use crate::dialogs::failure_response::Verdict;
 use crate::dialogs::{Dialogs, pending_invite};
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;

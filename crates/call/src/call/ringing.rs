@@ -12,7 +12,7 @@ use crate::base::hangup::Hangup;
 use crate::base::io::{Event, Findings, HostFailure};
 use crate::base::scope::{CallTimer, Scope, Stage, Waiting};
 use crate::call::Call;
-use crate::dialogs::message::Verdict;
+use crate::dialogs::failure_response::Verdict;
 use crate::media::Media;
 use crate::setup::admission::record_answer_tag;
 use crate::setup::dialer::{Dialer, Dialled};

@@ -8,18 +8,18 @@ use sip::{Message, Method, Name, OwnedMessage, Writer, push_number, response_to}
 use trunk::settings::{Settings, TransferMode};
 use trunk::{Party, Quirk, Target, Transport};
 
-use crate::base::identity::{Identity, session_policy};
+use crate::base::identity::Identity;
+use crate::base::identity::policy::session_policy;
 use crate::base::outgoing::Outgoing;
 use crate::dialogs::connected;
 use crate::dialogs::exchange::{Asked, Kind, Reply, Sent};
+use crate::dialogs::failure_response::Verdict;
 use crate::wire::address::push_quoted;
 use crate::wire::client_request::push_name;
 use crate::wire::description::{description, finish, takes_parts};
-use crate::wire::header_rules;
 use crate::wire::passage::{Passage, allows_header, header_lines};
-use crate::wire::reject;
 use crate::wire::reject::Answer;
-use crate::wire::route;
+use crate::wire::{header_rules, route};
 
 impl Identity {
     /// A provisional response to the caller that opens no dialog.
@@ -618,36 +618,6 @@ pub(crate) fn reason_lines(bye: &Message<'_>) -> Vec<u8> {
     header_lines(bye, |header| header.id == Name::Reason)
 }
 
-/// A peer's reason for a refusal: its reason phrase, then the quoted text of Warning (RFC 3261 §20.43) and Reason (RFC
-/// 3326).
-pub(crate) fn why_refused(response: &Message<'_>) -> String {
-    let quoted = |value: &[u8]| {
-        let text = value.splitn(3, |byte| *byte == b'"').nth(1)?;
-        Some(String::from_utf8_lossy(text).into_owned())
-    };
-    let headers = response
-        .all(Name::Warning)
-        .chain(response.all(Name::Reason));
-    let mut why = String::from_utf8_lossy(response.reason_phrase()).into_owned();
-    for text in headers.filter_map(quoted) {
-        // Many peers repeat the same text.
-        if !why
-            .to_ascii_lowercase()
-            .contains(&text.to_ascii_lowercase())
-        {
-            why = if why.is_empty() {
-                text
-            } else {
-                format!("{why}: {text}")
-            };
-        }
-    }
-    why.chars().take(WHY_MAX).collect()
-}
-
-/// The most characters kept of a peer's reason.
-const WHY_MAX: usize = 200;
-
 /// Whether a method that one party is served can be used in a call whose other party has these settings.
 fn is_served_in_call(method: &str, own: &Settings, other: Option<&Settings>) -> bool {
     match method {
@@ -683,72 +653,4 @@ pub(crate) fn invite_sent<'a>(
         offered: !invite.body().is_empty(),
         session,
     })
-}
-
-/// The final answer that waits for the end to be committed.
-#[derive(Debug)]
-pub(crate) enum Verdict {
-    /// A locally generated response.
-    Ours(Answer),
-    /// A peer's, passed on.
-    Theirs(Box<OwnedMessage>),
-}
-
-impl Verdict {
-    /// The status sent to the caller.
-    pub fn status(&self) -> u16 {
-        match self {
-            Verdict::Ours(answer) => answer.status,
-            Verdict::Theirs(message) => reject::relayed(message.view().status().unwrap_or(500)),
-        }
-    }
-
-    /// Why, for the CDR.
-    pub fn reason(&self) -> String {
-        match self {
-            Verdict::Ours(answer) => answer.recorded.as_ref().unwrap_or(&answer.text).clone(),
-            Verdict::Theirs(message) => why_refused(&message.view()),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use sip::Framing;
-
-    use super::*;
-
-    #[test]
-    fn a_refusal_reason_has_the_peers_texts_without_repeats() {
-        let why = |start: &str, lines: &str| {
-            let text = format!(
-                "SIP/2.0 {start}\r\nVia: SIP/2.0/UDP a;branch=z9hG4bK1\r\nFrom: <sip:a@a>;tag=x\r\nTo: <sip:b@b>;tag=y\r\n\
-                 Call-ID: one\r\nCSeq: 1 INVITE\r\n{lines}\r\n"
-            );
-            why_refused(&Message::parse(text.as_bytes(), Framing::Datagram).expect("a response"))
-        };
-        let circuit = "Reason: Q.850;cause=34;text=\"No circuit available\"\r\n";
-        assert_eq!(
-            why("503 Service Unavailable", circuit),
-            "Service Unavailable: No circuit available"
-        );
-        let codec = "Warning: 305 carrier \"Incompatible media format\"\r\n";
-        assert_eq!(
-            why("488 Not Acceptable Here", codec),
-            "Not Acceptable Here: Incompatible media format"
-        );
-        assert_eq!(
-            why(
-                "486 Busy Here",
-                "Reason: Q.850;cause=17;text=\"busy here\"\r\n"
-            ),
-            "Busy Here"
-        );
-        assert_eq!(
-            why("486 Busy Here", "Reason: Q.850;cause=17\r\n"),
-            "Busy Here"
-        );
-        assert_eq!(why("503 ", circuit), "No circuit available");
-        assert_eq!(why(&format!("500 {}", "x".repeat(900)), "").len(), 200);
-    }
 }

@@ -1,13 +1,17 @@
 //! The dialogs of a call (RFC 3261 §12): the early ones, the answered legs, and their requests.
 
 pub(crate) mod abandoned;
+mod any_transaction;
 pub(crate) mod bridge;
+pub(crate) mod bridge_responses;
 pub(crate) mod connected;
 pub(crate) mod deferred;
 mod dismiss;
 mod early;
 pub(crate) mod early_dialogs;
 pub(crate) mod exchange;
+pub(crate) mod exchanges;
+pub(crate) mod failure_response;
 mod fallback;
 pub(crate) mod invite;
 pub(crate) mod leg;
@@ -39,7 +43,8 @@ use crate::base::hangup::Hangup;
 use crate::base::identity::Identity;
 use crate::base::scope::{Scope, Waiting};
 use crate::dialogs::early_dialogs::EarlyDialogs;
-use crate::dialogs::exchange::{Exchange, Exchanges};
+use crate::dialogs::exchange::Exchange;
+use crate::dialogs::exchanges::Exchanges;
 use crate::dialogs::leg::{Ack, End, Leg, Legs, Role};
 use crate::dialogs::liveness::Liveness;
 use crate::dialogs::rehome::Rehoming;

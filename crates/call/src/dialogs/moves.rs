@@ -16,7 +16,8 @@ use crate::base::io::Event;
 use crate::base::scope::Scope;
 use crate::base::sides::Sides;
 use crate::dialogs::Dialogs;
-use crate::dialogs::exchange::{Client, Sent};
+use crate::dialogs::any_transaction::Client;
+use crate::dialogs::exchange::Sent;
 use crate::dialogs::leg::Role;
 use crate::media::Media;
 

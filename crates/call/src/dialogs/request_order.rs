@@ -7,8 +7,9 @@
 use machine::museum::planted;
 use sip::{Framing, Message};
 
-use super::exchange::{Client, Sent};
+use super::exchange::Sent;
 use crate::base::scope::Scope;
+use crate::dialogs::any_transaction::Client;
 
 /// Puts the earlier requests without a response before each request among the call's outputs.
 pub(crate) fn repeat_earlier<'a>(cx: &mut Scope, requests: impl Iterator<Item = &'a Sent> + Clone) {

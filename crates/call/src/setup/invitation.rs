@@ -12,7 +12,7 @@ use transaction::{Answer2xx, InviteServer, Output as Tx, ServerInput};
 use crate::base::identity::Identity;
 use crate::base::scope::{OkAgain, Scope};
 use crate::dialogs::exchange::{pump_ok, repeat_until_ack};
-use crate::dialogs::message::Verdict;
+use crate::dialogs::failure_response::Verdict;
 
 /// How a caller takes provisional responses (RFC 3262).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,5 +6,6 @@ pub(crate) mod early;
 mod early_offer;
 pub(crate) mod invitation;
 pub(crate) mod lookup;
+pub(crate) mod numbers;
 pub(crate) mod portability;
 pub(crate) mod verification;

@@ -7,7 +7,8 @@ use record::Facts;
 use trunk::{Listing, LookedUp, Lookups, NumberQuery, Plan, Routing};
 
 use crate::base::io::Arrival;
-use crate::setup::admission::{called_number, priced_caller};
+use crate::setup::admission::priced_caller;
+use crate::setup::numbers::called_number;
 use crate::wire::context::{Context, settings};
 use crate::wire::header_rules;
 

@@ -10,7 +10,7 @@ use trunk::{Caller, Party};
 
 use crate::base::io::{Arrival, Findings};
 use crate::dialogs::signature;
-use crate::setup::admission::{called_number, with_identities};
+use crate::setup::numbers::{called_number, with_identities};
 use crate::wire::context::{Context, settings};
 use crate::wire::user::named;
 use crate::wire::verstat;

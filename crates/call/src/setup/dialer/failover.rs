@@ -10,7 +10,7 @@ use trunk::{Hop, Offered, Party, Target, Unfollowed};
 
 use crate::base::identity::Identity;
 use crate::base::scope::Scope;
-use crate::dialogs::message::Verdict;
+use crate::dialogs::failure_response::Verdict;
 use crate::media::Media;
 use crate::setup::dialer::screening::is_trusted_redirect;
 use crate::setup::dialer::{Dialer, End, hunt};

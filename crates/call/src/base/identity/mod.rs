@@ -1,25 +1,22 @@
-//! The ids, parties, settings and addresses of a call, from which its messages are built.
+//! The ids and parties of a call, and the settings of its legs.
 
-use record::{AddedLeg, Admit, CallId, CallRecord, Flow, LegState, Side};
+mod flows;
+pub(crate) mod policy;
 
-use machine::WallTime;
 use std::sync::Arc;
-use std::time::Duration;
 
-use dialog::{DialogState, RefreshBy, SessionMode, SessionPolicy};
+use dialog::DialogState;
+use machine::WallTime;
 use machine::museum::planted;
-use sip::{Message, Method, Uri};
+use record::{AddedLeg, Admit, CallId, CallRecord, Flow, Side};
+use sip::Message;
 use transaction::Times;
-use trunk::settings::{Nat, Refresh, Reinvite, SessionTimer, Settings};
-use trunk::{
-    Caller, Gateway, Hop, Name, Party, PartyResource, Quirk, Resources, Target, Transport, Trunk,
-};
+use trunk::settings::Settings;
+use trunk::{Caller, Gateway, Name, Party, PartyResource, Resources, Target, Trunk};
 
 use crate::base::credentials::DigestState;
 use crate::base::sides::Sides;
-use crate::wire::allowed::Allowed;
 use crate::wire::context::{Context, Secret, settings};
-use crate::wire::next_hop::PeerSource;
 use crate::wire::ports::{Ranges, ranges};
 use crate::wire::route;
 use crate::wire::route::{Branch, Tag};
@@ -484,24 +481,6 @@ impl Identity {
             .is_some_and(|added| added.party.is_none())
     }
 
-    /// The flow of an internal leg of this home.
-    pub fn internal_flow(&self) -> Option<Flow> {
-        let (_, local) = *self.context.addresses.first()?;
-        Some(Flow {
-            transport: Transport::Udp,
-            local,
-            remote: Flow::INTERNAL,
-            connection: 0,
-        })
-    }
-
-    /// Whether the party of a side may transfer the call: it is served REFER, and every node can store a transfer.
-    pub fn may_transfer(&self, side: Side) -> bool {
-        self.settings(side)
-            .is_some_and(|settings| settings.access.serves("REFER"))
-            && self.context.features().has_numbered_fields
-    }
-
     /// The party of a side; the callee's is known from the first attempt on.
     pub fn party_of(&self, side: Side) -> Option<&Party> {
         match self.added.of(side) {
@@ -516,15 +495,6 @@ impl Identity {
         match self.retained(side) {
             Some(resource) => Some(resource.settings()),
             None => settings(&self.context.resources, self.party_of(side)?),
-        }
-    }
-
-    /// The settings whose `media.codecs` limit what a side's peer may offer. An emergency call has no such limit (I-27).
-    pub fn codec_filter(&self, side: Side) -> Option<&Settings> {
-        if self.is_emergency {
-            None
-        } else {
-            self.settings(side)
         }
     }
 
@@ -565,249 +535,9 @@ impl Identity {
         self.context.times
     }
 
-    /// The dialog settings for the party of a side.
-    pub fn dialog_settings(&self, side: Side) -> dialog::Settings {
-        dialog::Settings {
-            t1: self.context.times.t1,
-            session: session_policy(self.settings(side)),
-        }
-    }
-
     /// The key that matches a request with its retransmissions.
     pub fn transaction_key(&self, request: &Message<'_>) -> u64 {
         route::transaction_key(&self.context.secret, request).unwrap_or_default()
-    }
-
-    /// Whether a side's party serves a method.
-    pub fn party_serves(&self, side: Side, method: Method<'_>) -> bool {
-        if self.party_of(side).is_none() {
-            return true; // A flow of ours has the call.
-        }
-        let settings = self.settings(side);
-        let name = std::str::from_utf8(method.as_bytes()).unwrap_or_default();
-        settings.is_some_and(|settings| settings.access.serves(name))
-    }
-
-    /// Whether the party of a side is served its request; INVITE and BYE always.
-    pub fn is_served(&self, side: Side, request: &Message<'_>) -> bool {
-        let Some(method) = request.method() else {
-            return false;
-        };
-        let name = std::str::from_utf8(method.as_bytes()).unwrap_or_default();
-        matches!(method, Method::Invite | Method::Bye)
-            || self
-                .settings(side)
-                .is_none_or(|settings| settings.access.serves(name))
-    }
-
-    /// Whether both parties serve the method; INVITE and BYE always.
-    pub fn serves(&self, request: &Message<'_>) -> bool {
-        let Some(method) = request.method() else {
-            return false;
-        };
-        if matches!(method, Method::Invite | Method::Bye) {
-            return true;
-        }
-        self.party_serves(Side::Ingress, method) && self.party_serves(Side::Egress, method)
-    }
-
-    /// The flow to a peer from this home; unchanged if the home has its local address. `None` if no local address can
-    /// reach the peer.
-    pub fn flow_here(&self, flow: Flow) -> Option<Flow> {
-        if flow.is_internal() {
-            return self.internal_flow();
-        }
-        if self.context.has_socket(flow.transport, flow.local) {
-            return Some(flow);
-        }
-        let local = self.context.address(flow.transport, flow.remote)?;
-        // The connection of a registration is found from any home.
-        let connection = if flow.connection == Flow::CAME {
-            Flow::CAME
-        } else {
-            0
-        };
-        Some(Flow {
-            local,
-            connection,
-            ..flow
-        })
-    }
-
-    /// Whether a flow leaves from an address that a hook is still moving to this machine.
-    pub fn awaits_address(&self, flow: Flow) -> bool {
-        self.context
-            .addresses
-            .contains(&(flow.transport, flow.local))
-            && !flow.is_internal()
-            && self.context.status.awaits_address().is_some()
-    }
-
-    /// The last known flow of a restored leg, without its connection, which belonged to another process.
-    pub fn leg_flow(&self, leg: &LegState) -> Flow {
-        Flow {
-            connection: 0,
-            ..self.flow_here(leg.flow).unwrap_or(leg.flow)
-        }
-    }
-
-    /// Whether a party may be sent a re-INVITE that moves a call (`media.reinvite`).
-    pub fn may_reinvite(&self, side: Side) -> bool {
-        let settings = self.settings(side);
-        settings.is_none_or(|settings| settings.media.reinvite != Reinvite::Never)
-    }
-
-    /// The next hop in a side's dialog. `known` carried the peer's last message; `found` is the host of a name.
-    pub fn next_hop(
-        &self,
-        side: Side,
-        dialog: &DialogState,
-        known: Flow,
-        found: Option<Hop>,
-    ) -> Flow {
-        let Ok(uri) = Uri::parse(dialog.next_hop()) else {
-            return known;
-        };
-        let reuses = known.transport != Transport::Tls
-            || known.connection == Flow::CAME
-            || self
-                .settings(side)
-                .is_none_or(|settings| settings.tls.reuse_inbound);
-        // Without a number, the transport takes a connection that we have opened.
-        let known = if reuses {
-            known
-        } else {
-            Flow {
-                connection: 0,
-                ..known
-            }
-        };
-        let next = self.source(side, known).request(&self.context, &uri, found);
-        // A tenant's Contact or Record-Route must not lead our requests to another customer.
-        let is_foreign = |party: &Party| {
-            let ownership = self.context.ownership(party);
-            party.trunk().is_some()
-                && ownership.has_tenant()
-                && ownership.check(next.remote) == Err(trunk::Barred::Customer)
-        };
-        if next.remote.ip() != known.remote.ip() && self.party_of(side).is_some_and(is_foreign) {
-            return known;
-        }
-        next
-    }
-
-    /// The flow for the response to a side's request that arrived on `flow`.
-    pub fn response_flow(&self, side: Side, request: &Message<'_>, flow: Flow) -> Flow {
-        self.source(side, flow).answer(request)
-    }
-
-    /// The source of a side's messages, with the NAT setting of its party.
-    pub fn source(&self, side: Side, flow: Flow) -> PeerSource {
-        PeerSource::with(self.settings(side), flow)
-    }
-
-    /// Whether to send an INVITE over TCP to avoid UDP fragmentation (RFC 3261 §18.1.1). Never for a target that names
-    /// its transport or is a registered Contact.
-    pub fn outgrows_udp(&self, target: &Target, flow: Flow, length: usize) -> bool {
-        let Context {
-            resources, health, ..
-        } = &*self.context;
-        flow.transport == Transport::Udp
-            && length > DATAGRAM_MAX
-            && target.registered.is_none()
-            && !resources.names_udp(target)
-            && self.context.address(Transport::Tcp, flow.remote).is_some()
-            && health.may_connect_by_tcp(flow.remote)
-    }
-
-    /// The media that both parties allow in an offer to a side. `is_anchored`: media goes through our relay.
-    pub fn allowed(&self, side: Side, is_anchored: bool) -> Allowed<'_> {
-        let of = |side| self.settings(side).map(|settings| &settings.media);
-        Allowed::new(of(side), of(side.other()), is_anchored)
-    }
-
-    /// Whether this home's addresses are outside the region that a side's party allows (`trunk.region`).
-    pub fn is_outside_region(&self, side: Side, is_anchored: bool) -> bool {
-        self.party_of(side)
-            .and_then(|party| self.context.outside_region(party, is_anchored))
-            .is_some()
-    }
-
-    /// Whether the caller's trunk is served reliable provisional responses (RFC 3262).
-    pub fn takes_100rel(&self) -> bool {
-        let has = |settings: &Settings| {
-            settings
-                .access
-                .extensions
-                .iter()
-                .any(|extension| extension == "100rel")
-        };
-        self.settings(Side::Ingress).is_none_or(has)
-    }
-
-    /// Whether a party of the call wants fax to be slow.
-    pub fn has_slow_fax(&self) -> bool {
-        let resources = &self.context.resources;
-        let wants = |party| {
-            Quirk::SlowFax.is_of(party, resources)
-                || self
-                    .settings_of(party)
-                    .is_some_and(|settings| settings.media.t38_9600)
-        };
-        self.parties().any(wants)
-    }
-
-    /// The silence after which a peer is reported: the shortest setting among the call's trunks, in either direction. A
-    /// gateway's setting applies only to calls without a trunk.
-    pub fn silence(&self) -> Option<Duration> {
-        let parties = || self.parties();
-        let of = |party| {
-            self.settings_of(party)
-                .map(|settings| settings.media.silence)
-        };
-        let has_trunk = parties().any(|party| party.trunk().is_some());
-        let counting = parties().filter(|party| !has_trunk || party.trunk().is_some());
-        counting
-            .filter_map(of)
-            .filter(|silence| !silence.is_zero())
-            .min()
-    }
-
-    /// The shorter `media.timeout` of the call's parties.
-    pub fn media_timeout(&self) -> Option<Duration> {
-        let of = |side| self.settings(side)?.media.timeout;
-        Side::BOTH
-            .into_iter()
-            .filter_map(of)
-            .filter(|timeout| !timeout.is_zero())
-            .min()
-    }
-
-    fn parties(&self) -> impl Iterator<Item = &Party> {
-        Side::BOTH
-            .into_iter()
-            .filter_map(|side| self.party_of(side))
-    }
-
-    pub fn nat(&self, side: Side) -> Nat {
-        let usual = if self.is_internal(side) {
-            Nat::Never
-        } else {
-            Nat::Auto
-        };
-        self.settings(side)
-            .map_or(usual, |settings| settings.media.nat)
-    }
-
-    /// Whether the caller's INVITE came to another home.
-    pub fn is_stranded(&self, record: &CallRecord) -> bool {
-        let Flow {
-            transport, local, ..
-        } = record.admit.ingress;
-        if record.admit.ingress.is_internal() {
-            return self.context.addresses.iter().all(|(_, at)| *at != local);
-        }
-        !self.context.addresses.contains(&(transport, local))
     }
 }
 
@@ -819,30 +549,3 @@ fn digest(text: &str) -> u32 {
 }
 
 const DAY_MS: i64 = 86_400_000;
-
-/// Larger requests go by TCP, where the target takes it.
-const DATAGRAM_MAX: usize = 1_300;
-
-/// The session timer policy from a party's settings.
-pub(crate) fn session_policy(settings: Option<&Settings>) -> SessionPolicy {
-    let Some(settings) = settings else {
-        return SessionPolicy::default();
-    };
-    let mode = match settings.timers.session {
-        SessionTimer::Off => SessionMode::Off,
-        SessionTimer::Optional => SessionMode::Optional,
-        SessionTimer::Required => SessionMode::Required,
-    };
-    // A party that may not send UPDATE is not sent UPDATE either.
-    let by_update = settings.timers.refresh == Refresh::Update && settings.access.serves("UPDATE");
-    SessionPolicy {
-        mode,
-        refresh_by: if by_update {
-            RefreshBy::Update
-        } else {
-            RefreshBy::Invite
-        },
-        session_expires_s: settings.timers.session_expires,
-        min_se_s: settings.timers.min_se,
-    }
-}

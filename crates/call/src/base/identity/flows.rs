@@ -1,0 +1,140 @@
+//! The flows of a call's messages: the local address, the transport and the next hop.
+
+use dialog::DialogState;
+use record::{CallRecord, Flow, LegState, Side};
+use sip::{Message, Uri};
+use trunk::{Hop, Party, Target, Transport};
+
+use crate::base::identity::Identity;
+use crate::wire::context::Context;
+use crate::wire::next_hop::PeerSource;
+
+impl Identity {
+    /// The flow of an internal leg of this home.
+    pub fn internal_flow(&self) -> Option<Flow> {
+        let (_, local) = *self.context.addresses.first()?;
+        Some(Flow {
+            transport: Transport::Udp,
+            local,
+            remote: Flow::INTERNAL,
+            connection: 0,
+        })
+    }
+
+    /// The flow to a peer from this home; unchanged if the home has its local address. `None` if no local address can
+    /// reach the peer.
+    pub fn flow_here(&self, flow: Flow) -> Option<Flow> {
+        if flow.is_internal() {
+            return self.internal_flow();
+        }
+        if self.context.has_socket(flow.transport, flow.local) {
+            return Some(flow);
+        }
+        let local = self.context.address(flow.transport, flow.remote)?;
+        // The connection of a registration is found from any home.
+        let connection = if flow.connection == Flow::CAME {
+            Flow::CAME
+        } else {
+            0
+        };
+        Some(Flow {
+            local,
+            connection,
+            ..flow
+        })
+    }
+
+    /// Whether a flow leaves from an address that a hook is still moving to this machine.
+    pub fn awaits_address(&self, flow: Flow) -> bool {
+        self.context
+            .addresses
+            .contains(&(flow.transport, flow.local))
+            && !flow.is_internal()
+            && self.context.status.awaits_address().is_some()
+    }
+
+    /// The last known flow of a restored leg, without its connection, which belonged to another process.
+    pub fn leg_flow(&self, leg: &LegState) -> Flow {
+        Flow {
+            connection: 0,
+            ..self.flow_here(leg.flow).unwrap_or(leg.flow)
+        }
+    }
+
+    /// The next hop in a side's dialog. `known` carried the peer's last message; `found` is the host of a name.
+    pub fn next_hop(
+        &self,
+        side: Side,
+        dialog: &DialogState,
+        known: Flow,
+        found: Option<Hop>,
+    ) -> Flow {
+        let Ok(uri) = Uri::parse(dialog.next_hop()) else {
+            return known;
+        };
+        let reuses = known.transport != Transport::Tls
+            || known.connection == Flow::CAME
+            || self
+                .settings(side)
+                .is_none_or(|settings| settings.tls.reuse_inbound);
+        // Without a number, the transport takes a connection that we have opened.
+        let known = if reuses {
+            known
+        } else {
+            Flow {
+                connection: 0,
+                ..known
+            }
+        };
+        let next = self.source(side, known).request(&self.context, &uri, found);
+        // A tenant's Contact or Record-Route must not lead our requests to another customer.
+        let is_foreign = |party: &Party| {
+            let ownership = self.context.ownership(party);
+            party.trunk().is_some()
+                && ownership.has_tenant()
+                && ownership.check(next.remote) == Err(trunk::Barred::Customer)
+        };
+        if next.remote.ip() != known.remote.ip() && self.party_of(side).is_some_and(is_foreign) {
+            return known;
+        }
+        next
+    }
+
+    /// The flow for the response to a side's request that arrived on `flow`.
+    pub fn response_flow(&self, side: Side, request: &Message<'_>, flow: Flow) -> Flow {
+        self.source(side, flow).answer(request)
+    }
+
+    /// The source of a side's messages, with the NAT setting of its party.
+    pub fn source(&self, side: Side, flow: Flow) -> PeerSource {
+        PeerSource::with(self.settings(side), flow)
+    }
+
+    /// Whether to send an INVITE over TCP to avoid UDP fragmentation (RFC 3261 §18.1.1). Never for a target that names
+    /// its transport or is a registered Contact.
+    pub fn outgrows_udp(&self, target: &Target, flow: Flow, length: usize) -> bool {
+        let Context {
+            resources, health, ..
+        } = &*self.context;
+        flow.transport == Transport::Udp
+            && length > DATAGRAM_MAX
+            && target.registered.is_none()
+            && !resources.names_udp(target)
+            && self.context.address(Transport::Tcp, flow.remote).is_some()
+            && health.may_connect_by_tcp(flow.remote)
+    }
+
+    /// Whether the caller's INVITE came to another home.
+    pub fn is_stranded(&self, record: &CallRecord) -> bool {
+        let Flow {
+            transport, local, ..
+        } = record.admit.ingress;
+        if record.admit.ingress.is_internal() {
+            return self.context.addresses.iter().all(|(_, at)| *at != local);
+        }
+        !self.context.addresses.contains(&(transport, local))
+    }
+}
+
+/// Larger requests go by TCP, where the target takes it.
+const DATAGRAM_MAX: usize = 1_300;

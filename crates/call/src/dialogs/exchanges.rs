@@ -1,0 +1,401 @@
+//! The table of a call's exchanges: matches messages to them, fires their timers and sends their outputs.
+
+use bytes::Bytes;
+use machine::museum::planted;
+use machine::{Instant, Machine};
+use record::{Flow, Side};
+use sip::{Method, OwnedMessage, response_to};
+use transaction::{ClientInput, InviteServer, NonInviteServer, Output as Tx, ServerInput, Times};
+
+use crate::base::identity::Identity;
+use crate::base::io::CachedResponse;
+use crate::base::scope::Scope;
+use crate::dialogs::any_transaction::Server;
+use crate::dialogs::exchange::{
+    Asked, Exchange, Incoming, Kind, Reply, Response, Sent, Step, pump_ok, repeat_until_ack,
+};
+
+/// The in-dialog requests in progress.
+#[derive(Debug, Default)]
+pub(crate) struct Exchanges {
+    all: Vec<Exchange>,
+    /// The number of exchanges opened so far.
+    opened: u32,
+}
+
+/// The timeouts that the transactions reported.
+#[derive(Debug, Default)]
+pub(crate) struct Fired {
+    /// Exchanges, by number, whose request got no answer.
+    pub silent: Vec<u32>,
+    /// A 2xx to a re-INVITE got no ACK.
+    pub unacknowledged: bool,
+    /// The side and the CSeq of an inherited re-INVITE whose 2xx got none.
+    pub inherited: Option<(Side, u32)>,
+}
+
+impl Exchanges {
+    pub fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    pub fn iter(&self) -> std::slice::Iter<'_, Exchange> {
+        self.all.iter()
+    }
+
+    pub fn get(&self, index: usize) -> Option<&Exchange> {
+        self.all.get(index)
+    }
+
+    pub(super) fn get_mut(&mut self, index: usize) -> Option<&mut Exchange> {
+        self.all.get_mut(index)
+    }
+
+    /// The index of the exchange with this number.
+    pub fn find(&self, number: u32) -> Option<usize> {
+        self.all
+            .iter()
+            .position(|exchange| exchange.number == number)
+    }
+
+    /// Whether the request of the exchange with this number still waits for its final response.
+    pub fn is_pending(&self, number: u32) -> bool {
+        let sent = self
+            .find(number)
+            .and_then(|index| self.all.get(index)?.sent.as_ref());
+        sent.is_some_and(|sent| !sent.client.is_final() && !sent.client.is_terminated())
+    }
+
+    /// The server transaction of the exchange at `index`, and what belongs to it.
+    pub(super) fn asked(&self, index: usize) -> Option<&Asked> {
+        self.all.get(index)?.asked.as_deref()
+    }
+
+    /// The request that the exchange at `index` has sent.
+    pub(super) fn sent(&self, index: usize) -> Option<&Sent> {
+        self.all.get(index)?.sent.as_ref()
+    }
+
+    fn push(&mut self, kind: Kind, asked: Option<Box<Asked>>, sent: Option<Sent>) {
+        self.opened += 1;
+        let number = self.opened;
+        let step = Step::Open;
+        let answer = Bytes::new();
+        self.all.push(Exchange {
+            number,
+            kind,
+            asked,
+            sent,
+            step,
+            answer,
+            inherited: None,
+        });
+    }
+
+    /// Sends 100 to a re-INVITE, to stop retransmissions while the far side's response is pending.
+    pub(super) fn respond_trying(&mut self, now: Instant, index: usize) {
+        let Some(asked) = self
+            .all
+            .get_mut(index)
+            .and_then(|exchange| exchange.asked.as_mut())
+        else {
+            return;
+        };
+        let mut out = Vec::with_capacity(256);
+        response_to(
+            &mut out,
+            &asked.request.view(),
+            100,
+            b"",
+            None,
+            asked.flow.remote,
+        )
+        .end();
+        asked.server.handle(
+            now,
+            ServerInput::Respond {
+                status: 100,
+                message: out.into(),
+            },
+        );
+    }
+
+    pub(super) fn all_sent(&mut self) -> impl Iterator<Item = &mut Sent> {
+        self.all
+            .iter_mut()
+            .filter_map(|exchange| exchange.sent.as_mut())
+    }
+
+    /// The requests that the exchanges have sent.
+    pub fn requests(&self) -> impl Iterator<Item = &Sent> + Clone {
+        self.all
+            .iter()
+            .filter_map(|exchange| exchange.sent.as_ref())
+    }
+
+    /// The side and the request of the exchange at `index`, and its number.
+    pub fn request(&self, index: usize) -> Option<(Side, &OwnedMessage, u32)> {
+        let exchange = self.all.get(index)?;
+        exchange
+            .asked
+            .as_ref()
+            .map(|asked| (asked.side, &asked.request, exchange.number))
+    }
+
+    /// Opens a server transaction for a request. `is_refused`: its dialog has rejected it, and would mistake the response
+    /// for that to another open request, such as the first INVITE (RFC 3261 §14.2).
+    pub(super) fn open(&mut self, times: Times, request: Incoming, is_refused: bool) -> usize {
+        let Incoming {
+            message: request,
+            flow,
+            side,
+            key,
+        } = request;
+        let kind = request
+            .view()
+            .method()
+            .map_or_else(|| Kind::Other(Box::default()), Kind::of);
+        let server = match kind {
+            Kind::Invite => Server::Invite(InviteServer::new(times, flow.is_reliable())),
+            _ => Server::Other(NonInviteServer::new(times, flow.is_reliable())),
+        };
+        let asked = Asked {
+            side,
+            request,
+            key,
+            flow,
+            server,
+            ok: None,
+            decided: is_refused,
+            last: None,
+            refer_to: None,
+        };
+        self.push(kind, Some(Box::new(asked)), None);
+        self.all.len() - 1
+    }
+
+    /// Opens an exchange for a request that we originate.
+    pub(super) fn open_own(&mut self, cx: &mut Scope, kind: Kind, sent: Sent) {
+        self.push(kind, None, Some(sent));
+        self.pump(cx);
+    }
+
+    /// Sends the request of the exchange at `index`, for the first time or in the place of another.
+    pub(super) fn send(&mut self, cx: &mut Scope, index: usize, sent: Sent) {
+        let Some(exchange) = self.all.get_mut(index) else {
+            debug_assert!(false, "an exchange is removed only between inputs");
+            return;
+        };
+        if let Some(former) = exchange.sent.replace(sent)
+            && exchange.kind == Kind::Invite
+        {
+            // Its refusal may come again for want of an ACK.
+            self.push(Kind::Invite, None, Some(former));
+        }
+        self.pump(cx);
+    }
+
+    /// Whether a request is a retransmission; if so, resends the last response.
+    pub(super) fn repeat(&mut self, cx: &mut Scope, key: u64) -> bool {
+        let mut known = self
+            .all
+            .iter_mut()
+            .filter_map(|exchange| exchange.asked.as_mut());
+        let Some(asked) = known.find(|asked| asked.key == key) else {
+            return false;
+        };
+        asked.server.handle(cx.now(), ServerInput::Retransmission);
+        self.pump(cx);
+        true
+    }
+
+    /// Writes the final response to a request. Gives whether it had none yet.
+    pub(super) fn respond(&mut self, cx: &Scope, index: usize, reply: &Reply<'_>) -> bool {
+        let Some(exchange) = self.all.get_mut(index) else {
+            return false;
+        };
+        let Some(asked) = exchange.asked.as_mut().filter(|asked| asked.last.is_none()) else {
+            return false;
+        };
+        let bytes = cx.write_reply(&exchange.kind, asked, reply);
+        asked.last = Some((reply.status, bytes.clone()));
+        asked.server.handle(
+            cx.now(),
+            ServerInput::Respond {
+                status: reply.status,
+                message: bytes.clone(),
+            },
+        );
+        if exchange.kind == Kind::Invite && (200..300).contains(&reply.status) {
+            asked.ok = Some(repeat_until_ack(cx, bytes));
+        }
+        true
+    }
+
+    /// Handles a response to one of these requests; `None` if it matches none. Returns the exchange if the response is
+    /// new.
+    pub(super) fn receive_response(
+        &mut self,
+        cx: &mut Scope,
+        of: &Response<'_>,
+    ) -> Option<Option<usize>> {
+        let index = self.all.iter().position(|exchange| {
+            exchange
+                .sent
+                .as_ref()
+                .is_some_and(|sent| sent.branch == of.branch)
+        })?;
+        let exchange = self.all.get_mut(index)?;
+        let sent = exchange.sent.as_mut()?;
+        match (of.method == Method::Cancel, exchange.kind == Kind::Cancel) {
+            (true, false) => return Some(None), // To the CANCEL of a re-INVITE, which is sent once.
+            (false, true) => return None, // To the INVITE of a predecessor that this CANCEL is for.
+            _ => sent
+                .client
+                .handle(cx.now(), ClientInput::Response { status: of.status }),
+        }
+        let mut delivered = None;
+        while let Some(output) = sent.client.poll_output() {
+            match output {
+                Tx::Send(bytes) => cx.send(sent.flow, bytes),
+                Tx::Deliver { .. } => delivered = Some(index),
+                _ => {} // Time-outs are seen where timers fire.
+            }
+        }
+        Some(delivered)
+    }
+
+    pub(super) fn handle_timeout(&mut self, cx: &mut Scope) -> Fired {
+        for exchange in &mut self.all {
+            if let Some(asked) = exchange.asked.as_mut() {
+                asked.server.handle_timeout(cx.now());
+                if let Some(ok) = &mut asked.ok {
+                    ok.handle_timeout(cx.now());
+                }
+            }
+            if let Some(sent) = &mut exchange.sent {
+                sent.client.handle_timeout(cx.now());
+            }
+        }
+        self.pump(cx)
+    }
+
+    /// The callee retransmitted its 2xx on this connection, so it missed the ACK on the previous one, and any BYE after
+    /// it. Resends the BYE, which no timer retransmits over a stream.
+    pub(super) fn repeat_bye(&mut self, cx: &mut Scope, flow: Flow) {
+        if planted("bye-into-the-old-connection") {
+            return;
+        }
+        let byes = self
+            .all
+            .iter_mut()
+            .filter(|exchange| exchange.kind == Kind::Bye)
+            .filter_map(|exchange| exchange.sent.as_mut());
+        for sent in byes.filter(|sent| sent.is_open_at(Side::Egress) && sent.goes_along(flow)) {
+            if std::mem::replace(&mut sent.flow.connection, flow.connection) != flow.connection {
+                cx.send(sent.flow, sent.bytes.clone());
+            }
+        }
+    }
+
+    /// Drains the outputs of the transactions. There are timeouts only after a timer or a transport error.
+    pub(super) fn pump(&mut self, cx: &mut Scope) -> Fired {
+        let mut fired = Fired::default();
+        for exchange in &mut self.all {
+            if let Some(Asked {
+                side,
+                request,
+                flow,
+                server,
+                ok,
+                ..
+            }) = exchange.asked.as_deref_mut()
+            {
+                while let Some(output) = server.poll_output() {
+                    if let Tx::Send(bytes) = output {
+                        cx.send(cx.response_flow(*side, &request.view(), *flow), bytes);
+                    }
+                }
+                let has_timed_out = ok
+                    .as_mut()
+                    .is_some_and(|ok| pump_ok(cx, ok, *side, request, *flow));
+                if has_timed_out && exchange.inherited.is_some() {
+                    fired.inherited = request.view().cseq().ok().map(|(cseq, _)| (*side, cseq));
+                } else if has_timed_out {
+                    fired.unacknowledged = true;
+                }
+            }
+            let Some(sent) = exchange.sent.as_mut() else {
+                continue;
+            };
+            while let Some(output) = sent.client.poll_output() {
+                match output {
+                    Tx::Send(bytes) if planted("reinvite-repeated-after-bye") => {
+                        cx.send(sent.flow, bytes)
+                    }
+                    // After BYE, a peer answers a retransmitted re-INVITE with 481 at best.
+                    Tx::Send(bytes)
+                        if cx.has_ended()
+                            && exchange.kind == Kind::Invite
+                            && bytes == sent.bytes => {}
+                    Tx::Send(bytes) => cx.send(sent.flow, bytes),
+                    Tx::TimedOut(_) | Tx::TransportFailed => fired.silent.push(exchange.number),
+                    _ => {} // Responses are delivered where they come.
+                }
+            }
+        }
+        fired
+    }
+
+    /// Removes terminated exchanges. Gives whether a request still has no final response.
+    pub(super) fn settle(&mut self) -> bool {
+        let is_serving = |asked: &Asked| {
+            !asked.server.is_terminated() || asked.ok.as_ref().is_some_and(|ok| !ok.is_terminated())
+        };
+        self.all.retain(|exchange| {
+            exchange.asked.as_deref().is_some_and(is_serving)
+                || exchange
+                    .sent
+                    .as_ref()
+                    .is_some_and(|sent| !sent.client.is_terminated())
+        });
+        self.all.iter().any(|exchange| {
+            exchange.is_unanswered()
+                || exchange
+                    .sent
+                    .as_ref()
+                    .is_some_and(|sent| !sent.client.is_final())
+        })
+    }
+
+    /// At the end of the call, gives the responses to cache for retransmitted requests.
+    pub fn remains(&self, identity: &Identity) -> Vec<CachedResponse> {
+        let remains = |Asked {
+                           side,
+                           request,
+                           key,
+                           flow,
+                           last,
+                           ..
+                       }: &Asked| {
+            let flow = identity.response_flow(*side, &request.view(), *flow);
+            Some(CachedResponse {
+                key: *key,
+                flow,
+                bytes: last.as_ref()?.1.clone(),
+            })
+        };
+        self.all
+            .iter()
+            .filter_map(|exchange| remains(exchange.asked.as_ref()?))
+            .collect()
+    }
+
+    /// Drops the transactions of a side. The request that an exchange has sent to the other side goes on as the call's own.
+    pub(super) fn detach(&mut self, side: Side) {
+        for exchange in &mut self.all {
+            exchange.asked.take_if(|asked| asked.side == side);
+            exchange.sent.take_if(|sent| sent.side == side);
+        }
+    }
+}
