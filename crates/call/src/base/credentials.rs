@@ -7,15 +7,15 @@ use record::{CallRecord, Challenged, Phase, Side};
 use sip::{Framing, Message, Method, Name, Writer};
 use trunk::{Account, Party, Target};
 
-use crate::base::identity::Identity;
 use crate::base::outgoing::Outgoing;
+use crate::base::profile::CallProfile;
 use crate::wire::challenge::{
     ANSWERS_MAX, AccountAt, ChallengedRequest, Used, is_stale, lines, push_counted, topmost,
     unsupported,
 };
-use crate::wire::passage::header_lines;
+use crate::wire::header_filter::header_lines;
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 /// The digest state of one outgoing call at a carrier.
 #[derive(Debug)]
@@ -34,16 +34,22 @@ pub(crate) struct DigestState {
     challenged: (u32, u8),
 }
 
-impl Identity {
+impl CallProfile {
     /// The response that the caller gets in place of the callee's challenge, for which it has no password. It names the
     /// challenger and the problem.
-    pub fn unanswered(&self, callee: Option<&Party>, response: &Message<'_>) -> Answer {
+    pub fn challenge_refusal(
+        &self,
+        callee: Option<&Party>,
+        response: &Message<'_>,
+    ) -> LocalResponse {
         match callee {
-            Some(Party::Gateway { name }) if let Some(asked) = unsupported(response) => {
-                Answer::new(
+            Some(Party::Gateway { name })
+                if let Some(challenged_request) = unsupported(response) =>
+            {
+                LocalResponse::new(
                     403,
                     format!(
-                        "account: gateway {name} asks for {asked}, which this node does not support"
+                        "account: gateway {name} asks for {challenged_request}, which this node does not support"
                     ),
                 )
             }
@@ -56,12 +62,12 @@ impl Identity {
         }
     }
 
-    /// As `unanswered`, of the peer of a side: header lines.
-    pub fn unanswered_lines(&self, side: Side, response: &Message<'_>) -> Vec<u8> {
+    /// As `challenge_refusal`, of the peer of a side: header lines.
+    pub fn challenge_refusal_lines(&self, side: Side, response: &Message<'_>) -> Vec<u8> {
         let party = self.party_of(side);
         let mut lines = Vec::new();
-        let answer = self.disclosed(side.other(), self.unanswered(party, response));
-        self.push_warning(&mut Writer::lines(&mut lines), &answer);
+        let refusal = self.disclosed(side.other(), self.challenge_refusal(party, response));
+        self.push_warning(&mut Writer::lines(&mut lines), &refusal);
         lines
     }
 
@@ -119,7 +125,7 @@ impl Identity {
             &used.number.to_be_bytes(),
         ];
         let cnonce = format!("{:032x}", self.secret().digest(&parts));
-        let asked = ChallengedRequest {
+        let challenged_request = ChallengedRequest {
             method,
             uri,
             cnonce: &cnonce,
@@ -128,7 +134,7 @@ impl Identity {
             writer,
             challenge,
             (account.digest_name(), &password),
-            &asked,
+            &challenged_request,
             used.count,
         );
     }
@@ -170,12 +176,12 @@ impl Identity {
             count: known.challenge.count() + cseq.saturating_sub(since),
         };
         let mut out = Vec::with_capacity(320);
-        let asked = (method.as_bytes(), view.uri()?);
+        let challenged_request = (method.as_bytes(), view.uri()?);
         self.push_credentials(
             &mut Writer::lines(&mut out),
             &known.account,
             &known.challenge,
-            asked,
+            challenged_request,
             used,
         );
         Some(out)
@@ -214,7 +220,7 @@ impl Identity {
         &mut self,
         exchange: u32,
         response: &Message<'_>,
-        account: impl FnOnce(&Identity, &[u8]) -> Option<AccountAt>,
+        account: impl FnOnce(&CallProfile, &[u8]) -> Option<AccountAt>,
         next_cseq: impl FnOnce() -> Option<u32>,
     ) -> Option<u32> {
         let (challenges, by_proxy) = lines(response.status()?)?;
@@ -284,12 +290,12 @@ impl Identity {
             number: state.invite_cseq,
             count: challenge.count(),
         };
-        let asked = (&b"INVITE"[..], tried.uri.as_bytes());
+        let challenged_request = (&b"INVITE"[..], tried.uri.as_bytes());
         self.push_credentials(
             &mut Writer::lines(&mut credentials),
             &account,
             challenge,
-            asked,
+            challenged_request,
             used,
         );
         self.digests.push(DigestState {

@@ -4,17 +4,17 @@ use machine::museum::planted;
 use record::{Side, reason};
 use trunk::{Name, Party};
 
-use crate::base::identity::Identity;
-use crate::wire::reject::Answer;
+use crate::base::profile::CallProfile;
+use crate::wire::reject::LocalResponse;
 
-impl Identity {
+impl CallProfile {
     /// A refusal as the party of a side may see it. The provider's own trunks and gateways get the whole reason.
-    pub fn disclosed(&self, side: Side, mut answer: Answer) -> Answer {
+    pub fn disclosed(&self, side: Side, mut refusal: LocalResponse) -> LocalResponse {
         let Some(tenant) = self.party_of(side).and_then(|party| self.owner_of(party)) else {
-            return answer;
+            return refusal;
         };
         if planted("warning-names-callee") {
-            return answer;
+            return refusal;
         }
 
         let is_own = |name: &str| {
@@ -31,10 +31,10 @@ impl Identity {
         };
         let is_shared =
             self.attempts() > 0 && side == Side::Ingress && self.reaches_another_owner(tenant);
-        answer.text =
-            reason::for_tenant(&answer.text, is_shared && !answer.text.is_empty(), is_own)
+        refusal.text =
+            reason::for_tenant(&refusal.text, is_shared && !refusal.text.is_empty(), is_own)
                 .into_owned();
-        answer
+        refusal
     }
 
     /// Whether the called number or the called trunk is not this tenant's.

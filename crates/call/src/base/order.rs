@@ -6,7 +6,7 @@ use thiserror::Error;
 use trunk::settings::RecordingFormat;
 use trunk::{Name, Party, ServiceUrl, TargetSpec};
 
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 /// One order. It is repeated until the call's record shows it, and carried out once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,5 +103,5 @@ pub(crate) enum OrderError {
     NoTarget,
     /// A REFER for the same transfer would get this response.
     #[error("{}", .0.text)]
-    Transfer(Answer),
+    Transfer(LocalResponse),
 }

@@ -13,7 +13,7 @@ use crate::base::sides::Sides;
 use crate::call::Call;
 use crate::dialogs::leg::Role;
 use crate::dialogs::liveness::RESET_WITHIN;
-use crate::dialogs::moves::{KnownPeer, RECONNECT};
+use crate::dialogs::nat::{KnownPeer, RECONNECT};
 use crate::setup::invitation::Prack;
 
 /// The checks of a call that has lost a connection.
@@ -104,7 +104,7 @@ impl Call {
         let unanswered = self
             .dialer
             .as_ref()
-            .filter(|dialer| !dialer.has_response() && !dialer.is_outgrown())
+            .filter(|dialer| !dialer.has_response() && !dialer.is_tcp_for_size())
             .and_then(|dialer| dialer.invite());
         if unanswered.is_some_and(|invite| invite.flow().has_same_ends(lost)) {
             self.attempt_failed(503, None);
@@ -281,14 +281,14 @@ impl Call {
         let now = self.cx.now();
         let dialer = self.dialer.as_ref()?;
         // The transport sends an INVITE again that has no response at all.
-        let rings = dialer.open_attempt().is_some()
+        let is_ringing = dialer.open_attempt().is_some()
             && dialer.has_response()
             && check.attempt == self.cx.attempts();
         let is_cancelled = self
             .invitation
             .as_ref()
             .is_some_and(|invitation| invitation.is_cancelled());
-        if !rings || is_cancelled || !dialer.is_calling(&self.cx) {
+        if !is_ringing || is_cancelled || !dialer.is_calling(&self.cx) {
             return None;
         }
         if matches!(check.next, Next::Send(at) if now < at) {

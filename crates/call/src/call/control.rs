@@ -155,7 +155,7 @@ impl Call {
     /// Notes a transfer whose attempt was committed, but not its decision. The API repeats the order until it sees that.
     pub(super) fn restore_order(&mut self, order: u64) {
         let mut serving = self.begin_services();
-        if !serving.knows(order) {
+        if !serving.has_decided(order) {
             serving.decide(order, None, "transfer", Ok(()));
         }
     }
@@ -167,7 +167,7 @@ impl Call {
         if !is_answered
             || self.cx.is_confirming()
             || self.invitation.is_some()
-            || self.begin_services().knows(order.id)
+            || self.begin_services().has_decided(order.id)
         {
             return;
         }
@@ -186,7 +186,7 @@ impl Call {
                     .application
                     .as_ref()
                     .is_some_and(|application| !application.has_bot());
-                self.begin_services().carry_out(order, is_in_menu)
+                self.begin_services().execute(order, is_in_menu)
             }
         };
         self.begin_services()

@@ -3,10 +3,10 @@
 use record::{CdrEvent, HangupBy, Side};
 use sip::{Framing, OwnedMessage};
 
+use crate::base::call_context::CallTimer;
 use crate::base::hangup::Hangup;
-use crate::base::scope::CallTimer;
 use crate::call::Call;
-use crate::dialogs::failure_response::Verdict;
+use crate::dialogs::failure_response::FailureResponse;
 use crate::flow::application::{Application, NO_ATTEMPT, Next, Runner};
 use crate::flow::ivr::IvrEvent;
 use crate::setup::dialer::Dialer;
@@ -36,9 +36,9 @@ impl Call {
     pub(super) fn run(&mut self, step: impl FnOnce(&mut Runner<'_>) -> Option<Next>) {
         match self.runner().and_then(|mut runner| step(&mut runner)) {
             None => {}
-            Some(Next::Refuse(answer)) => {
+            Some(Next::Refuse(refusal)) => {
                 self.application = None;
-                self.conclude(Verdict::Ours(answer), HangupBy::System);
+                self.end_unanswered(FailureResponse::Local(refusal), HangupBy::System);
             }
             Some(Next::HangUp) => self.hang_up(Hangup::ours("the flow is over")),
             Some(Next::Confirm) => self.propose_confirm(NO_ATTEMPT, 200),
@@ -99,7 +99,7 @@ impl Call {
             .admit()
             .clone();
         self.close_dialer();
-        self.run(|runner| runner.go_on(admit));
+        self.run(|runner| runner.continue_after_failure(admit));
     }
 
     /// Makes a dialer for a caller that the application has answered.

@@ -8,13 +8,13 @@ use sip::{Message, Method, OwnedMessage};
 use transaction::ClientInput;
 use trunk::Party;
 
+use crate::base::call_context::{CallState, Waiting};
 use crate::base::hangup::Hangup;
-use crate::base::identity::Identity;
-use crate::base::scope::{Stage, Waiting};
+use crate::base::profile::CallProfile;
 use crate::call::Call;
 use crate::dialogs::BYE;
-use crate::dialogs::bridge::Served;
-use crate::dialogs::bridge_responses::Recorded;
+use crate::dialogs::bridge::Delegated;
+use crate::dialogs::bridge_responses::CommittedStep;
 use crate::dialogs::exchange::{Incoming, Kind, Response};
 use crate::dialogs::leg::Role;
 use crate::dialogs::message::reason_lines;
@@ -23,9 +23,9 @@ use crate::setup::early::Ringing;
 use crate::wire::challenge::AccountAt;
 use crate::wire::description::{described, description};
 use crate::wire::next_hop;
-use crate::wire::reject::Answer;
+use crate::wire::party_assertion::PARTY_HEADER;
+use crate::wire::reject::LocalResponse;
 use crate::wire::route;
-use crate::wire::voucher::VOUCHER;
 
 impl Call {
     pub(super) fn receive(&mut self, message: OwnedMessage, flow: Flow) {
@@ -35,7 +35,7 @@ impl Call {
         };
         let Some(message) = other else { return };
         let may_be_of_transfer = self.transfers.is_some()
-            || (message.view().is_request() && message.view().find(VOUCHER).is_some());
+            || (message.view().is_request() && message.view().find(PARTY_HEADER).is_some());
         let other = if may_be_of_transfer {
             self.transferring().receive(message, flow)
         } else {
@@ -71,7 +71,8 @@ impl Call {
         let side = side_of(&view);
         let changes_session =
             matches!(view.method(), Some(Method::Invite | Method::Update)) && self.cx.is_answered();
-        let Some(side) = side.filter(|side| changes_session && self.may_ask(*side, flow)) else {
+        let Some(side) = side.filter(|side| changes_session && self.accepts_source(*side, flow))
+        else {
             if let Some(message) = self.media.hold(&mut self.cx, message, flow) {
                 self.receive(message, flow);
             }
@@ -80,11 +81,11 @@ impl Call {
         self.follow_connection(side, flow);
         let key = self.cx.transaction_key(&view);
         if !self.dialogs.is_repeated(&mut self.cx, key) {
-            let answer = Answer {
+            let refusal = LocalResponse {
                 retry_after_s: Some(10),
-                ..Answer::new(500, "no majority of the nodes can be reached")
+                ..LocalResponse::new(500, "no majority of the nodes can be reached")
             };
-            self.cx.refuse(&message, flow, &answer);
+            self.cx.refuse(&message, flow, &refusal);
         }
     }
 
@@ -155,7 +156,7 @@ impl Call {
                     *invite.flow_mut() = flow;
                 }
                 self.callee_responded();
-                self.go_on(None, Some((message, flow)));
+                self.handle_dialer_events(None, Some((message, flow)));
             }
         } else if let Some(exchange) = dialogs.receive_response(cx, &of) {
             if let Some(index) = exchange {
@@ -231,17 +232,17 @@ impl Call {
                 ringing.offer_answered(index, status, message)
             });
         }
-        let account = |identity: &Identity, side, is_of_leg: bool, call_id: &[u8]| {
-            let of_leg = || match identity.party_of(side)? {
+        let account = |profile: &CallProfile, side, is_of_leg: bool, call_id: &[u8]| {
+            let of_leg = || match profile.party_of(side)? {
                 Party::Gateway { name } if is_of_leg => Some(AccountAt::first(name)),
                 _ => None,
             };
             let dialled = dialer
                 .as_ref()
-                .and_then(|dialer| dialer.account(identity, call_id));
+                .and_then(|dialer| dialer.account(profile, call_id));
             dialled
                 .or_else(of_leg)
-                .or_else(|| abandoned.account(identity, call_id))
+                .or_else(|| abandoned.account(profile, call_id))
         };
         if let Some(hangup) = dialogs.answered(cx, media, index, message, account) {
             self.hang_up(hangup);
@@ -260,11 +261,14 @@ impl Call {
     }
 
     /// Resumes an exchange whose step is committed.
-    pub(super) fn exchange_recorded(&mut self, number: u32) {
-        match self.dialogs.recorded(&mut self.cx, &mut self.media, number) {
+    pub(super) fn exchange_committed(&mut self, number: u32) {
+        match self
+            .dialogs
+            .committed(&mut self.cx, &mut self.media, number)
+        {
             None => {}
-            Some(Recorded::Acknowledged) => self.end_setup(),
-            Some(Recorded::Early(index, answer)) => self.in_early_dialog(index, |ringing| {
+            Some(CommittedStep::Acknowledged) => self.end_setup(),
+            Some(CommittedStep::Early(index, answer)) => self.in_early_dialog(index, |ringing| {
                 if let Some(sdp) = &answer {
                     ringing.answer_prack(index, sdp);
                 }
@@ -282,7 +286,7 @@ impl Call {
             && (invite.flow().remote, invite.flow().transport) == (flow.remote, flow.transport)
         {
             invite.handle(self.cx.now(), ClientInput::TransportError);
-            self.go_on(None, None);
+            self.handle_dialer_events(None, None);
         }
         if let Some(hangup) = self.dialogs.unreachable(&mut self.cx, flow) {
             self.hang_up(hangup);
@@ -294,7 +298,7 @@ impl Call {
         let view = message.view();
         let side = side_of(&view);
         // An unknown source gets no response, even if it has the right tags.
-        let Some(side) = side.filter(|side| self.may_ask(*side, flow)) else {
+        let Some(side) = side.filter(|side| self.accepts_source(*side, flow)) else {
             return;
         };
         self.follow_connection(side, flow);
@@ -332,10 +336,10 @@ impl Call {
         }
         match self.dialogs.serve(&mut self.cx, &mut self.media, request) {
             None => {}
-            Some(Served::Bye(index, reason)) => self.receive_bye(index, side, reason),
-            Some(Served::LateBye) => self.hang_up(Hangup::of(side, BYE)),
-            Some(Served::Application(index)) => self.run(|runner| runner.serve(index)),
-            Some(Served::Refer(index)) => self.transferring().refer(index),
+            Some(Delegated::Bye(index, reason)) => self.receive_bye(index, side, reason),
+            Some(Delegated::LateBye) => self.hang_up(Hangup::of(side, BYE)),
+            Some(Delegated::Application(index)) => self.run(|runner| runner.serve(index)),
+            Some(Delegated::Refer(index)) => self.transferring().refer(index),
         }
     }
 
@@ -364,7 +368,7 @@ impl Call {
                 self.attempt_failed(408, None)
             }
             // RFC 5589 §4: a call is transferred once it is established.
-            _ if is_refer => dialogs.answer(cx, index, 603),
+            _ if is_refer => dialogs.respond_with(cx, index, 603),
             Received::Prack => {
                 self.in_early_dialog(index, |ringing| ringing.receive_prack(index, fork, meaning))
             }
@@ -372,16 +376,16 @@ impl Call {
                 self.in_early_dialog(index, |ringing| ringing.offer(index, fork))
             }
             Received::Other if let Some(info) = info => {
-                dialogs.answer(cx, index, 200);
+                dialogs.respond_with(cx, index, 200);
                 if let Some(mut ringing) = self.ringing() {
                     ringing.receive_digit(side, fork, &info.view());
                 }
             }
             Received::Bye | Received::Other | Received::Update { .. } => {
-                dialogs.answer(cx, index, 200)
+                dialogs.respond_with(cx, index, 200)
             }
             // A re-INVITE can't come before the response to the first.
-            _ => dialogs.answer(cx, index, 491),
+            _ => dialogs.respond_with(cx, index, 491),
         }
     }
 
@@ -401,7 +405,7 @@ impl Call {
     }
 
     /// Whether a request may come along this flow: from the leg's own peer, or from another address of its party.
-    fn may_ask(&mut self, side: Side, flow: Flow) -> bool {
+    fn accepts_source(&mut self, side: Side, flow: Flow) -> bool {
         let source = flow.remote.ip();
         if self
             .flow_mut(side)
@@ -481,7 +485,7 @@ impl Call {
     }
 
     /// The caller's answer to the callee's offer is committed: the callee gets it in its ACK.
-    pub(super) fn answer_recorded(&mut self, sdp: &Bytes) {
+    pub(super) fn answer_committed(&mut self, sdp: &Bytes) {
         if self.dialogs.owes_ack() {
             self.acknowledge_callee(sdp);
             if self.cx.is_answered() {
@@ -516,13 +520,13 @@ impl Call {
             self.dialogs.drop_queued(side);
         }
         if self.cx.is_over() {
-            return self.dialogs.answer(&mut self.cx, index, 200);
+            return self.dialogs.respond_with(&mut self.cx, index, 200);
         }
         if self.cx.bye_reason().is_empty() {
             self.cx.set_bye_reason(reason);
         }
         if planted("bye-answered-before-commit") {
-            self.dialogs.answer(&mut self.cx, index, 200);
+            self.dialogs.respond_with(&mut self.cx, index, 200);
         }
         self.hang_up(Hangup::of(side, BYE));
     }
@@ -546,15 +550,15 @@ impl Call {
         };
         let reason = reason_lines(&cancel.message.view());
         dialogs.open_cancel(cx, cancel);
-        match cx.stage() {
-            Stage::Admitting | Stage::Trying => {
+        match cx.state() {
+            CallState::Admitting | CallState::Trying => {
                 cx.set_bye_reason(reason);
                 self.withdraw();
             }
             // Answered once the end is committed: a successor that knows of neither would ring on.
-            Stage::Measuring(_) | Stage::Ending => {}
+            CallState::Measuring(_) | CallState::Ending => {}
             // Too late: the answer stands if it is committed at all, or the call is over (RFC 3261 §9.2).
-            Stage::Confirming | Stage::Answered | Stage::Over | Stage::Gone => {
+            CallState::Confirming | CallState::Answered | CallState::Over | CallState::Gone => {
                 if cx.is_confirming() {
                     invitation.cancel();
                 }

@@ -20,17 +20,17 @@ use record::{
 use sip::Method;
 use trunk::Resources;
 
+use crate::base::call_context::{CallContext, CallState, CallTimer, Waiting};
 use crate::base::hangup::Hangup;
-use crate::base::identity::Identity;
 use crate::base::io::{Arrival, Event, Input, Output, TakePorts};
-use crate::base::scope::{CallTimer, Scope, Stage, Waiting};
+use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::call::connections::ConnectionChecks;
 use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::Abandoned;
 use crate::dialogs::deferred::Deferred;
 use crate::dialogs::exchange::Kind;
-use crate::dialogs::failure_response::Verdict;
+use crate::dialogs::failure_response::FailureResponse;
 use crate::dialogs::{pending_invite, request_order};
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
@@ -44,7 +44,7 @@ use crate::setup::lookup::Lookup;
 use crate::transfer::{Transferring, Transfers};
 use crate::wire::context::Context;
 use crate::wire::description::described;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 /// The longest wait for the relay's statistics at the end of a call.
 const MEASURED_WITHIN: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ const MEASURED_WITHIN: Duration = Duration::from_secs(1);
 /// One call: its legs and their bridge, and whatever makes further legs.
 #[derive(Debug)]
 pub struct Call {
-    cx: Scope,
+    cx: CallContext,
     /// The caller's INVITE, until its final response is acknowledged.
     invitation: Option<Box<Invitation>>,
     /// While callees are tried.
@@ -92,11 +92,11 @@ impl Call {
             secures,
             ..
         } = arrival;
-        let cx = Scope::new(
+        let cx = CallContext::new(
             now,
             wall,
-            Identity::new(context, id, seed, party, flow),
-            Stage::Admitting,
+            CallProfile::new(context, id, seed, party, flow),
+            CallState::Admitting,
         );
         let (used, challenge) = proof.map(|proof| (proof.used, proof.again)).unzip();
         let mut invitation = Box::new(Invitation::new(
@@ -131,11 +131,11 @@ impl Call {
                     key,
                     tenant,
                     facts,
-                    answer,
+                    refusal,
                 } = *refused;
                 let party = cx.caller().clone();
-                let status = answer.status;
-                let reason = answer.text.clone();
+                let status = refusal.status;
+                let reason = refusal.text.clone();
                 let refuse = Refuse {
                     key,
                     party,
@@ -146,7 +146,7 @@ impl Call {
                     started_at: wall,
                     proof: used,
                 };
-                invitation.decide(Verdict::Ours(answer));
+                invitation.decide(FailureResponse::Local(refusal));
                 cx.command(CallCommand::Refuse(Box::new(refuse)), Waiting::Refuse);
             }
         }
@@ -155,7 +155,7 @@ impl Call {
         call
     }
 
-    fn empty(cx: Scope, media: Media) -> Call {
+    fn empty(cx: CallContext, media: Media) -> Call {
         Call {
             cx,
             invitation: None,
@@ -201,7 +201,7 @@ impl Call {
     /// Begins the handling of an input or timer. Gives whether the call still exists.
     fn begin(&mut self, now: Instant, wall: WallTime) -> bool {
         self.cx.set_time(now, wall);
-        if matches!(self.cx.stage(), Stage::Gone) {
+        if matches!(self.cx.state(), CallState::Gone) {
             return false;
         }
         self.dialogs
@@ -269,7 +269,7 @@ impl Call {
                 });
                 cx.report(Event::OneWayAudio(side));
             }
-            Input::Mark(mark) => Media::record_mark(cx, mark),
+            Input::Mark(mark) => Media::propose_mark(cx, mark),
             Input::Forged => cx.note(CdrEvent::SrtpForged), // Packets with a wrong tag: the call stays.
             Input::Quality { ingress, egress } => self.measured(ingress, egress),
             Input::PlaybackFinished(number, was_found) => self.played(number, was_found),
@@ -333,13 +333,13 @@ impl Call {
         self.dialogs.reconnect(&mut self.cx);
         self.dialogs.liveness_timeout(&mut self.cx);
         if let Some(dialer) = &mut self.dialer
-            && let Some(dialled) = dialer.handle_timeout(&mut self.cx, &mut self.media)
+            && let Some(event) = dialer.handle_timeout(&mut self.cx, &mut self.media)
         {
-            self.go_on(Some(dialled), None);
+            self.handle_dialer_events(Some(event), None);
         }
         while let Some(timer) = self.cx.timers().expired(now) {
             match timer {
-                CallTimer::Cancelled => self.conclude_as_cancelled(),
+                CallTimer::Cancelled => self.end_as_cancelled(),
                 CallTimer::MaxDuration => self.hang_up(Hangup::ours("delivery.max_duration")),
                 CallTimer::MediaTimeout => {
                     let is_suspended = self.dialogs.is_checking_liveness()
@@ -380,7 +380,7 @@ impl Call {
 
     /// The next deadline for `handle_timeout`.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        if matches!(self.cx.stage(), Stage::Gone) {
+        if matches!(self.cx.state(), CallState::Gone) {
             return None;
         }
         let deadlines = [
@@ -457,7 +457,7 @@ impl Call {
             Waiting::Services => self.inherit_first_pause(),
             Waiting::Progress(progress) => {
                 if let Some(mut ringing) = self.ringing() {
-                    ringing.progress_recorded(*progress);
+                    ringing.progress_committed(*progress);
                 }
             }
             // The CANCEL, or the BYE that meant one, gets its 200.
@@ -466,17 +466,17 @@ impl Call {
                 self.dialogs.accept_all(&mut self.cx, &Kind::Bye);
             }
             Waiting::Confirm => self.confirmed(),
-            Waiting::DelayedAck(sdp) => self.answer_recorded(&sdp),
-            Waiting::Exchange(number) => self.exchange_recorded(number),
+            Waiting::DelayedAck(sdp) => self.answer_committed(&sdp),
+            Waiting::Exchange(number) => self.exchange_committed(number),
             Waiting::Reinvite(number) => {
-                pending_invite::recorded(&mut self.dialogs, &mut self.cx, number)
+                pending_invite::committed(&mut self.dialogs, &mut self.cx, number)
             }
             Waiting::Advance(side, to) => {
                 self.dialogs
                     .advanced(&mut self.cx, &mut self.media, side, to)
             }
             Waiting::Ports => self.receive_held(),
-            Waiting::Mark(mark) => self.media.mark_recorded(&mut self.cx, mark),
+            Waiting::Mark(mark) => self.media.mark_committed(&mut self.cx, mark),
             Waiting::Described(again) => self.repeat_ok(*again),
             Waiting::Ivr if self.cx.is_active() => self.continue_flow(),
             Waiting::Queue if matches!(outcome, Outcome::Limited(_)) => {
@@ -596,7 +596,8 @@ impl Call {
                     .is_some_and(|services| services.is_busy())
         };
         if self.cx.is_over() && !has_requests && !has_invites && !is_busy() {
-            self.cx.finish(self.dialogs.exchanges().remains(&self.cx));
+            self.cx
+                .finish(self.dialogs.exchanges().cached_responses(&self.cx));
         }
     }
 
@@ -631,21 +632,26 @@ impl Call {
         {
             return;
         }
-        match self.cx.stage() {
+        match self.cx.state() {
             // Wait for the outcome of the proposal in flight before undoing it.
-            Stage::Admitting | Stage::Confirming => self.postponed = Some(Box::new(hangup)),
-            Stage::Answered if self.cx.is_confirming() => self.postponed = Some(Box::new(hangup)),
-            Stage::Trying => {
-                self.give_up();
-                self.conclude(Verdict::Ours(Answer::new(503, hangup.reason)), hangup.by);
+            CallState::Admitting | CallState::Confirming => self.postponed = Some(Box::new(hangup)),
+            CallState::Answered if self.cx.is_confirming() => {
+                self.postponed = Some(Box::new(hangup))
             }
-            Stage::Answered => self.end_answered(hangup),
-            Stage::Measuring(_) | Stage::Ending | Stage::Over | Stage::Gone => {}
+            CallState::Trying => {
+                self.cancel_attempt();
+                self.end_unanswered(
+                    FailureResponse::Local(LocalResponse::new(503, hangup.reason)),
+                    hangup.by,
+                );
+            }
+            CallState::Answered => self.end_answered(hangup),
+            CallState::Measuring(_) | CallState::Ending | CallState::Over | CallState::Gone => {}
         }
     }
 
     fn end_answered(&mut self, hangup: Hangup) {
-        self.cx.enter(Stage::Ending);
+        self.cx.enter(CallState::Ending);
         self.cx.timers().clear_all();
         if self.transfers.is_some() {
             self.transferring().abort();
@@ -675,7 +681,7 @@ impl Call {
         });
         if self.media.release(&mut self.cx) {
             self.cx.set_timer(CallTimer::Unmeasured, MEASURED_WITHIN);
-            self.cx.enter(Stage::Measuring(end));
+            self.cx.enter(CallState::Measuring(end));
         } else {
             self.cx.propose_end(end);
         }
@@ -683,8 +689,8 @@ impl Call {
 
     fn measured(&mut self, ingress: Option<LegQuality>, egress: Option<LegQuality>) {
         // The statistics may come after the time that they were awaited.
-        if matches!(self.cx.stage(), Stage::Measuring(_))
-            && let Stage::Measuring(mut end) = self.cx.enter(Stage::Ending)
+        if matches!(self.cx.state(), CallState::Measuring(_))
+            && let CallState::Measuring(mut end) = self.cx.enter(CallState::Ending)
         {
             let [ingress, egress] = self.media.scored([ingress, egress]);
             end.ingress_quality = ingress;
@@ -696,17 +702,20 @@ impl Call {
 
     /// The status of the failure response to the caller, once it is decided.
     fn final_status(&self) -> Option<u16> {
-        self.invitation.as_ref()?.verdict().map(Verdict::status)
+        self.invitation
+            .as_ref()?
+            .failure()
+            .map(FailureResponse::status)
     }
 
     /// `End` is committed: sends the messages that waited for it.
     fn ended(&mut self) {
-        self.cx.enter(Stage::Over);
+        self.cx.enter(CallState::Over);
         self.cx.timers().clear(CallTimer::Uncommitted);
         self.cx
             .report(Event::Ended(self.final_status().unwrap_or(200)));
         self.leave_attempt();
-        self.send_verdict();
+        self.send_failure();
         // An unacknowledged 200 is still retransmitted to the caller; the BYE follows.
         if self.final_status().is_none() && !self.dialogs.awaits_ack() {
             self.end_setup();

@@ -10,15 +10,15 @@ use machine::{ClusterTime, Instant, WallTime};
 use record::{Attempt, AttemptEnd, CallRecord, Confirm, HangupBy, Phase, Progress, Side};
 use sip::{Framing, OwnedMessage};
 
+use crate::base::call_context::CallTimer;
+use crate::base::call_context::{CallContext, CallState, UnacknowledgedOk, Waiting};
 use crate::base::hangup::Hangup;
-use crate::base::identity::Identity;
 use crate::base::io::TakePorts;
-use crate::base::scope::CallTimer;
-use crate::base::scope::{OkAgain, Scope, Stage, Waiting};
+use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::call::Call;
 use crate::dialogs::abandoned::Abandoned;
-use crate::dialogs::failure_response::Verdict;
+use crate::dialogs::failure_response::FailureResponse;
 use crate::dialogs::{Dialogs, pending_invite};
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
@@ -27,7 +27,7 @@ use crate::setup::dialer::Dialer;
 use crate::setup::invitation::Invitation;
 use crate::wire::context::Context;
 use crate::wire::description::described;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 impl Call {
     /// Restores a call from its committed record. A callee not known to be ringing gets the same INVITE again; an
@@ -41,7 +41,12 @@ impl Call {
         record: &CallRecord,
         ports: &mut dyn TakePorts,
     ) -> Call {
-        let mut cx = Scope::new(now, wall, Identity::restore(context, record), Stage::Trying);
+        let mut cx = CallContext::new(
+            now,
+            wall,
+            CallProfile::restore(context, record),
+            CallState::Trying,
+        );
         cx.restore_events(&record.events);
         let invite = OwnedMessage::parse(record.admit.invite.clone(), Framing::Datagram).ok();
         let invitation = invite.as_ref().map(|invite| {
@@ -70,24 +75,24 @@ impl Call {
                     dialer.restore(record);
                 }
                 call.invitation = invitation;
-                if call.cx.is_stranded(record) {
+                if call.cx.is_from_another_home(record) {
                     call.media.find_ports(&call.cx, record, ports);
-                    call.media.pass_versions(record, time);
-                    call.restore_stranded(record, *cancelled);
+                    call.media.advance_versions(record, time);
+                    call.restore_from_another_home(record, *cancelled);
                 } else {
                     // The INVITE is resent unchanged, so it needs the same ports.
                     if let Some(known) = &record.admit.ports {
                         ports.keep(known);
                     }
                     call.restore_ringing(time, record, early, *cancelled);
-                    call.media.pass_versions(record, time);
+                    call.media.advance_versions(record, time);
                     call.keep_ringing(time, record);
                 }
             }
             Phase::Answered { confirm, acked } => {
                 let has_other_ports = call.media.find_ports(&call.cx, record, ports);
                 call.dialogs = Dialogs::restore(&mut call.cx, time, record, confirm);
-                call.media.pass_versions(record, time);
+                call.media.advance_versions(record, time);
                 if !acked {
                     call.invitation = invitation;
                 }
@@ -154,15 +159,15 @@ impl Call {
             ringing.restore(record, early);
         }
         if cancelled {
-            self.give_up();
-            self.conclude_cancelled();
+            self.cancel_attempt();
+            self.finish_cancel();
         }
         self.check_restored_ringing(last_progress.is_some());
     }
 
-    /// Begins the current attempt of a record again, under its own number. `rings` is an early dialog of it.
-    fn resume_attempt(&mut self, record: &CallRecord, rings: Option<&DialogState>) {
-        self.dial(|dialer, cx, media| dialer.resume(cx, media, record, rings));
+    /// Begins the current attempt of a record again, under its own number. `early_dialog` is one of its dialogs.
+    fn resume_attempt(&mut self, record: &CallRecord, early_dialog: Option<&DialogState>) {
+        self.dial(|dialer, cx, media| dialer.resume(cx, media, record, early_dialog));
     }
 
     fn restore_answered(
@@ -179,9 +184,9 @@ impl Call {
             invitation,
             ..
         } = self;
-        cx.enter(Stage::Answered);
+        cx.enter(CallState::Answered);
         cx.limit_duration(record.admit.plan.max_duration, lasted);
-        let strays = dialogs.find_strays(cx, media);
+        let to_rehome = dialogs.legs_to_rehome(cx, media);
         let has_expired = !acked && lasted >= cx.times().give_up();
         if has_expired {
             *invitation = None;
@@ -201,7 +206,7 @@ impl Call {
                 &confirm.ingress.dialog,
                 &media.ours(Side::Ingress),
             );
-            again = Some(Box::new(OkAgain {
+            again = Some(Box::new(UnacknowledgedOk {
                 bytes,
                 lasted,
                 at: cx.now(),
@@ -214,7 +219,7 @@ impl Call {
         if has_other_ports && let Some(caller) = dialogs.legs().get(Side::Ingress) {
             media.propose_ports(cx, caller.flow().local, Waiting::Lazy);
         }
-        let mut commits_first = media.is_anchored() && strays != Sides::default();
+        let mut commits_first = media.is_anchored() && to_rehome != Sides::default();
         if planted("moved-sdp-uncommitted") {
             commits_first = false;
         }
@@ -235,16 +240,16 @@ impl Call {
             // RFC 3261 §13.3.1.4: a caller that never acknowledged is sent BYE.
             return self.hang_up(Hangup::ours("no ACK"));
         }
-        self.resume_legs(record, confirm, (acked, lasted), strays);
+        self.resume_legs(record, confirm, (acked, lasted), to_rehome);
     }
 
-    /// Checks the peers of a restored call, completes its pending re-INVITE, and moves the `strays` to this home.
+    /// Checks the peers of a restored call, completes its pending re-INVITE, and moves the `to_rehome` to this home.
     fn resume_legs(
         &mut self,
         record: &CallRecord,
         confirm: &Confirm,
         (acked, lasted): (bool, Duration),
-        strays: Sides<bool>,
+        to_rehome: Sides<bool>,
     ) {
         let Call {
             cx, media, dialogs, ..
@@ -259,7 +264,7 @@ impl Call {
             .answered_at
             .0
             .saturating_add(i64::try_from(known.as_millis()).unwrap_or(0));
-        dialogs.check_liveness(cx, WallTime(last_alive), strays);
+        dialogs.check_liveness(cx, WallTime(last_alive), to_rehome);
         dialogs.follow_bindings(
             cx,
             media,
@@ -281,9 +286,9 @@ impl Call {
             cx.set_timer(CallTimer::Fallback, wait);
         }
         if !confirm.delayed_offer {
-            dialogs.ask_for_description(cx, media);
+            dialogs.request_sdp(cx, media);
         }
-        if let Some(hangup) = dialogs.begin_rehoming(cx, media, strays, !acked) {
+        if let Some(hangup) = dialogs.begin_rehoming(cx, media, to_rehome, !acked) {
             self.hang_up(hangup);
         }
     }
@@ -335,7 +340,7 @@ impl Call {
     ///
     /// The callee's responses go to the lost address. So the old INVITE is cancelled, and the next target rings, or the
     /// caller gets 503. The caller's INVITE is answered from this home: a response needs only its Via (RFC 3261 §18.2.2).
-    fn restore_stranded(&mut self, record: &CallRecord, cancelled: bool) {
+    fn restore_from_another_home(&mut self, record: &CallRecord, cancelled: bool) {
         let Call {
             cx,
             media,
@@ -350,17 +355,17 @@ impl Call {
         if planted("rehomed-before-the-attempt") {
             media.propose_ports(cx, invitation.flow().local, Waiting::Lazy);
         }
-        dialogs.cancel_stray(cx, record);
+        dialogs.cancel_previous_invite(cx, record);
         if cancelled {
-            return self.conclude_as_cancelled();
+            return self.end_as_cancelled();
         }
         let Some(next) = record
             .attempts
             .last()
             .and_then(|attempt| dialer.next_target(cx, attempt.target, 503, false))
         else {
-            return self.conclude(
-                Verdict::Ours(Answer::new(503, "the node of this call is lost")),
+            return self.end_unanswered(
+                FailureResponse::Local(LocalResponse::new(503, "the node of this call is lost")),
                 HangupBy::System,
             );
         };
@@ -381,7 +386,7 @@ impl Call {
 
     /// The caller's 200 is repeated for what is left of 64·T1. In a call that ends meanwhile too: its caller gets no BYE
     /// before its ACK (RFC 3261 §15).
-    pub(super) fn repeat_ok(&mut self, again: OkAgain) {
+    pub(super) fn repeat_ok(&mut self, again: UnacknowledgedOk) {
         let Some(invitation) = &mut self.invitation else {
             return;
         };

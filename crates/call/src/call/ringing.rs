@@ -8,17 +8,17 @@ use sip::{Message, OwnedMessage};
 use thiserror::Error;
 use transaction::ClientInput;
 
+use crate::base::call_context::{CallContext, CallState, CallTimer, Waiting};
 use crate::base::hangup::Hangup;
 use crate::base::io::{Event, Findings, HostFailure};
-use crate::base::scope::{CallTimer, Scope, Stage, Waiting};
 use crate::call::Call;
-use crate::dialogs::failure_response::Verdict;
+use crate::dialogs::failure_response::FailureResponse;
 use crate::media::Media;
 use crate::setup::admission::record_answer_tag;
-use crate::setup::dialer::{Dialer, Dialled};
+use crate::setup::dialer::{Dialer, DialerEvent};
 use crate::setup::early::with_tag;
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 impl Call {
     /// Whether targets are being called, for the caller's INVITE or for a flow.
@@ -34,9 +34,9 @@ impl Call {
             .is_some_and(|invitation| invitation.is_cancelled())
     }
 
-    pub(super) fn send_verdict(&mut self) {
+    pub(super) fn send_failure(&mut self) {
         if let Some(invitation) = &mut self.invitation {
-            invitation.send_verdict(&mut self.cx);
+            invitation.send_failure(&mut self.cx);
         }
     }
 
@@ -55,22 +55,22 @@ impl Call {
             );
             return;
         };
-        let answer = match outcome {
+        let refusal = match outcome {
             Outcome::Target(target) => return self.begin_calling(target),
             Outcome::Limited(limited) => {
-                let answer = dialer.limited(cx, &limited);
-                cx.report(Event::Refused(answer.status));
-                answer
+                let refusal = dialer.limited(cx, &limited);
+                cx.report(Event::Refused(refusal.status));
+                refusal
             }
             Outcome::Merged => reject::merged(),
-            Outcome::Refused(status) => Answer::new(status, "said before"),
+            Outcome::Refused(status) => LocalResponse::new(status, "said before"),
             Outcome::Duplicate(_) if planted("copy-answered") => reject::merged(),
             // Its nonce was used by another INVITE meanwhile. No call and no record: it may authenticate again.
             Outcome::Replayed => reject::replayed(invitation.challenge()),
             // Another call has this INVITE, or the home is another node's: send nothing.
             Outcome::Duplicate(_) | Outcome::Stale | Outcome::Done => return self.end_silently(),
         };
-        self.refused(Some(answer));
+        self.refused(Some(refusal));
     }
 
     fn begin_calling(&mut self, target: u16) {
@@ -85,12 +85,12 @@ impl Call {
         };
         cx.timers().clear(CallTimer::Uncommitted);
         cx.report(Event::Admitted);
-        cx.enter(Stage::Trying);
+        cx.enter(CallState::Trying);
         cx.propose_first_events();
-        if let Some(verdict) = invitation.verdict() {
+        if let Some(failure) = invitation.failure() {
             // The commit was overdue, and the caller has been sent a failure response.
-            let status = verdict.status();
-            let reason = verdict.reason();
+            let status = failure.status();
+            let reason = failure.reason();
             cx.await_commit();
             return self.end(status, reason, HangupBy::System, None);
         }
@@ -98,10 +98,13 @@ impl Call {
         let postponed = self.postponed.take();
         if invitation.is_cancelled() {
             // The CANCEL overtook the commit: no INVITE goes out at all (RFC 3261 §9.2).
-            return self.conclude_as_cancelled();
+            return self.end_as_cancelled();
         }
         if let Some(hangup) = postponed {
-            return self.conclude(Verdict::Ours(Answer::new(503, hangup.reason)), hangup.by);
+            return self.end_unanswered(
+                FailureResponse::Local(LocalResponse::new(503, hangup.reason)),
+                hangup.by,
+            );
         }
         // After slow lookups, the first attempt starts when their results are committed.
         if let Some(dialer) = &mut self.dialer
@@ -128,7 +131,7 @@ impl Call {
     }
 
     /// Sends the refusal of a call that was not admitted: this one, or the one that `Refuse` has committed.
-    pub(super) fn refused(&mut self, answer: Option<Answer>) {
+    pub(super) fn refused(&mut self, refusal: Option<LocalResponse>) {
         let Call {
             cx,
             media,
@@ -140,17 +143,17 @@ impl Call {
             return;
         };
         cx.timers().clear(CallTimer::Uncommitted);
-        cx.enter(Stage::Over);
+        cx.enter(CallState::Over);
         media.release(cx);
-        match answer {
-            Some(answer) => invitation.decide(Verdict::Ours(answer)),
+        match refusal {
+            Some(refusal) => invitation.decide(FailureResponse::Local(refusal)),
             None => {
-                if let Some(verdict) = invitation.verdict() {
-                    cx.report(Event::Refused(verdict.status()));
+                if let Some(failure) = invitation.failure() {
+                    cx.report(Event::Refused(failure.status()));
                 }
             }
         }
-        invitation.send_verdict(cx);
+        invitation.send_failure(cx);
     }
 
     fn start_attempt(&mut self, target: u16) {
@@ -160,34 +163,36 @@ impl Call {
     /// Takes a step with the dialer, and acts on its result.
     pub(super) fn dial(
         &mut self,
-        step: impl FnOnce(&mut Dialer, &mut Scope, &mut Media) -> Option<Dialled>,
+        step: impl FnOnce(&mut Dialer, &mut CallContext, &mut Media) -> Option<DialerEvent>,
     ) {
-        let dialled = self
+        let event = self
             .dialer
             .as_mut()
             .and_then(|dialer| step(dialer, &mut self.cx, &mut self.media));
-        self.go_on(dialled, None);
+        self.handle_dialer_events(event, None);
     }
 
     /// Acts on a result of the dialer, and on those that follow. `response` was just passed to its transaction.
-    pub(super) fn go_on(
+    pub(super) fn handle_dialer_events(
         &mut self,
-        mut first: Option<Dialled>,
+        mut first: Option<DialerEvent>,
         mut response: Option<(OwnedMessage, Flow)>,
     ) {
-        while let Some(dialled) = first
+        while let Some(event) = first
             .take()
             .or_else(|| self.dialer.as_mut()?.poll(&mut self.cx, &mut self.media))
         {
-            match dialled {
-                Dialled::Response(status) => {
+            match event {
+                DialerEvent::Response(status) => {
                     if let Some((message, flow)) = response.take() {
                         self.attempt_answered(status, message, flow);
                     }
                 }
-                Dialled::Failed(status) => self.attempt_failed(status, None),
-                Dialled::Refuse(answer) => self.conclude(Verdict::Ours(answer), HangupBy::System),
-                Dialled::Flow => self.begin_application(),
+                DialerEvent::Failed(status) => self.attempt_failed(status, None),
+                DialerEvent::Refuse(refusal) => {
+                    self.end_unanswered(FailureResponse::Local(refusal), HangupBy::System)
+                }
+                DialerEvent::Flow => self.begin_application(),
             }
         }
     }
@@ -271,7 +276,7 @@ impl Call {
             cx.report(Event::ContactSilent { host, is_probed });
         }
         if is_cancelled {
-            return self.conclude_as_cancelled();
+            return self.end_as_cancelled();
         }
         match dialer.try_next(
             cx,
@@ -280,14 +285,14 @@ impl Call {
             dialogs.early().len() > 0,
             application.is_some(),
         ) {
-            Some(verdict) => {
+            Some(failure) => {
                 if let Some(application) = application {
                     application.attempt_ended(AttemptEnd {
                         status,
                         at: cx.wall(),
                     });
                 }
-                self.conclude(verdict, HangupBy::Callee);
+                self.end_unanswered(failure, HangupBy::Callee);
             }
             None if planted("invite-before-attempt") => {
                 let proposed = cx.waiting().find_map(|waiting| {
@@ -338,7 +343,7 @@ impl Call {
             Outcome::Target(target) => {
                 dialer.granted();
                 if self.is_cancelled() {
-                    self.conclude_as_cancelled()
+                    self.end_as_cancelled()
                 } else {
                     self.start_attempt(target)
                 }
@@ -347,8 +352,8 @@ impl Call {
             Outcome::Limited(limited) if was_redirected && !limited.egress => {
                 self.cx.note(CdrEvent::RedirectUnauthorized);
                 let recorded = Some(dialer.limited(&self.cx, &limited).text);
-                self.conclude(
-                    Verdict::Ours(Answer {
+                self.end_unanswered(
+                    FailureResponse::Local(LocalResponse {
                         recorded,
                         ..reject::unreached(302)
                     }),
@@ -356,8 +361,8 @@ impl Call {
                 );
             }
             Outcome::Limited(limited) => {
-                let answer = dialer.limited(&self.cx, &limited);
-                self.conclude(Verdict::Ours(answer), HangupBy::System);
+                let refusal = dialer.limited(&self.cx, &limited);
+                self.end_unanswered(FailureResponse::Local(refusal), HangupBy::System);
             }
             _ => self.end_silently(),
         }
@@ -382,9 +387,9 @@ impl Call {
         }
     }
 
-    /// Proposes the end of an unanswered call; `verdict` is sent to the caller after the commit. If the application is
+    /// Proposes the end of an unanswered call; `failure` is sent to the caller after the commit. If the application is
     /// dialling, it goes on instead.
-    pub(super) fn conclude(&mut self, verdict: Verdict, by: HangupBy) {
+    pub(super) fn end_unanswered(&mut self, failure: FailureResponse, by: HangupBy) {
         let is_step = self
             .application
             .as_ref()
@@ -403,22 +408,25 @@ impl Call {
         if self.cx.has_ended() {
             return;
         }
-        let status = verdict.status();
-        let reason = verdict.reason();
-        invitation.decide(verdict);
+        let status = failure.status();
+        let reason = failure.reason();
+        invitation.decide(failure);
         self.cx.await_commit();
         self.end(status, reason, by, None);
         if planted("refusal-before-commit") {
-            self.send_verdict();
+            self.send_failure();
         }
     }
 
-    pub(super) fn conclude_as_cancelled(&mut self) {
-        self.conclude(Verdict::Ours(reject::cancelled()), HangupBy::Caller);
+    pub(super) fn end_as_cancelled(&mut self) {
+        self.end_unanswered(
+            FailureResponse::Local(reject::cancelled()),
+            HangupBy::Caller,
+        );
     }
 
     /// The caller gave up (RFC 3261 §9.2): the INVITE is cancelled, as soon as that is allowed.
-    pub(super) fn give_up(&mut self) {
+    pub(super) fn cancel_attempt(&mut self) {
         if let Some(invitation) = &mut self.invitation {
             invitation.cancel();
         }
@@ -427,22 +435,22 @@ impl Call {
             invite.handle(self.cx.now(), ClientInput::Cancel);
         }
         if self.cx.is_trying() {
-            self.go_on(None, None);
+            self.handle_dialer_events(None, None);
         }
     }
 
     /// The caller withdrew its INVITE: cancels the attempt, and the caller gets 487.
     pub(super) fn withdraw(&mut self) {
-        self.give_up();
+        self.cancel_attempt();
         self.cx
             .propose(Change::Cancel(self.cx.wall()), Waiting::Cancel);
-        self.conclude_cancelled();
+        self.finish_cancel();
     }
 
     /// Sends 487 to a caller that cancelled: at once if the callee has not responded, else when the callee confirms the
     /// CANCEL, and after half of T1 at most (RFC 3261 §9.2). That round trip keeps the call in its record, so that a successor
     /// can end an answer that has crossed the CANCEL.
-    pub(super) fn conclude_cancelled(&mut self) {
+    pub(super) fn finish_cancel(&mut self) {
         if !self.cx.is_trying() {
             return;
         }
@@ -454,7 +462,7 @@ impl Call {
             self.cx
                 .set_timer(CallTimer::Cancelled, self.cx.times().t1 / 2);
         } else {
-            self.conclude_as_cancelled();
+            self.end_as_cancelled();
         }
     }
 
@@ -471,7 +479,7 @@ impl Call {
         else {
             return;
         };
-        let (answer, by) = match dialer.open_attempt() {
+        let (refusal, by) = match dialer.open_attempt() {
             // Too late: it was given up for another target, or the call is over. ACK and BYE follow the commit.
             attempt if attempt.is_none() || cx.has_ended() => {
                 dialer.fail(cx, Some(Box::new(ok)));
@@ -483,13 +491,13 @@ impl Call {
             _ if !dialogs.early().may_answer(&ok.view()) => return dialer.hold(ok, flow),
             _ => match self.connect(&ok.view(), flow) {
                 Ok(()) => return,
-                Err(error) => (Answer::new(502, error.to_string()), HangupBy::System),
+                Err(error) => (LocalResponse::new(502, error.to_string()), HangupBy::System),
             },
         };
         if let Some(dialer) = &mut self.dialer {
             dialer.fail(&self.cx, Some(Box::new(ok)));
         }
-        self.conclude(Verdict::Ours(answer), by);
+        self.end_unanswered(FailureResponse::Local(refusal), by);
     }
 
     /// Bridges the caller to the callee that has answered, and proposes that.
@@ -566,7 +574,7 @@ impl Call {
             .expect("an answer ends the dialling")
             .finish();
         if self.cx.is_trying() {
-            self.cx.enter(Stage::Confirming);
+            self.cx.enter(CallState::Confirming);
         }
         self.dialogs
             .propose_confirm(&mut self.cx, &self.media, attempt, status);
@@ -593,7 +601,7 @@ impl Call {
         if cx.has_ended() {
             return;
         }
-        cx.enter(Stage::Answered);
+        cx.enter(CallState::Answered);
         cx.timers().clear(CallTimer::Uncommitted);
         // A callee that has answered takes the application's end of the bridge.
         let mut replaced = if dialogs.legs().has_application() {
@@ -615,7 +623,7 @@ impl Call {
         dialogs.hold_ack();
         if !dialogs.owes_ack() {
             self.acknowledge_callee(&Bytes::new());
-            self.dialogs.ask_for_description(&mut self.cx, &self.media);
+            self.dialogs.request_sdp(&mut self.cx, &self.media);
         }
         match &mut self.invitation {
             // The caller has acknowledged the answer of the application.
@@ -627,7 +635,7 @@ impl Call {
                     .dialog(Side::Ingress)
                     .is_some_and(Dialog::is_ended) =>
             {
-                invitation.decide(Verdict::Ours(reject::cancelled()));
+                invitation.decide(FailureResponse::Local(reject::cancelled()));
             }
             Some(_) => self.send_ok(),
         }
@@ -665,19 +673,19 @@ impl Call {
             && self.dialogs.early_mut().pump(&mut self.cx, flow)
         {
             // RFC 3262 §3: a caller that never sends PRACK gets 5xx.
-            self.give_up();
-            self.conclude(
-                Verdict::Ours(Answer::new(504, "no PRACK")),
+            self.cancel_attempt();
+            self.end_unanswered(
+                FailureResponse::Local(LocalResponse::new(504, "no PRACK")),
                 HangupBy::System,
             );
         }
-        self.go_on(None, None);
+        self.handle_dialer_events(None, None);
         let expires = self
             .invitation
             .as_mut()
             .is_some_and(|invitation| invitation.expires(self.cx.now()));
         if expires
-            && matches!(self.cx.stage(), Stage::Admitting | Stage::Trying)
+            && matches!(self.cx.state(), CallState::Admitting | CallState::Trying)
             && self.dialer.is_some()
         {
             self.withdraw();
@@ -696,25 +704,25 @@ impl Call {
                 .dialogs
                 .dialog(Side::Ingress)
                 .is_some_and(Dialog::is_ended);
-        let (answer, by) = if has_left {
+        let (refusal, by) = if has_left {
             (reject::cancelled(), HangupBy::Caller)
         } else {
             (reject::no_quorum(self.cx.draw()), HangupBy::System)
         };
-        match (self.cx.stage(), &mut self.invitation) {
+        match (self.cx.state(), &mut self.invitation) {
             // If the admission commits later, the caller is gone and no callee may ring.
-            (Stage::Admitting, Some(invitation)) if invitation.verdict().is_none() => {
-                invitation.decide(Verdict::Ours(answer))
+            (CallState::Admitting, Some(invitation)) if invitation.failure().is_none() => {
+                invitation.decide(FailureResponse::Local(refusal))
             }
             // A flow was dialling for the answered caller, who gets BYE.
-            (Stage::Answered, _) => {
+            (CallState::Answered, _) => {
                 let hangup = self
                     .postponed
                     .take()
                     .map_or_else(|| Hangup::ours("no quorum"), |hangup| *hangup);
                 self.end_answered(hangup);
             }
-            (Stage::Trying | Stage::Confirming, Some(_)) => {
+            (CallState::Trying | CallState::Confirming, Some(_)) => {
                 self.application = None;
                 if self.cx.is_confirming() {
                     // The callee's 2xx is known by the leg from here on. Its ACK waits for the commit (RFC 3261 §15).
@@ -724,13 +732,13 @@ impl Call {
                     self.dialogs
                         .send_bye(&mut self.cx, Side::Egress, "no quorum".into());
                 }
-                self.conclude(Verdict::Ours(answer), by);
+                self.end_unanswered(FailureResponse::Local(refusal), by);
             }
             // The final response is decided, if there is one, and the `End` that carries it is in flight.
             _ => {}
         }
         self.cx.timers().clear(CallTimer::Uncommitted);
-        self.send_verdict();
+        self.send_failure();
     }
 }
 

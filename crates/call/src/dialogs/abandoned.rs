@@ -11,8 +11,8 @@ use sip::{Message, Method, Name, OwnedMessage, Writer};
 use transaction::Output as Tx;
 use trunk::Party;
 
-use crate::base::identity::Identity;
-use crate::base::scope::Scope;
+use crate::base::call_context::CallContext;
+use crate::base::profile::CallProfile;
 use crate::dialogs::exchange::Response;
 use crate::dialogs::invite::ClientInvite;
 use crate::wire::challenge::AccountAt;
@@ -32,7 +32,7 @@ pub(crate) struct AbandonedInvite {
 
 impl AbandonedInvite {
     /// Sends what is due. Gives whether a new final response was delivered.
-    fn pump(&mut self, cx: &mut Scope) -> bool {
+    fn pump(&mut self, cx: &mut CallContext) -> bool {
         let mut is_final = false;
         while let Some(output) = self.invite.poll(cx, self.is_last) {
             is_final |= matches!(output, Tx::Deliver { status: 200.. });
@@ -47,18 +47,18 @@ pub(crate) struct Abandoned {
     /// INVITEs that still have a client transaction.
     invites: Vec<AbandonedInvite>,
     /// Attempts that a previous owner ended.
-    left: Box<[Left]>,
+    past: Box<[PastAttempt]>,
 }
 
 impl Abandoned {
     pub fn restore(record: &CallRecord, resources: &trunk::Resources) -> Abandoned {
         Abandoned {
             invites: Vec::new(),
-            left: Left::of(record, resources),
+            past: PastAttempt::of(record, resources),
         }
     }
 
-    pub fn push(&mut self, cx: &mut Scope, mut invite: AbandonedInvite) {
+    pub fn push(&mut self, cx: &mut CallContext, mut invite: AbandonedInvite) {
         invite.pump(cx);
         self.invites.push(invite);
     }
@@ -84,7 +84,7 @@ impl Abandoned {
             .min()
     }
 
-    pub fn handle_timeout(&mut self, cx: &mut Scope) {
+    pub fn handle_timeout(&mut self, cx: &mut CallContext) {
         for abandoned in &mut self.invites {
             abandoned.invite.handle_timeout(cx);
             abandoned.pump(cx);
@@ -95,7 +95,7 @@ impl Abandoned {
     /// the INVITE and the flow on which to send ACK and BYE.
     pub fn receive(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         response: &Message<'_>,
         of: &Response<'_>,
         flow: Flow,
@@ -126,7 +126,7 @@ impl Abandoned {
     /// retransmits the response until it receives one (RFC 3261 §17.1.1.3, §17.2.1).
     pub fn refused_again(
         &self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         refusal: &Message<'_>,
         branch: &[u8],
         cseq: u32,
@@ -135,10 +135,10 @@ impl Abandoned {
         if planted("redirect-ack-forgotten") {
             return;
         }
-        let left = (0..)
-            .zip(&self.left)
+        let past = (0..)
+            .zip(&self.past)
             .find(|(number, _)| cx.attempt_branch(*number) == branch);
-        let Some((_, Left { uri, routes, .. })) = left else {
+        let Some((_, PastAttempt { uri, routes, .. })) = past else {
             return;
         };
         let flow = cx.flow_here(flow).unwrap_or(flow);
@@ -159,12 +159,12 @@ impl Abandoned {
             .copy(refusal, Name::CallId);
         writer.cseq(cseq, Method::Ack).end();
         let ack = Bytes::from(out);
-        cx.remain(refusal, flow, ack.clone());
+        cx.cache_response(refusal, flow, ack.clone());
         cx.send(flow, ack);
     }
 
     /// The account that we use at a callee whose 2xx came too late.
-    pub fn account(&self, identity: &Identity, call_id: &[u8]) -> Option<AccountAt> {
+    pub fn account(&self, profile: &CallProfile, call_id: &[u8]) -> Option<AccountAt> {
         let has_call_id = |abandoned: &&AbandonedInvite| {
             abandoned
                 .invite
@@ -177,26 +177,26 @@ impl Abandoned {
             return abandoned.account.clone();
         }
         let (_, attempt) = (0..)
-            .zip(&self.left)
-            .find(|(number, _)| identity.egress_call_id(*number) == *call_id)?;
+            .zip(&self.past)
+            .find(|(number, _)| profile.egress_call_id(*number) == *call_id)?;
         attempt.account.clone()
     }
 }
 
 /// An attempt that a previous owner ended, with the fields needed to acknowledge its failure response.
 #[derive(Debug)]
-struct Left {
+struct PastAttempt {
     uri: String,
     routes: Vec<String>,
     account: Option<AccountAt>,
 }
 
-impl Left {
+impl PastAttempt {
     /// The attempts in a call record, by number. Includes the ringing one: a new owner that cannot resolve its host
     /// name moves on to the next target and has no transaction for it.
-    fn of(record: &CallRecord, resources: &trunk::Resources) -> Box<[Left]> {
+    fn of(record: &CallRecord, resources: &trunk::Resources) -> Box<[PastAttempt]> {
         let answered = usize::from(matches!(record.phase, Phase::Answered { .. }));
-        let left = record
+        let past = record
             .attempts
             .iter()
             .take(record.attempts.len().saturating_sub(answered))
@@ -210,12 +210,12 @@ impl Left {
                     (Party::Gateway { name }, None) => Some(AccountAt::first(name)),
                     (Party::Trunk { .. }, None) => None,
                 };
-                Left {
+                PastAttempt {
                     uri: tried.uri.clone(),
                     routes,
                     account,
                 }
             });
-        left.collect()
+        past.collect()
     }
 }

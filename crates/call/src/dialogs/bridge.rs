@@ -8,10 +8,10 @@ use sdp::Session;
 use sip::{Message, Method, Name};
 use transaction::{ClientInput, Output as Tx};
 
-use crate::base::identity::Identity;
-use crate::base::scope::Scope;
+use crate::base::call_context::CallContext;
+use crate::base::profile::CallProfile;
 use crate::dialogs::any_transaction::Client;
-use crate::dialogs::exchange::{Asked, Exchange, Incoming, Kind, Sent, Step};
+use crate::dialogs::exchange::{Exchange, Incoming, Kind, ReceivedRequest, SentRequest, Step};
 use crate::dialogs::invite::start_cancel;
 use crate::dialogs::message::{Request, reason_lines, sdp_body};
 use crate::dialogs::{Dialogs, Queued, connected, pending_invite};
@@ -19,10 +19,10 @@ use crate::media::security::SdpRole;
 use crate::media::{Media, digits};
 use crate::wire::description::{described, description, only_moves};
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 /// A request that the dialogs leave to the call, with its exchange.
-pub(crate) enum Served {
+pub(crate) enum Delegated {
     /// BYE, with the header lines that pass to the other leg.
     Bye(usize, Vec<u8>),
     /// A BYE that a later request overtook. It is rejected (RFC 3261 §12.2.2), but its sender has left (§15.1.1).
@@ -37,10 +37,10 @@ impl Dialogs {
     /// Gives a new request to the dialog of its leg, and serves it.
     pub fn serve(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         request: Incoming,
-    ) -> Option<Served> {
+    ) -> Option<Delegated> {
         let message = request.message.clone();
         let side = request.side;
         let flow = request.flow;
@@ -61,31 +61,31 @@ impl Dialogs {
             Err(reject @ Reject::OutOfOrder { .. }) if method == Method::Bye => {
                 self.reject(cx, index, &reject);
                 self.dialog_mut(side)?.end();
-                return Some(Served::LateBye);
+                return Some(Delegated::LateBye);
             }
             // PRACK is not allowed for this party, whether or not it matches an 18x.
             _ if method == Method::Prack && !cx.is_served(side, &view) => {
-                self.answer(cx, index, 405)
+                self.respond_with(cx, index, 405)
             }
             Err(reject) => self.reject(cx, index, &reject),
             Ok(Received::Bye) => {
-                return Some(Served::Bye(index, cx.bridged_lines(&view, side.other())));
+                return Some(Delegated::Bye(index, cx.bridged_lines(&view, side.other())));
             }
-            Ok(Received::Prack) => self.answer(cx, index, 200),
+            Ok(Received::Prack) => self.respond_with(cx, index, 200),
             Ok(_) if cx.has_ended() => self.reject(cx, index, &Reject::NoSuchDialog),
             // It has waited for the commit of the answer for too long.
             Ok(_) if !cx.is_answered() => {
                 self.reject(cx, index, &Reject::OfferPending { retry_after_s: 1 })
             }
             Ok(_) if matches!(method, Method::Options | Method::Cancel | Method::Ack) => {
-                self.answer(cx, index, 200)
+                self.respond_with(cx, index, 200)
             }
             Ok(_) if let Some(press) = media.convert_info(cx, side, &view) => {
                 cx.relay(press);
-                self.answer(cx, index, 200);
+                self.respond_with(cx, index, 200);
             }
             Ok(_) if method == Method::Refer && cx.may_transfer(side) => {
-                return Some(Served::Refer(index));
+                return Some(Delegated::Refer(index));
             }
             // The settings of a target that rings do not concern the caller's dialog with the application.
             Ok(_)
@@ -93,10 +93,10 @@ impl Dialogs {
                     && !cx.is_served(side, &view)
                     && !is_own_digit(cx, side, &view) =>
             {
-                self.answer(cx, index, 405)
+                self.respond_with(cx, index, 405)
             }
             Ok(_) if !self.legs.has_application() && !cx.serves(&view) => {
-                self.answer(cx, index, 405)
+                self.respond_with(cx, index, 405)
             }
             Ok(Received::Invite { .. } | Received::Update { .. })
                 if self.is_refresh(media, side, &view) =>
@@ -105,10 +105,10 @@ impl Dialogs {
                 let lines = connected::note(cx, &view, side);
                 self.send_identity(cx, media, side.other(), lines);
             }
-            Ok(_) if self.legs.has_application() => return Some(Served::Application(index)),
+            Ok(_) if self.legs.has_application() => return Some(Delegated::Application(index)),
             Ok(_) => {
                 connected::note(cx, &view, side);
-                self.send_on(cx, media, index);
+                self.relay_request(cx, media, index);
             }
         }
         None
@@ -136,18 +136,18 @@ impl Dialogs {
     }
 
     /// Commits a session refresh, or a change that the application has accepted. The 2xx follows with our current SDP.
-    pub fn refresh_locally(&mut self, cx: &mut Scope, media: &mut Media, index: usize) {
+    pub fn refresh_locally(&mut self, cx: &mut CallContext, media: &mut Media, index: usize) {
         let Some(Exchange {
             kind,
-            asked: Some(asked),
+            received: Some(received),
             ..
         }) = self.exchanges.get_mut(index)
         else {
             debug_assert!(false, "a refresh is a request that was received");
             return;
         };
-        let side = asked.side;
-        let offer = described(&asked.request);
+        let side = received.side;
+        let offer = described(&received.request);
         let Some(leg) = self.legs.get_mut(side) else {
             return;
         };
@@ -156,7 +156,7 @@ impl Dialogs {
             media.received(side, &offer);
             leg.known_at = leg.flow.local;
         }
-        asked.decided = true;
+        received.decided = true;
         leg.dialog.responded(cx.now(), kind.method(), 200, has_sdp);
         let waiting = self.await_step(
             index,
@@ -171,7 +171,7 @@ impl Dialogs {
     }
 
     /// Sends the request of an exchange on to the far leg.
-    pub fn send_on(&mut self, cx: &mut Scope, media: &mut Media, index: usize) {
+    pub fn relay_request(&mut self, cx: &mut CallContext, media: &mut Media, index: usize) {
         let Some(exchange) = self
             .exchanges
             .get(index)
@@ -179,10 +179,12 @@ impl Dialogs {
         else {
             return;
         };
-        let Some(asked) = &exchange.asked else { return };
+        let Some(received) = &exchange.received else {
+            return;
+        };
         let number = exchange.number;
-        let far = asked.side.other();
-        let request = asked.request.clone();
+        let far = received.side.other();
+        let request = received.request.clone();
         let view = request.view();
         let offer = described(&request);
         let Some((method, dialog)) = view.method().zip(self.dialog(far)) else {
@@ -190,7 +192,7 @@ impl Dialogs {
         };
         if dialog.may_send(method, !offer.is_empty()).is_err() {
             // The far side has an exchange of its own in progress: glare (RFC 3261 §14.2).
-            return self.answer(cx, index, 491);
+            return self.respond_with(cx, index, 491);
         }
         if self.queue_if_blocked(cx, far, || Queued::SendOn(number)) {
             return;
@@ -207,14 +209,14 @@ impl Dialogs {
         }
         match body {
             Ok(body) => self.forward(cx, index, (far, &view), &body),
-            Err(answer) => self.refuse(cx, index, &answer),
+            Err(refusal) => self.refuse(cx, index, &refusal),
         }
     }
 
     /// Writes and sends the request of an exchange on a leg; again with other numbers after a 422.
     pub(super) fn forward(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         index: usize,
         (side, request): (Side, &Message<'_>),
         body: &[u8],
@@ -230,7 +232,7 @@ impl Dialogs {
         };
         let extra = match extra {
             Ok(extra) => extra,
-            Err(answer) => return self.refuse(cx, index, &answer),
+            Err(refusal) => return self.refuse(cx, index, &refusal),
         };
         let content_type = match method {
             Method::Invite | Method::Update => None,
@@ -263,35 +265,35 @@ impl Dialogs {
             None => self.start_request(cx, side, method, extra, body),
         };
         let Some(sent) = sent else {
-            return self.answer(cx, index, 500);
+            return self.respond_with(cx, index, 500);
         };
         self.exchanges.send(cx, index, sent);
         self.replenish_cseqs(cx, side);
     }
 
     /// Handles a CANCEL that matches a re-INVITE or no request.
-    pub fn cancel_exchange(&mut self, cx: &mut Scope, cancel: Incoming) {
+    pub fn cancel_exchange(&mut self, cx: &mut CallContext, cancel: Incoming) {
         let view = cancel.message.view();
         let branch = view.top_via().ok().and_then(|via| via.branch);
-        let is_match = |asked: &Asked| {
-            asked
+        let is_match = |received: &ReceivedRequest| {
+            received
                 .request
                 .view()
                 .top_via()
                 .is_ok_and(|via| via.branch == branch)
         };
         let index = self.exchanges.iter().position(|exchange| {
-            exchange.kind == Kind::Invite && exchange.asked.as_deref().is_some_and(is_match)
+            exchange.kind == Kind::Invite && exchange.received.as_deref().is_some_and(is_match)
         });
         let Some(Exchange {
-            asked: Some(asked),
+            received: Some(received),
             sent,
             ..
         }) = index.and_then(|index| self.exchanges.get_mut(index))
         else {
-            return cx.refuse(&cancel.message, cancel.flow, &Answer::new(481, ""));
+            return cx.refuse(&cancel.message, cancel.flow, &LocalResponse::new(481, ""));
         };
-        if let Some(Sent {
+        if let Some(SentRequest {
             client: Client::Invite(client),
             flow,
             bytes,
@@ -309,16 +311,16 @@ impl Dialogs {
             }
         }
         let cancel = Incoming {
-            side: asked.side,
+            side: received.side,
             ..cancel
         };
         let index = self.open_cancel(cx, cancel);
-        self.answer(cx, index, 200);
+        self.respond_with(cx, index, 200);
     }
 }
 
 /// Whether a request is a digit by INFO from a party whose `media.dtmf` asks for that.
-fn is_own_digit(identity: &Identity, side: Side, request: &Message<'_>) -> bool {
-    digits::mode(identity, side) == Some(trunk::settings::Dtmf::Info)
+fn is_own_digit(profile: &CallProfile, side: Side, request: &Message<'_>) -> bool {
+    digits::mode(profile, side) == Some(trunk::settings::Dtmf::Info)
         && digits::digit_in(request).is_some()
 }

@@ -8,11 +8,11 @@ use record::{Flow, Side};
 use sip::{Message, Method, Name, OwnedMessage};
 use transaction::{ClientInput, ServerInput};
 
+use crate::base::call_context::CallContext;
 use crate::base::hangup::Hangup;
-use crate::base::identity::Identity;
-use crate::base::scope::Scope;
-use crate::dialogs::exchange::{Asked, Exchange, Kind, Reply, Response, Step};
-use crate::dialogs::exchanges::Fired;
+use crate::base::profile::CallProfile;
+use crate::dialogs::exchange::{Exchange, Kind, ReceivedRequest, Reply, Response, Step};
+use crate::dialogs::exchanges::Timeouts;
 use crate::dialogs::{Dialogs, Queued, pending_invite};
 use crate::media::Media;
 use crate::media::security::SdpRole;
@@ -21,7 +21,7 @@ use crate::wire::description::{described, description};
 use crate::wire::{reject, route};
 
 /// What follows for the set-up from the committed step of an exchange.
-pub(crate) enum Recorded {
+pub(crate) enum CommittedStep {
     /// The caller has accepted a re-INVITE, so it has received the 200 (RFC 3261 §13.2.2.4).
     Acknowledged,
     /// The exchange is in an early dialog. The caller's answer, if there is one, is due to the callee.
@@ -30,18 +30,22 @@ pub(crate) enum Recorded {
 
 impl Dialogs {
     /// Takes a response to a request of these dialogs; `None` if it matches none. Gives its exchange if it is new.
-    pub fn receive_response(&mut self, cx: &mut Scope, of: &Response<'_>) -> Option<Option<usize>> {
+    pub fn receive_response(
+        &mut self,
+        cx: &mut CallContext,
+        of: &Response<'_>,
+    ) -> Option<Option<usize>> {
         self.exchanges.receive_response(cx, of)
     }
 
     /// Handles a new response to the request of an exchange. `account` is as in `authenticate`.
     pub fn answered(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         index: usize,
         message: &OwnedMessage,
-        account: impl FnOnce(&Identity, Side, bool, &[u8]) -> Option<AccountAt>,
+        account: impl FnOnce(&CallProfile, Side, bool, &[u8]) -> Option<AccountAt>,
     ) -> Option<Hangup> {
         let is_challenge = matches!(message.view().status(), Some(401 | 407));
         if !is_challenge && self.fallback_fails(cx, Some(media), index, Some(&message.view())) {
@@ -78,7 +82,7 @@ impl Dialogs {
         }
         // A PRACK that was passed on had an offer.
         let is_session = matches!(kind, Kind::Invite | Kind::Update)
-            || (kind == Kind::Prack && exchange.asked.is_some());
+            || (kind == Kind::Prack && exchange.received.is_some());
         if kind == Kind::Invite && status >= 300 {
             sent.acknowledge_refusal(cx.now(), &view);
         }
@@ -111,13 +115,13 @@ impl Dialogs {
             }
             // A 481 to our PRACK only means that no 18x awaits one (RFC 3262 §3).
             Some(Answered::Gone) if kind != Kind::Bye && (is_session || kind != Kind::Prack) => {
-                self.pass_back(cx, index, &view);
+                self.relay_response(cx, index, &view);
                 return Some(self.backdated(Hangup::of(side, "the dialog is gone"), side));
             }
             Some(Answered::Refused)
                 if is_session && self.refused_to_move(cx, index, side, &view) => {}
             _ if is_session && status >= 300 => self.offer_refused(cx, media, index, side, &view),
-            _ => self.pass_back(cx, index, &view),
+            _ => self.relay_response(cx, index, &view),
         }
         if kind.method() == Method::Info {
             self.send_queued(cx, media, side); // The next digit may have waited for this.
@@ -128,23 +132,23 @@ impl Dialogs {
     /// The peer of a side has refused a re-INVITE or UPDATE.
     fn offer_refused(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         index: usize,
         side: Side,
         refusal: &Message<'_>,
     ) {
         // The offer of a new address, which is still due, needs a higher version than the refused one (RFC 3264 §8).
-        if self.exchanges.asked(index).is_some() && self.asked_until(side).is_some() {
+        if self.exchanges.received(index).is_some() && self.reinvite_deadline(side).is_some() {
             media.redescribe(cx, side);
         }
         if !pending_invite::schedule_retry(self, cx, index, refusal) {
-            self.pass_back(cx, index, refusal);
+            self.relay_response(cx, index, refusal);
         }
     }
 
     /// Relays the far side's response to the requester, without changing the session.
-    pub fn pass_back(&mut self, cx: &mut Scope, index: usize, response: &Message<'_>) {
+    pub fn relay_response(&mut self, cx: &mut CallContext, index: usize, response: &Message<'_>) {
         let Some((side, ..)) = self.exchanges.request(index) else {
             return;
         };
@@ -156,7 +160,7 @@ impl Dialogs {
             b""
         };
         let extra = match far {
-            401 | 407 => cx.unanswered_lines(side.other(), response),
+            401 | 407 => cx.challenge_refusal_lines(side.other(), response),
             _ if far == status => cx.bridged_lines(response, side),
             _ => Vec::new(),
         };
@@ -183,14 +187,14 @@ impl Dialogs {
     /// Handles a 2xx that changes the session: commits it before the ACK and the relayed 2xx are sent.
     fn accepted(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         index: usize,
         message: &OwnedMessage,
     ) {
         let Some(Exchange {
             kind,
-            asked,
+            received,
             sent: Some(sent),
             answer: early,
             ..
@@ -201,7 +205,9 @@ impl Dialogs {
         };
         let far = sent.side;
         let near = sent.side.other();
-        let offered = asked.as_ref().map(|asked| described(&asked.request));
+        let offered = received
+            .as_ref()
+            .map(|received| described(&received.request));
         let mut sdp = described(message);
         if sdp.is_empty() {
             sdp = early.clone();
@@ -230,27 +236,32 @@ impl Dialogs {
         media.sent(far, sent.body.clone());
         // Our request named our address, and the peer took it.
         far_leg.known_at = far_leg.flow.local;
-        if let (Some(asked), Some(offered), Some(near_leg)) =
-            (asked, &offered, self.legs.get_mut(near))
+        if let (Some(received), Some(offered), Some(near_leg)) =
+            (received, &offered, self.legs.get_mut(near))
         {
             media.received(near, offered);
             media.sent(near, answer.clone());
             near_leg
                 .dialog
                 .responded(cx.now(), kind.method(), 200, !answer.is_empty());
-            asked.decided = true;
+            received.decided = true;
         }
         let waiting = self.await_step(index, Step::Accepted(Box::new(message.clone())), answer);
         self.propose_update(cx, media, far, offered.is_some(), waiting);
     }
 
     /// Resumes an exchange whose step is committed.
-    pub fn recorded(&mut self, cx: &mut Scope, media: &mut Media, number: u32) -> Option<Recorded> {
+    pub fn committed(
+        &mut self,
+        cx: &mut CallContext,
+        media: &mut Media,
+        number: u32,
+    ) -> Option<CommittedStep> {
         let index = self.exchanges.find(number)?;
         let awaited_ack = self.awaits_ack();
         let is_early = self.is_early(index);
         let exchange = self.exchanges.get_mut(index)?;
-        let near = exchange.asked.as_ref().map(|asked| asked.side);
+        let near = exchange.received.as_ref().map(|received| received.side);
         let sent = exchange.sent.as_ref();
         let far = sent.map(|sent| sent.side);
         let is_delayed = near.is_some() && sent.is_some_and(|sent| sent.body.is_empty());
@@ -279,7 +290,7 @@ impl Dialogs {
                 self.respond_ok(cx, index, Some(&response.view()));
             }
             Step::Answering(sdp) if is_early => {
-                return Some(Recorded::Early(index, Some(sdp)));
+                return Some(CommittedStep::Early(index, Some(sdp)));
             }
             Step::Answering(sdp) => {
                 self.acknowledge_exchange(cx, media, index, &sdp);
@@ -288,16 +299,21 @@ impl Dialogs {
         }
         let is_acknowledged = awaited_ack && !self.awaits_ack();
         if is_early {
-            Some(Recorded::Early(index, None))
+            Some(CommittedStep::Early(index, None))
         } else {
-            is_acknowledged.then_some(Recorded::Acknowledged)
+            is_acknowledged.then_some(CommittedStep::Acknowledged)
         }
     }
 
     /// Sends the requester of a committed exchange its 2xx, with the status and headers of the far side's if there is one.
-    pub(super) fn respond_ok(&mut self, cx: &mut Scope, index: usize, far: Option<&Message<'_>>) {
+    pub(super) fn respond_ok(
+        &mut self,
+        cx: &mut CallContext,
+        index: usize,
+        far: Option<&Message<'_>>,
+    ) {
         let Some(Exchange {
-            asked: Some(asked),
+            received: Some(received),
             answer,
             ..
         }) = self.exchanges.get(index)
@@ -306,11 +322,11 @@ impl Dialogs {
         };
         let body = answer.clone();
         let mut extra = Vec::new();
-        if let Some(dialog) = self.dialog(asked.side) {
+        if let Some(dialog) = self.dialog(received.side) {
             dialog.write_session_answer(&mut extra);
         }
         if let Some(far) = far {
-            extra.extend(cx.bridged_lines(far, asked.side));
+            extra.extend(cx.bridged_lines(far, received.side));
         }
         let (status, reason) = far.map_or((200, &b""[..]), |response| {
             (response.status().unwrap_or(200), response.reason_phrase())
@@ -331,7 +347,7 @@ impl Dialogs {
     /// Acknowledges the far side's 2xx to a re-INVITE, once.
     pub(super) fn acknowledge_exchange(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         index: usize,
         answer: &Bytes,
@@ -359,7 +375,7 @@ impl Dialogs {
     /// Takes the ACK of a response to a re-INVITE. An answer in it is committed, and then goes into the far side's ACK.
     pub fn receive_ack(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         message: &OwnedMessage,
     ) -> Option<()> {
@@ -367,9 +383,9 @@ impl Dialogs {
         let answer = described(message);
         let (_, side) = route::call_of_tag(ack.to_tag().ok()??)?;
         let (cseq, _) = ack.cseq().ok()?;
-        let is_match = |asked: &Asked| {
-            asked.side == side
-                && asked
+        let is_match = |received: &ReceivedRequest| {
+            received.side == side
+                && received
                     .request
                     .view()
                     .cseq()
@@ -378,14 +394,14 @@ impl Dialogs {
         let index = self
             .exchanges
             .iter()
-            .position(|exchange| exchange.asked.as_deref().is_some_and(is_match))?;
+            .position(|exchange| exchange.received.as_deref().is_some_and(is_match))?;
         let draw = cx.draw();
         if let Some(leg) = self.legs.get_mut(side) {
             // The dialog rejects a stray ACK without changing state.
             let _ = leg.dialog.receive_request(&ack, !answer.is_empty(), draw);
         }
         let Exchange {
-            asked: Some(asked),
+            received: Some(received),
             sent,
             step,
             ..
@@ -397,16 +413,17 @@ impl Dialogs {
             Some(sent) if sent.body.is_empty() => sent.ack.is_none(),
             // The application has made the offer, or the far side has answered one of ours.
             _ => {
-                described(&asked.request).is_empty()
+                described(&received.request).is_empty()
                     && !answer.is_empty()
                     && media.theirs(side) != answer
             }
         };
-        asked.server.handle(cx.now(), ServerInput::Ack);
-        if let Some(ok) = &mut asked.ok {
+        received.server.handle(cx.now(), ServerInput::Ack);
+        if let Some(ok) = &mut received.ok {
             ok.handle(cx.now(), ServerInput::Ack);
         }
-        if is_owed && asked.ok.is_some() && !matches!(step, Step::Answering(_)) && cx.is_active() {
+        if is_owed && received.ok.is_some() && !matches!(step, Step::Answering(_)) && cx.is_active()
+        {
             media.received(side, &answer);
             let waiting = self.await_step(
                 index,
@@ -420,18 +437,18 @@ impl Dialogs {
     }
 
     /// Fires the timers of the exchanges. Gives a hangup if a 2xx got no ACK, or a session request no response.
-    pub fn exchange_timeouts(&mut self, cx: &mut Scope) -> Option<Hangup> {
-        let fired = self.exchanges.handle_timeout(cx);
-        if let Some((side, cseq)) = fired.inherited
+    pub fn exchange_timeouts(&mut self, cx: &mut CallContext) -> Option<Hangup> {
+        let timeouts = self.exchanges.handle_timeout(cx);
+        if let Some((side, cseq)) = timeouts.inherited
             && let Some(dialog) = self.dialog_mut(side)
         {
             dialog.assume_ack(cseq);
         }
-        self.failed(cx, fired)
+        self.failed(cx, timeouts)
     }
 
     /// Handles a failure to send along a flow.
-    pub fn unreachable(&mut self, cx: &mut Scope, flow: Flow) -> Option<Hangup> {
+    pub fn unreachable(&mut self, cx: &mut CallContext, flow: Flow) -> Option<Hangup> {
         self.await_connection(cx, flow);
         for sent in self
             .exchanges
@@ -440,17 +457,17 @@ impl Dialogs {
         {
             sent.client.handle(cx.now(), ClientInput::TransportError);
         }
-        let mut fired = self.exchanges.pump(cx);
-        fired
-            .silent
+        let mut timeouts = self.exchanges.pump(cx);
+        timeouts
+            .unanswered
             .retain(|number| !self.rehome_again(cx, *number));
-        self.failed(cx, fired)
+        self.failed(cx, timeouts)
     }
 
     /// The requesters of timed-out requests get 408. A re-INVITE or UPDATE ends the call (RFC 3261 §12.2.1.2).
-    fn failed(&mut self, cx: &mut Scope, fired: Fired) -> Option<Hangup> {
+    fn failed(&mut self, cx: &mut CallContext, timeouts: Timeouts) -> Option<Hangup> {
         let mut hangup = None;
-        for number in fired.silent {
+        for number in timeouts.unanswered {
             let Some(index) = self.exchanges.find(number) else {
                 continue;
             };
@@ -470,7 +487,7 @@ impl Dialogs {
             if let Some(leg) = self.legs.get_mut(side) {
                 leg.dialog.request_failed(cx.now(), kind.method(), 408);
             }
-            self.answer(cx, index, 408);
+            self.respond_with(cx, index, 408);
             // Queued digits are half a minute old by now.
             self.queued.retain(|(at, queued)| {
                 *at != side || !matches!(queued, Queued::Digit(..) | Queued::EarlyDigit(..))
@@ -481,6 +498,6 @@ impl Dialogs {
                 );
             }
         }
-        hangup.or_else(|| fired.unacknowledged.then(|| Hangup::ours("no ACK")))
+        hangup.or_else(|| timeouts.unacknowledged.then(|| Hangup::ours("no ACK")))
     }
 }

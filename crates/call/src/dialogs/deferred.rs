@@ -8,7 +8,7 @@ use machine::Instant;
 use record::Side;
 use sip::Method;
 
-use crate::base::scope::Scope;
+use crate::base::call_context::CallContext;
 use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::{Exchange, Incoming, Step};
 
@@ -23,7 +23,12 @@ pub(crate) struct Deferred(VecDeque<(Incoming, Instant)>);
 
 impl Deferred {
     /// Keeps a request that has to wait; gives any other back.
-    pub fn keep(&mut self, cx: &Scope, request: Incoming, dialogs: &Dialogs) -> Option<Incoming> {
+    pub fn keep(
+        &mut self,
+        cx: &CallContext,
+        request: Incoming,
+        dialogs: &Dialogs,
+    ) -> Option<Incoming> {
         if self.0.iter().any(|(known, _)| known.key == request.key) {
             return None;
         }
@@ -41,7 +46,7 @@ impl Deferred {
     }
 
     /// The next deferred request that is due.
-    pub fn poll(&mut self, cx: &Scope, dialogs: &Dialogs) -> Option<Incoming> {
+    pub fn poll(&mut self, cx: &CallContext, dialogs: &Dialogs) -> Option<Incoming> {
         let (request, until) = self.0.front()?;
         if cx.now() < *until && is_early(cx, request, dialogs) {
             return None;
@@ -60,7 +65,7 @@ impl Deferred {
     }
 }
 
-fn is_early(cx: &Scope, request: &Incoming, dialogs: &Dialogs) -> bool {
+fn is_early(cx: &CallContext, request: &Incoming, dialogs: &Dialogs) -> bool {
     let side = request.side;
     let method = request.message.view().method();
     if cx.is_answered() && method == Some(Method::Refer) {
@@ -72,7 +77,10 @@ fn is_early(cx: &Scope, request: &Incoming, dialogs: &Dialogs) -> bool {
     // Its sender has answered our request, and that answer is being committed or has not been acknowledged on the other leg.
     let is_finishing = |exchange: &Exchange| {
         let is_committing = !matches!(exchange.step, Step::Open);
-        let far = exchange.asked.as_ref().filter(|asked| asked.side != side);
+        let far = exchange
+            .received
+            .as_ref()
+            .filter(|received| received.side != side);
         let awaits_ack = far.is_some() && exchange.awaits_ack();
         awaits_ack
             || (is_committing

@@ -6,10 +6,10 @@ use machine::museum::planted;
 use record::{CallRecord, Flow, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage};
 
+use crate::base::call_context::CallContext;
 use crate::base::outgoing::Outgoing;
-use crate::base::scope::Scope;
 use crate::dialogs::Dialogs;
-use crate::dialogs::exchange::{Kind, Sent};
+use crate::dialogs::exchange::{Kind, SentRequest};
 use crate::dialogs::invite::write_cancel;
 use crate::dialogs::leg::Leg;
 use crate::dialogs::message::{Request, invite_sent};
@@ -24,7 +24,7 @@ impl Dialogs {
     /// Sends ACK and BYE for a 2xx that arrived along `flow`. Without its INVITE, the dialog is built from the response.
     pub fn dismiss(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &Media,
         invite: Option<&OwnedMessage>,
         response: &Message<'_>,
@@ -42,7 +42,7 @@ impl Dialogs {
         let last = if media.is_resumed() {
             sent.cseq + EARLY_CSEQS_MAX
         } else {
-            self.spent.max(sent.cseq)
+            self.last_early_cseq.max(sent.cseq)
         };
         let sent = InviteSent {
             numbers: LocalCseq::starting_at(last + 1),
@@ -99,7 +99,11 @@ impl Dialogs {
 
     /// Cancels the INVITE that a predecessor sent from another home, with its Via and branch (RFC 3261 §9.1). If that
     /// is impossible, the callee rings until its own timeout.
-    pub fn cancel_stray(&mut self, cx: &mut Scope, record: &CallRecord) -> Option<()> {
+    pub fn cancel_previous_invite(
+        &mut self,
+        cx: &mut CallContext,
+        record: &CallRecord,
+    ) -> Option<()> {
         let target = record.target()?;
         let transport = target.transport;
         let remote = target_address(target)?;
@@ -139,7 +143,7 @@ impl Dialogs {
         self.exchanges.open_own(
             cx,
             Kind::Cancel,
-            Sent::start(cx.now(), cx.times(), to, key, cancel, Bytes::new()),
+            SentRequest::start(cx.now(), cx.times(), to, key, cancel, Bytes::new()),
         );
         Some(())
     }

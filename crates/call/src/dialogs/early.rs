@@ -5,8 +5,8 @@ use dialog::{Dialog, Meaning, Received, Reject};
 use record::{Flow, Side};
 use sip::Method;
 
-use crate::base::scope::{Scope, Waiting};
-use crate::dialogs::exchange::{Incoming, Kind, Sent, Step};
+use crate::base::call_context::{CallContext, Waiting};
+use crate::dialogs::exchange::{Incoming, Kind, SentRequest, Step};
 use crate::dialogs::message::{Request, sdp_body};
 use crate::dialogs::{Dialogs, Queued};
 use crate::media::{Media, digits};
@@ -17,7 +17,7 @@ impl Dialogs {
     /// what that has read.
     pub fn receive_early(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &Media,
         request: Incoming,
     ) -> Option<(usize, usize, Received, Meaning)> {
@@ -52,7 +52,7 @@ impl Dialogs {
         let is_served = cx.is_served(side, &view);
         let index = self.exchanges.open(cx.times(), request, received.is_err());
         match received {
-            _ if !is_served => self.answer(cx, index, 405),
+            _ if !is_served => self.respond_with(cx, index, 405),
             Err(reject) => self.reject(cx, index, &reject),
             Ok(received) => return Some((index, fork?, received, meaning)),
         }
@@ -77,8 +77,9 @@ impl Dialogs {
             .exchanges
             .iter()
             .filter(|exchange| exchange.kind == Kind::Prack);
-        pracks
-            .any(|exchange| exchange.asked.is_none() || matches!(exchange.step, Step::Answering(_)))
+        pracks.any(|exchange| {
+            exchange.received.is_none() || matches!(exchange.step, Step::Answering(_))
+        })
     }
 
     /// The early dialog of an exchange that is a PRACK with a final response.
@@ -88,28 +89,28 @@ impl Dialogs {
             .get(index)
             .filter(|exchange| exchange.kind == Kind::Prack && !exchange.is_unanswered())?;
         self.early
-            .find(Side::Ingress, &exchange.asked.as_ref()?.request.view())
+            .find(Side::Ingress, &exchange.received.as_ref()?.request.view())
     }
 
     /// A new owner may have no CSeq yet; then there is no request.
     fn start_early(
         &mut self,
-        cx: &Scope,
+        cx: &CallContext,
         (side, fork, flow): (Side, usize, Flow),
         method: Method<'_>,
         body: Option<dialog::Body<'_>>,
-    ) -> Option<Sent> {
+    ) -> Option<SentRequest> {
         let dialog = self.early.get_mut(side, fork)?;
         let mut extra = Vec::with_capacity(32);
         let cseq = dialog.take_cseq().ok()?;
         match method {
             Method::Prack => dialog.write_rack(&mut extra, dialog.state().invite_cseq),
             Method::Options | Method::Info => {}
-            _ => cx.push_abilities(&mut extra, side),
+            _ => cx.push_capabilities(&mut extra, side),
         }
         dialog.sent_request(method, cseq, body.is_some() && method != Method::Info);
         if side == Side::Egress {
-            self.spent = self.spent.max(cseq);
+            self.last_early_cseq = self.last_early_cseq.max(cseq);
         }
         let request = Request {
             method,
@@ -129,7 +130,7 @@ impl Dialogs {
     }
 
     /// Sends PRACK for the callee's last 18x, with the answer to what that offers.
-    pub fn send_prack(&mut self, cx: &mut Scope, fork: usize, flow: Flow, answer: &[u8]) {
+    pub fn send_prack(&mut self, cx: &mut CallContext, fork: usize, flow: Flow, answer: &[u8]) {
         if let Some(sent) = self.start_early(
             cx,
             (Side::Egress, fork, flow),
@@ -143,7 +144,7 @@ impl Dialogs {
     /// Sends a digit by INFO to a side of an early dialog, after the response to the previous digit.
     pub fn send_early_digit(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         to: (Side, usize, Flow),
         digit: char,
         ms: u16,
@@ -179,7 +180,7 @@ impl Dialogs {
     }
 
     /// Sends OPTIONS in an early dialog with the caller. Returns the number of its exchange.
-    pub fn probe_caller(&mut self, cx: &mut Scope, fork: usize, flow: Flow) -> Option<u32> {
+    pub fn probe_caller(&mut self, cx: &mut CallContext, fork: usize, flow: Flow) -> Option<u32> {
         let sent = self.start_early(cx, (Side::Ingress, fork, flow), Method::Options, None)?;
         self.exchanges.open_own(cx, Kind::of(Method::Options), sent);
         self.exchanges
@@ -191,7 +192,7 @@ impl Dialogs {
     /// Passes the offer of an exchange on in an UPDATE, to a side of an early dialog along a flow.
     pub fn send_update(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         index: usize,
         to: (Side, usize, Flow),
         offer: &[u8],

@@ -6,7 +6,7 @@ use dialog::{Dialog, Forks, InviteSent};
 use record::{Flow, Side};
 use sip::{Message, Method};
 
-use crate::base::scope::Scope;
+use crate::base::call_context::CallContext;
 use crate::media::early_session::Early;
 
 /// The early dialogs of the current attempt.
@@ -15,31 +15,31 @@ pub(crate) struct EarlyDialogs {
     /// The callees', one for each tag that answered.
     pub(super) forks: Forks,
     /// The caller's side of each, in the same order.
-    pub(super) mirrors: Vec<Dialog>,
+    pub(super) caller_dialogs: Vec<Dialog>,
 }
 
 impl EarlyDialogs {
     /// Restored dialogs: each callee's, and the caller's side of it.
     pub fn restore(pairs: Vec<(Dialog, Dialog)>) -> EarlyDialogs {
-        let (forks, mirrors) = pairs.into_iter().unzip();
+        let (forks, caller_dialogs) = pairs.into_iter().unzip();
         EarlyDialogs {
             forks: Forks::restore(forks),
-            mirrors,
+            caller_dialogs,
         }
     }
 
     /// The number of callees that have responded with a tag.
     pub const fn len(&self) -> usize {
-        self.mirrors.len()
+        self.caller_dialogs.len()
     }
 
-    /// Gives a response to its dialog. For a new dialog, `mirror` makes the caller's side.
+    /// Gives a response to its dialog. For a new dialog, `caller_dialog` makes the caller's side.
     pub fn receive(
         &mut self,
-        cx: &Scope,
+        cx: &CallContext,
         sent: &InviteSent<'_>,
         response: &Message<'_>,
-        mirror: impl FnOnce() -> Option<Dialog>,
+        caller_dialog: impl FnOnce() -> Option<Dialog>,
     ) -> Option<Early> {
         let has_sdp = description(response).is_some();
         let settings = cx.dialog_settings(Side::Egress);
@@ -54,7 +54,7 @@ impl EarlyDialogs {
             .receive(cx.now(), sent, response, has_sdp, settings)
             .ok()?;
         if fresh {
-            self.mirrors.push(mirror()?);
+            self.caller_dialogs.push(caller_dialog()?);
         }
         Some(Early {
             index,
@@ -66,17 +66,17 @@ impl EarlyDialogs {
 
     /// Takes out the dialog that has answered: the caller's side, then the callee's.
     pub fn take_winner(&mut self, index: usize) -> Option<(Dialog, Dialog)> {
-        self.mirrors.get(index)?;
+        self.caller_dialogs.get(index)?;
         let callee = self.forks.take_winner()?;
-        Some((self.mirrors.swap_remove(index), callee))
+        Some((self.caller_dialogs.swap_remove(index), callee))
     }
 
     /// Retransmits reliable provisional responses along `flow`. Gives whether the caller never sent a PRACK.
-    pub fn pump(&mut self, cx: &mut Scope, flow: Flow) -> bool {
+    pub fn pump(&mut self, cx: &mut CallContext, flow: Flow) -> bool {
         let mut has_timed_out = false;
-        for mirror in &mut self.mirrors {
-            mirror.handle_timeout(cx.now());
-            while let Some(output) = mirror.poll_output() {
+        for caller_dialog in &mut self.caller_dialogs {
+            caller_dialog.handle_timeout(cx.now());
+            while let Some(output) = caller_dialog.poll_output() {
                 match output {
                     dialog::Output::Send(bytes) => cx.send(flow, bytes),
                     dialog::Output::NoPrack => has_timed_out = true,
@@ -89,7 +89,7 @@ impl EarlyDialogs {
 
     /// Which of them a message of this side's is in.
     pub fn find(&self, side: Side, message: &Message<'_>) -> Option<usize> {
-        (0..self.mirrors.len()).find(|index| {
+        (0..self.caller_dialogs.len()).find(|index| {
             self.get(side, *index)
                 .is_some_and(|dialog| dialog.owns(message))
         })
@@ -98,7 +98,7 @@ impl EarlyDialogs {
     /// One of them, as a side has it.
     pub fn get(&self, side: Side, index: usize) -> Option<&Dialog> {
         if side == Side::Ingress {
-            self.mirrors.get(index)
+            self.caller_dialogs.get(index)
         } else {
             self.forks.get(index)
         }
@@ -107,7 +107,7 @@ impl EarlyDialogs {
     /// One of them, as a side has it, to be changed.
     pub fn get_mut(&mut self, side: Side, index: usize) -> Option<&mut Dialog> {
         if side == Side::Ingress {
-            self.mirrors.get_mut(index)
+            self.caller_dialogs.get_mut(index)
         } else {
             self.forks.get_mut(index)
         }
@@ -116,7 +116,7 @@ impl EarlyDialogs {
     /// The caller sends a new offer after a takeover: marks its INVITE's offer as answered, if the callee answered it.
     pub(super) fn caller_offers(&mut self, index: usize) {
         let is_answered = self.forks.get(index).is_some_and(Dialog::has_exchanged);
-        if is_answered && let Some(caller) = self.mirrors.get_mut(index) {
+        if is_answered && let Some(caller) = self.caller_dialogs.get_mut(index) {
             caller.was_answered();
         }
     }
@@ -125,7 +125,7 @@ impl EarlyDialogs {
     /// can't know which of them waits for its PRACK (RFC 3262 §3).
     pub(super) fn is_overtaken(&self, prack: &Message<'_>) -> bool {
         let caller = self
-            .mirrors
+            .caller_dialogs
             .iter()
             .find(|dialog| dialog.owns(prack))
             .map(Dialog::state);
@@ -145,9 +145,9 @@ impl EarlyDialogs {
                 .get(*index)
                 .is_some_and(|fork| fork.state().remote_tag.as_bytes() == tag)
         };
-        let known = (0..self.mirrors.len()).find(has_tag);
+        let known = (0..self.caller_dialogs.len()).find(has_tag);
         known
-            .and_then(|index| self.mirrors.get(index))
+            .and_then(|index| self.caller_dialogs.get(index))
             .is_none_or(Dialog::may_answer)
     }
 }

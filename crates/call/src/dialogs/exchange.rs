@@ -7,8 +7,8 @@ use record::{Flow, Side};
 use sip::{Framing, Message, Method, OwnedMessage};
 use transaction::{Answer2xx, ClientInput, InviteClient, NonInviteClient, Output as Tx, Times};
 
-use crate::base::identity::Identity;
-use crate::base::scope::Scope;
+use crate::base::call_context::CallContext;
+use crate::base::profile::CallProfile;
 use crate::dialogs::any_transaction::{Client, Server};
 use crate::dialogs::invite::refusal_ack;
 use crate::wire::route::Branch;
@@ -104,9 +104,9 @@ pub(crate) struct Exchange {
     /// The kind of request.
     pub(super) kind: Kind,
     /// The received request and its transaction; absent for requests that we originate.
-    pub(super) asked: Option<Box<Asked>>,
+    pub(super) received: Option<Box<ReceivedRequest>>,
     /// The request that we sent on.
-    pub(super) sent: Option<Sent>,
+    pub(super) sent: Option<SentRequest>,
     /// The step being committed.
     pub(super) step: Step,
     /// The SDP for the 2xx to the requester.
@@ -137,7 +137,7 @@ pub(crate) enum Step {
 
 /// The server half of an exchange.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct ReceivedRequest {
     /// From which side.
     pub(super) side: Side,
     /// The request.
@@ -161,7 +161,7 @@ pub(crate) struct Asked {
 
 /// The client half of an exchange.
 #[derive(Debug)]
-pub(crate) struct Sent {
+pub(crate) struct SentRequest {
     /// To which side.
     pub(super) side: Side,
     /// The flow on which it was sent.
@@ -186,7 +186,7 @@ pub(crate) struct Sent {
     pub(super) waits_since: Option<Instant>,
 }
 
-impl Sent {
+impl SentRequest {
     /// Starts the transaction of a request that has this method, CSeq and branch.
     pub fn start(
         now: Instant,
@@ -195,7 +195,7 @@ impl Sent {
         (method, cseq, branch): (Method<'_>, u32, Branch),
         bytes: Bytes,
         body: Bytes,
-    ) -> Sent {
+    ) -> SentRequest {
         let client = match method {
             Method::Invite => Client::Invite(InviteClient::start(
                 now,
@@ -210,7 +210,7 @@ impl Sent {
                 bytes.clone(),
             )),
         };
-        Sent {
+        SentRequest {
             side,
             flow,
             branch,
@@ -231,14 +231,14 @@ impl Sent {
     }
 
     /// Whether it goes to the host of a flow. The port is ignored: a peer without a connection is dialled at another.
-    pub(super) fn goes_along(&self, flow: Flow) -> bool {
+    pub(super) fn goes_to(&self, flow: Flow) -> bool {
         self.flow.remote.ip() == flow.remote.ip() && self.flow.transport == flow.transport
     }
 
     /// Whether a failure to send along a flow concerns it. Not if it took another connection, which is open.
-    pub(super) fn fails_with(&self, identity: &Identity, flow: Flow) -> bool {
+    pub(super) fn fails_with(&self, profile: &CallProfile, flow: Flow) -> bool {
         let own = self.flow.connection;
-        self.goes_along(flow) && (own == flow.connection || !identity.context().status.is_open(own))
+        self.goes_to(flow) && (own == flow.connection || !profile.context().status.is_open(own))
     }
 
     /// A re-INVITE was refused: its ACK, now and for each repetition.
@@ -253,9 +253,9 @@ impl Sent {
 impl Exchange {
     /// The next timer deadline.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let asked = self.asked.as_ref();
-        let server = asked.and_then(|asked| asked.server.poll_timeout());
-        let ok = asked.and_then(|asked| asked.ok.as_ref()?.poll_timeout());
+        let received = self.received.as_ref();
+        let server = received.and_then(|received| received.server.poll_timeout());
+        let ok = received.and_then(|received| received.ok.as_ref()?.poll_timeout());
         let client = self
             .sent
             .as_ref()
@@ -273,22 +273,22 @@ impl Exchange {
 
     /// Whether our 2xx to a re-INVITE is being retransmitted.
     pub fn awaits_ack(&self) -> bool {
-        self.asked
+        self.received
             .as_ref()
-            .and_then(|asked| asked.ok.as_ref())
+            .and_then(|received| received.ok.as_ref())
             .is_some_and(|ok| !ok.is_terminated())
     }
 
     /// Whether the requester still waits for a final response.
     pub fn is_unanswered(&self) -> bool {
-        self.asked
+        self.received
             .as_ref()
-            .is_some_and(|asked| asked.last.is_none())
+            .is_some_and(|received| received.last.is_none())
     }
 }
 
 /// Retransmits a 2xx that its server transaction has just sent (RFC 3261 §13.3.1.4).
-pub(crate) fn repeat_until_ack(cx: &Scope, ok: Bytes) -> Answer2xx {
+pub(crate) fn repeat_until_ack(cx: &CallContext, ok: Bytes) -> Answer2xx {
     let mut ok = Answer2xx::start(cx.now(), cx.times(), ok);
     let _sent_already = ok.poll_output();
     ok
@@ -296,7 +296,7 @@ pub(crate) fn repeat_until_ack(cx: &Scope, ok: Bytes) -> Answer2xx {
 
 /// Sends the due copies of the 2xx to a side's INVITE. Gives whether the wait for its ACK has timed out.
 pub(crate) fn pump_ok(
-    cx: &mut Scope,
+    cx: &mut CallContext,
     ok: &mut Answer2xx,
     side: Side,
     invite: &OwnedMessage,

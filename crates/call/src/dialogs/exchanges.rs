@@ -7,12 +7,13 @@ use record::{Flow, Side};
 use sip::{Method, OwnedMessage, response_to};
 use transaction::{ClientInput, InviteServer, NonInviteServer, Output as Tx, ServerInput, Times};
 
-use crate::base::identity::Identity;
+use crate::base::call_context::CallContext;
 use crate::base::io::CachedResponse;
-use crate::base::scope::Scope;
+use crate::base::profile::CallProfile;
 use crate::dialogs::any_transaction::Server;
 use crate::dialogs::exchange::{
-    Asked, Exchange, Incoming, Kind, Reply, Response, Sent, Step, pump_ok, repeat_until_ack,
+    Exchange, Incoming, Kind, ReceivedRequest, Reply, Response, SentRequest, Step, pump_ok,
+    repeat_until_ack,
 };
 
 /// The in-dialog requests in progress.
@@ -25,9 +26,9 @@ pub(crate) struct Exchanges {
 
 /// The timeouts that the transactions reported.
 #[derive(Debug, Default)]
-pub(crate) struct Fired {
+pub(crate) struct Timeouts {
     /// Exchanges, by number, whose request got no answer.
-    pub silent: Vec<u32>,
+    pub unanswered: Vec<u32>,
     /// A 2xx to a re-INVITE got no ACK.
     pub unacknowledged: bool,
     /// The side and the CSeq of an inherited re-INVITE whose 2xx got none.
@@ -67,16 +68,21 @@ impl Exchanges {
     }
 
     /// The server transaction of the exchange at `index`, and what belongs to it.
-    pub(super) fn asked(&self, index: usize) -> Option<&Asked> {
-        self.all.get(index)?.asked.as_deref()
+    pub(super) fn received(&self, index: usize) -> Option<&ReceivedRequest> {
+        self.all.get(index)?.received.as_deref()
     }
 
     /// The request that the exchange at `index` has sent.
-    pub(super) fn sent(&self, index: usize) -> Option<&Sent> {
+    pub(super) fn sent(&self, index: usize) -> Option<&SentRequest> {
         self.all.get(index)?.sent.as_ref()
     }
 
-    fn push(&mut self, kind: Kind, asked: Option<Box<Asked>>, sent: Option<Sent>) {
+    fn push(
+        &mut self,
+        kind: Kind,
+        received: Option<Box<ReceivedRequest>>,
+        sent: Option<SentRequest>,
+    ) {
         self.opened += 1;
         let number = self.opened;
         let step = Step::Open;
@@ -84,7 +90,7 @@ impl Exchanges {
         self.all.push(Exchange {
             number,
             kind,
-            asked,
+            received,
             sent,
             step,
             answer,
@@ -94,24 +100,24 @@ impl Exchanges {
 
     /// Sends 100 to a re-INVITE, to stop retransmissions while the far side's response is pending.
     pub(super) fn respond_trying(&mut self, now: Instant, index: usize) {
-        let Some(asked) = self
+        let Some(received) = self
             .all
             .get_mut(index)
-            .and_then(|exchange| exchange.asked.as_mut())
+            .and_then(|exchange| exchange.received.as_mut())
         else {
             return;
         };
         let mut out = Vec::with_capacity(256);
         response_to(
             &mut out,
-            &asked.request.view(),
+            &received.request.view(),
             100,
             b"",
             None,
-            asked.flow.remote,
+            received.flow.remote,
         )
         .end();
-        asked.server.handle(
+        received.server.handle(
             now,
             ServerInput::Respond {
                 status: 100,
@@ -120,14 +126,14 @@ impl Exchanges {
         );
     }
 
-    pub(super) fn all_sent(&mut self) -> impl Iterator<Item = &mut Sent> {
+    pub(super) fn all_sent(&mut self) -> impl Iterator<Item = &mut SentRequest> {
         self.all
             .iter_mut()
             .filter_map(|exchange| exchange.sent.as_mut())
     }
 
     /// The requests that the exchanges have sent.
-    pub fn requests(&self) -> impl Iterator<Item = &Sent> + Clone {
+    pub fn requests(&self) -> impl Iterator<Item = &SentRequest> + Clone {
         self.all
             .iter()
             .filter_map(|exchange| exchange.sent.as_ref())
@@ -137,9 +143,9 @@ impl Exchanges {
     pub fn request(&self, index: usize) -> Option<(Side, &OwnedMessage, u32)> {
         let exchange = self.all.get(index)?;
         exchange
-            .asked
+            .received
             .as_ref()
-            .map(|asked| (asked.side, &asked.request, exchange.number))
+            .map(|received| (received.side, &received.request, exchange.number))
     }
 
     /// Opens a server transaction for a request. `is_refused`: its dialog has rejected it, and would mistake the response
@@ -159,7 +165,7 @@ impl Exchanges {
             Kind::Invite => Server::Invite(InviteServer::new(times, flow.is_reliable())),
             _ => Server::Other(NonInviteServer::new(times, flow.is_reliable())),
         };
-        let asked = Asked {
+        let received = ReceivedRequest {
             side,
             request,
             key,
@@ -170,18 +176,18 @@ impl Exchanges {
             last: None,
             refer_to: None,
         };
-        self.push(kind, Some(Box::new(asked)), None);
+        self.push(kind, Some(Box::new(received)), None);
         self.all.len() - 1
     }
 
     /// Opens an exchange for a request that we originate.
-    pub(super) fn open_own(&mut self, cx: &mut Scope, kind: Kind, sent: Sent) {
+    pub(super) fn open_own(&mut self, cx: &mut CallContext, kind: Kind, sent: SentRequest) {
         self.push(kind, None, Some(sent));
         self.pump(cx);
     }
 
     /// Sends the request of the exchange at `index`, for the first time or in the place of another.
-    pub(super) fn send(&mut self, cx: &mut Scope, index: usize, sent: Sent) {
+    pub(super) fn send(&mut self, cx: &mut CallContext, index: usize, sent: SentRequest) {
         let Some(exchange) = self.all.get_mut(index) else {
             debug_assert!(false, "an exchange is removed only between inputs");
             return;
@@ -196,30 +202,36 @@ impl Exchanges {
     }
 
     /// Whether a request is a retransmission; if so, resends the last response.
-    pub(super) fn repeat(&mut self, cx: &mut Scope, key: u64) -> bool {
+    pub(super) fn repeat(&mut self, cx: &mut CallContext, key: u64) -> bool {
         let mut known = self
             .all
             .iter_mut()
-            .filter_map(|exchange| exchange.asked.as_mut());
-        let Some(asked) = known.find(|asked| asked.key == key) else {
+            .filter_map(|exchange| exchange.received.as_mut());
+        let Some(received) = known.find(|received| received.key == key) else {
             return false;
         };
-        asked.server.handle(cx.now(), ServerInput::Retransmission);
+        received
+            .server
+            .handle(cx.now(), ServerInput::Retransmission);
         self.pump(cx);
         true
     }
 
     /// Writes the final response to a request. Gives whether it had none yet.
-    pub(super) fn respond(&mut self, cx: &Scope, index: usize, reply: &Reply<'_>) -> bool {
+    pub(super) fn respond(&mut self, cx: &CallContext, index: usize, reply: &Reply<'_>) -> bool {
         let Some(exchange) = self.all.get_mut(index) else {
             return false;
         };
-        let Some(asked) = exchange.asked.as_mut().filter(|asked| asked.last.is_none()) else {
+        let Some(received) = exchange
+            .received
+            .as_mut()
+            .filter(|received| received.last.is_none())
+        else {
             return false;
         };
-        let bytes = cx.write_reply(&exchange.kind, asked, reply);
-        asked.last = Some((reply.status, bytes.clone()));
-        asked.server.handle(
+        let bytes = cx.write_reply(&exchange.kind, received, reply);
+        received.last = Some((reply.status, bytes.clone()));
+        received.server.handle(
             cx.now(),
             ServerInput::Respond {
                 status: reply.status,
@@ -227,7 +239,7 @@ impl Exchanges {
             },
         );
         if exchange.kind == Kind::Invite && (200..300).contains(&reply.status) {
-            asked.ok = Some(repeat_until_ack(cx, bytes));
+            received.ok = Some(repeat_until_ack(cx, bytes));
         }
         true
     }
@@ -236,7 +248,7 @@ impl Exchanges {
     /// new.
     pub(super) fn receive_response(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         of: &Response<'_>,
     ) -> Option<Option<usize>> {
         let index = self.all.iter().position(|exchange| {
@@ -265,11 +277,11 @@ impl Exchanges {
         Some(delivered)
     }
 
-    pub(super) fn handle_timeout(&mut self, cx: &mut Scope) -> Fired {
+    pub(super) fn handle_timeout(&mut self, cx: &mut CallContext) -> Timeouts {
         for exchange in &mut self.all {
-            if let Some(asked) = exchange.asked.as_mut() {
-                asked.server.handle_timeout(cx.now());
-                if let Some(ok) = &mut asked.ok {
+            if let Some(received) = exchange.received.as_mut() {
+                received.server.handle_timeout(cx.now());
+                if let Some(ok) = &mut received.ok {
                     ok.handle_timeout(cx.now());
                 }
             }
@@ -282,7 +294,7 @@ impl Exchanges {
 
     /// The callee retransmitted its 2xx on this connection, so it missed the ACK on the previous one, and any BYE after
     /// it. Resends the BYE, which no timer retransmits over a stream.
-    pub(super) fn repeat_bye(&mut self, cx: &mut Scope, flow: Flow) {
+    pub(super) fn repeat_bye(&mut self, cx: &mut CallContext, flow: Flow) {
         if planted("bye-into-the-old-connection") {
             return;
         }
@@ -291,7 +303,7 @@ impl Exchanges {
             .iter_mut()
             .filter(|exchange| exchange.kind == Kind::Bye)
             .filter_map(|exchange| exchange.sent.as_mut());
-        for sent in byes.filter(|sent| sent.is_open_at(Side::Egress) && sent.goes_along(flow)) {
+        for sent in byes.filter(|sent| sent.is_open_at(Side::Egress) && sent.goes_to(flow)) {
             if std::mem::replace(&mut sent.flow.connection, flow.connection) != flow.connection {
                 cx.send(sent.flow, sent.bytes.clone());
             }
@@ -299,17 +311,17 @@ impl Exchanges {
     }
 
     /// Drains the outputs of the transactions. There are timeouts only after a timer or a transport error.
-    pub(super) fn pump(&mut self, cx: &mut Scope) -> Fired {
-        let mut fired = Fired::default();
+    pub(super) fn pump(&mut self, cx: &mut CallContext) -> Timeouts {
+        let mut timeouts = Timeouts::default();
         for exchange in &mut self.all {
-            if let Some(Asked {
+            if let Some(ReceivedRequest {
                 side,
                 request,
                 flow,
                 server,
                 ok,
                 ..
-            }) = exchange.asked.as_deref_mut()
+            }) = exchange.received.as_deref_mut()
             {
                 while let Some(output) = server.poll_output() {
                     if let Tx::Send(bytes) = output {
@@ -320,9 +332,9 @@ impl Exchanges {
                     .as_mut()
                     .is_some_and(|ok| pump_ok(cx, ok, *side, request, *flow));
                 if has_timed_out && exchange.inherited.is_some() {
-                    fired.inherited = request.view().cseq().ok().map(|(cseq, _)| (*side, cseq));
+                    timeouts.inherited = request.view().cseq().ok().map(|(cseq, _)| (*side, cseq));
                 } else if has_timed_out {
-                    fired.unacknowledged = true;
+                    timeouts.unacknowledged = true;
                 }
             }
             let Some(sent) = exchange.sent.as_mut() else {
@@ -339,21 +351,24 @@ impl Exchanges {
                             && exchange.kind == Kind::Invite
                             && bytes == sent.bytes => {}
                     Tx::Send(bytes) => cx.send(sent.flow, bytes),
-                    Tx::TimedOut(_) | Tx::TransportFailed => fired.silent.push(exchange.number),
+                    Tx::TimedOut(_) | Tx::TransportFailed => {
+                        timeouts.unanswered.push(exchange.number)
+                    }
                     _ => {} // Responses are delivered where they come.
                 }
             }
         }
-        fired
+        timeouts
     }
 
     /// Removes terminated exchanges. Gives whether a request still has no final response.
     pub(super) fn settle(&mut self) -> bool {
-        let is_serving = |asked: &Asked| {
-            !asked.server.is_terminated() || asked.ok.as_ref().is_some_and(|ok| !ok.is_terminated())
+        let is_serving = |received: &ReceivedRequest| {
+            !received.server.is_terminated()
+                || received.ok.as_ref().is_some_and(|ok| !ok.is_terminated())
         };
         self.all.retain(|exchange| {
-            exchange.asked.as_deref().is_some_and(is_serving)
+            exchange.received.as_deref().is_some_and(is_serving)
                 || exchange
                     .sent
                     .as_ref()
@@ -369,16 +384,16 @@ impl Exchanges {
     }
 
     /// At the end of the call, gives the responses to cache for retransmitted requests.
-    pub fn remains(&self, identity: &Identity) -> Vec<CachedResponse> {
-        let remains = |Asked {
-                           side,
-                           request,
-                           key,
-                           flow,
-                           last,
-                           ..
-                       }: &Asked| {
-            let flow = identity.response_flow(*side, &request.view(), *flow);
+    pub fn cached_responses(&self, profile: &CallProfile) -> Vec<CachedResponse> {
+        let cached_responses = |ReceivedRequest {
+                                    side,
+                                    request,
+                                    key,
+                                    flow,
+                                    last,
+                                    ..
+                                }: &ReceivedRequest| {
+            let flow = profile.response_flow(*side, &request.view(), *flow);
             Some(CachedResponse {
                 key: *key,
                 flow,
@@ -387,14 +402,14 @@ impl Exchanges {
         };
         self.all
             .iter()
-            .filter_map(|exchange| remains(exchange.asked.as_ref()?))
+            .filter_map(|exchange| cached_responses(exchange.received.as_ref()?))
             .collect()
     }
 
     /// Drops the transactions of a side. The request that an exchange has sent to the other side goes on as the call's own.
     pub(super) fn detach(&mut self, side: Side) {
         for exchange in &mut self.all {
-            exchange.asked.take_if(|asked| asked.side == side);
+            exchange.received.take_if(|received| received.side == side);
             exchange.sent.take_if(|sent| sent.side == side);
         }
     }

@@ -3,38 +3,42 @@
 use sip::{Message, Name, OwnedMessage};
 
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
-/// The final answer that waits for the end to be committed.
+/// The 3xx to 6xx for the caller, which waits for the end to be committed.
 #[derive(Debug)]
-pub(crate) enum Verdict {
+pub(crate) enum FailureResponse {
     /// A locally generated response.
-    Ours(Answer),
+    Local(LocalResponse),
     /// A peer's, passed on.
-    Theirs(Box<OwnedMessage>),
+    Relayed(Box<OwnedMessage>),
 }
 
-impl Verdict {
+impl FailureResponse {
     /// The status sent to the caller.
     pub fn status(&self) -> u16 {
         match self {
-            Verdict::Ours(answer) => answer.status,
-            Verdict::Theirs(message) => reject::relayed(message.view().status().unwrap_or(500)),
+            FailureResponse::Local(refusal) => refusal.status,
+            FailureResponse::Relayed(message) => {
+                reject::relayed(message.view().status().unwrap_or(500))
+            }
         }
     }
 
     /// Why, for the CDR.
     pub fn reason(&self) -> String {
         match self {
-            Verdict::Ours(answer) => answer.recorded.as_ref().unwrap_or(&answer.text).clone(),
-            Verdict::Theirs(message) => why_refused(&message.view()),
+            FailureResponse::Local(refusal) => {
+                refusal.recorded.as_ref().unwrap_or(&refusal.text).clone()
+            }
+            FailureResponse::Relayed(message) => failure_reason(&message.view()),
         }
     }
 }
 
 /// A peer's reason for a refusal: its reason phrase, then the quoted text of Warning (RFC 3261 §20.43) and Reason (RFC
 /// 3326).
-fn why_refused(response: &Message<'_>) -> String {
+fn failure_reason(response: &Message<'_>) -> String {
     let quoted = |value: &[u8]| {
         let text = value.splitn(3, |byte| *byte == b'"').nth(1)?;
         Some(String::from_utf8_lossy(text).into_owned())
@@ -56,11 +60,11 @@ fn why_refused(response: &Message<'_>) -> String {
             };
         }
     }
-    why.chars().take(WHY_MAX).collect()
+    why.chars().take(REASON_MAX).collect()
 }
 
 /// The most characters kept of a peer's reason.
-const WHY_MAX: usize = 200;
+const REASON_MAX: usize = 200;
 
 #[cfg(test)]
 mod tests {
@@ -75,7 +79,7 @@ mod tests {
                 "SIP/2.0 {start}\r\nVia: SIP/2.0/UDP a;branch=z9hG4bK1\r\nFrom: <sip:a@a>;tag=x\r\nTo: <sip:b@b>;tag=y\r\n\
                  Call-ID: one\r\nCSeq: 1 INVITE\r\n{lines}\r\n"
             );
-            why_refused(&Message::parse(text.as_bytes(), Framing::Datagram).expect("a response"))
+            failure_reason(&Message::parse(text.as_bytes(), Framing::Datagram).expect("a response"))
         };
         let circuit = "Reason: Q.850;cause=34;text=\"No circuit available\"\r\n";
         assert_eq!(

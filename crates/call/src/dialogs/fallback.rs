@@ -6,7 +6,7 @@ use std::time::Duration;
 use record::{CdrEvent, Flow, Side};
 use sip::{Message, Method};
 
-use crate::base::scope::{CallTimer, Scope};
+use crate::base::call_context::{CallContext, CallTimer};
 use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::{Exchange, Kind};
 use crate::dialogs::leg::{Ack, Fallback};
@@ -22,7 +22,7 @@ const TRIAL: Duration = Duration::from_secs(1);
 
 impl Dialogs {
     /// Sends the re-INVITE to each leg that can take it now.
-    pub fn offer_fallbacks(&mut self, cx: &mut Scope, media: &mut Media) {
+    pub fn offer_fallbacks(&mut self, cx: &mut CallContext, media: &mut Media) {
         let mut is_busy = false;
         for side in Side::BOTH {
             if media
@@ -87,7 +87,7 @@ impl Dialogs {
     }
 
     /// Returns the relay to the home's ports for a side that has not accepted the offered ones.
-    fn end_trial(&self, cx: &mut Scope, media: &mut Media, side: Side) {
+    fn end_trial(&self, cx: &mut CallContext, media: &mut Media, side: Side) {
         if media.fallback_trial(side).is_some() {
             media.use_fallback(side, false, None);
             self.relay_answered(cx, media);
@@ -96,7 +96,7 @@ impl Dialogs {
 
     fn offer_fallback(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         side: Side,
         flow: Flow,
@@ -121,7 +121,7 @@ impl Dialogs {
     /// Takes the ports that a side has got at the node's own address, if any were free.
     pub fn borrowed(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         side: Side,
         ports: Option<Vec<u16>>,
@@ -138,14 +138,14 @@ impl Dialogs {
     /// then the leg stays as it was.
     pub(super) fn fallback_fails(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         mut media: Option<&mut Media>,
         index: usize,
         response: Option<&Message<'_>>,
     ) -> bool {
         let Some(Exchange {
             kind: Kind::Invite,
-            asked: None,
+            received: None,
             sent: Some(sent),
             ..
         }) = self.exchanges.get_mut(index)

@@ -6,7 +6,7 @@ use record::{Flow, Side};
 use sip::{Message, Method, OwnedMessage};
 use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
 
-use crate::base::scope::Scope;
+use crate::base::call_context::CallContext;
 use crate::dialogs::exchange::Response;
 use crate::wire::route::Branch;
 
@@ -74,14 +74,14 @@ impl ClientInvite {
     }
 
     /// Acknowledges a failure response, and its retransmissions along `flow` when the call is gone.
-    pub fn acknowledge(&mut self, cx: &mut Scope, response: &Message<'_>, flow: Flow) {
+    pub fn acknowledge(&mut self, cx: &mut CallContext, response: &Message<'_>, flow: Flow) {
         let ack = refusal_ack(&self.message.view(), response);
         self.client
             .handle(cx.now(), ClientInput::Acknowledge(ack.clone()));
-        cx.remain(response, flow, ack);
+        cx.cache_response(response, flow, ack);
     }
 
-    pub fn handle_timeout(&mut self, cx: &mut Scope) {
+    pub fn handle_timeout(&mut self, cx: &mut CallContext) {
         self.client.handle_timeout(cx.now());
         if let Some(cancel) = &mut self.cancel {
             cancel.handle_timeout(cx.now());
@@ -98,7 +98,7 @@ impl ClientInvite {
     }
 
     /// Sends what is due, and gives the next other output. `repeats`: the INVITE itself is sent too.
-    pub fn poll(&mut self, cx: &mut Scope, repeats: bool) -> Option<Tx> {
+    pub fn poll(&mut self, cx: &mut CallContext, repeats: bool) -> Option<Tx> {
         loop {
             match self.client.poll_output()? {
                 Tx::Send(bytes) if !repeats && self.client.invite() == Some(&bytes) => {}
@@ -129,7 +129,7 @@ pub(crate) fn write_cancel(invite: &Message<'_>, reason: &[u8]) -> Bytes {
 
 /// Sends the CANCEL of an INVITE.
 pub(super) fn start_cancel(
-    cx: &mut Scope,
+    cx: &mut CallContext,
     flow: Flow,
     invite: &Message<'_>,
     reason: &[u8],
@@ -144,7 +144,7 @@ pub(super) fn start_cancel(
     cancel
 }
 
-fn send_pending(cx: &mut Scope, client: &mut NonInviteClient, flow: Flow) {
+fn send_pending(cx: &mut CallContext, client: &mut NonInviteClient, flow: Flow) {
     while let Some(output) = client.poll_output() {
         if let Tx::Send(bytes) = output {
             cx.send(flow, bytes);

@@ -11,11 +11,11 @@ use record::{Flow, LegState, Side};
 use sip::{Message, Uri};
 use trunk::Hop;
 
-use crate::base::identity::Identity;
+use crate::base::call_context::CallContext;
 use crate::base::io::Output;
-use crate::base::scope::Scope;
+use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
-use crate::dialogs::exchange::Sent;
+use crate::dialogs::exchange::SentRequest;
 use crate::dialogs::message::Request;
 use crate::media::Described;
 use crate::wire::next_hop::{NextHopName, follow_connection, next_hop_name};
@@ -104,7 +104,7 @@ impl Leg {
     }
 
     /// A leg that was committed `passed` ago.
-    pub fn restore(cx: &Scope, side: Side, state: &LegState, passed: Duration) -> Leg {
+    pub fn restore(cx: &CallContext, side: Side, state: &LegState, passed: Duration) -> Leg {
         let left = state
             .session_left_ms
             .map(|left| Duration::from_millis(left.into()).saturating_sub(passed));
@@ -175,35 +175,35 @@ impl Leg {
     }
 
     /// The next hop of a request, if the peer's last message came along `known`.
-    pub fn next_hop(&self, identity: &Identity, known: Flow) -> Flow {
+    pub fn next_hop(&self, profile: &CallProfile, known: Flow) -> Flow {
         match self.role {
             Role::Replaced(_) => self.flow,
-            _ => identity.next_hop(self.side(), self.dialog.state(), known, self.found()),
+            _ => profile.next_hop(self.side(), self.dialog.state(), known, self.found()),
         }
     }
 
     /// Whether the peer can be reached only at the source of its messages, which come along `flow`.
-    pub(super) fn is_behind_nat(&self, identity: &Identity, flow: Flow) -> bool {
+    pub(super) fn is_behind_nat(&self, profile: &CallProfile, flow: Flow) -> bool {
         let Ok(uri) = Uri::parse(self.dialog.state().next_hop()) else {
             return false;
         };
         let named = uri
             .socket_address(0)
             .or_else(|| Some(self.found()?.address));
-        named.is_none_or(|named| identity.source(self.side(), flow).is_behind_nat(named.ip()))
+        named.is_none_or(|named| profile.source(self.side(), flow).is_behind_nat(named.ip()))
     }
 
     /// Whether the peer's Route or Contact names an address, so that it may send requests from there.
-    pub fn names(&self, identity: &Identity, address: IpAddr) -> bool {
+    pub fn names(&self, profile: &CallProfile, address: IpAddr) -> bool {
         let target = Uri::parse(self.dialog.state().remote_target.as_bytes()).ok();
         target
             .and_then(|uri| uri.socket_address(0))
             .is_some_and(|target| target.ip() == address)
-            || self.next_hop(identity, self.flow).remote.ip() == address
+            || self.next_hop(profile, self.flow).remote.ip() == address
     }
 
     /// Starts a DNS lookup for a new host name in the peer's Route or Contact.
-    pub(super) fn look_up(&mut self, cx: &mut Scope) {
+    pub(super) fn look_up(&mut self, cx: &mut CallContext) {
         let dialog = self.dialog.state();
         let name = next_hop_name(self.dialog.state());
         if self.next_hop_name.entry.as_ref() == Some(name) {
@@ -224,23 +224,23 @@ impl Leg {
     }
 
     /// DNS has answered.
-    pub(super) fn located(&mut self, identity: &Identity, name: &Arc<str>, hops: &[Hop]) {
+    pub(super) fn located(&mut self, profile: &CallProfile, name: &Arc<str>, hops: &[Hop]) {
         if self.next_hop_name.entry.as_ref() == Some(name) {
-            self.next_hop_name.hop = identity
+            self.next_hop_name.hop = profile
                 .source(self.side(), self.flow)
-                .choose(identity.context(), hops)
+                .choose(profile.context(), hops)
                 .map(Box::new);
         }
     }
 
     /// Fixes the next hop of a leg whose peer need not be the present party of its side.
-    pub(super) fn detach(&mut self, identity: &Identity) {
-        self.flow = self.next_hop(identity, self.flow);
+    pub(super) fn detach(&mut self, profile: &CallProfile) {
+        self.flow = self.next_hop(profile, self.flow);
         self.role = Role::Replaced(self.side());
     }
 
     /// Writes a request and starts its transaction.
-    pub fn start_request(&self, cx: &Scope, request: &Request<'_>) -> Sent {
+    pub fn start_request(&self, cx: &CallContext, request: &Request<'_>) -> SentRequest {
         let side = (self.side(), !matches!(self.role, Role::Replaced(_)));
         cx.start_request(
             cx.now(),
@@ -251,7 +251,7 @@ impl Leg {
     }
 
     /// Sends the ACK of the 2xx to the INVITE with this number, and gives it. `known` is as in `next_hop`.
-    pub fn send_ack(&self, cx: &mut Scope, known: Flow, cseq: u32, body: &[u8]) -> Bytes {
+    pub fn send_ack(&self, cx: &mut CallContext, known: Flow, cseq: u32, body: &[u8]) -> Bytes {
         let flow = self.next_hop(cx, known);
         let ack = cx.write_ack(self.side(), self.dialog.state(), flow, cseq, body);
         cx.send(flow, ack.clone());
@@ -353,10 +353,10 @@ impl Legs {
     }
 
     /// Bridges a new leg in the place of the one on its side, and gives the id of that one.
-    pub fn replace(&mut self, identity: &Identity, leg: Leg) -> Option<LegId> {
+    pub fn replace(&mut self, profile: &CallProfile, leg: Leg) -> Option<LegId> {
         let side = leg.side();
         let old = self.get_mut(side)?;
-        old.flow = old.next_hop(identity, old.flow);
+        old.flow = old.next_hop(profile, old.flow);
         old.role = Role::Replaced(side);
         let old = old.id;
         let new = self.add(leg);

@@ -8,11 +8,11 @@ use machine::museum::planted;
 use machine::{Instant, WallTime};
 use record::Side;
 
+use crate::base::call_context::CallContext;
 use crate::base::hangup::Hangup;
 use crate::base::io::RelayChange;
-use crate::base::scope::Scope;
 use crate::base::sides::Sides;
-use crate::dialogs::moves::CONNECTION_WAIT_MAX;
+use crate::dialogs::nat::CONNECTION_WAIT_MAX;
 use crate::dialogs::{Dialogs, Queued};
 use crate::media::Media;
 
@@ -43,7 +43,7 @@ struct Check {
 
 impl Liveness {
     /// A message of a peer has arrived.
-    pub fn received(&mut self, cx: &Scope, side: Side) {
+    pub fn received(&mut self, cx: &CallContext, side: Side) {
         if let Some(check) = self.checks.of_mut(side) {
             check.is_unknown = false;
             check.last_alive = cx.wall();
@@ -51,7 +51,7 @@ impl Liveness {
     }
 
     /// Notes a peer's response. 100, 408 and 481 prove nothing, since a proxy may have sent them.
-    pub fn answered(&mut self, cx: &Scope, side: Side, status: u16) {
+    pub fn answered(&mut self, cx: &CallContext, side: Side, status: u16) {
         if !matches!(status, 100 | 408 | 481) {
             self.received(cx, side);
         }
@@ -63,7 +63,7 @@ impl Liveness {
 
     /// Whether both peers may still exchange media through the former holder, beyond a split of the link. Then the call keeps its
     /// channels and credit, and that node reports its end.
-    fn may_go_on_elsewhere(&self, cx: &Scope) -> bool {
+    fn may_continue_elsewhere(&self, cx: &CallContext) -> bool {
         let Some((restored, limit)) = self.restored.zip(cx.context().status.floating_retention())
         else {
             return false;
@@ -74,7 +74,7 @@ impl Liveness {
     }
 
     /// Leaves time for a whole probe after the next check.
-    fn postpone(&mut self, cx: &Scope) {
+    fn postpone(&mut self, cx: &CallContext) {
         for side in Side::BOTH {
             if let Some(check) = self.checks.of_mut(side) {
                 check.deadline = cx.now() + CHECK_INTERVAL * 2 + cx.times().give_up();
@@ -91,7 +91,7 @@ impl Liveness {
 }
 
 impl Check {
-    fn new(cx: &Scope, last_alive: WallTime, probe_at: Option<Instant>) -> Check {
+    fn new(cx: &CallContext, last_alive: WallTime, probe_at: Option<Instant>) -> Check {
         let deadline = cx.now() + CHECK_INTERVAL + cx.times().give_up();
         Check {
             began: cx.now(),
@@ -103,7 +103,7 @@ impl Check {
     }
 
     /// Takes the time of the peer's last packet. `is_expected`: it would send media while it is in the call.
-    fn note_packet(&mut self, cx: &Scope, at: Instant, is_expected: bool) {
+    fn note_packet(&mut self, cx: &CallContext, at: Instant, is_expected: bool) {
         if at >= self.began {
             self.is_unknown = false;
             self.last_alive = self.last_alive.max(cx.wall_at(at));
@@ -120,7 +120,12 @@ impl Dialogs {
     /// A message that a process read from a stream but did not commit is lost with it, and is not retransmitted, since
     /// TCP acknowledged it (RFC 3261 §17.1.2.1). A BYE lost like this would leave an orphaned call. So a leg on a stream
     /// is probed as soon as its CSeqs are reserved.
-    pub fn check_liveness(&mut self, cx: &Scope, last_alive: WallTime, reinvited: Sides<bool>) {
+    pub fn check_liveness(
+        &mut self,
+        cx: &CallContext,
+        last_alive: WallTime,
+        reinvited: Sides<bool>,
+    ) {
         if planted("left-unasked") {
             return;
         }
@@ -146,7 +151,7 @@ impl Dialogs {
     }
 
     /// Probes the peer of a side after `delay`. Its connection is lost, or was while the call rang.
-    pub fn check_peer(&mut self, cx: &Scope, side: Side, delay: Duration) {
+    pub fn check_peer(&mut self, cx: &CallContext, side: Side, delay: Duration) {
         let new = || {
             Box::new(Liveness {
                 checks: Sides::default(),
@@ -171,7 +176,7 @@ impl Dialogs {
     }
 
     /// Asks for the times of the peers' last packets when a check or a probe is due.
-    pub fn liveness_timeout(&mut self, cx: &mut Scope) {
+    pub fn liveness_timeout(&mut self, cx: &mut CallContext) {
         let Some(liveness) = self
             .liveness
             .as_mut()
@@ -208,7 +213,7 @@ impl Dialogs {
     /// Takes those times. A peer without media gets OPTIONS; past its deadline it counts as gone.
     pub fn counted(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &Media,
         last_packet: Sides<Option<Instant>>,
     ) -> Option<Hangup> {
@@ -228,7 +233,7 @@ impl Dialogs {
             match self.legs.get(side).filter(|leg| !leg.dialog.is_ended()) {
                 // Nothing can arrive from it, so its silence proves nothing.
                 Some(leg) if cx.awaits_address(leg.flow) => liveness.postpone(cx),
-                Some(_) if liveness.may_go_on_elsewhere(cx) => {
+                Some(_) if liveness.may_continue_elsewhere(cx) => {
                     liveness.postpone(cx);
                     self.probe_peer(cx, side);
                 }

@@ -8,20 +8,20 @@ use sip::{Message, Method, Name, OwnedMessage, Writer, push_number, response_to}
 use trunk::settings::{Settings, TransferMode};
 use trunk::{Party, Quirk, Target, Transport};
 
-use crate::base::identity::Identity;
-use crate::base::identity::policy::session_policy;
 use crate::base::outgoing::Outgoing;
+use crate::base::profile::CallProfile;
+use crate::base::profile::policy::session_policy;
 use crate::dialogs::connected;
-use crate::dialogs::exchange::{Asked, Kind, Reply, Sent};
-use crate::dialogs::failure_response::Verdict;
+use crate::dialogs::exchange::{Kind, ReceivedRequest, Reply, SentRequest};
+use crate::dialogs::failure_response::FailureResponse;
 use crate::wire::address::push_quoted;
 use crate::wire::client_request::push_name;
 use crate::wire::description::{description, finish, takes_parts};
-use crate::wire::passage::{Passage, allows_header, header_lines};
-use crate::wire::reject::Answer;
+use crate::wire::header_filter::{HeaderFilter, allows_header, header_lines};
+use crate::wire::reject::LocalResponse;
 use crate::wire::{header_rules, route};
 
-impl Identity {
+impl CallProfile {
     /// A provisional response to the caller that opens no dialog.
     pub fn provisional(&self, invite: &Message<'_>, flow: Flow, status: u16) -> Bytes {
         let mut out = Vec::with_capacity(512);
@@ -38,20 +38,26 @@ impl Identity {
     }
 
     /// A final answer to the caller that makes no dialog.
-    pub fn final_response(&self, invite: &Message<'_>, flow: Flow, verdict: &Verdict) -> Bytes {
+    pub fn final_response(
+        &self,
+        invite: &Message<'_>,
+        flow: Flow,
+        failure: &FailureResponse,
+    ) -> Bytes {
         let tag = self.ingress_tag(&[b"final"]);
-        match verdict {
-            Verdict::Ours(answer) => {
-                let answer = self.disclosed(Side::Ingress, answer.clone());
+        match failure {
+            FailureResponse::Local(refusal) => {
+                let refusal = self.disclosed(Side::Ingress, refusal.clone());
                 self.with_rules(
                     Side::Ingress,
-                    self.answer(invite, flow, &answer, Some(&tag)).into(),
+                    self.local_response(invite, flow, &refusal, Some(&tag))
+                        .into(),
                 )
                 .into()
             }
-            Verdict::Theirs(response) => {
+            FailureResponse::Relayed(response) => {
                 let response = response.view();
-                let status = verdict.status();
+                let status = failure.status();
                 let unchanged = response.status() == Some(status);
                 let reason: &[u8] = if unchanged {
                     response.reason_phrase()
@@ -69,46 +75,51 @@ impl Identity {
     }
 
     /// A locally generated response to any request.
-    pub fn plain_response(&self, request: &Message<'_>, flow: Flow, answer: &Answer) -> Bytes {
-        let tag = self.ingress_tag(&[b"plain"]);
-        self.answer(request, flow, answer, Some(&tag))
-    }
-
-    pub fn answer(
+    pub fn plain_response(
         &self,
         request: &Message<'_>,
         flow: Flow,
-        answer: &Answer,
+        refusal: &LocalResponse,
+    ) -> Bytes {
+        let tag = self.ingress_tag(&[b"plain"]);
+        self.local_response(request, flow, refusal, Some(&tag))
+    }
+
+    pub fn local_response(
+        &self,
+        request: &Message<'_>,
+        flow: Flow,
+        refusal: &LocalResponse,
         tag: Option<&[u8]>,
     ) -> Bytes {
         let mut out = Vec::with_capacity(512);
-        let mut writer = response_to(&mut out, request, answer.status, b"", tag, flow.remote);
-        self.push_warning(&mut writer, answer);
-        if let Some(cause) = answer.q850 {
+        let mut writer = response_to(&mut out, request, refusal.status, b"", tag, flow.remote);
+        self.push_warning(&mut writer, refusal);
+        if let Some(cause) = refusal.q850 {
             let mut number = Vec::new();
             push_number(&mut number, u32::from(cause));
             writer.header(Name::Reason, &[b"Q.850;cause=", &number]);
         }
-        if let Some(seconds) = answer.retry_after_s {
+        if let Some(seconds) = refusal.retry_after_s {
             writer.number(Name::RetryAfter, seconds);
         }
-        if let Some(seconds) = answer.min_se_s {
+        if let Some(seconds) = refusal.min_se_s {
             writer.number(Name::MinSe, seconds);
         }
-        if answer.needs_timer {
+        if refusal.needs_timer {
             writer.header(Name::Require, &[b"timer"]);
         }
-        writer.buffer().extend_from_slice(&answer.challenge);
+        writer.buffer().extend_from_slice(&refusal.challenge);
         writer.end();
         out.into()
     }
 
     /// Writes the Warning header with the reason for a refusal (RFC 3261 §20.43).
-    pub fn push_warning(&self, writer: &mut Writer<'_>, answer: &Answer) {
-        if !answer.text.is_empty() {
+    pub fn push_warning(&self, writer: &mut Writer<'_>, refusal: &LocalResponse) {
+        if !refusal.text.is_empty() {
             let mut code = Vec::new();
-            push_number(&mut code, u32::from(answer.warning));
-            let text = quoted(&answer.text);
+            push_number(&mut code, u32::from(refusal.warning));
+            let text = quoted(&refusal.text);
             writer.header(
                 Name::Warning,
                 &[&code, b" ", self.context().domain.as_bytes(), b" ", &text],
@@ -138,7 +149,7 @@ impl Identity {
             &flow,
             request.uri().is_some_and(is_sips),
         );
-        self.push_abilities(writer.buffer(), Side::Ingress);
+        self.push_capabilities(writer.buffer(), Side::Ingress);
         writer.buffer().extend_from_slice(extra);
         self.push_bridged(writer.buffer(), response, Side::Ingress);
         finish(&mut writer, response, body, takes_parts(request));
@@ -170,7 +181,7 @@ impl Identity {
             &contact,
             invite.uri().is_some_and(is_sips),
         );
-        self.push_abilities(writer.buffer(), side);
+        self.push_capabilities(writer.buffer(), side);
         if let Some(session) = &dialog.session {
             session.write_answer(writer.buffer(), dialog.peer.timer);
         }
@@ -205,7 +216,7 @@ impl Identity {
             &flow,
             invite.uri().is_some_and(is_sips),
         );
-        self.push_abilities(writer.buffer(), Side::Ingress);
+        self.push_capabilities(writer.buffer(), Side::Ingress);
         writer.end();
         self.with_rules(Side::Ingress, out).into()
     }
@@ -300,9 +311,9 @@ impl Identity {
     }
 
     /// The header filter for relaying a message to the leg of a side.
-    pub fn passage(&self, message: &Message<'_>, to: Side) -> Passage<'_> {
+    pub fn header_filter(&self, message: &Message<'_>, to: Side) -> HeaderFilter<'_> {
         // A number withheld in the INVITE stays withheld in all later requests.
-        Passage::of(
+        HeaderFilter::of(
             self.passing(to),
             message,
             to == Side::Egress && self.is_withheld(),
@@ -317,12 +328,12 @@ impl Identity {
 
     /// Allow and Supported as the peer of a side may use them, in this call: a request that is sent on must be served by both
     /// parties (RFC 3261 §20.5).
-    pub fn push_abilities(&self, out: &mut Vec<u8>, side: Side) {
-        self.push_abilities_but(out, side, "");
+    pub fn push_capabilities(&self, out: &mut Vec<u8>, side: Side) {
+        self.push_capabilities_except(out, side, "");
     }
 
-    /// As `push_abilities`, without one of the extensions.
-    pub fn push_abilities_but(&self, out: &mut Vec<u8>, side: Side, without: &str) {
+    /// As `push_capabilities`, without one of the extensions.
+    pub fn push_capabilities_except(&self, out: &mut Vec<u8>, side: Side, without: &str) {
         let (other, Some(own), _) = self.passing(side) else {
             return;
         };
@@ -342,14 +353,14 @@ impl Identity {
     }
 
     /// Writes Allow and Supported for the callee. Omits 100rel if the caller could not answer an offer before its ACK.
-    pub fn push_callee_abilities(&self, out: &mut Vec<u8>, invite: &Message<'_>) {
+    pub fn push_callee_capabilities(&self, out: &mut Vec<u8>, invite: &Message<'_>) {
         let can = |name| invite.has_token(name, b"100rel");
         let may_offer = description(invite).is_some() || can(Name::Supported) || can(Name::Require);
-        self.push_abilities_but(out, Side::Egress, if may_offer { "" } else { "100rel" });
+        self.push_capabilities_except(out, Side::Egress, if may_offer { "" } else { "100rel" });
     }
 
-    pub fn write_reply(&self, kind: &Kind, asked: &Asked, reply: &Reply<'_>) -> Bytes {
-        let view = asked.request.view();
+    pub fn write_reply(&self, kind: &Kind, received: &ReceivedRequest, reply: &Reply<'_>) -> Bytes {
+        let view = received.request.view();
         let mut out = Vec::with_capacity(384);
         // Requests inside a dialog have their tag; a CANCEL outside one gets any (RFC 3261 §9.2).
         let tag = (*kind == Kind::Cancel).then(|| self.ingress_tag(&[b"plain"]));
@@ -360,24 +371,24 @@ impl Identity {
             reply.status,
             reply.reason,
             tag,
-            asked.flow.remote,
+            received.flow.remote,
         );
         let targets = matches!(kind, Kind::Invite | Kind::Update);
         if targets && reply.status < 300 {
             // A request sent to another home's address gets our Contact, so that later requests come here.
-            let flow = self.flow_here(asked.flow).unwrap_or(asked.flow);
+            let flow = self.flow_here(received.flow).unwrap_or(received.flow);
             self.push_contact(
                 writer.buffer(),
-                asked.side,
+                received.side,
                 &flow,
                 view.uri().is_some_and(is_sips),
             );
         }
         if reply.status == 405
-            && let Some(own) = self.settings(asked.side)
+            && let Some(own) = self.settings(received.side)
         {
             // RFC 3261 §20.5: every method that is served, REGISTER too.
-            let other = self.settings(asked.side.other());
+            let other = self.settings(received.side.other());
             let methods = own.access.methods.iter().map(String::as_str);
             push_list(
                 writer.buffer(),
@@ -387,14 +398,14 @@ impl Identity {
                 }),
             );
         } else if (targets && reply.status < 300) || matches!(kind, Kind::Other(_)) {
-            self.push_abilities(writer.buffer(), asked.side);
+            self.push_capabilities(writer.buffer(), received.side);
         }
         writer.buffer().extend_from_slice(reply.extra);
         match reply.body {
             [] => writer.end(),
             body => writer.body(reply.content_type, body),
         }
-        Bytes::from(self.with_rules(asked.side, out))
+        Bytes::from(self.with_rules(received.side, out))
     }
 
     /// Header lines of one side's message as the other side may see them.
@@ -405,11 +416,11 @@ impl Identity {
     }
 
     fn push_bridged(&self, out: &mut Vec<u8>, message: &Message<'_>, to: Side) {
-        let ruled = header_rules::received(self.settings(to.other()), message);
-        let ruled = ruled.as_ref().map(OwnedMessage::view);
-        let message = ruled.as_ref().unwrap_or(message);
-        let passage = self.passage(message, to);
-        let _ = Writer::lines(out).copy_where(message, |header| passage.lets(header));
+        let rewritten = header_rules::received(self.settings(to.other()), message);
+        let rewritten = rewritten.as_ref().map(OwnedMessage::view);
+        let message = rewritten.as_ref().unwrap_or(message);
+        let filter = self.header_filter(message, to);
+        let _ = Writer::lines(out).copy_where(message, |header| filter.allows(header));
         connected::push_lines(self, out, message, to);
     }
 
@@ -451,7 +462,7 @@ impl Identity {
         (side, is_current): (Side, bool),
         (state, flow): (&DialogState, Flow),
         request: &Request<'_>,
-    ) -> Sent {
+    ) -> SentRequest {
         let Request {
             method,
             cseq,
@@ -498,7 +509,7 @@ impl Identity {
         let body = body
             .map(|body| Bytes::copy_from_slice(body.bytes))
             .unwrap_or_default();
-        Sent::start(
+        SentRequest::start(
             now,
             self.times(),
             (side, flow),

@@ -17,9 +17,8 @@ pub(crate) mod invite;
 pub(crate) mod leg;
 pub(crate) mod liveness;
 pub(crate) mod message;
-pub(crate) mod moves;
+pub(crate) mod nat;
 pub(crate) mod new_invite;
-pub(crate) mod outbound;
 pub(crate) mod pending_invite;
 pub(crate) mod refer;
 pub(crate) mod rehome;
@@ -27,6 +26,7 @@ pub(crate) mod request_order;
 mod requests;
 mod responses;
 pub(crate) mod signature;
+pub(crate) mod standalone_request;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -39,9 +39,9 @@ use record::{CallRecord, Change, Confirm, Flow, LegState, PassedRefer, Side, Upd
 use sip::Method;
 use trunk::Hop;
 
+use crate::base::call_context::{CallContext, Waiting};
 use crate::base::hangup::Hangup;
-use crate::base::identity::Identity;
-use crate::base::scope::{Scope, Waiting};
+use crate::base::profile::CallProfile;
 use crate::dialogs::early_dialogs::EarlyDialogs;
 use crate::dialogs::exchange::Exchange;
 use crate::dialogs::exchanges::Exchanges;
@@ -89,13 +89,13 @@ pub(crate) struct Dialogs {
     /// The number of the exchange whose re-INVITE is in the record.
     pending_invite: Option<u32>,
     /// The last CSeq of a request in an early dialog with a callee.
-    spent: u32,
+    last_early_cseq: u32,
 }
 
 impl Dialogs {
     /// The legs of an answered call, from its record.
     pub fn restore(
-        cx: &mut Scope,
+        cx: &mut CallContext,
         time: ClusterTime,
         record: &CallRecord,
         confirm: &Confirm,
@@ -138,7 +138,13 @@ impl Dialogs {
 
     /// Bridges the caller to a callee, or to the application. A caller that is answered already keeps its leg.
     /// `is_delayed`: the callee has made the offer.
-    pub fn connect(&mut self, cx: &mut Scope, caller: Leg, callee: Option<Leg>, is_delayed: bool) {
+    pub fn connect(
+        &mut self,
+        cx: &mut CallContext,
+        caller: Leg,
+        callee: Option<Leg>,
+        is_delayed: bool,
+    ) {
         if self.legs.is_bridged() {
             assert!(
                 self.legs.has_application(),
@@ -204,7 +210,7 @@ impl Dialogs {
             return false;
         };
         let sides = [
-            exchange.asked.as_ref().map(|asked| asked.side),
+            exchange.received.as_ref().map(|received| received.side),
             exchange.sent.as_ref().map(|sent| sent.side),
         ];
         sides
@@ -262,7 +268,7 @@ impl Dialogs {
     }
 
     /// Acknowledges the callee's 2xx; with the caller's answer, where the callee made the offer.
-    pub fn acknowledge_answer(&mut self, cx: &mut Scope, media: &mut Media, answer: &Bytes) {
+    pub fn acknowledge_answer(&mut self, cx: &mut CallContext, media: &mut Media, answer: &Bytes) {
         self.change_ack(Side::Egress, Ack::Owed, Ack::WithAnswer);
         let offer = media.theirs(Side::Egress);
         let is_delayed = self.is_delayed();
@@ -287,7 +293,7 @@ impl Dialogs {
     }
 
     /// Sends the ACK of the callee's 2xx to the INVITE or re-INVITE of this number.
-    fn repeat_ack(&self, cx: &mut Scope, media: &Media, cseq: u32) {
+    fn repeat_ack(&self, cx: &mut CallContext, media: &Media, cseq: u32) {
         let callee = self
             .legs
             .get(Side::Egress)
@@ -303,27 +309,33 @@ impl Dialogs {
     }
 
     /// The callee has retransmitted a 2xx: its ACK was lost, perhaps with a predecessor (RFC 3261 §13.2.2.4).
-    pub fn acknowledge_again(&mut self, cx: &mut Scope, media: &Media, cseq: u32, flow: Flow) {
+    pub fn acknowledge_again(
+        &mut self,
+        cx: &mut CallContext,
+        media: &Media,
+        cseq: u32,
+        flow: Flow,
+    ) {
         self.repeat_ack(cx, media, cseq);
         self.exchanges.repeat_bye(cx, flow);
     }
 
     /// Configures the relay with the SDP negotiated at both ends of the bridge.
-    pub fn relay_answered(&self, cx: &mut Scope, media: &mut Media) {
+    pub fn relay_answered(&self, cx: &mut CallContext, media: &mut Media) {
         if let Some(caller) = self.legs.get(Side::Ingress) {
             media.relay_answered(cx, caller.flow, self.legs.get(Side::Egress).map(Leg::flow));
         }
     }
 
     /// The state of a side's leg, to be committed.
-    pub fn leg_state(&self, cx: &Scope, media: &Media, side: Side) -> Option<LegState> {
+    pub fn leg_state(&self, cx: &CallContext, media: &Media, side: Side) -> Option<LegState> {
         Some(self.legs.get(side)?.state(cx.now(), media.described(side)?))
     }
 
     /// Proposes the state of a side's leg, and with `both` that of the far leg too.
     fn propose_update(
         &self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &Media,
         side: Side,
         both: bool,
@@ -341,7 +353,7 @@ impl Dialogs {
     }
 
     /// Proposes the answer of the callee that this attempt reached, or of the application.
-    pub fn propose_confirm(&self, cx: &mut Scope, media: &Media, attempt: u16, status: u16) {
+    pub fn propose_confirm(&self, cx: &mut CallContext, media: &Media, attempt: u16, status: u16) {
         let state = |side: Side| {
             let mut state = self.leg_state(cx, media, side)?;
             // A CSeq reservation in flight commits before this state, which must not undo it (I-31).
@@ -372,7 +384,7 @@ impl Dialogs {
     pub fn poll_timeout(&self) -> Option<Instant> {
         let dialogs = self
             .early
-            .mirrors
+            .caller_dialogs
             .iter()
             .chain(self.legs.iter().map(Leg::dialog));
         let own = dialogs.filter_map(Dialog::poll_timeout).chain(
@@ -385,7 +397,12 @@ impl Dialogs {
     }
 
     /// Fires the timers of a side's dialog. Gives a hangup if its session has expired.
-    pub fn leg_timeout(&mut self, cx: &mut Scope, media: &Media, side: Side) -> Option<Hangup> {
+    pub fn leg_timeout(
+        &mut self,
+        cx: &mut CallContext,
+        media: &Media,
+        side: Side,
+    ) -> Option<Hangup> {
         self.dialog_mut(side)?.handle_timeout(cx.now());
         let mut hangup = None;
         while let Some(output) = self.dialog_mut(side)?.poll_output() {
@@ -406,7 +423,7 @@ impl Dialogs {
     }
 
     /// Ends the handling of an input. Gives whether a request still keeps the call alive.
-    pub fn settle(&mut self, cx: &mut Scope) -> bool {
+    pub fn settle(&mut self, cx: &mut CallContext) -> bool {
         for side in Side::BOTH {
             if let Some(leg) = self.legs.get_mut(side) {
                 leg.look_up(cx);
@@ -417,16 +434,22 @@ impl Dialogs {
     }
 
     /// DNS has answered for the name in a peer's Route or Contact.
-    pub fn peer_located(&mut self, identity: &Identity, name: &Arc<str>, hops: &[Hop]) {
+    pub fn peer_located(&mut self, profile: &CallProfile, name: &Arc<str>, hops: &[Hop]) {
         for side in Side::BOTH {
             if let Some(leg) = self.legs.get_mut(side) {
-                leg.located(identity, name, hops);
+                leg.located(profile, name, hops);
             }
         }
     }
 
     /// A CSeq reservation is committed.
-    pub fn advanced(&mut self, cx: &mut Scope, media: &mut Media, side: Side, reserved_to: u32) {
+    pub fn advanced(
+        &mut self,
+        cx: &mut CallContext,
+        media: &mut Media,
+        side: Side,
+        reserved_to: u32,
+    ) {
         if let Some(leg) = self.legs.with_role_mut(Role::of(side)) {
             leg.dialog.reserve_cseq(reserved_to);
         } else if side == Side::Egress {

@@ -8,35 +8,35 @@ use sip::{Header, Message, Method, Name, OwnedMessage, Writer};
 use trunk::settings::{Settings, TrunkGroupIn};
 use trunk::{Caller, NumberIn, Party, Target, is_same_header};
 
-use crate::base::identity::Identity;
 use crate::base::outgoing::Outgoing;
+use crate::base::profile::CallProfile;
 use crate::dialogs::message::{is_sips, original_uri, session_request};
 use crate::dialogs::signature::{self, Signature};
 use crate::wire::address::{ANONYMOUS, Addresses, push_user};
+use crate::wire::caller_id::CallerId;
 use crate::wire::challenge::AccountAt;
 use crate::wire::context::settings;
 use crate::wire::description::finish;
+use crate::wire::header_filter::{allows_header, asks_privacy};
 use crate::wire::history::{History, Sender};
 use crate::wire::next_hop::routes;
-use crate::wire::passage::{allows_header, asks};
-use crate::wire::shown::Shown;
 use crate::wire::{header_rules, number_parameters};
 
 /// The INVITE of an attempt, for the caller's `invite`. The same attempt gives the same bytes, at a successor too.
 pub(crate) fn write(
-    identity: &Identity,
+    profile: &CallProfile,
     admit: &Admit,
     invite: &Message<'_>,
     leg: &Outgoing<'_>,
     offer: &[u8],
 ) -> Bytes {
-    let resources = identity.resources();
+    let resources = profile.resources();
     let Target {
         party, forwarded, ..
     } = leg.target;
-    let ruled = header_rules::received(identity.settings(Side::Ingress), invite);
-    let ruled = ruled.as_ref().map(OwnedMessage::view);
-    let invite = ruled.as_ref().unwrap_or(invite);
+    let rewritten = header_rules::received(profile.settings(Side::Ingress), invite);
+    let rewritten = rewritten.as_ref().map(OwnedMessage::view);
+    let invite = rewritten.as_ref().unwrap_or(invite);
     let callee = settings(resources, party);
     // Carriers are inside the trust domain (RFC 3325 §7); customers are not.
     let is_carrier = matches!(party, Party::Gateway { .. });
@@ -46,16 +46,17 @@ pub(crate) fn write(
         forwarded.as_deref(),
         &admit.caller,
     );
-    let own = own.or_else(|| caller_outside(identity, &admit.caller, leg));
+    let own = own.or_else(|| caller_outside(profile, &admit.caller, leg));
     let caller = own.as_ref().unwrap_or(&admit.caller);
-    let shown = callee.map(|settings| (settings, Shown::to(settings, admit, caller, is_carrier)));
+    let caller_id =
+        callee.map(|settings| (settings, CallerId::to(settings, admit, caller, is_carrier)));
     let category = callee.map(|callee| {
         number_parameters::category(resources, &admit.party, invite, &callee.outbound)
     });
-    let addresses = Addresses::to(callee, &identity.context().domain);
+    let addresses = Addresses::to(callee, &profile.context().domain);
     let category = category.unwrap_or_default();
     let new = NewInvite {
-        identity,
+        profile,
         admit,
         invite,
         leg,
@@ -65,33 +66,35 @@ pub(crate) fn write(
         addresses,
         category,
     };
-    let shown = shown.as_ref().map(|(settings, shown)| (*settings, shown));
+    let caller_id = caller_id
+        .as_ref()
+        .map(|(settings, caller_id)| (*settings, caller_id));
 
     let mut out = Vec::with_capacity(invite.length() + 640);
     let mut writer = Writer::request(&mut out, Method::Invite, leg.target.uri.as_bytes());
-    identity.push_via(writer.buffer(), Side::Egress, &leg.flow, leg.branch);
+    profile.push_via(writer.buffer(), Side::Egress, &leg.flow, leg.branch);
     let hops = invite.max_forwards().ok().flatten().unwrap_or(70);
     writer.number(Name::MaxForwards, u32::from(hops.saturating_sub(1)));
-    new.push_from(writer.buffer(), shown);
+    new.push_from(writer.buffer(), caller_id);
     for route in routes(callee, leg.target).iter() {
         writer.header(Name::Route, &[route.as_bytes()]);
     }
     let to = new.to();
     writer.header(Name::To, &[b"<", to.as_bytes(), b">"]);
-    writer.header(Name::CallId, &[&identity.egress_call_id(leg.first)]);
+    writer.header(Name::CallId, &[&profile.egress_call_id(leg.first)]);
     writer.cseq(leg.cseq(), Method::Invite);
-    new.push_contact(writer.buffer(), shown);
-    identity.push_answer(&mut writer, leg);
-    if let Some((settings, shown)) = shown {
-        new.push_identity(writer.buffer(), settings, shown);
+    new.push_contact(writer.buffer(), caller_id);
+    profile.push_answer(&mut writer, leg);
+    if let Some((settings, caller_id)) = caller_id {
+        new.push_identity(writer.buffer(), settings, caller_id);
     }
-    identity.push_callee_abilities(writer.buffer(), invite);
+    profile.push_callee_capabilities(writer.buffer(), invite);
     if let Some(request) = session_request(callee, leg.session_expires) {
         request.write(writer.buffer(), None);
     }
     new.push_passed(
         &mut writer,
-        signature::of(identity, admit, invite, leg, own.as_ref()),
+        signature::of(profile, admit, invite, leg, own.as_ref()),
         &to,
     );
     for (name, value) in callee
@@ -105,20 +108,20 @@ pub(crate) fn write(
 }
 
 /// The replacement of a foreign caller ID, if the tenant has named an address that is not its own alone.
-fn caller_outside(identity: &Identity, caller: &Caller, leg: &Outgoing<'_>) -> Option<Caller> {
-    let trunk = identity
+fn caller_outside(profile: &CallProfile, caller: &Caller, leg: &Outgoing<'_>) -> Option<Caller> {
+    let trunk = profile
         .resources()
         .trunks
         .get(caller.restricted_to.as_ref()?)?;
     if leg.target.restricted.is_none()
-        || identity
+        || profile
             .context()
             .ownership(&leg.target.party)
             .is_exclusive(leg.flow.remote)
     {
         return None;
     }
-    let number = identity.resources().default_caller_id(trunk).into_owned();
+    let number = profile.resources().default_caller_id(trunk).into_owned();
     Some(Caller {
         number,
         display: None,
@@ -129,7 +132,7 @@ fn caller_outside(identity: &Identity, caller: &Caller, leg: &Outgoing<'_>) -> O
 
 /// The inputs of one INVITE.
 struct NewInvite<'a> {
-    identity: &'a Identity,
+    profile: &'a CallProfile,
     admit: &'a Admit,
     invite: &'a Message<'a>,
     leg: &'a Outgoing<'a>,
@@ -151,7 +154,7 @@ impl<'a> NewInvite<'a> {
             });
         }
         let user = target.user();
-        let domain = &self.identity.context().domain;
+        let domain = &self.profile.context().domain;
         let phone = if self.addresses.user_phone && trunk::is_number(user) {
             ";user=phone"
         } else {
@@ -183,9 +186,9 @@ impl<'a> NewInvite<'a> {
     /// The user name of the account that this call uses.
     fn account(&self) -> Option<&str> {
         let account = match &self.leg.target.party {
-            Party::Gateway { .. } => self.identity.account(&AccountAt::of(self.leg.target)?),
+            Party::Gateway { .. } => self.profile.account(&AccountAt::of(self.leg.target)?),
             Party::Trunk { name, account } => {
-                let accounts = &self.identity.resources().trunks.get(name)?.accounts;
+                let accounts = &self.profile.resources().trunks.get(name)?.accounts;
                 accounts.get(usize::from(account.unwrap_or(1).saturating_sub(1)))
             }
         };
@@ -196,9 +199,10 @@ impl<'a> NewInvite<'a> {
     fn user_in_from<'u>(
         &'u self,
         settings: &'u Settings,
-        shown: &'u Shown,
+        caller_id: &'u CallerId,
     ) -> Option<Cow<'u, str>> {
-        let number = (!shown.who.anonymous).then_some(shown.who.from_user.as_str());
+        let number =
+            (!caller_id.presented.anonymous).then_some(caller_id.presented.from_user.as_str());
         self.user(
             settings.outbound.from_user.as_deref(),
             NumberIn::From,
@@ -214,16 +218,17 @@ impl<'a> NewInvite<'a> {
         }
     }
 
-    fn push_from(&self, out: &mut Vec<u8>, shown: Option<(&Settings, &Shown)>) {
+    fn push_from(&self, out: &mut Vec<u8>, caller_id: Option<(&Settings, &CallerId)>) {
         out.extend_from_slice(b"From: ");
-        match shown.and_then(|(settings, shown)| Some((shown, self.user_in_from(settings, shown)?)))
-        {
-            Some((shown, user)) => {
+        match caller_id.and_then(|(settings, caller_id)| {
+            Some((caller_id, self.user_in_from(settings, caller_id)?))
+        }) {
+            Some((caller_id, user)) => {
                 self.addresses().push(
                     out,
-                    shown.who.from_display.as_deref(),
+                    caller_id.presented.from_display.as_deref(),
                     &user,
-                    &shown.parameters,
+                    &caller_id.parameters,
                 );
             }
             None => {
@@ -233,27 +238,27 @@ impl<'a> NewInvite<'a> {
             }
         }
         out.extend_from_slice(b";tag=");
-        out.extend_from_slice(&self.identity.egress_tag(self.leg.first));
+        out.extend_from_slice(&self.profile.egress_tag(self.leg.first));
         out.extend_from_slice(b"\r\n");
     }
 
     /// Writes Contact, with the originating trunk group as its user if there is one (RFC 4904 §6.1).
-    fn push_contact(&self, out: &mut Vec<u8>, shown: Option<(&Settings, &Shown)>) {
+    fn push_contact(&self, out: &mut Vec<u8>, caller_id: Option<(&Settings, &CallerId)>) {
         let start = out.len();
-        self.identity.push_contact(
+        self.profile.push_contact(
             out,
             Side::Egress,
             &self.leg.flow,
             is_sips(self.leg.target.uri.as_bytes()),
         );
-        let Some((settings, shown)) = shown else {
+        let Some((settings, caller_id)) = caller_id else {
             return;
         };
         let Some(group) = settings.outbound.trunk_group(TrunkGroupIn::Contact) else {
             return;
         };
         let from = self
-            .user_in_from(settings, shown)
+            .user_in_from(settings, caller_id)
             .unwrap_or("anonymous".into());
         let mut user = Vec::new();
         push_user(&mut user, from.split(';').next().unwrap_or_default());
@@ -271,8 +276,8 @@ impl<'a> NewInvite<'a> {
         }
     }
 
-    fn push_identity(&self, out: &mut Vec<u8>, settings: &Settings, shown: &Shown) {
-        let who = &shown.who;
+    fn push_identity(&self, out: &mut Vec<u8>, settings: &Settings, caller_id: &CallerId) {
+        let presented = &caller_id.presented;
         let outbound = &settings.outbound;
         let addresses = self.addresses();
         let asserted = |header, number| {
@@ -283,28 +288,34 @@ impl<'a> NewInvite<'a> {
                 .then_some(outbound.pai_user.as_deref())?;
             self.user(setting, NumberIn::Asserted, number)
         };
-        if let Some(user) = asserted(trunk::settings::IdentityHeader::Pai, who.pai.as_deref()) {
-            let display = if shown.named {
-                who.from_display.as_deref()
+        if let Some(user) = asserted(
+            trunk::settings::IdentityHeader::Pai,
+            presented.pai.as_deref(),
+        ) {
+            let display = if caller_id.has_asserted_name {
+                presented.from_display.as_deref()
             } else {
                 None
             };
             addresses.push_line(
                 out,
                 "P-Asserted-Identity",
-                (display, &user, &shown.parameters),
+                (display, &user, &caller_id.parameters),
                 &[],
             );
         }
-        if let Some(user) = asserted(trunk::settings::IdentityHeader::Rpid, who.rpid.as_deref()) {
+        if let Some(user) = asserted(
+            trunk::settings::IdentityHeader::Rpid,
+            presented.rpid.as_deref(),
+        ) {
             let parameters = [
                 ";party=calling;screen=yes;privacy=",
-                if who.privacy_id { "full" } else { "off" },
+                if presented.privacy_id { "full" } else { "off" },
             ];
             addresses.push_line(
                 out,
                 "Remote-Party-ID",
-                (None, &user, &shown.parameters),
+                (None, &user, &caller_id.parameters),
                 &parameters,
             );
         }
@@ -316,9 +327,9 @@ impl<'a> NewInvite<'a> {
         if let Some(user) = preferred {
             addresses.push_line(out, "P-Preferred-Identity", (None, &user, ""), &[]);
         }
-        if who.privacy_id {
+        if presented.privacy_id {
             // With `critical`, a server that cannot provide privacy must reject the call (RFC 3323 §4.2).
-            let critical = asks(self.invite, &["critical"]);
+            let critical = asks_privacy(self.invite, &["critical"]);
             out.extend_from_slice(if critical {
                 b"Privacy: id;critical\r\n"
             } else {
@@ -336,14 +347,14 @@ impl<'a> NewInvite<'a> {
         let admit = self.admit;
         let invite = self.invite;
         let target = self.leg.target;
-        let passage = self.identity.passage(invite, Side::Egress);
+        let filter = self.profile.header_filter(invite, Side::Egress);
         let history = self.callee.and_then(|callee| {
             let sender = Sender::new(
-                self.identity.resources(),
-                self.identity.party_of(Side::Ingress),
+                self.profile.resources(),
+                self.profile.party_of(Side::Ingress),
             );
             let own = target.forwards.as_deref().unwrap_or_default();
-            History::of(invite, (sender, callee), own, (self.is_carrier, &passage))
+            History::of(invite, (sender, callee), own, (self.is_carrier, &filter))
         });
         let wanted = target
             .redirected
@@ -367,7 +378,10 @@ impl<'a> NewInvite<'a> {
                 && header.name.eq_ignore_ascii_case(b"P-Charge-Info")
         };
         writer.copy_where(invite, |header| {
-            passage.lets(header) && !is_wanted(header) && !is_written(header) && !is_refused(header)
+            filter.allows(header)
+                && !is_wanted(header)
+                && !is_written(header)
+                && !is_refused(header)
         });
         writer.buffer().extend_from_slice(signature.lines());
         // A transferor's Replaces that names a dialog of its own.
@@ -388,12 +402,12 @@ impl<'a> NewInvite<'a> {
     }
 
     fn placeholder(&self, key: &str) -> Option<String> {
-        let identity = self.identity;
+        let profile = self.profile;
         let plan = &self.admit.plan;
-        let tenant = || identity.resources().tenants.get(plan.tenant.as_ref()?);
+        let tenant = || profile.resources().tenants.get(plan.tenant.as_ref()?);
         match key {
-            "call.id" => Some(identity.id().to_string()),
-            "leg.id" => Some(format!("{}-{}", identity.id(), self.leg.number)),
+            "call.id" => Some(profile.id().to_string()),
+            "leg.id" => Some(format!("{}-{}", profile.id(), self.leg.number)),
             "call.from" if self.hides_caller() => Some("anonymous".to_owned()),
             "call.from" => Some(self.caller.number.clone()),
             "call.to" => Some(plan.called.clone()),
@@ -403,7 +417,7 @@ impl<'a> NewInvite<'a> {
                 .target
                 .party
                 .trunk()
-                .or(identity.caller().trunk())
+                .or(profile.caller().trunk())
                 .map(ToString::to_string),
             "tenant.name" => Some(tenant()?.name.to_string()),
             "tenant.account_sid" => tenant()?.account_sid.clone(),

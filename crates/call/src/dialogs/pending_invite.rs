@@ -10,26 +10,26 @@ use machine::museum::planted;
 use record::{Change, PendingInvite};
 use sip::{Framing, Message, Method, OwnedMessage};
 
-use crate::base::scope::{Scope, Waiting};
+use crate::base::call_context::{CallContext, Waiting};
 use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::Incoming;
 use crate::media::Media;
 use crate::wire::description::description;
 
 /// Proposes the re-INVITE of an exchange. Its 100 follows the commit.
-pub(super) fn propose(dialogs: &mut Dialogs, cx: &mut Scope, index: usize) {
+pub(super) fn propose(dialogs: &mut Dialogs, cx: &mut CallContext, index: usize) {
     if !cx.context().features().records_reinvites {
         return dialogs.exchanges.respond_trying(cx.now(), index);
     }
     let exchange = dialogs.exchanges.get(index).expect("it is being passed on");
-    let asked = exchange
-        .asked
+    let received = exchange
+        .received
         .as_ref()
         .expect("only a received request is passed on");
     let pending = PendingInvite {
-        side: asked.side,
-        flow: asked.flow,
-        request: asked.request.bytes().clone(),
+        side: received.side,
+        flow: received.flow,
+        request: received.request.bytes().clone(),
     };
     dialogs.pending_invite = Some(exchange.number);
     cx.propose(
@@ -39,7 +39,7 @@ pub(super) fn propose(dialogs: &mut Dialogs, cx: &mut Scope, index: usize) {
 }
 
 /// The re-INVITE of the exchange with this number is committed.
-pub(crate) fn recorded(dialogs: &mut Dialogs, cx: &mut Scope, number: u32) {
+pub(crate) fn committed(dialogs: &mut Dialogs, cx: &mut CallContext, number: u32) {
     let mut exchanges = dialogs.exchanges.iter();
     if let Some(index) =
         exchanges.position(|exchange| exchange.number == number && exchange.is_unanswered())
@@ -50,7 +50,7 @@ pub(crate) fn recorded(dialogs: &mut Dialogs, cx: &mut Scope, number: u32) {
 }
 
 /// Removes the re-INVITE from the record once it is complete.
-pub(super) fn remove_completed(dialogs: &mut Dialogs, cx: &mut Scope) {
+pub(super) fn remove_completed(dialogs: &mut Dialogs, cx: &mut CallContext) {
     let Some(number) = dialogs.pending_invite else {
         return;
     };
@@ -70,7 +70,7 @@ pub(super) fn remove_completed(dialogs: &mut Dialogs, cx: &mut Scope) {
 /// Completes the re-INVITE of a restored call. `local_sdp` is the committed SDP of its leg.
 pub(crate) fn resume(
     dialogs: &mut Dialogs,
-    cx: &mut Scope,
+    cx: &mut CallContext,
     media: &mut Media,
     pending: &PendingInvite,
     local_sdp: &Bytes,
@@ -114,7 +114,7 @@ pub(crate) fn resume(
 /// exchange is sent again for that reason.
 pub(super) fn schedule_retry(
     dialogs: &mut Dialogs,
-    cx: &Scope,
+    cx: &CallContext,
     index: usize,
     refusal: &Message<'_>,
 ) -> bool {
@@ -134,7 +134,7 @@ pub(super) fn schedule_retry(
 }
 
 /// Sends a retry that is due.
-pub(crate) fn handle_timeout(dialogs: &mut Dialogs, cx: &mut Scope, media: &mut Media) {
+pub(crate) fn handle_timeout(dialogs: &mut Dialogs, cx: &mut CallContext, media: &mut Media) {
     for index in 0..dialogs.exchanges.len() {
         let inherited = dialogs
             .exchanges
@@ -142,7 +142,7 @@ pub(crate) fn handle_timeout(dialogs: &mut Dialogs, cx: &mut Scope, media: &mut 
             .and_then(|exchange| exchange.inherited.as_mut());
         let due = inherited.and_then(|inherited| inherited.retry_at.take_if(|at| *at <= cx.now()));
         if due.is_some() && cx.is_answered() {
-            dialogs.send_on(cx, media, index);
+            dialogs.relay_request(cx, media, index);
         }
     }
 }
@@ -151,7 +151,7 @@ pub(crate) fn handle_timeout(dialogs: &mut Dialogs, cx: &mut Scope, media: &mut 
 /// (RFC 3261 §13.2.2.4). Returns whether it is such a 2xx.
 pub(crate) fn answer_late_offer(
     dialogs: &Dialogs,
-    cx: &mut Scope,
+    cx: &mut CallContext,
     media: &Media,
     ok: &Message<'_>,
     cseq: u32,
@@ -160,13 +160,13 @@ pub(crate) fn answer_late_offer(
         .exchanges
         .iter()
         .find(|exchange| exchange.inherited.is_some());
-    let Some(asked) = inherited.and_then(|exchange| exchange.asked.as_ref()) else {
+    let Some(received) = inherited.and_then(|exchange| exchange.received.as_ref()) else {
         return false;
     };
-    let Some(far) = dialogs.legs.get(asked.side.other()) else {
+    let Some(far) = dialogs.legs.get(received.side.other()) else {
         return false;
     };
-    if description(&asked.request.view()).is_some() || !far.dialog.owns(ok) {
+    if description(&received.request.view()).is_some() || !far.dialog.owns(ok) {
         return false;
     }
     far.send_ack(cx, far.flow, cseq, &media.ours(far.side()));
@@ -174,7 +174,7 @@ pub(crate) fn answer_late_offer(
 }
 
 /// The request as if it had arrived at this home; `None` if its leg has been replaced or can't be reached from here.
-fn restore(dialogs: &Dialogs, cx: &Scope, pending: &PendingInvite) -> Option<Incoming> {
+fn restore(dialogs: &Dialogs, cx: &CallContext, pending: &PendingInvite) -> Option<Incoming> {
     let message = OwnedMessage::parse(pending.request.clone(), Framing::Datagram).ok()?;
     let leg = dialogs.legs.get(pending.side)?;
     let view = message.view();

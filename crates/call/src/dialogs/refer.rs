@@ -8,12 +8,12 @@ use record::{PassedRefer, Side};
 use sip::{Header, Message, Method, NameAddr, Uri};
 use trunk::Party;
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::Exchange;
-use crate::wire::passage::header_lines;
+use crate::wire::header_filter::header_lines;
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 use crate::wire::user::named;
 
 /// The header lines of a REFER as the peer of `to` gets them. `target` is that peer's Contact.
@@ -21,44 +21,44 @@ use crate::wire::user::named;
 /// # Errors
 /// Its sender may not call the number.
 fn refer_lines(
-    identity: &Identity,
+    profile: &CallProfile,
     refer: &Message<'_>,
     to: Side,
     (target, translated): (&str, Option<&[u8]>),
-) -> Result<Vec<u8>, Answer> {
+) -> Result<Vec<u8>, LocalResponse> {
     if let Some(refer_to) = translated {
         return Ok(with_other_lines(
             [b"Refer-To: ", refer_to, b"\r\n"].concat(),
-            identity,
+            profile,
             refer,
             to,
         ));
     }
-    let resources = identity.resources();
-    let carrier = match identity.party_of(to) {
-        Some(Party::Gateway { .. }) => identity.settings(to),
+    let resources = profile.resources();
+    let carrier = match profile.party_of(to) {
+        Some(Party::Gateway { .. }) => profile.settings(to),
         _ => None,
     };
-    let Some(name) = identity.party_of(to.other()).and_then(Party::trunk) else {
+    let Some(name) = profile.party_of(to.other()).and_then(Party::trunk) else {
         return match carrier {
-            Some(_) => Err(Answer::new(
+            Some(_) => Err(LocalResponse::new(
                 403,
                 "destinations: no trunk pays for this transfer",
             )),
-            None => Ok(identity.bridged_lines(refer, to)),
+            None => Ok(profile.bridged_lines(refer, to)),
         };
     };
     let trunk = resources
         .trunks
         .get(name)
-        .ok_or_else(|| Answer::new(403, format!("transfer: {name} has been deleted")))?;
+        .ok_or_else(|| LocalResponse::new(403, format!("transfer: {name} has been deleted")))?;
     let address = refer_to(refer)?;
     let called = resources
         .gate()
         .transferred(trunk, &named(&address))
         .map_err(|why| reject::policy(&why))?;
     let (Some(carrier), Ok(contact)) = (carrier, Uri::parse(target.as_bytes())) else {
-        return Ok(identity.bridged_lines(refer, to));
+        return Ok(profile.bridged_lines(refer, to));
     };
     let Some(number) = trunk::DialPlan::new(resources, trunk).sent(&called, &carrier.identity)
     else {
@@ -75,32 +75,32 @@ fn refer_lines(
         out.extend_from_slice(&[b"?", headers].concat());
     }
     out.extend_from_slice(b">\r\n");
-    Ok(with_other_lines(out, identity, refer, to))
+    Ok(with_other_lines(out, profile, refer, to))
 }
 
 /// A Refer-To line, followed by the REFER's other lines that pass.
 fn with_other_lines(
     mut out: Vec<u8>,
-    identity: &Identity,
+    profile: &CallProfile,
     refer: &Message<'_>,
     to: Side,
 ) -> Vec<u8> {
-    let passage = identity.passage(refer, to);
+    let filter = profile.header_filter(refer, to);
     out.extend(header_lines(refer, |header| {
-        !is_refer_to(header) && passage.lets(header)
+        !is_refer_to(header) && filter.allows(header)
     }));
     out
 }
 
 /// The Refer-To of a REFER (RFC 3515 §2.4.2).
-pub(crate) fn refer_to<'a>(refer: &Message<'a>) -> Result<NameAddr<'a>, Answer> {
+pub(crate) fn refer_to<'a>(refer: &Message<'a>) -> Result<NameAddr<'a>, LocalResponse> {
     let mut all = refer
         .headers()
         .filter(is_refer_to)
         .map(|header| NameAddr::parse(header.value));
     match (all.next(), all.next()) {
         (Some(Some(address)), None) => Ok(address),
-        _ => Err(Answer::new(400, "a REFER has exactly one Refer-To")),
+        _ => Err(LocalResponse::new(400, "a REFER has exactly one Refer-To")),
     }
 }
 
@@ -113,28 +113,33 @@ const PASSED_MAX: usize = 8;
 
 impl Dialogs {
     /// The header lines of an exchange's REFER as the far peer gets them.
-    pub fn refer_lines(&self, identity: &Identity, index: usize) -> Result<Vec<u8>, Answer> {
-        let Some(asked) = self.exchanges.asked(index) else {
+    pub fn refer_lines(
+        &self,
+        profile: &CallProfile,
+        index: usize,
+    ) -> Result<Vec<u8>, LocalResponse> {
+        let Some(received) = self.exchanges.received(index) else {
             return Ok(Vec::new());
         };
         let target = self
-            .dialog(asked.side.other())
+            .dialog(received.side.other())
             .map_or("", |dialog| &dialog.state().remote_target);
         refer_lines(
-            identity,
-            &asked.request.view(),
-            asked.side.other(),
-            (target, asked.refer_to.as_deref()),
+            profile,
+            &received.request.view(),
+            received.side.other(),
+            (target, received.refer_to.as_deref()),
         )
     }
 
     /// Stores the Refer-To that an exchange's REFER has on the far leg.
     pub fn translate_refer(&mut self, index: usize, refer_to: Bytes) {
         if let Some(Exchange {
-            asked: Some(asked), ..
+            received: Some(received),
+            ..
         }) = self.exchanges.get_mut(index)
         {
-            asked.refer_to = Some(refer_to);
+            received.refer_to = Some(refer_to);
         }
     }
 
@@ -170,11 +175,11 @@ impl Dialogs {
             .iter()
             .filter(|exchange| exchange.kind.method() == Method::Refer && exchange.is_unanswered());
         let passed = open.filter_map(|exchange| {
-            let asked = exchange.asked.as_ref()?;
+            let received = exchange.received.as_ref()?;
             let sent = exchange.sent.as_ref()?.cseq;
             Some(PassedRefer {
-                from: asked.side,
-                received: asked.request.view().cseq().ok()?.0,
+                from: received.side,
+                received: received.request.view().cseq().ok()?.0,
                 sent,
             })
         });
@@ -191,7 +196,7 @@ impl Dialogs {
     /// which differs between the legs (RFC 3515 §2.4.6).
     pub(super) fn event_lines(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         request: &Message<'_>,
         to: Side,
     ) -> Vec<u8> {
@@ -225,9 +230,9 @@ impl Dialogs {
             });
             Some(format!("Event: refer;id={}", other?).into_bytes())
         };
-        let passage = identity.passage(request, to);
+        let filter = profile.header_filter(request, to);
         let mut lines = Vec::new();
-        for header in request.headers().filter(|header| passage.lets(header)) {
+        for header in request.headers().filter(|header| filter.allows(header)) {
             match translated(&header) {
                 Some(line) => lines.extend(line),
                 None => lines.extend_from_slice(header.line),

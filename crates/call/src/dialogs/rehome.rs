@@ -12,9 +12,9 @@ use machine::Instant;
 use record::{CdrEvent, Change, Side};
 use sip::{Message, Method};
 
+use crate::base::call_context::{CallContext, CallTimer, Waiting};
 use crate::base::hangup::Hangup;
 use crate::base::io::Event;
-use crate::base::scope::{CallTimer, Scope, Waiting};
 use crate::base::sides::Sides;
 use crate::dialogs::exchange::{Exchange, Kind};
 use crate::dialogs::leg::Fallback;
@@ -41,22 +41,22 @@ enum Cause {
 
 impl Dialogs {
     /// Finds the legs that name another home, and rebuilds their SDP for this one.
-    pub fn find_strays(&self, cx: &Scope, media: &mut Media) -> Sides<bool> {
+    pub fn legs_to_rehome(&self, cx: &CallContext, media: &mut Media) -> Sides<bool> {
         Sides::from_fn(|side| {
-            let is_stray = self
+            let needs_rehoming = self
                 .legs
                 .get(side)
                 .is_some_and(|leg| leg.known_at != leg.flow.local || !media.is_described(cx, side));
-            if is_stray {
+            if needs_rehoming {
                 media.redescribe(cx, side);
             }
-            is_stray
+            needs_rehoming
         })
     }
 
     /// Commits the new SDP before it is sent. A further home then continues from it, and never sends different SDP
     /// under a version that the peers may have received (RFC 3264 §8).
-    pub fn propose_descriptions(&self, cx: &mut Scope, media: &Media, waiting: Waiting) {
+    pub fn propose_descriptions(&self, cx: &mut CallContext, media: &Media, waiting: Waiting) {
         self.propose_update(cx, media, Side::Ingress, true, waiting);
     }
 
@@ -64,12 +64,12 @@ impl Dialogs {
     /// with the old home. Returns a hangup if a peer is unreachable from here.
     pub fn begin_rehoming(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &Media,
-        strays: Sides<bool>,
+        to_rehome: Sides<bool>,
         fresh: bool,
     ) -> Option<Hangup> {
-        for side in Side::BOTH.into_iter().filter(|side| *strays.of(*side)) {
+        for side in Side::BOTH.into_iter().filter(|side| *to_rehome.of(*side)) {
             let (flow, state) = self
                 .legs
                 .get(side)
@@ -88,7 +88,7 @@ impl Dialogs {
             if cx.is_outside_region(side, media.is_anchored()) {
                 cx.note(CdrEvent::OutsideRegion);
             }
-            self.ask_until(side, Some(cx.now() + cx.times().give_up() * 2));
+            self.set_reinvite_deadline(side, Some(cx.now() + cx.times().give_up() * 2));
             if !cx.may_reinvite(side) {
                 self.not_moved(cx, side);
             } else if flow.is_internal() && role == dialog::Role::Uas {
@@ -111,19 +111,19 @@ impl Dialogs {
     }
 
     /// Until when a side's peer is sent re-INVITEs, if one is due.
-    pub fn asked_until(&self, side: Side) -> Option<Instant> {
+    pub fn reinvite_deadline(&self, side: Side) -> Option<Instant> {
         *self.rehoming.as_ref()?.until.of(side)
     }
 
-    fn ask_until(&mut self, side: Side, until: Option<Instant>) {
+    fn set_reinvite_deadline(&mut self, side: Side, until: Option<Instant>) {
         if let Some(rehoming) = &mut self.rehoming {
             *rehoming.until.of_mut(side) = until;
         }
     }
 
     /// Sends a peer the re-INVITE with the new address, as soon as that is allowed.
-    pub(super) fn rehome(&mut self, cx: &mut Scope, media: &Media, side: Side) {
-        let Some((until, leg)) = self.asked_until(side).zip(self.legs.get(side)) else {
+    pub(super) fn rehome(&mut self, cx: &mut CallContext, media: &Media, side: Side) {
+        let Some((until, leg)) = self.reinvite_deadline(side).zip(self.legs.get(side)) else {
             return;
         };
         if cx.is_confirming() {
@@ -136,7 +136,7 @@ impl Dialogs {
             return;
         }
         if cx.awaits_address(leg.flow) || leg.fallback == Fallback::Offered {
-            self.ask_until(side, Some(cx.now() + cx.times().give_up() * 2));
+            self.set_reinvite_deadline(side, Some(cx.now() + cx.times().give_up() * 2));
             return self.rehome_later(cx, side, ADDRESS_WAIT);
         }
         let sdp = media.ours(side);
@@ -161,22 +161,22 @@ impl Dialogs {
     }
 
     /// Sends a peer the SDP that the call has for it, by re-INVITE, until that is accepted or refused for good.
-    pub fn renegotiate(&mut self, cx: &mut Scope, media: &Media, side: Side) {
+    pub fn renegotiate(&mut self, cx: &mut CallContext, media: &Media, side: Side) {
         if let Some(leg) = self.legs.get_mut(side) {
             leg.has_refused_offer = false;
         }
         self.rehoming.get_or_insert_default();
-        self.ask_until(side, Some(cx.now() + cx.times().give_up() * 2));
+        self.set_reinvite_deadline(side, Some(cx.now() + cx.times().give_up() * 2));
         self.rehome(cx, media, side);
     }
 
     pub(super) fn stop_renegotiating(&mut self, side: Side) {
-        self.ask_until(side, None);
+        self.set_reinvite_deadline(side, None);
         self.rehoming
             .take_if(|rehoming| rehoming.until == Sides::default());
     }
 
-    fn rehome_later(&mut self, cx: &mut Scope, side: Side, wait: Duration) {
+    fn rehome_later(&mut self, cx: &mut CallContext, side: Side, wait: Duration) {
         if cx.timers().get(CallTimer::Rehome(side)).is_none() {
             cx.set_timer(CallTimer::Rehome(side), wait);
         }
@@ -184,7 +184,7 @@ impl Dialogs {
     }
 
     /// Retries the re-INVITE when its timer fires.
-    pub fn rehome_due(&mut self, cx: &mut Scope, media: &Media, side: Side) {
+    pub fn rehome_due(&mut self, cx: &mut CallContext, media: &Media, side: Side) {
         self.queued
             .retain(|(at, queued)| *at != side || !matches!(queued, Queued::Rehome));
         if side == Side::Ingress && self.awaits_ack() && !self.owes_ack() {
@@ -197,11 +197,11 @@ impl Dialogs {
     }
 
     /// A peer has accepted our address.
-    pub(super) fn peer_moved(&mut self, cx: &mut Scope, media: &mut Media, side: Side) {
-        if self.asked_until(side).is_none() {
+    pub(super) fn peer_moved(&mut self, cx: &mut CallContext, media: &mut Media, side: Side) {
+        if self.reinvite_deadline(side).is_none() {
             return;
         }
-        self.ask_until(side, None);
+        self.set_reinvite_deadline(side, None);
         self.finish_rehoming(cx);
         if side == Side::Ingress && self.awaits_ack() {
             cx.lazy(Change::Acked(None));
@@ -213,16 +213,16 @@ impl Dialogs {
     /// Handles a peer's refusal. Returns whether the request was a rehoming re-INVITE.
     pub(super) fn refused_to_move(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         index: usize,
         side: Side,
         refusal: &Message<'_>,
     ) -> bool {
-        let Some(until) = self.asked_until(side) else {
+        let Some(until) = self.reinvite_deadline(side) else {
             return false;
         };
         // A request that was passed on is not ours.
-        if self.exchanges.asked(index).is_some() {
+        if self.exchanges.received(index).is_some() {
             return false;
         }
         let wait = refusal
@@ -241,14 +241,14 @@ impl Dialogs {
 
     /// No connection accepted this request. A rehoming re-INVITE is retried, since the peer may soon listen again.
     /// Returns whether a retry is scheduled.
-    pub(super) fn rehome_again(&mut self, cx: &mut Scope, number: u32) -> bool {
+    pub(super) fn rehome_again(&mut self, cx: &mut CallContext, number: u32) -> bool {
         let exchange = self
             .exchanges
             .find(number)
             .and_then(|index| self.exchanges.get(index));
         let Some(Exchange {
             kind: kind @ (Kind::Invite | Kind::Update),
-            asked: None,
+            received: None,
             sent: Some(sent),
             ..
         }) = exchange
@@ -257,7 +257,7 @@ impl Dialogs {
         };
         let side = sent.side;
         if self
-            .asked_until(side)
+            .reinvite_deadline(side)
             .is_none_or(|until| cx.now() + RETRY >= until)
         {
             return false;
@@ -270,11 +270,11 @@ impl Dialogs {
     }
 
     /// Gives up on a peer, which keeps sending to the lost home. Our messages still reach it.
-    fn not_moved(&mut self, cx: &mut Scope, side: Side) {
+    fn not_moved(&mut self, cx: &mut CallContext, side: Side) {
         if let Some(leg) = self.legs.get_mut(side) {
             leg.has_refused_offer = true;
         }
-        self.ask_until(side, None);
+        self.set_reinvite_deadline(side, None);
         let Some(rehoming) = self
             .rehoming
             .as_mut()
@@ -287,7 +287,7 @@ impl Dialogs {
         cx.report(Event::NotRehomed(side));
     }
 
-    fn finish_rehoming(&mut self, cx: &mut Scope) {
+    fn finish_rehoming(&mut self, cx: &mut CallContext) {
         let finished = self
             .rehoming
             .take_if(|rehoming| rehoming.until == Sides::default());

@@ -7,12 +7,15 @@
 use machine::museum::planted;
 use sip::{Framing, Message};
 
-use super::exchange::Sent;
-use crate::base::scope::Scope;
+use super::exchange::SentRequest;
+use crate::base::call_context::CallContext;
 use crate::dialogs::any_transaction::Client;
 
 /// Puts the earlier requests without a response before each request among the call's outputs.
-pub(crate) fn repeat_earlier<'a>(cx: &mut Scope, requests: impl Iterator<Item = &'a Sent> + Clone) {
+pub(crate) fn repeat_earlier<'a>(
+    cx: &mut CallContext,
+    requests: impl Iterator<Item = &'a SentRequest> + Clone,
+) {
     if planted("request-overtakes-lost-one") {
         return;
     }
@@ -21,7 +24,7 @@ pub(crate) fn repeat_earlier<'a>(cx: &mut Scope, requests: impl Iterator<Item = 
         if cx.position_of_send(&later.bytes).is_none() {
             continue;
         }
-        let mut earlier: Vec<&Sent> = open
+        let mut earlier: Vec<&SentRequest> = open
             .clone()
             .filter(|sent| must_precede(cx, sent, later))
             .collect();
@@ -38,7 +41,7 @@ pub(crate) fn repeat_earlier<'a>(cx: &mut Scope, requests: impl Iterator<Item = 
 }
 
 /// Whether a request that will be retransmitted has a lower CSeq than `later`, in the same dialog.
-fn must_precede(cx: &Scope, sent: &Sent, later: &Sent) -> bool {
+fn must_precede(cx: &CallContext, sent: &SentRequest, later: &SentRequest) -> bool {
     // A re-INVITE is not retransmitted after the end of its call.
     let is_abandoned = cx.has_ended() && matches!(sent.client, Client::Invite(_));
     let is_retransmitted = !is_abandoned && (!sent.flow.is_reliable() || sent.again_at.is_some());
@@ -49,7 +52,7 @@ fn must_precede(cx: &Scope, sent: &Sent, later: &Sent) -> bool {
 }
 
 /// The Call-ID and the remote tag of a request. A side has several dialogs after a fork or a transfer.
-fn dialog_of(sent: &Sent) -> Option<(&[u8], &[u8])> {
+fn dialog_of(sent: &SentRequest) -> Option<(&[u8], &[u8])> {
     let request = Message::parse(&sent.bytes, Framing::Datagram).ok()?;
     Some((
         request.call_id().unwrap_or_default(),

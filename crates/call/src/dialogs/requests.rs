@@ -7,11 +7,11 @@ use dialog::RefreshBy;
 use record::{Change, Side};
 use sip::{Framing, Message, Method, Name, Writer};
 
+use crate::base::call_context::{CallContext, Waiting};
 use crate::base::credentials::is_authorization;
 use crate::base::hangup::Hangup;
-use crate::base::identity::Identity;
-use crate::base::scope::{Scope, Waiting};
-use crate::dialogs::exchange::{Kind, Sent};
+use crate::base::profile::CallProfile;
+use crate::dialogs::exchange::{Kind, SentRequest};
 use crate::dialogs::leg::{Ack, Leg};
 use crate::dialogs::message::{Request, quoted, sdp_body};
 use crate::dialogs::{BYE, Dialogs, Queued};
@@ -27,17 +27,17 @@ impl Dialogs {
     /// session timer request and capabilities (RFC 4028 §7.4).
     pub(super) fn start_request(
         &mut self,
-        cx: &Scope,
+        cx: &CallContext,
         side: Side,
         method: Method<'_>,
         mut extra: Vec<u8>,
         body: Option<dialog::Body<'_>>,
-    ) -> Option<Sent> {
+    ) -> Option<SentRequest> {
         let leg = self.legs.get_mut(side)?;
         let cseq = leg.dialog.take_cseq().ok()?;
         leg.dialog.sent_request(method, cseq, body.is_some());
         if matches!(method, Method::Invite | Method::Update) {
-            cx.push_abilities(&mut extra, side);
+            cx.push_capabilities(&mut extra, side);
             leg.dialog.write_session_request(&mut extra);
         }
         Some(leg.start_request(
@@ -54,7 +54,7 @@ impl Dialogs {
     /// Sends a request in an exchange of its own.
     pub(super) fn send_own(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         side: Side,
         method: Method<'_>,
         extra: Vec<u8>,
@@ -68,7 +68,7 @@ impl Dialogs {
     /// Whether a side's leg has no CSeq left, or that of a REFER is being committed. If so, the request waits for the commit.
     pub(super) fn queue_if_blocked(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         side: Side,
         request: impl FnOnce() -> Queued,
     ) -> bool {
@@ -84,7 +84,7 @@ impl Dialogs {
     }
 
     /// Reserves the next block of CSeqs before the last one runs out.
-    pub fn replenish_cseqs(&self, cx: &mut Scope, side: Side) {
+    pub fn replenish_cseqs(&self, cx: &mut CallContext, side: Side) {
         if let Some(numbers) = self
             .dialog(side)
             .map(|dialog| dialog.state().cseq)
@@ -95,7 +95,7 @@ impl Dialogs {
     }
 
     /// Proposes a block of CSeqs above `last`, unless a reservation is in flight.
-    pub fn reserve_cseqs(cx: &mut Scope, side: Side, last: u32) {
+    pub fn reserve_cseqs(cx: &mut CallContext, side: Side, last: u32) {
         if cx.reserving(side).is_none() {
             let reserved_to = last.saturating_add(dialog::CSEQ_BLOCK);
             cx.propose(
@@ -106,7 +106,7 @@ impl Dialogs {
     }
 
     /// Sends the requests that were waiting on a side.
-    pub fn send_queued(&mut self, cx: &mut Scope, media: &mut Media, side: Side) {
+    pub fn send_queued(&mut self, cx: &mut CallContext, media: &mut Media, side: Side) {
         for (at, queued) in std::mem::take(&mut self.queued) {
             match queued {
                 _ if at != side => self.queued.push((at, queued)),
@@ -120,7 +120,7 @@ impl Dialogs {
                 }
                 Queued::SendOn(number) => {
                     if let Some(index) = self.exchanges.find(number) {
-                        self.send_on(cx, media, index);
+                        self.relay_request(cx, media, index);
                     }
                 }
             }
@@ -133,7 +133,7 @@ impl Dialogs {
     }
 
     /// The call ends: each leg gets a BYE, unless the hangup came from there.
-    pub fn hang_up(&mut self, cx: &mut Scope, hangup: &Hangup) {
+    pub fn hang_up(&mut self, cx: &mut CallContext, hangup: &Hangup) {
         self.rehoming = None;
         self.liveness = None;
         self.queued.retain(|(_, queued)| {
@@ -151,7 +151,7 @@ impl Dialogs {
     }
 
     /// Sends BYE on a leg that has not ended, as soon as that is allowed.
-    pub fn send_bye(&mut self, cx: &mut Scope, side: Side, reason: Cow<'static, str>) {
+    pub fn send_bye(&mut self, cx: &mut CallContext, side: Side, reason: Cow<'static, str>) {
         let Some(leg) = self.legs.get_mut(side).filter(|leg| !leg.dialog.is_ended()) else {
             return;
         };
@@ -180,7 +180,7 @@ impl Dialogs {
     }
 
     /// Sends an in-dialog OPTIONS, to find out whether a peer is still there.
-    pub(super) fn probe_peer(&mut self, cx: &mut Scope, side: Side) {
+    pub(super) fn probe_peer(&mut self, cx: &mut CallContext, side: Side) {
         let is_reachable = self
             .legs
             .get(side)
@@ -204,7 +204,7 @@ impl Dialogs {
         let mut own = self
             .exchanges
             .iter()
-            .filter(|exchange| exchange.asked.is_none() && exchange.kind.method() == method);
+            .filter(|exchange| exchange.received.is_none() && exchange.kind.method() == method);
         own.any(|exchange| {
             exchange
                 .sent
@@ -214,7 +214,7 @@ impl Dialogs {
     }
 
     /// Sends a digit to a side's peer by INFO, after the response to the previous digit.
-    pub fn send_digit(&mut self, cx: &mut Scope, side: Side, digit: char, ms: u16) {
+    pub fn send_digit(&mut self, cx: &mut CallContext, side: Side, digit: char, ms: u16) {
         if !cx.is_answered() || self.queue_if_blocked(cx, side, || Queued::Digit(digit, ms)) {
             return;
         }
@@ -232,7 +232,13 @@ impl Dialogs {
     }
 
     /// Sends a session refresh that is due.
-    pub(super) fn refresh(&mut self, cx: &mut Scope, media: &Media, side: Side, by: RefreshBy) {
+    pub(super) fn refresh(
+        &mut self,
+        cx: &mut CallContext,
+        media: &Media,
+        side: Side,
+        by: RefreshBy,
+    ) {
         let (method, sdp) = match by {
             RefreshBy::Update => (Method::Update, Bytes::new()),
             RefreshBy::Invite => (Method::Invite, media.ours(side)),
@@ -249,7 +255,7 @@ impl Dialogs {
     /// nothing. It is left out while another exchange is in progress.
     pub(super) fn send_identity(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &Media,
         side: Side,
         lines: Vec<u8>,
@@ -279,7 +285,7 @@ impl Dialogs {
     /// Sends a re-INVITE or UPDATE of our own.
     pub(super) fn send_session(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         side: Side,
         method: Method<'_>,
         sdp: &[u8],
@@ -289,7 +295,7 @@ impl Dialogs {
     }
 
     /// Requests the SDP of a callee that has answered without any SDP known to this node.
-    pub fn ask_for_description(&mut self, cx: &mut Scope, media: &Media) {
+    pub fn request_sdp(&mut self, cx: &mut CallContext, media: &Media) {
         let is_unknown = media
             .described(Side::Egress)
             .is_some_and(|described| described.theirs.is_empty() && !described.ours.is_empty());
@@ -302,10 +308,10 @@ impl Dialogs {
     /// challenge. `account` gives the account for a Call-ID.
     pub(super) fn authenticate(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         index: usize,
         response: &Message<'_>,
-        account: impl FnOnce(&Identity, Side, bool, &[u8]) -> Option<AccountAt>,
+        account: impl FnOnce(&CallProfile, Side, bool, &[u8]) -> Option<AccountAt>,
     ) -> Option<()> {
         let exchange = self
             .exchanges
@@ -336,7 +342,7 @@ impl Dialogs {
         let cseq = cx.take_challenge(
             number,
             response,
-            |identity, call_id| account(identity, side, is_of_leg, call_id),
+            |profile, call_id| account(profile, side, is_of_leg, call_id),
             next_cseq,
         )?;
         let request = Message::parse(&sent.bytes, Framing::Datagram).ok()?;
@@ -345,7 +351,7 @@ impl Dialogs {
             dialog.sent_request(method, cseq, !sent.body.is_empty());
         }
         if side == Side::Egress && !is_bridged {
-            self.spent = self.spent.max(cseq);
+            self.last_early_cseq = self.last_early_cseq.max(cseq);
         }
         let call_id = request.call_id().unwrap_or_default();
         let to = request.get(Name::To).unwrap_or_default();
@@ -368,7 +374,7 @@ impl Dialogs {
         });
         writer.cseq(cseq, method).body_only(request.body());
         let bytes = cx.with_credentials(out).into();
-        let again = Sent::start(
+        let again = SentRequest::start(
             cx.now(),
             cx.times(),
             (side, sent.flow),

@@ -5,38 +5,38 @@ use dialog::Reject;
 use record::Side;
 use sip::{Name, Writer};
 
-use crate::base::scope::Scope;
+use crate::base::call_context::CallContext;
 use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::{Exchange, Incoming, Kind, Reply, Step};
 use crate::media::Media;
 use crate::wire::description::description;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 impl Dialogs {
     /// Whether a request is a retransmission; if so, resends the last response.
-    pub fn is_repeated(&mut self, cx: &mut Scope, key: u64) -> bool {
+    pub fn is_repeated(&mut self, cx: &mut CallContext, key: u64) -> bool {
         self.exchanges.repeat(cx, key)
     }
 
     /// Opens the transaction of a CANCEL.
-    pub fn open_cancel(&mut self, cx: &Scope, cancel: Incoming) -> usize {
+    pub fn open_cancel(&mut self, cx: &CallContext, cancel: Incoming) -> usize {
         self.exchanges.open(cx.times(), cancel, false)
     }
 
     /// Sends the final response to a request, and passes it to its dialog unless that has accounted for it.
-    pub fn respond(&mut self, cx: &mut Scope, index: usize, reply: &Reply<'_>) {
+    pub fn respond(&mut self, cx: &mut CallContext, index: usize, reply: &Reply<'_>) {
         if !self.exchanges.respond(cx, index, reply) {
             return;
         }
         if let Some(Exchange {
             kind,
-            asked: Some(asked),
+            received: Some(received),
             ..
         }) = self.exchanges.get(index)
-            && !asked.decided
+            && !received.decided
         {
-            let side = asked.side;
-            let request = asked.request.view();
+            let side = received.side;
+            let request = received.request.view();
             if let Some(leg) = self.legs.get_mut(side) {
                 leg.dialog.responded(
                     cx.now(),
@@ -61,61 +61,65 @@ impl Dialogs {
     }
 
     /// Answers a request without a body.
-    pub fn answer(&mut self, cx: &mut Scope, index: usize, status: u16) {
+    pub fn respond_with(&mut self, cx: &mut CallContext, index: usize, status: u16) {
         self.respond(cx, index, &Reply::of(status));
     }
 
     /// Answers each open request for whose kind and side `status` gives one.
-    fn answer_all(&mut self, cx: &mut Scope, status: impl Fn(&Kind, Side) -> Option<u16>) {
+    fn respond_to_all(
+        &mut self,
+        cx: &mut CallContext,
+        status: impl Fn(&Kind, Side) -> Option<u16>,
+    ) {
         for index in 0..self.exchanges.len() {
             if let Some(status) = self
                 .exchanges
                 .get(index)
-                .and_then(|exchange| status(&exchange.kind, exchange.asked.as_ref()?.side))
+                .and_then(|exchange| status(&exchange.kind, exchange.received.as_ref()?.side))
             {
-                self.answer(cx, index, status);
+                self.respond_with(cx, index, status);
             }
         }
     }
 
     /// Sends 200 to every open request of a kind.
-    pub fn accept_all(&mut self, cx: &mut Scope, kind: &Kind) {
-        self.answer_all(cx, |other, _| (other == kind).then_some(200));
+    pub fn accept_all(&mut self, cx: &mut CallContext, kind: &Kind) {
+        self.respond_to_all(cx, |other, _| (other == kind).then_some(200));
     }
 
     /// The next attempt is committed: a callee that left the last one by a BYE gets its 200.
-    pub fn answer_left_callee(&mut self, cx: &mut Scope) {
-        self.answer_all(cx, |kind, side| {
+    pub fn answer_left_callee(&mut self, cx: &mut CallContext) {
+        self.respond_to_all(cx, |kind, side| {
             (*kind == Kind::Bye && side == Side::Egress).then_some(200)
         });
     }
 
     /// The end is committed. Accepted re-INVITEs are acknowledged, CANCEL and BYE get 200, and other requests 487 (RFC
     /// 3261 §15.1.2).
-    pub fn close(&mut self, cx: &mut Scope, media: &mut Media) {
+    pub fn close(&mut self, cx: &mut CallContext, media: &mut Media) {
         for index in 0..self.exchanges.len() {
             self.acknowledge_exchange(cx, media, index, &Bytes::new());
         }
         self.accept_all(cx, &Kind::Cancel);
         self.accept_all(cx, &Kind::Bye);
-        self.answer_all(cx, |_, _| Some(487));
+        self.respond_to_all(cx, |_, _| Some(487));
     }
 
     /// The leg of a side is about to be replaced. Its pending requests get 487, and those that were passed on to it 491.
-    pub fn detach(&mut self, cx: &mut Scope, side: Side) {
+    pub fn detach(&mut self, cx: &mut CallContext, side: Side) {
         for index in 0..self.exchanges.len() {
             let Some(Exchange {
-                asked: Some(asked),
+                received: Some(received),
                 step,
                 ..
             }) = self.exchanges.get(index)
             else {
                 continue;
             };
-            if asked.side == side {
-                self.answer(cx, index, 487);
+            if received.side == side {
+                self.respond_with(cx, index, 487);
             } else if !matches!(step, Step::Refreshed) {
-                self.answer(cx, index, 491);
+                self.respond_with(cx, index, 491);
             }
         }
         self.exchanges.detach(side);
@@ -125,21 +129,21 @@ impl Dialogs {
     }
 
     /// Rejects a request, with the reason in Warning (RFC 3261 §20.43).
-    pub fn refuse(&mut self, cx: &mut Scope, index: usize, answer: &Answer) {
+    pub fn refuse(&mut self, cx: &mut CallContext, index: usize, refusal: &LocalResponse) {
         let mut extra = Vec::new();
-        cx.push_warning(&mut Writer::lines(&mut extra), answer);
+        cx.push_warning(&mut Writer::lines(&mut extra), refusal);
         self.respond(
             cx,
             index,
             &Reply {
                 extra: &extra,
-                ..Reply::of(answer.status)
+                ..Reply::of(refusal.status)
             },
         );
     }
 
     /// Sends the response that a dialog has chosen.
-    pub(super) fn reject(&mut self, cx: &mut Scope, index: usize, reject: &Reject) {
+    pub(super) fn reject(&mut self, cx: &mut CallContext, index: usize, reject: &Reject) {
         let mut extra = Vec::new();
         let mut writer = Writer::lines(&mut extra);
         if let Some(seconds) = reject.retry_after_s() {

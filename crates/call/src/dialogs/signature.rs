@@ -10,10 +10,10 @@ use sip::{Header, Message, Name, Uri};
 use trunk::settings::StirSign;
 use trunk::{Caller, Party, Plan, Resources, Target, international};
 
-use crate::base::identity::Identity;
 use crate::base::outgoing::Outgoing;
+use crate::base::profile::CallProfile;
 use crate::wire::context::{Context, Secret, settings};
-use crate::wire::passage::allows_header;
+use crate::wire::header_filter::allows_header;
 use crate::wire::verstat::{self, ATTESTATION_INFO};
 
 /// Header lines to add, and the caller's header fields that they replace.
@@ -54,15 +54,15 @@ impl Signature {
 
 /// The header fields for an attempt. `own`: the trunk's own caller ID, if a trunk hands the call back.
 pub(crate) fn of(
-    identity: &Identity,
+    profile: &CallProfile,
     admit: &Admit,
     invite: &Message<'_>,
     leg: &Outgoing<'_>,
     own: Option<&Caller>,
 ) -> Signature {
     let signature = match leg.target.party {
-        Party::Trunk { .. } => for_pbx(identity.resources(), admit, leg.target),
-        Party::Gateway { .. } => for_carrier(identity.context(), admit, invite, leg, own),
+        Party::Trunk { .. } => for_pbx(profile.resources(), admit, leg.target),
+        Party::Gateway { .. } => for_carrier(profile.context(), admit, invite, leg, own),
     };
     signature.unwrap_or_default()
 }

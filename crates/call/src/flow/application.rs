@@ -17,13 +17,13 @@ use record::{
 use sip::Method;
 use trunk::{Chosen, InFlow, Name, Target, TargetSpec};
 
+use crate::base::call_context::{CallContext, CallTimer, Waiting};
 use crate::base::io::RelayChange;
 use crate::base::order::OrderError;
-use crate::base::scope::{CallTimer, Scope, Waiting};
 use crate::dialogs::Dialogs;
 use crate::dialogs::leg::Leg;
 use crate::flow::bot::Bot;
-use crate::flow::ivr::{Act, Ivr, IvrEvent};
+use crate::flow::ivr::{Ivr, IvrAction, IvrEvent};
 use crate::flow::queue::Wait;
 use crate::flow::session;
 use crate::media::digits::digit_in;
@@ -33,7 +33,7 @@ use crate::setup::dialer::hunt::Hunt;
 use crate::setup::invitation::Invitation;
 use crate::wire::description::described;
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 /// The length of prompt that is replayed after a takeover.
 const REPEATED: Duration = Duration::from_secs(1);
@@ -56,7 +56,7 @@ pub(crate) struct Application {
     /// The result of the last attempt, once it has ended.
     pub(super) ended: Option<AttemptEnd>,
     /// The action to run once the failure to connect is committed.
-    next: Option<Act>,
+    next: Option<IvrAction>,
     /// The part of the prompt that was played before the takeover.
     played: Duration,
     /// While a voice bot has the call.
@@ -72,7 +72,11 @@ pub(crate) struct Application {
 impl Application {
     /// The application for the flow or the voice bot that a dialer has reached. It follows `before`, unless it can't be begun.
     /// A bot is a part of the step that has called it.
-    pub fn begin(cx: &Scope, dialer: &Dialer, before: Option<&Application>) -> Option<Application> {
+    pub fn begin(
+        cx: &CallContext,
+        dialer: &Dialer,
+        before: Option<&Application>,
+    ) -> Option<Application> {
         let target = dialer.target()?;
         let owner = target.party.name();
         let bot = target
@@ -113,7 +117,11 @@ impl Application {
     }
 
     /// The application in a record, if there is one.
-    pub fn restore(cx: &Scope, record: &CallRecord, time: ClusterTime) -> Option<Application> {
+    pub fn restore(
+        cx: &CallContext,
+        record: &CallRecord,
+        time: ClusterTime,
+    ) -> Option<Application> {
         let recorded = record.ivr.as_deref()?.clone();
         let mut state = recorded.clone();
         if planted("menu-begins-anew") {
@@ -216,7 +224,7 @@ impl Application {
     }
 
     /// Notes the limit that has refused the proposed attempt, if any.
-    pub fn attempt_decided(&mut self, cx: &mut Scope, limit: Option<LimitedBy>) {
+    pub fn attempt_decided(&mut self, cx: &mut CallContext, limit: Option<LimitedBy>) {
         self.was_limited = limit.is_some();
         // Waiting for a channel is what a queue is for.
         if let Some(limit) = limit
@@ -227,7 +235,7 @@ impl Application {
     }
 
     /// The next deadline of a caller that waits in a queue.
-    pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
+    pub fn poll_timeout(&self, cx: &CallContext) -> Option<Instant> {
         if !self.is_idle() || !self.ivr.answered || !cx.is_answered() {
             return None;
         }
@@ -240,7 +248,7 @@ impl Application {
     }
 
     /// Stops playback, because the callee sends early media or has answered.
-    pub fn stop_playback(&mut self, cx: &mut Scope) {
+    pub fn stop_playback(&mut self, cx: &mut CallContext) {
         if let Some(wait) = &mut self.wait {
             wait.is_silent = true;
         }
@@ -254,7 +262,7 @@ impl Application {
 #[derive(Debug)]
 pub(crate) enum Next {
     /// Refuse the caller, who has not been answered.
-    Refuse(Answer),
+    Refuse(LocalResponse),
     /// End the answered call.
     HangUp,
     /// Commit the application's answer to the caller.
@@ -266,7 +274,7 @@ pub(crate) enum Next {
 /// The application with the parts of the call that its actions change.
 pub(crate) struct Runner<'a> {
     pub app: &'a mut Application,
-    pub cx: &'a mut Scope,
+    pub cx: &'a mut CallContext,
     pub media: &'a mut Media,
     pub dialogs: &'a mut Dialogs,
     pub invitation: Option<&'a mut Invitation>,
@@ -300,11 +308,11 @@ impl Runner<'_> {
             }
             return None;
         }
-        let act = self.app.ivr.handle(event);
+        let action = self.app.ivr.handle(event);
         if self.app.recorded.as_ref() != Some(&self.app.ivr.state) {
             self.record(Waiting::Lazy);
         }
-        let next = self.perform(act);
+        let next = self.perform(action);
         self.app.played = Duration::ZERO;
         next
     }
@@ -345,28 +353,28 @@ impl Runner<'_> {
         self.receive(IvrEvent::Answered)
     }
 
-    pub(super) fn perform(&mut self, act: Act) -> Option<Next> {
+    pub(super) fn perform(&mut self, action: IvrAction) -> Option<Next> {
         if self.app.ivr.state.queue.is_none() {
             self.app.wait = None;
         }
-        match act {
-            Act::Wait => {}
-            Act::Answer if self.cx.is_trying() => {
+        match action {
+            IvrAction::Wait => {}
+            IvrAction::Answer if self.cx.is_trying() => {
                 return Some(self.answer().map_or_else(Next::Refuse, |()| Next::Confirm));
             }
             // The caller is answered, and its ACK is awaited.
-            Act::Answer => {}
-            Act::Play(name) => self.play(Sound::Prompt {
+            IvrAction::Answer => {}
+            IvrAction::Play(name) => self.play(Sound::Prompt {
                 name,
                 tenant: self.tenant(),
                 from: self.app.played.saturating_sub(REPEATED),
             }),
-            Act::Queue(queue) => self.wait_in(queue),
-            Act::Listen(timeout) => {
+            IvrAction::Queue(queue) => self.wait_in(queue),
+            IvrAction::Listen(timeout) => {
                 self.play(Sound::Silence);
                 self.cx.set_timer(CallTimer::Digits, timeout);
             }
-            Act::Connect(connect) => {
+            IvrAction::Connect(connect) => {
                 // A queue overflows because its trunk is full, so the overflow counts as a failover.
                 let mut call = self.in_flow(self.app.ivr.has_queue());
                 call.is_failover |= self.app.ivr.is_at_queue();
@@ -376,7 +384,7 @@ impl Runner<'_> {
                 }
                 return self.dial(targets, connect.ring);
             }
-            Act::Fallout => {
+            IvrAction::Fallout => {
                 let flow = self.cx.resources().flows.get(&self.app.ivr.state.flow);
                 let targets = match flow {
                     Some(flow) => self
@@ -386,9 +394,9 @@ impl Runner<'_> {
                 };
                 return self.dial(targets, None);
             }
-            Act::Hangup(_) if self.cx.is_answered() => return Some(Next::HangUp),
-            Act::Hangup(status) => {
-                return Some(Next::Refuse(Answer::new(
+            IvrAction::Hangup(_) if self.cx.is_answered() => return Some(Next::HangUp),
+            IvrAction::Hangup(status) => {
+                return Some(Next::Refuse(LocalResponse::new(
                     status,
                     format!("flow {}", self.app.ivr.state.flow),
                 )));
@@ -398,7 +406,7 @@ impl Runner<'_> {
     }
 
     /// Bridges the caller to the application. Its 200 is sent after the commit.
-    fn answer(&mut self) -> Result<(), Answer> {
+    fn answer(&mut self) -> Result<(), LocalResponse> {
         let Runner {
             cx,
             media,
@@ -420,8 +428,8 @@ impl Runner<'_> {
             return Err(reject::cancelled());
         }
         let mut dialog = dialer
-            .mirror(cx, media, NO_ATTEMPT, b"flow")
-            .ok_or_else(|| Answer::new(500, ""))?;
+            .caller_dialog(cx, media, NO_ATTEMPT, b"flow")
+            .ok_or_else(|| LocalResponse::new(500, ""))?;
         dialog.responded(cx.now(), Method::Invite, 200, true);
         invitation.prepare_ok(invitation.own_ok(cx, 200, dialog.state(), &ours));
         dialogs.connect(
@@ -449,7 +457,7 @@ impl Runner<'_> {
             self.change_session(index, &described(&request));
             return None;
         }
-        self.dialogs.answer(self.cx, index, 200);
+        self.dialogs.respond_with(self.cx, index, 200);
         let (digit, ms) = digit_in(&request.view())?;
         if let Some(Bot {
             attached: Some((stream, _)),
@@ -465,9 +473,9 @@ impl Runner<'_> {
 
     fn change_session(&mut self, index: usize, offer: &Bytes) {
         let Runner { cx, media, .. } = self;
-        let negotiated = cx.without_callee(|identity| {
+        let negotiated = cx.without_callee(|profile| {
             media.without_callee(|media| {
-                let (ours, own) = session::negotiate(identity, media, offer)?;
+                let (ours, own) = session::negotiate(profile, media, offer)?;
                 media.sent(Side::Ingress, ours);
                 media.received(Side::Ingress, offer);
                 media.sent(Side::Egress, own.ours);
@@ -475,8 +483,8 @@ impl Runner<'_> {
                 Ok(())
             })
         });
-        if let Err(answer) = negotiated {
-            return self.dialogs.refuse(self.cx, index, &answer);
+        if let Err(refusal) = negotiated {
+            return self.dialogs.refuse(self.cx, index, &refusal);
         }
         // A successor must repeat the INVITE to a ringing target with the offer that it had.
         if let Some(earlier) = self.media.outdate_offers()
@@ -629,10 +637,10 @@ impl Runner<'_> {
     }
 
     /// The failure to connect is committed, and its attempt is over: the IVR continues. `admit` has the dialled targets.
-    pub fn go_on(&mut self, admit: Arc<Admit>) -> Option<Next> {
-        let act = self.app.next.take().expect("it has waited for this commit");
+    pub fn continue_after_failure(&mut self, admit: Arc<Admit>) -> Option<Next> {
+        let action = self.app.next.take().expect("it has waited for this commit");
         self.app.admit = admit;
-        self.perform(act)
+        self.perform(action)
     }
 
     /// Plays audio to the caller and listens for DTMF.
@@ -651,7 +659,7 @@ impl Runner<'_> {
     /// INVITE is cancelled; the step restarts once the caller has our new address.
     pub fn begin_step_again(&mut self, record: &CallRecord) {
         if self.app.is_connecting() {
-            self.dialogs.cancel_stray(self.cx, record);
+            self.dialogs.cancel_previous_invite(self.cx, record);
             self.app.again = self
                 .app
                 .ivr

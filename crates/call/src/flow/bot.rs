@@ -5,11 +5,11 @@ use env::{Attachment, AttachmentEvent};
 use record::{Attempt, AttemptEnd, CdrEvent, Facts};
 
 use super::application::{Next, Runner};
-use super::ivr::{Act, IvrEvent};
+use super::ivr::{IvrAction, IvrEvent};
+use crate::base::call_context::Waiting;
 use crate::base::io::{Event, RelayChange};
-use crate::base::scope::Waiting;
 use crate::media::playback;
-use crate::wire::bot::StreamFacts;
+use crate::wire::stream_facts::StreamFacts;
 
 /// The bot that has the call.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ impl Runner<'_> {
             self.record(Waiting::Lazy);
         }
         if !self.app.ivr.answered {
-            return self.perform(Act::Answer);
+            return self.perform(IvrAction::Answer);
         }
         self.app.stop_playback(self.cx);
         let admit = self.app.admit.clone();

@@ -11,7 +11,7 @@ const TRIES_MAX: u8 = 3;
 /// The most IVR flows that one call may pass through.
 const FLOWS_MAX: u8 = 8;
 /// The final status of an unanswered call that no step connects.
-const UNPLACED: u16 = 480;
+const UNCONNECTED_STATUS: u16 = 480;
 
 /// An input to the IVR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(crate) enum IvrEvent {
 
 /// An action for the call to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Act {
+pub(crate) enum IvrAction {
     /// Nothing new.
     Wait,
     /// The caller gets its 200.
@@ -55,7 +55,7 @@ pub(crate) enum Act {
 #[derive(Clone, Debug)]
 pub(crate) struct Ivr {
     steps: Vec<Step>,
-    gives_back: bool,
+    has_fallout: bool,
     pub(super) state: IvrState,
     pub(super) answered: bool,
 }
@@ -126,11 +126,11 @@ impl Ivr {
     }
 
     /// The caller leaves its queue, for these targets or else for the next step.
-    pub fn leave_queue(&mut self, overflow: Option<Connect>) -> Act {
+    pub fn leave_queue(&mut self, overflow: Option<Connect>) -> IvrAction {
         self.state.queue = None;
         match overflow {
             Some(overflow) => self.connect(overflow),
-            None => self.go_on(),
+            None => self.next_step(),
         }
     }
 
@@ -144,21 +144,21 @@ impl Ivr {
         let steps = flow.map(Flow::typed_steps).unwrap_or_default();
         Ivr {
             steps,
-            gives_back: flow.is_some_and(|flow| flow.fallout.is_some()),
+            has_fallout: flow.is_some_and(|flow| flow.fallout.is_some()),
             state,
             answered,
         }
     }
 
     /// Takes one input.
-    pub fn handle(&mut self, event: IvrEvent) -> Act {
+    pub fn handle(&mut self, event: IvrEvent) -> IvrAction {
         match event {
             IvrEvent::Begun => self.enter(),
             IvrEvent::Answered => {
                 self.answered = true;
                 self.enter()
             }
-            IvrEvent::Played if matches!(self.step(), Some(Step::Play(_))) => self.go_on(),
+            IvrEvent::Played if matches!(self.step(), Some(Step::Play(_))) => self.next_step(),
             IvrEvent::Digit(digit) => self.receive_digit(digit),
             IvrEvent::Silence if !self.state.connecting => self.decide(),
             IvrEvent::Unconnected => {
@@ -166,10 +166,10 @@ impl Ivr {
                 if self.state.queue.is_some() {
                     self.enter()
                 } else {
-                    self.go_on()
+                    self.next_step()
                 }
             }
-            IvrEvent::Played | IvrEvent::Silence => Act::Wait,
+            IvrEvent::Played | IvrEvent::Silence => IvrAction::Wait,
         }
     }
 
@@ -177,7 +177,7 @@ impl Ivr {
         self.steps.get(usize::from(self.state.step))
     }
 
-    fn go_on(&mut self) -> Act {
+    fn next_step(&mut self) -> IvrAction {
         if matches!(self.step(), Some(Step::Gather(_))) {
             self.state.tries = 0;
         }
@@ -187,7 +187,7 @@ impl Ivr {
     }
 
     /// Begins the step that it is at.
-    fn enter(&mut self) -> Act {
+    fn enter(&mut self) -> IvrAction {
         if !matches!(self.step(), Some(Step::Queue(_))) {
             self.state.queue = None;
         }
@@ -195,27 +195,27 @@ impl Ivr {
             Some(Step::Answer | Step::Play(_) | Step::Gather(_) | Step::Queue(_))
                 if !self.answered =>
             {
-                Act::Answer
+                IvrAction::Answer
             }
-            Some(Step::Answer) => self.go_on(),
-            Some(Step::Play(file)) => Act::Play(file),
+            Some(Step::Answer) => self.next_step(),
+            Some(Step::Play(file)) => IvrAction::Play(file),
             Some(Step::Gather(gather)) if self.is_enough(&gather) => self.decide(),
             Some(Step::Gather(gather)) => {
                 let first = self.state.typed.is_empty();
-                Act::Listen(if first {
+                IvrAction::Listen(if first {
                     gather.timeout
                 } else {
                     gather.between
                 })
             }
             Some(Step::Connect(connect)) => self.connect(connect),
-            Some(Step::Queue(queue)) => Act::Queue(queue),
-            Some(Step::Hangup(status)) => Act::Hangup(status),
-            Some(Step::Fallout) | None => self.give_back(),
+            Some(Step::Queue(queue)) => IvrAction::Queue(queue),
+            Some(Step::Hangup(status)) => IvrAction::Hangup(status),
+            Some(Step::Fallout) | None => self.fall_out(),
         }
     }
 
-    fn receive_digit(&mut self, digit: char) -> Act {
+    fn receive_digit(&mut self, digit: char) -> IvrAction {
         let next = self.steps.get(usize::from(self.state.step) + 1);
         match (self.step(), next) {
             (Some(Step::Gather(_)), _) if !self.state.connecting => {
@@ -228,7 +228,7 @@ impl Ivr {
                 self.state.typed = digit.to_string();
                 self.enter()
             }
-            _ => Act::Wait,
+            _ => IvrAction::Wait,
         }
     }
 
@@ -238,9 +238,9 @@ impl Ivr {
     }
 
     /// No more digits are awaited.
-    fn decide(&mut self) -> Act {
+    fn decide(&mut self) -> IvrAction {
         let Some(Step::Gather(gather)) = self.step().cloned() else {
-            return Act::Wait;
+            return IvrAction::Wait;
         };
         let typed = std::mem::take(&mut self.state.typed);
         let choice = |digits: &str| {
@@ -260,17 +260,17 @@ impl Ivr {
             .unwrap_or(&gather.default)
         {
             Choice::Connect(connect) => self.connect(connect.clone()),
-            Choice::Next => self.go_on(),
-            Choice::Again => self.ask_again(),
-            Choice::Fallout => self.give_back(),
-            Choice::Hangup => Act::Hangup(UNPLACED),
+            Choice::Next => self.next_step(),
+            Choice::Again => self.prompt_again(),
+            Choice::Fallout => self.fall_out(),
+            Choice::Hangup => IvrAction::Hangup(UNCONNECTED_STATUS),
         }
     }
 
     /// Asks once more, with the prompt that stands before the question.
-    fn ask_again(&mut self) -> Act {
+    fn prompt_again(&mut self) -> IvrAction {
         if self.state.tries + 1 >= TRIES_MAX {
-            return self.go_on();
+            return self.next_step();
         }
         self.state.tries += 1;
         let before = self.state.step.checked_sub(1);
@@ -280,21 +280,21 @@ impl Ivr {
         self.enter()
     }
 
-    fn connect(&mut self, connect: Connect) -> Act {
+    fn connect(&mut self, connect: Connect) -> IvrAction {
         self.state.connecting = true;
-        Act::Connect(connect)
+        IvrAction::Connect(connect)
     }
 
     /// The flow can't handle the call: tries its fallout once, and ends the call otherwise.
-    fn give_back(&mut self) -> Act {
-        let was_given_back = usize::from(self.state.step) > self.steps.len();
-        if was_given_back || !self.gives_back {
-            return Act::Hangup(UNPLACED);
+    fn fall_out(&mut self) -> IvrAction {
+        let has_fallen_out = usize::from(self.state.step) > self.steps.len();
+        if has_fallen_out || !self.has_fallout {
+            return IvrAction::Hangup(UNCONNECTED_STATUS);
         }
         // Move past the last step, so that a failure of the fallout ends the call.
         self.state.step = u16::try_from(self.steps.len()).unwrap_or(u16::MAX);
         self.state.connecting = true;
-        Act::Fallout
+        IvrAction::Fallout
     }
 }
 
@@ -333,8 +333,8 @@ mod tests {
         Ivr::begin(&flow, &name("desk"), None).unwrap()
     }
 
-    fn account(number: u8) -> Act {
-        Act::Connect(Connect {
+    fn account(number: u8) -> IvrAction {
+        IvrAction::Connect(Connect {
             targets: vec![TargetSpec::Account(number)],
             ..Connect::default()
         })
@@ -356,15 +356,18 @@ mod tests {
         );
         assert_eq!(
             ivr.handle(IvrEvent::Begun),
-            Act::Answer,
+            IvrAction::Answer,
             "nothing is event before the answer"
         );
-        assert_eq!(ivr.handle(IvrEvent::Answered), Act::Play("menu.wav".into()));
+        assert_eq!(
+            ivr.handle(IvrEvent::Answered),
+            IvrAction::Play("menu.wav".into())
+        );
         ivr
     }
 
-    const FIRST: Act = Act::Listen(Duration::from_secs(5));
-    const FURTHER: Act = Act::Listen(Duration::from_secs(3));
+    const FIRST: IvrAction = IvrAction::Listen(Duration::from_secs(5));
+    const FURTHER: IvrAction = IvrAction::Listen(Duration::from_secs(3));
 
     #[test]
     fn a_digit_selects_its_menu_choice() {
@@ -406,7 +409,7 @@ mod tests {
                 ivr.handle(IvrEvent::Digit('2')),
                 ivr.handle(IvrEvent::Played)
             ),
-            (FURTHER, Act::Wait)
+            (FURTHER, IvrAction::Wait)
         );
         assert_eq!(ivr.handle(IvrEvent::Digit('0')), account(2));
     }
@@ -415,9 +418,13 @@ mod tests {
     fn fl21_an_unconnected_call_falls_out_once() {
         let mut ivr = menu("fallout");
         ivr.handle(IvrEvent::Played);
-        assert_eq!(ivr.handle(IvrEvent::Silence), Act::Fallout);
-        assert_eq!(ivr.handle(IvrEvent::Digit('1')), Act::Wait, "too late");
-        assert_eq!(ivr.handle(IvrEvent::Unconnected), Act::Hangup(480));
+        assert_eq!(ivr.handle(IvrEvent::Silence), IvrAction::Fallout);
+        assert_eq!(
+            ivr.handle(IvrEvent::Digit('1')),
+            IvrAction::Wait,
+            "too late"
+        );
+        assert_eq!(ivr.handle(IvrEvent::Unconnected), IvrAction::Hangup(480));
         // The end of the steps means the same; without `fallout` the call ends.
         let connect = || step("connect", text("account:1"));
         let mut with = self::ivr(true, &[connect()]);
@@ -426,14 +433,14 @@ mod tests {
                 with.handle(IvrEvent::Begun),
                 with.handle(IvrEvent::Unconnected)
             ),
-            (account(1), Act::Fallout)
+            (account(1), IvrAction::Fallout)
         );
         let mut without = self::ivr(false, &[connect()]);
         let event = (
             without.handle(IvrEvent::Begun),
             without.handle(IvrEvent::Unconnected),
         );
-        assert_eq!(event, (account(1), Act::Hangup(480)));
+        assert_eq!(event, (account(1), IvrAction::Hangup(480)));
     }
 
     #[test]
@@ -441,16 +448,19 @@ mod tests {
         let mut ivr = menu("again");
         for _ in 0..2 {
             ivr.handle(IvrEvent::Played);
-            assert_eq!(ivr.handle(IvrEvent::Silence), Act::Play("menu.wav".into()));
+            assert_eq!(
+                ivr.handle(IvrEvent::Silence),
+                IvrAction::Play("menu.wav".into())
+            );
         }
         ivr.handle(IvrEvent::Played);
-        assert_eq!(ivr.handle(IvrEvent::Silence), Act::Fallout);
+        assert_eq!(ivr.handle(IvrEvent::Silence), IvrAction::Fallout);
     }
 
     #[test]
     fn ex28_an_unanswered_call_ends_with_the_status_of_the_hangup_step() {
         let mut ivr = ivr(true, &[step("hangup", FlowValue::Number(486))]);
-        assert_eq!(ivr.handle(IvrEvent::Begun), Act::Hangup(486));
+        assert_eq!(ivr.handle(IvrEvent::Begun), IvrAction::Hangup(486));
     }
 
     #[test]

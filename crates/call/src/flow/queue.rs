@@ -11,7 +11,7 @@ use record::{CdrEvent, QueuePlace};
 use trunk::{Name, Queue, Resources, Scope, Target};
 
 use super::application::{Next, Runner};
-use crate::base::scope::Waiting;
+use crate::base::call_context::Waiting;
 
 /// A caller's time in a queue.
 #[derive(Debug)]
@@ -183,9 +183,9 @@ impl Runner<'_> {
     fn overflow(&mut self) -> Option<Next> {
         let overflow = self.waiting()?.queue.as_ref()?.overflow.clone();
         self.cx.note(CdrEvent::QueueOverflow);
-        let act = self.app.ivr.leave_queue(overflow);
+        let action = self.app.ivr.leave_queue(overflow);
         self.record(Waiting::Lazy);
-        self.perform(act)
+        self.perform(action)
     }
 
     /// Plays the announcement that is due, or ends a wait that is too long.

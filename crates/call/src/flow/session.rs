@@ -8,12 +8,12 @@ use record::Side;
 use sdp::{Anchor, Codecs, Direction, MediaKind, Origin, Rewrite, Session, Streams};
 use smallvec::SmallVec;
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::media::playback::law_of;
 use crate::media::security::SdpRole;
 use crate::media::{Described, Media};
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 /// The session id in the `o=` line of its SDP.
 const SESSION: u64 = 1;
@@ -25,12 +25,12 @@ const PORT: u16 = 9;
 /// # Errors
 /// The offer has no codec that is allowed and that the IVR supports.
 pub(super) fn negotiate(
-    identity: &Identity,
+    profile: &CallProfile,
     media: &mut Media,
     offered: &Bytes,
-) -> Result<(Bytes, Described), Answer> {
-    let allowed = media.describe(identity, Side::Egress, offered, SdpRole::Offer)?;
-    let address = media.addresses(identity, Side::Egress).1;
+) -> Result<(Bytes, Described), LocalResponse> {
+    let allowed = media.describe(profile, Side::Egress, offered, SdpRole::Offer)?;
+    let address = media.addresses(profile, Side::Egress).1;
     let (own, role) = if offered.is_empty() {
         (Bytes::from(offer(address)), SdpRole::Offer)
     } else {
@@ -45,15 +45,15 @@ pub(super) fn negotiate(
             .and_then(sdp::Media::codec)
             .is_some_and(|codec| law_of(codec.name).is_none())
     });
-    if is_costly && !media.take_capacity(identity) {
+    if is_costly && !media.take_capacity(profile) {
         return Err(reject::no_codec_capacity());
     }
-    let to_caller = media.describe(identity, Side::Ingress, &own, role)?;
+    let to_caller = media.describe(profile, Side::Ingress, &own, role)?;
     Ok((to_caller, Described::new(allowed, own)))
 }
 
 /// The answer to an offer: its first audio stream, with G.711 or else G.722 or Opus, and telephone-event.
-fn accepted(offer: &[u8], address: IpAddr) -> Result<Vec<u8>, Answer> {
+fn accepted(offer: &[u8], address: IpAddr) -> Result<Vec<u8>, LocalResponse> {
     let session =
         Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
     let mut refused = Streams::default();

@@ -5,23 +5,20 @@ use sip::Message;
 use trunk::settings::{Media, MediaMode, Reinvite};
 use trunk::{Party, Plan, Resources};
 
-use crate::base::identity::Identity;
 use crate::base::io::Arrival;
+use crate::base::profile::CallProfile;
 use crate::media::security::{check_late_offer, refused, srtp_policy};
 use crate::wire::context::{Context, settings};
 use crate::wire::description::description;
 use crate::wire::ports::STREAMS_MAX;
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 use crate::wire::sdp_lines::c_address;
 
 impl super::Media {
     /// Whether media is direct, and one of its ends has been replaced by a transfer.
-    pub(super) fn is_spliced(&self, identity: &Identity) -> bool {
-        self.ports.is_none()
-            && Side::BOTH
-                .iter()
-                .any(|side| identity.added(*side).is_some())
+    pub(super) fn is_spliced(&self, profile: &CallProfile) -> bool {
+        self.ports.is_none() && Side::BOTH.iter().any(|side| profile.added(*side).is_some())
     }
 }
 
@@ -40,7 +37,7 @@ pub(crate) fn streams(
     arrival: &Arrival,
     plan: &Plan,
     context: &Context,
-) -> Result<StreamCount, Answer> {
+) -> Result<StreamCount, LocalResponse> {
     let resources = &*context.resources;
     // The relay ends the SRTP of an internal leg, and finds a callee that is behind NAT.
     let is_internal = arrival.flow.is_internal();

@@ -6,17 +6,17 @@ use sdp::{Anchor, Codecs, Direction, Rewrite, Session, Streams};
 use smallvec::SmallVec;
 use trunk::settings::Dtmf;
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::media::Media;
 use crate::media::digits::{has_digits, mode, takes_events};
 use crate::media::security::SdpRole;
-use crate::wire::reject::{self, Answer};
+use crate::wire::reject::{self, LocalResponse};
 
 impl Media {
     /// Rebuilds the answer that went, or should have gone, into the callee's ACK: a retransmitted 2xx needs it again.
-    pub fn restore_answer(&mut self, identity: &Identity, sdp: &Bytes) {
+    pub fn restore_answer(&mut self, profile: &CallProfile, sdp: &Bytes) {
         let offer = self.theirs(Side::Egress);
-        let answer = self.describe(identity, Side::Egress, sdp, SdpRole::Answer(&offer));
+        let answer = self.describe(profile, Side::Egress, sdp, SdpRole::Answer(&offer));
         self.sent(Side::Egress, answer.unwrap_or_default());
     }
 
@@ -24,19 +24,19 @@ impl Media {
     /// else accepting the whole offer.
     pub fn assumed_answer(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         offer: &Bytes,
         before: &Bytes,
-    ) -> Result<Bytes, Answer> {
+    ) -> Result<Bytes, LocalResponse> {
         let is_active = |body: &Bytes| {
             Session::parse(body)
                 .is_ok_and(|session| session.media().iter().any(sdp::Media::is_active))
         };
-        match self.own_answer(identity, to, offer, before) {
+        match self.own_answer(profile, to, offer, before) {
             Ok(answer) if is_active(&answer) => Ok(answer),
-            _ if self.ports.is_some() => self.own_answer(identity, to, offer, &[]),
-            _ => self.describe(identity, to, before, SdpRole::Answer(offer)),
+            _ if self.ports.is_some() => self.own_answer(profile, to, offer, &[]),
+            _ => self.describe(profile, to, before, SdpRole::Answer(offer)),
         }
     }
 
@@ -44,31 +44,31 @@ impl Media {
     /// `far` is empty if that side has sent no SDP; then everything allowed is accepted.
     pub fn own_answer(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         offer: &Bytes,
         far: &[u8],
-    ) -> Result<Bytes, Answer> {
+    ) -> Result<Bytes, LocalResponse> {
         let session =
             Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
         if self.ports.is_none() {
             // Media is direct, and the new SDP cannot be sent to the other end.
-            return Err(Answer::new(
+            return Err(LocalResponse::new(
                 491,
                 "media.mode: the far side can't be asked yet",
             ));
         }
-        self.follow_family(identity, to, offer);
+        self.follow_family(profile, to, offer);
         let narrowed = match Session::parse(far) {
-            Ok(far) => self.narrowed(identity, to, &far, SdpRole::Answer(offer))?,
+            Ok(far) => self.narrowed(profile, to, &far, SdpRole::Answer(offer))?,
             Err(_) => None,
         };
         let far = narrowed.as_deref().unwrap_or(far);
         let translated = Session::parse(far)
             .ok()
-            .and_then(|far| self.translated(identity, to, &far, SdpRole::Answer(offer)));
+            .and_then(|far| self.translated(profile, to, &far, SdpRole::Answer(offer)));
         let far = Session::parse(translated.as_deref().unwrap_or(far)).ok();
-        let mut refused = self.refused_by(identity, to, &session)?;
+        let mut refused = self.refused_by(profile, to, &session)?;
         let mut directions = SmallVec::<[Direction; 2]>::new();
         let mut payloads = SmallVec::<[u8; 16]>::new();
         for (index, media) in session.media().iter().enumerate() {
@@ -79,17 +79,17 @@ impl Media {
                 refused.insert(index);
             }
             let direction = theirs.map_or(Direction::SendRecv, sdp::Media::direction);
-            let asked = media.direction();
+            let offered_direction = media.direction();
             directions.push(Direction::new(
-                direction.sends() && asked.receives(),
-                direction.receives() && asked.sends(),
+                direction.sends() && offered_direction.receives(),
+                direction.receives() && offered_direction.sends(),
             ));
             let known: Option<SmallVec<[_; 8]>> = theirs.map(|theirs| theirs.codecs().collect());
             payloads.extend(media.codecs().filter_map(|codec| {
                 if codec.is_telephone_event() {
                     let has_far_digits = theirs.is_none_or(has_digits)
-                        || mode(identity, to.other()) == Some(Dtmf::Info);
-                    let is_kept = takes_events(identity.settings(to)) && has_far_digits;
+                        || mode(profile, to.other()) == Some(Dtmf::Info);
+                    let is_kept = takes_events(profile.settings(to)) && has_far_digits;
                     return is_kept.then_some(codec.payload);
                 }
                 let same =
@@ -100,11 +100,11 @@ impl Media {
                     .then_some(codec.payload)
             }));
         }
-        let security = self.securities(identity, to, &session, SdpRole::Answer(offer))?;
+        let security = self.securities(profile, to, &session, SdpRole::Answer(offer))?;
         let codecs = Codecs::Only(&payloads);
-        let slow_fax = identity.has_slow_fax();
+        let slow_fax = profile.has_slow_fax();
         let two_way = self.two_way(
-            identity,
+            profile,
             to,
             directions.iter().copied(),
             SdpRole::Answer(offer),
@@ -122,7 +122,7 @@ impl Media {
             slow_fax,
             ..Rewrite::default()
         };
-        self.write(identity, to, &session, rewrite)
+        self.write(profile, to, &session, rewrite)
     }
 
     /// Aligns the `m=` lines of an answer with its offer, and rejects the streams that don't match. `None`: it can't be
@@ -139,17 +139,17 @@ impl Media {
     }
 
     /// An answer that rejects every stream of an offer (RFC 3261 §13.2.1, RFC 3264 §6).
-    pub fn refuse_all(&self, identity: &Identity, offer: &[u8]) -> Option<Vec<u8>> {
+    pub fn refuse_all(&self, profile: &CallProfile, offer: &[u8]) -> Option<Vec<u8>> {
         let session = Session::parse(offer).ok()?;
         let mut refused = Streams::default();
         for index in 0..session.media().len() {
             refused.insert(index);
         }
         let anchor = Some(Anchor {
-            address: self.addresses(identity, Side::Egress).1,
+            address: self.addresses(profile, Side::Egress).1,
             ports: &[],
         });
-        let origin = Some(self.origin(identity, Side::Egress, 1));
+        let origin = Some(self.origin(profile, Side::Egress, 1));
         session
             .rewritten(&Rewrite {
                 origin,

@@ -11,7 +11,7 @@ use sip::{Message, Method};
 use smallvec::SmallVec;
 use trunk::settings::{Dtmf, Settings};
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::media::playback::law_of;
 use crate::media::security::SdpRole;
 use crate::media::transcoding::events_for;
@@ -23,11 +23,11 @@ pub(crate) fn takes_events(settings: Option<&Settings>) -> bool {
 
 /// The DTMF mode of a side's leg; `None` if it has none. An internal leg always carries events, so each of two joined
 /// calls converts for its own party.
-pub(crate) fn mode(identity: &Identity, side: Side) -> Option<Dtmf> {
-    if identity.is_internal(side) {
+pub(crate) fn mode(profile: &CallProfile, side: Side) -> Option<Dtmf> {
+    if profile.is_internal(side) {
         Some(Dtmf::Rfc4733)
     } else {
-        Some(identity.settings(side)?.media.dtmf)
+        Some(profile.settings(side)?.media.dtmf)
     }
 }
 
@@ -50,14 +50,14 @@ impl Events {
     /// Chooses the treatment for SDP sent to `to` when media goes through our relay. `our_events`: the event payload type in
     /// our current SDP to that side.
     pub fn of(
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         theirs: &Session<'_>,
         role: SdpRole<'_>,
         our_events: impl Fn(u32) -> Option<EventFormat>,
     ) -> Events {
-        let own = mode(identity, to);
-        let far = mode(identity, to.other());
+        let own = mode(profile, to);
+        let far = mode(profile, to.other());
         let known = theirs.audio().and_then(Media::events);
         let wanted = own.is_none_or(|mode| mode == Dtmf::Rfc4733);
         // INFO works with any codec. Tones in G.722 and Opus need transcoding, which only `inband` asks for.
@@ -183,14 +183,14 @@ pub(crate) fn has_digits(media: &Media<'_>) -> bool {
 /// The DTMF conversion between two peers, given the stream in each peer's last SDP; `None` if none is needed. `our_events`:
 /// the event payload type in our last SDP to a side, if there is one.
 pub(crate) fn conversion(
-    identity: &Identity,
+    profile: &CallProfile,
     (caller, callee): (Option<&Media<'_>>, Option<&Media<'_>>),
     our_events: impl Fn(Side, u32) -> Option<Option<EventFormat>>,
 ) -> Option<Digits> {
     let caller = caller.filter(|media| is_audio(media))?;
     let callee = callee.filter(|media| is_audio(media))?;
     let leg_mode = |side: Side, media: &Media<'_>| {
-        let settings = identity.settings(side);
+        let settings = profile.settings(side);
         match media.events() {
             Some(payload) if takes_events(settings) => LegMode::Events {
                 inbound: payload,
@@ -255,7 +255,7 @@ pub(crate) fn conversion(
             },
             LegMode::Info => DigitsAs::Info,
             LegMode::Tones => {
-                let relaxed = identity
+                let relaxed = profile
                     .settings(side)
                     .is_some_and(|settings| settings.media.dtmf_relaxed);
                 DigitsAs::Tones { law: law?, relaxed }
@@ -295,11 +295,11 @@ enum LegMode {
 
 /// The digit and its duration in milliseconds from a side's INFO, if the far side uses another DTMF mode.
 pub(crate) fn to_convert(
-    identity: &Identity,
+    profile: &CallProfile,
     side: Side,
     request: &Message<'_>,
 ) -> Option<(char, u16)> {
-    match (mode(identity, side), mode(identity, side.other())) {
+    match (mode(profile, side), mode(profile, side.other())) {
         (Some(Dtmf::Info), Some(Dtmf::Rfc4733 | Dtmf::Inband)) => digit_in(request),
         _ => None,
     }

@@ -7,8 +7,8 @@ use machine::museum::planted;
 use record::{Flow, Progress, Side};
 use sip::{Message, OwnedMessage};
 
-use crate::base::identity::Identity;
-use crate::base::scope::Scope;
+use crate::base::call_context::CallContext;
+use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::media::security::SdpRole;
 use crate::media::{Described, Media};
@@ -92,18 +92,18 @@ impl Media {
 
     /// After a takeover, rebuilds the first SDP sent to the caller exactly, since the 2xx must repeat it (RFC 3261
     /// §13.2.1).
-    pub fn recall_first(&mut self, identity: &Identity) {
+    pub fn rebuild_first_sdp(&mut self, profile: &CallProfile) {
         let first = self
             .early()
             .iter()
             .find(|session| !session.callee.is_empty() && !session.renewed);
         if let Some(index) = first.map(|session| session.index) {
-            self.early_body(identity, index);
+            self.early_body(profile, index);
         }
     }
 
     /// The callee's SDP as sent to the caller in an 18x.
-    pub fn early_body(&mut self, identity: &Identity, index: usize) -> Option<Bytes> {
+    pub fn early_body(&mut self, profile: &CallProfile, index: usize) -> Option<Bytes> {
         let session = self.early_session(index)?;
         if !session.to_caller.is_empty() {
             return Some(session.to_caller.clone());
@@ -115,13 +115,18 @@ impl Media {
         } else {
             SdpRole::Answer(&offer)
         };
-        let ours = self.describe(identity, Side::Ingress, &callee, role).ok()?;
+        let ours = self.describe(profile, Side::Ingress, &callee, role).ok()?;
         self.change_session(index, |session| session.to_caller = ours.clone());
         Some(ours)
     }
 
     /// Configures the relay for early media, from this early dialog or from the INVITE alone.
-    pub fn relay_ringing(&mut self, cx: &mut Scope, flows: Sides<Flow>, index: Option<usize>) {
+    pub fn relay_ringing(
+        &mut self,
+        cx: &mut CallContext,
+        flows: Sides<Flow>,
+        index: Option<usize>,
+    ) {
         let caller = match (self.described(Side::Ingress), index) {
             (Some(answered), _) => answered.theirs.clone(),
             (None, Some(index)) => self.caller_sdp(index),
@@ -206,7 +211,7 @@ impl Media {
     /// already received the answer in a reliable 18x, which completed its offer.
     pub fn agree(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         early: &Early,
         response: &Message<'_>,
         caller_has_answer: bool,
@@ -239,17 +244,15 @@ impl Media {
         let to_callee = if delayed {
             to_callee
         } else {
-            self.answered_by_prack(identity, to_callee, &caller, &callee)
+            self.answered_by_prack(profile, to_callee, &caller, &callee)
         };
-        if !invited.is_empty() && !self.is_secure_enough(identity, &callee) {
+        if !invited.is_empty() && !self.is_secure_enough(profile, &callee) {
             return None;
         }
         if callee.is_empty() && !caller.is_empty() && self.ports.is_some() {
-            // SDP from an unreliable 18x was lost with the previous owner. `ask_for_description` requests it again.
+            // SDP from an unreliable 18x was lost with the previous owner. `request_sdp` requests it again.
             self.skip_versions(Side::Ingress);
-            let to_caller = self
-                .own_answer(identity, Side::Ingress, &caller, &[])
-                .ok()?;
+            let to_caller = self.own_answer(profile, Side::Ingress, &caller, &[]).ok()?;
             return Some(Agreed {
                 callee,
                 to_callee,
@@ -285,7 +288,7 @@ impl Media {
             SdpRole::Answer(&caller)
         };
         let version = self.versions.ingress;
-        let to_caller = self.describe(identity, Side::Ingress, &callee, role).ok()?;
+        let to_caller = self.describe(profile, Side::Ingress, &callee, role).ok()?;
         if self.agreed.is_some() {
             // A caller that is answered already is not sent this SDP.
             self.versions.ingress = version;
@@ -303,7 +306,7 @@ impl Media {
     /// The SDP sent to the callee. It is rebuilt if a previous owner sent it in a PRACK, which is not committed.
     fn answered_by_prack(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         to_callee: Bytes,
         caller: &Bytes,
         callee: &Bytes,
@@ -311,7 +314,7 @@ impl Media {
         if !to_callee.is_empty() || caller.is_empty() || callee.is_empty() {
             return to_callee;
         }
-        self.describe(identity, Side::Egress, caller, SdpRole::Answer(callee))
+        self.describe(profile, Side::Egress, caller, SdpRole::Answer(callee))
             .unwrap_or_default()
     }
 }

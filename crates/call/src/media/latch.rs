@@ -6,7 +6,7 @@ use env::{RelayEntry, SideConfig};
 use record::{Flow, Side};
 use trunk::settings::Nat;
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 
 /// The latching state of one peer.
@@ -69,15 +69,15 @@ pub(crate) fn signal(latches: &mut Option<Box<Sides<Latch>>>, stream: u8, entry:
 /// Where a peer behind NAT is sent media until its first packet arrives: the source of its SIP, at the port in its SDP, which
 /// most NATs keep. `None` if the address in its SDP may be reachable.
 pub(crate) fn presume(
-    identity: &Identity,
+    profile: &CallProfile,
     side: Side,
     flow: &Flow,
     named: SocketAddr,
 ) -> Option<SocketAddr> {
-    let nat = identity.nat(side);
+    let nat = profile.nat(side);
     // A carrier may have its media in a private network that we reach.
-    let may_be_hidden = nat == Nat::Always || identity.party_of(side)?.trunk().is_some();
-    let is_proxied = identity.settings(side)?.outbound.proxy.is_some();
+    let may_be_hidden = nat == Nat::Always || profile.party_of(side)?.trunk().is_some();
+    let is_proxied = profile.settings(side)?.outbound.proxy.is_some();
     if may_be_hidden && !is_proxied {
         presumed(nat, flow, named)
     } else {

@@ -1,5 +1,6 @@
 //! The media state of a call: the SDP that each leg has negotiated (RFC 3264), and the relay's configuration from it.
 
+mod addresses;
 pub(crate) mod anchoring;
 mod answers;
 pub(crate) mod digits;
@@ -7,7 +8,6 @@ pub(crate) mod early_session;
 pub(crate) mod indication;
 pub(crate) mod latch;
 mod offers;
-mod place;
 pub(crate) mod playback;
 mod relay;
 mod rewrite;
@@ -26,16 +26,16 @@ use sdp::{Codecs, Rewrite, Session};
 use sip::OwnedMessage;
 use smallvec::SmallVec;
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
+use crate::media::addresses::Fallback;
 use crate::media::early_session::EarlySession;
 use crate::media::latch::Latch;
-use crate::media::place::Fallback;
 use crate::media::samples::Samples;
 use crate::media::security::SdpRole;
 use crate::media::timeout::Inactivity;
-use crate::wire::interface::MediaPlace;
-use crate::wire::reject::{self, Answer};
+use crate::wire::interface::MediaInterface;
+use crate::wire::reject::{self, LocalResponse};
 use crate::wire::sdp_lines::{c_address, o_address, o_version};
 
 /// The media state of a call.
@@ -45,7 +45,7 @@ pub(crate) struct Media {
     ports: Option<Ports>,
     relay: Relay,
     /// The interface of each side's ports.
-    places: Sides<MediaPlace>,
+    places: Sides<MediaInterface>,
     /// Ports at the node's own address, while or since the home's address was on its way.
     fallbacks: Option<Box<Sides<Option<Fallback>>>>,
     /// The current SDP at both ends of the bridge, from the answer on.
@@ -142,10 +142,10 @@ impl Described {
 
 impl Media {
     /// The media of a call that is admitted.
-    pub fn new(identity: &Identity, admit: &Admit, offer: Bytes, secures: bool) -> Media {
-        let ingress = identity
+    pub fn new(profile: &CallProfile, admit: &Admit, offer: Bytes, secures: bool) -> Media {
+        let ingress = profile
             .context()
-            .media_place(admit.ingress, c_address(&offer));
+            .media_interface(admit.ingress, c_address(&offer));
         let under_tls = Sides {
             ingress: admit.ingress.is_confidential(),
             egress: false,
@@ -172,7 +172,7 @@ impl Media {
     }
 
     /// The media in a record. `offer` is the SDP of its INVITE.
-    pub fn restore(identity: &Identity, record: &CallRecord, offer: Bytes) -> Media {
+    pub fn restore(profile: &CallProfile, record: &CallRecord, offer: Bytes) -> Media {
         let relay = if record.admit.ports.is_some() {
             Relay::Set { converts: false }
         } else {
@@ -191,7 +191,7 @@ impl Media {
                 .map(Samples::of)
                 .unwrap_or_default(),
             resumed: true,
-            ..Media::new(identity, &record.admit, offer, true)
+            ..Media::new(profile, &record.admit, offer, true)
         };
         let Phase::Answered { confirm, acked } = &record.phase else {
             return media;
@@ -200,9 +200,9 @@ impl Media {
         let is_in_flow = record.is_in_flow();
         media.asks_offer = confirm.delayed_offer;
         media.places = Sides::from_fn(|side| {
-            identity
+            profile
                 .context()
-                .media_place(leg(side).flow, c_address(&leg(side).remote_sdp))
+                .media_interface(leg(side).flow, c_address(&leg(side).remote_sdp))
         });
         media.under_tls = Sides::from_fn(|side| {
             leg(side).flow.is_confidential() && !(side == Side::Egress && is_in_flow)
@@ -422,26 +422,26 @@ impl Media {
     /// same, at a successor too. `earlier` is the number of INVITEs before this one with the same Call-ID.
     pub fn egress_offer(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         flow: Flow,
         earlier: u16,
-    ) -> Result<Bytes, Answer> {
+    ) -> Result<Bytes, LocalResponse> {
         self.restart();
         if self.refusals > 0 {
             // The callee has refused another offer of this session (RFC 3264 §8).
             self.versions.egress = earlier.into();
         }
-        self.places.egress = identity.context().media_place(flow, None);
+        self.places.egress = profile.context().media_interface(flow, None);
         let offer = self.invited();
         self.asks_offer = offer.is_empty();
         self.under_tls.egress = flow.is_confidential();
-        let ours = if self.asks_offer && self.needs_offer(identity, Side::Egress) {
+        let ours = if self.asks_offer && self.needs_offer(profile, Side::Egress) {
             self.asks_offer = false;
-            self.first_offer(identity)?
+            self.first_offer(profile)?
         } else {
-            self.describe(identity, Side::Egress, &offer, SdpRole::Offer)?
+            self.describe(profile, Side::Egress, &offer, SdpRole::Offer)?
         };
-        if self.may_be_costly(identity, &ours) && !self.take_capacity(identity) {
+        if self.may_be_costly(profile, &ours) && !self.take_capacity(profile) {
             return Err(reject::no_codec_capacity());
         }
         // Copy the offer, so that the stored slice does not keep the whole INVITE alive.
@@ -481,19 +481,19 @@ impl Media {
     }
 
     /// Whether our last SDP to a side has the present address and ports.
-    pub fn is_described(&self, identity: &Identity, side: Side) -> bool {
-        self.anchor(identity, side)
+    pub fn is_described(&self, profile: &CallProfile, side: Side) -> bool {
+        self.anchor(profile, side)
             .is_none_or(|anchor| names(&self.ours(side), anchor.address, anchor.ports))
     }
 
     /// Rebuilds our last SDP for this home. Direct media stays where it is.
-    pub fn redescribe(&mut self, identity: &Identity, side: Side) {
-        let body = self.moved(identity, side);
+    pub fn redescribe(&mut self, profile: &CallProfile, side: Side) {
+        let body = self.moved(profile, side);
         self.sent(side, body.unwrap_or_default());
     }
 
     /// Our last SDP for a side with its present address and ports, the negotiated codecs and the next version.
-    fn moved(&mut self, identity: &Identity, side: Side) -> Option<Bytes> {
+    fn moved(&mut self, profile: &CallProfile, side: Side) -> Option<Bytes> {
         if !self.is_anchored() {
             return None;
         }
@@ -502,7 +502,7 @@ impl Media {
         let payloads = negotiated(&ours, &self.theirs(side));
         let mut write = |codecs| {
             self.write(
-                identity,
+                profile,
                 side,
                 &ours,
                 Rewrite {

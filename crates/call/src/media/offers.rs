@@ -5,33 +5,33 @@ use record::Side;
 use sdp::{Codecs, Direction, Rewrite, Session};
 use smallvec::SmallVec;
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::media::Media;
 use crate::media::security::SdpRole;
 use crate::wire::allowed::Choice;
-use crate::wire::reject::{self, Answer};
+use crate::wire::reject::{self, LocalResponse};
 
 /// The direction of each stream.
 pub(super) type Directions = SmallVec<[Direction; 2]>;
 
 impl Media {
     /// Whether an INVITE to a side needs an offer of our own if the far side has made none.
-    pub fn needs_offer(&self, identity: &Identity, to: Side) -> bool {
+    pub fn needs_offer(&self, profile: &CallProfile, to: Side) -> bool {
         self.is_anchored()
-            && identity
+            && profile
                 .settings(to)
                 .is_some_and(|settings| !settings.media.late_offer)
     }
 
     /// An offer for a callee whose caller has made none. The callee's answer becomes the offer to the caller.
-    pub(super) fn first_offer(&mut self, identity: &Identity) -> Result<Bytes, Answer> {
+    pub(super) fn first_offer(&mut self, profile: &CallProfile) -> Result<Bytes, LocalResponse> {
         let narrowed =
-            self.narrowed(identity, Side::Egress, &parse(EVERY_CODEC)?, SdpRole::Offer)?;
+            self.narrowed(profile, Side::Egress, &parse(EVERY_CODEC)?, SdpRole::Offer)?;
         let session = parse(narrowed.as_deref().unwrap_or(EVERY_CODEC))?;
         // The caller has sent no SDP, so its list is all that is known of its codecs, in an emergency call too.
-        let mut allowed = identity.allowed(Side::Egress, true);
+        let mut allowed = profile.allowed(Side::Egress, true);
         if !allowed.keeps_audio_codec(&session) {
-            allowed = self.allowed(identity, Side::Egress, &session);
+            allowed = self.allowed(profile, Side::Egress, &session);
         }
         let choice = allowed.choose(&session);
         let codecs = match &choice {
@@ -39,9 +39,9 @@ impl Media {
             Choice::These(payloads) => Codecs::Only(payloads),
             Choice::InOrder(list) => Codecs::Prefer(list),
         };
-        let security = self.securities(identity, Side::Egress, &session, SdpRole::Offer)?;
+        let security = self.securities(profile, Side::Egress, &session, SdpRole::Offer)?;
         self.write(
-            identity,
+            profile,
             Side::Egress,
             &session,
             Rewrite {
@@ -53,10 +53,14 @@ impl Media {
     }
 
     /// An offer in place of a re-INVITE without one: the current session, off hold (RFC 6337 §5.3).
-    pub fn renewed_offer(&mut self, identity: &Identity, to: Side) -> Result<Bytes, Answer> {
+    pub fn renewed_offer(
+        &mut self,
+        profile: &CallProfile,
+        to: Side,
+    ) -> Result<Bytes, LocalResponse> {
         let ours = self.ours(to);
         let ours = self
-            .narrowed(identity, to, &parse(&ours)?, SdpRole::Offer)?
+            .narrowed(profile, to, &parse(&ours)?, SdpRole::Offer)?
             .unwrap_or_else(|| ours.clone());
         let session = parse(&ours)?;
         let directions: Directions = session
@@ -64,9 +68,9 @@ impl Media {
             .iter()
             .map(|_| Direction::SendRecv)
             .collect();
-        let security = self.securities(identity, to, &session, SdpRole::Offer)?;
+        let security = self.securities(profile, to, &session, SdpRole::Offer)?;
         self.write(
-            identity,
+            profile,
             to,
             &session,
             Rewrite {
@@ -81,13 +85,13 @@ impl Media {
     /// does an answer, unless `sendrecv` was offered: then early media and music stay audible.
     pub(super) fn two_way(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         directions: impl Iterator<Item = Direction>,
         role: SdpRole<'_>,
     ) -> Directions {
         if !self.is_anchored()
-            || !identity
+            || !profile
                 .settings(to)
                 .is_some_and(|settings| settings.media.hold_inactive)
         {
@@ -112,7 +116,7 @@ impl Media {
     }
 }
 
-fn parse(body: &[u8]) -> Result<Session<'_>, Answer> {
+fn parse(body: &[u8]) -> Result<Session<'_>, LocalResponse> {
     Session::parse(body).map_err(|error| reject::malformed(format!("SDP: {error}")))
 }
 

@@ -6,13 +6,13 @@ use env::{Law, Playback, Sound};
 use record::Side;
 use sdp::Session;
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::media::Media;
 
 /// The playback of a sound to a side, with the index of its stream. There is none unless the relay has its codec. `source` selects
 /// the SSRC, which also differs at each owner of the call.
 pub(crate) fn to(
-    identity: &Identity,
+    profile: &CallProfile,
     media: &Media,
     side: Side,
     (number, sound): (u32, Sound),
@@ -28,8 +28,8 @@ pub(crate) fn to(
     let ours = ours.audio()?;
     let theirs = theirs.audio()?;
     let is_theirs = |name: &str| theirs.codecs().any(|codec| codec.is(name));
-    let id = identity.id().0.to_be_bytes();
-    let epoch = identity.context().epoch.0.to_be_bytes();
+    let id = profile.id().0.to_be_bytes();
+    let epoch = profile.context().epoch.0.to_be_bytes();
     let codec = ours
         .codecs()
         .filter(|codec| is_theirs(codec.name))
@@ -42,10 +42,10 @@ pub(crate) fn to(
             .codecs()
             .find(sdp::Codec::is_telephone_event)
             .map(|codec| codec.payload),
-        relaxed: identity
+        relaxed: profile
             .settings(side)
             .is_some_and(|settings| settings.media.dtmf_relaxed),
-        ssrc: identity
+        ssrc: profile
             .context()
             .secret
             .digest(&[b"speech", &id, &epoch, source]) as u32,

@@ -9,9 +9,9 @@ use sip::{Message, OwnedMessage};
 use smallvec::SmallVec;
 use trunk::settings::Nat;
 
-use crate::base::identity::Identity;
+use crate::base::call_context::{CallContext, Waiting};
 use crate::base::io::{RelayChange, TakePorts};
-use crate::base::scope::{Scope, Waiting};
+use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::media::digits::{conversion, received_event_payloads, to_convert};
 use crate::media::transcoding::audio_of;
@@ -23,7 +23,7 @@ use crate::wire::sdp_lines::lines_of_media;
 
 impl Media {
     /// Configures the relay for the two ends of a bridge, by their signalling flows. The application has none.
-    pub fn relay_answered(&mut self, cx: &mut Scope, caller: Flow, callee: Option<Flow>) {
+    pub fn relay_answered(&mut self, cx: &mut CallContext, caller: Flow, callee: Option<Flow>) {
         // The early media of a flow's target goes on when the caller's session changes.
         if let Some(&(egress, early)) = self
             .offers
@@ -64,7 +64,7 @@ impl Media {
     /// `flows`: the signalling flow of each side.
     pub(super) fn set_relay(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         theirs: Sides<&[u8]>,
         flows: Sides<Flow>,
         answered: bool,
@@ -157,22 +157,22 @@ impl Media {
             cx.relay(RelayChange::Set(index, Box::new(entry)));
         }
         self.note_transcoding(cx, transcodes);
-        self.record_latches(cx);
+        self.propose_latches(cx);
     }
 
     /// The relay's configuration for one side of a stream, without its keys.
     fn relay_side(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         side: Side,
         port: u16,
         flow: &Flow,
         media: Option<MediaFacts>,
     ) -> SideConfig {
         let config = side_config(
-            self.addresses(identity, side).0,
+            self.addresses(profile, side).0,
             port,
-            identity.nat(side),
+            profile.nat(side),
             flow.remote.ip(),
             media,
         );
@@ -181,13 +181,13 @@ impl Media {
             .remote
             .filter(|remote| config.sends && remote.rtp.ip() != flow.remote.ip());
         SideConfig {
-            learned: named.and_then(|named| latch::presume(identity, side, flow, named.rtp)),
+            learned: named.and_then(|named| latch::presume(profile, side, flow, named.rtp)),
             ..config
         }
     }
 
     /// Keeps the result of a completed offer and answer.
-    fn note_transcoding(&mut self, cx: &mut Scope, transcodes: bool) {
+    fn note_transcoding(&mut self, cx: &mut CallContext, transcodes: bool) {
         if self.offers().is_none() {
             self.is_recoding = transcodes;
             if transcodes {
@@ -199,7 +199,7 @@ impl Media {
     /// The ports that the record has, or others where this home does not have them. Gives whether they are others.
     pub fn find_ports(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         record: &CallRecord,
         ports: &mut dyn TakePorts,
     ) -> bool {
@@ -207,11 +207,11 @@ impl Media {
             return false;
         };
         // Having these port numbers in another home gives the call no claim to them here.
-        let gives_way = ports.awaits_calls() && !is_received_at(identity, record, known);
-        if !gives_way && ports.keep(known) {
+        let must_yield = ports.awaits_calls() && !is_received_at(profile, record, known);
+        if !must_yield && ports.keep(known) {
             return false;
         }
-        let drawn = ports.take(known.ingress.len(), identity.ranges());
+        let drawn = ports.take(known.ingress.len(), profile.ranges());
         let found = drawn.is_some();
         if found {
             self.ports = drawn;
@@ -244,7 +244,7 @@ impl Media {
     }
 
     /// Removes the call from the relay. Gives whether its statistics follow, as `Input::Quality`.
-    pub fn release(&mut self, cx: &mut Scope) -> bool {
+    pub fn release(&mut self, cx: &mut CallContext) -> bool {
         if self.holds_ports() {
             cx.relay(RelayChange::Remove);
         }
@@ -254,18 +254,18 @@ impl Media {
     }
 
     /// The relay has learned where a side really sends from.
-    pub fn latched(&mut self, cx: &mut Scope, side: Side, stream: u8, address: SocketAddr) {
+    pub fn latched(&mut self, cx: &mut CallContext, side: Side, stream: u8, address: SocketAddr) {
         if let Some(latches) = &mut self.latches {
             latches.of_mut(side).learn(stream, address);
         }
-        self.record_latches(cx);
+        self.propose_latches(cx);
         if cx.is_answered() {
             cx.note(CdrEvent::Latched);
         }
     }
 
     /// Commits the latched addresses: a new owner could not relearn that of a peer that only receives.
-    fn record_latches(&mut self, cx: &mut Scope) {
+    fn propose_latches(&mut self, cx: &mut CallContext) {
         if self.latches.is_none() || !cx.is_answered() {
             return;
         }
@@ -287,14 +287,14 @@ impl Media {
     /// The command that sends the digit in a side's INFO to the far side, if that uses another DTMF mode.
     pub fn convert_info(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         side: Side,
         request: &Message<'_>,
     ) -> Option<RelayChange> {
         if self.relay != (Relay::Set { converts: true }) {
             return None;
         }
-        let (digit, ms) = to_convert(identity, side, request)?;
+        let (digit, ms) = to_convert(profile, side, request)?;
         let theirs = if self.described(side).is_some() {
             self.theirs(side)
         } else {
@@ -311,7 +311,7 @@ impl Media {
     /// Holds a message whose SDP has more streams than there are ports, and asks for more. Gives any other back.
     pub fn hold(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         message: OwnedMessage,
         flow: Flow,
     ) -> Option<OwnedMessage> {
@@ -362,7 +362,7 @@ impl Media {
     }
 
     /// Proposes further ports. Gives whether the held message waits for that commit.
-    pub fn add_ports(&mut self, cx: &mut Scope, more: Ports, local: SocketAddr) -> bool {
+    pub fn add_ports(&mut self, cx: &mut CallContext, more: Ports, local: SocketAddr) -> bool {
         if self.relay == Relay::Released {
             return false;
         }
@@ -382,7 +382,7 @@ impl Media {
     }
 
     /// Commits the address and ports of the call in this home.
-    pub fn propose_ports(&self, cx: &mut Scope, local: SocketAddr, waiting: Waiting) {
+    pub fn propose_ports(&self, cx: &mut CallContext, local: SocketAddr, waiting: Waiting) {
         cx.propose(
             Change::Rehome(Box::new(Rehome {
                 local,
@@ -393,7 +393,7 @@ impl Media {
     }
 
     /// Proposes a mark that the relay has asked for.
-    pub fn record_mark(cx: &mut Scope, mark: Mark) {
+    pub fn propose_mark(cx: &mut CallContext, mark: Mark) {
         if cx.is_active()
             && !cx
                 .waiting()
@@ -403,7 +403,7 @@ impl Media {
         }
     }
 
-    pub fn mark_recorded(&mut self, cx: &mut Scope, mark: Mark) {
+    pub fn mark_committed(&mut self, cx: &mut CallContext, mark: Mark) {
         mark.note(&mut self.marks);
         cx.relay(RelayChange::Recorded(mark));
     }
@@ -492,13 +492,13 @@ fn side_config(
 }
 
 /// Whether a peer of a call sends to these ports of this home.
-fn is_received_at(identity: &Identity, record: &CallRecord, ports: &Ports) -> bool {
+fn is_received_at(profile: &CallProfile, record: &CallRecord, ports: &Ports) -> bool {
     let is_advertised = |leg: &LegState, ports| {
-        let context = identity.context();
-        let place = context.media_place(leg.flow, c_address(&leg.remote_sdp));
+        let context = profile.context();
+        let place = context.media_interface(leg.flow, c_address(&leg.remote_sdp));
         names(&leg.local_sdp, context.media_addresses(place).1, ports)
     };
-    !identity.is_stranded(record)
+    !profile.is_from_another_home(record)
         || matches!(&record.phase, Phase::Answered { confirm, .. }
             if is_advertised(&confirm.ingress, &ports.ingress) || is_advertised(&confirm.egress, &ports.egress))
 }

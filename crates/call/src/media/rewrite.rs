@@ -6,13 +6,13 @@ use sdp::{Codecs, Rewrite, RewriteError, Session, Streams};
 use smallvec::SmallVec;
 use trunk::settings::Settings;
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::media::Media;
 use crate::media::digits::{Events, without_events};
 use crate::media::security::{SdpRole, is_secured_as};
 use crate::media::transcoding::is_listed;
 use crate::wire::allowed::{Allowed, Choice};
-use crate::wire::reject::{self, Answer};
+use crate::wire::reject::{self, LocalResponse};
 use crate::wire::sdp_lines::{has_fax, lines_of_media};
 
 impl Media {
@@ -20,39 +20,39 @@ impl Media {
     /// allow; an answer is not. SRTP follows the leg's own settings.
     pub fn describe(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         body: &Bytes,
         role: SdpRole<'_>,
-    ) -> Result<Bytes, Answer> {
+    ) -> Result<Bytes, LocalResponse> {
         if let SdpRole::Answer(offer) = role {
-            self.follow_family(identity, to, offer);
+            self.follow_family(profile, to, offer);
         }
-        self.described_as(identity, to, body, (role, true))
+        self.described_as(profile, to, body, (role, true))
     }
 
     /// An offer of the far side's own codecs, or else of those that the relay can transcode them to.
     pub fn offer_natively(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         body: &Bytes,
-    ) -> Result<Bytes, Answer> {
-        self.described_as(identity, to, body, (SdpRole::Offer, false))
-            .or_else(|_| self.describe(identity, to, body, SdpRole::Offer))
+    ) -> Result<Bytes, LocalResponse> {
+        self.described_as(profile, to, body, (SdpRole::Offer, false))
+            .or_else(|_| self.describe(profile, to, body, SdpRole::Offer))
     }
 
     fn described_as(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         body: &Bytes,
         how: (SdpRole<'_>, bool),
-    ) -> Result<Bytes, Answer> {
-        let ours = self.rewrite(identity, to, body, how)?;
+    ) -> Result<Bytes, LocalResponse> {
+        let ours = self.rewrite(profile, to, body, how)?;
 
         // After a transfer the far side's origin is another, and the peer's session goes on (RFC 3264 §8).
-        Ok(if self.is_spliced(identity) {
+        Ok(if self.is_spliced(profile) {
             self.continued(to, ours)
         } else {
             ours
@@ -61,48 +61,46 @@ impl Media {
 
     fn rewrite(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         body: &Bytes,
         (role, may_translate): (SdpRole<'_>, bool),
-    ) -> Result<Bytes, Answer> {
+    ) -> Result<Bytes, LocalResponse> {
         let is_limited =
-            || matches!(role, SdpRole::Offer) && !identity.allowed(to, false).is_everything();
+            || matches!(role, SdpRole::Offer) && !profile.allowed(to, false).is_everything();
         if body.is_empty()
-            || (self.ports.is_none()
-                && !is_limited()
-                && !(identity.has_slow_fax() && has_fax(body)))
+            || (self.ports.is_none() && !is_limited() && !(profile.has_slow_fax() && has_fax(body)))
         {
             return Ok(body.clone()); // Direct media: there is nothing to change.
         }
         let session =
             Session::parse(body).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
-        if let Some(body) = self.as_many_lines(to, &session, role) {
-            return self.rewrite(identity, to, &body, (role, may_translate));
+        if let Some(body) = self.with_matching_lines(to, &session, role) {
+            return self.rewrite(profile, to, &body, (role, may_translate));
         }
-        let narrowed = self.narrowed(identity, to, &session, role)?;
+        let narrowed = self.narrowed(profile, to, &session, role)?;
         let narrowed = narrowed
             .as_deref()
             .and_then(|body| Session::parse(body).ok());
         match &narrowed {
             Some(narrowed) => {
-                self.translate_and_rewrite(identity, to, (body, narrowed), (role, may_translate))
+                self.translate_and_rewrite(profile, to, (body, narrowed), (role, may_translate))
             }
             None => {
-                self.translate_and_rewrite(identity, to, (body, &session), (role, may_translate))
+                self.translate_and_rewrite(profile, to, (body, &session), (role, may_translate))
             }
         }
     }
 
     fn translate_and_rewrite(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         (body, session): (&Bytes, &Session<'_>),
         (role, may_translate): (SdpRole<'_>, bool),
-    ) -> Result<Bytes, Answer> {
+    ) -> Result<Bytes, LocalResponse> {
         let translated = if may_translate && self.ports.is_some() {
-            self.translated(identity, to, session, role)
+            self.translated(profile, to, session, role)
         } else {
             None
         };
@@ -112,27 +110,25 @@ impl Media {
         self.is_recoding |=
             parsed.is_some() && matches!(role, SdpRole::Offer) && self.offers().is_some();
         match &parsed {
-            Some(translated) => {
-                self.rewrite_session(identity, to, (body, translated), (role, true))
-            }
-            None => self.rewrite_session(identity, to, (body, session), (role, false)),
+            Some(translated) => self.rewrite_session(profile, to, (body, translated), (role, true)),
+            None => self.rewrite_session(profile, to, (body, session), (role, false)),
         }
     }
 
     /// `session` is `body`, narrowed or translated where that is needed.
     fn rewrite_session(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         (body, session): (&Bytes, &Session<'_>),
         (role, is_translated): (SdpRole<'_>, bool),
-    ) -> Result<Bytes, Answer> {
-        let allowed = self.allowed(identity, to, session);
+    ) -> Result<Bytes, LocalResponse> {
+        let allowed = self.allowed(profile, to, session);
         let limited = matches!(role, SdpRole::Offer) && !allowed.is_everything();
-        let slow_fax = identity.has_slow_fax() && has_fax(body);
+        let slow_fax = profile.has_slow_fax() && has_fax(body);
         let mut refused = match role {
             SdpRole::Offer if self.ports.is_some() => {
-                self.refused_by(identity, to.other(), session)?
+                self.refused_by(profile, to.other(), session)?
             }
             _ => Streams::default(),
         };
@@ -140,11 +136,11 @@ impl Media {
             allowed.refuse_fax(session, &mut refused)?;
         }
         let security = match self.ports {
-            Some(_) => self.securities(identity, to, session, role)?,
+            Some(_) => self.securities(profile, to, session, role)?,
             None => SmallVec::new(), // Direct media: keys go from end to end.
         };
         let events = match self.ports {
-            Some(_) => Events::of(identity, to, session, role, |clock_rate| {
+            Some(_) => Events::of(profile, to, session, role, |clock_rate| {
                 self.events_sent(to, clock_rate).flatten()
             }),
             None => Events::Keep,
@@ -154,7 +150,7 @@ impl Media {
                 && events.are_in(session.body(), ours)
                 && stands_for(ours, session)
         };
-        if let Some(same) = self.described_before(identity, to, body).filter(is_same) {
+        if let Some(same) = self.described_before(profile, to, body).filter(is_same) {
             return Ok(same);
         }
         let choice = match (limited, events) {
@@ -173,7 +169,7 @@ impl Media {
             Choice::InOrder(list) => Codecs::Prefer(list),
         };
         let directions = self.two_way(
-            identity,
+            profile,
             to,
             session.media().iter().map(sdp::Media::direction),
             role,
@@ -187,23 +183,23 @@ impl Media {
             events: events.added(),
             ..Rewrite::default()
         };
-        self.write(identity, to, session, rewrite)
+        self.write(profile, to, session, rewrite)
     }
 
     /// The parts of an offer that `to` gets. No codec list refuses an emergency call (I-27): that of the sender does not
     /// apply, and that of the recipient only if a codec remains.
     pub(super) fn allowed<'a>(
         &self,
-        identity: &'a Identity,
+        profile: &'a CallProfile,
         to: Side,
         offer: &Session<'_>,
     ) -> Allowed<'a> {
-        let allowed = identity.allowed(to, self.is_anchored());
-        if !identity.is_emergency() {
+        let allowed = profile.allowed(to, self.is_anchored());
+        if !profile.is_emergency() {
             return allowed;
         }
         let allowed = allowed.without_sender_list();
-        if self.recipient_filter(identity, to).is_some() && allowed.keeps_audio_codec(offer) {
+        if self.recipient_filter(profile, to).is_some() && allowed.keeps_audio_codec(offer) {
             allowed
         } else {
             allowed.without_lists()
@@ -214,11 +210,11 @@ impl Media {
     /// there are none: its peer may have no other.
     pub(super) fn recipient_filter<'a>(
         &self,
-        identity: &'a Identity,
+        profile: &'a CallProfile,
         to: Side,
     ) -> Option<&'a Settings> {
-        let settings = identity.settings(to);
-        if !identity.is_emergency() {
+        let settings = profile.settings(to);
+        if !profile.is_emergency() {
             return settings;
         }
         let sent = self
@@ -236,15 +232,15 @@ impl Media {
     /// Writes an SDP for a side: with the next version and our ports, where media is anchored.
     pub(super) fn write(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         session: &Session<'_>,
         rewrite: Rewrite<'_>,
-    ) -> Result<Bytes, Answer> {
+    ) -> Result<Bytes, LocalResponse> {
         let version = self.next_version(to);
-        let anchor = self.anchor(identity, to);
+        let anchor = self.anchor(profile, to);
         match session.rewritten(&Rewrite {
-            origin: anchor.map(|_| self.origin(identity, to, version)),
+            origin: anchor.map(|_| self.origin(profile, to, version)),
             anchor,
             ..rewrite
         }) {
@@ -256,7 +252,12 @@ impl Media {
 
     /// The far side's SDP with its `m=` lines adjusted, if needed: an answer has no more lines than the offer (RFC 3264
     /// §6), a new offer no fewer than the session had (§8).
-    fn as_many_lines(&self, to: Side, theirs: &Session<'_>, role: SdpRole<'_>) -> Option<Bytes> {
+    fn with_matching_lines(
+        &self,
+        to: Side,
+        theirs: &Session<'_>,
+        role: SdpRole<'_>,
+    ) -> Option<Bytes> {
         self.ports.as_ref()?;
         match role {
             SdpRole::Answer(offer) => {
@@ -275,7 +276,7 @@ impl Media {
     }
 
     /// Reuses our previous SDP if the far side's is unchanged, so that the version stays the same (RFC 3264 §8).
-    fn described_before(&self, identity: &Identity, to: Side, body: &[u8]) -> Option<Bytes> {
+    fn described_before(&self, profile: &CallProfile, to: Side, body: &[u8]) -> Option<Bytes> {
         let (theirs, ours) = match &self.offers {
             None => (
                 &self.described(to.other())?.theirs,
@@ -287,7 +288,7 @@ impl Media {
             }
             Some(_) => return None,
         };
-        (theirs == body && !ours.is_empty() && !self.is_spliced(identity)).then(|| ours.clone())
+        (theirs == body && !ours.is_empty() && !self.is_spliced(profile)).then(|| ours.clone())
     }
 }
 

@@ -6,12 +6,12 @@ use record::{ServiceRecord, Side};
 use sdp::{Codec, Codecs, MediaKind, Rewrite, Session};
 use trunk::settings::{Dtmf, RecordingFormat};
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::media::Media;
 use crate::media::offers::EVERY_CODEC;
 use crate::media::security::SdpRole;
 use crate::media::transcoding::{audio_of, for_relay, is_listed};
-use crate::wire::reject::{self, Answer};
+use crate::wire::reject::{self, LocalResponse};
 
 /// How much a call depends on decoded audio.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,13 +44,13 @@ impl Media {
     }
 
     /// The need of the attachments and of the parties' settings.
-    fn samples(&self, identity: &Identity) -> Samples {
-        if !self.is_anchored() || identity.is_emergency() {
+    fn samples(&self, profile: &CallProfile) -> Samples {
+        if !self.is_anchored() || profile.is_emergency() {
             return Samples::Unused;
         }
-        let settings = Side::BOTH.map(|side| identity.settings(side));
+        let settings = Side::BOTH.map(|side| profile.settings(side));
         let mut samples = self.samples;
-        let obliged = identity.obliged_to_record().map(|trunk| &trunk.recording);
+        let obliged = profile.obliged_to_record().map(|trunk| &trunk.recording);
         for recording in settings
             .iter()
             .flatten()
@@ -66,7 +66,7 @@ impl Media {
             }
         }
         if let [Some(caller), Some(callee)] =
-            Side::BOTH.map(|side| super::digits::mode(identity, side))
+            Side::BOTH.map(|side| super::digits::mode(profile, side))
             && (caller == Dtmf::Inband) != (callee == Dtmf::Inband)
         {
             samples = samples.max(Samples::Preferred);
@@ -92,20 +92,20 @@ impl Media {
     /// A recording is required, and an offer has no codec for it.
     pub fn narrowed(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         theirs: &Session<'_>,
         role: SdpRole<'_>,
-    ) -> Result<Option<Bytes>, Answer> {
-        let samples = self.samples(identity);
-        let is_futile = || self.codec_refusals(identity) > 0 || self.is_decodable() == Some(false);
+    ) -> Result<Option<Bytes>, LocalResponse> {
+        let samples = self.samples(profile);
+        let is_futile = || self.codec_refusals(profile) > 0 || self.is_decodable() == Some(false);
         if samples == Samples::Unused || (samples == Samples::Preferred && is_futile()) {
             return Ok(None);
         }
         let Some(audio) = undecodable_audio(theirs) else {
             return Ok(None);
         };
-        if self.has_alternative(identity, to, audio, role) {
+        if self.has_alternative(profile, to, audio, role) {
             return Ok(without_undecodable(theirs));
         }
         if samples == Samples::Required && matches!(role, SdpRole::Offer) {
@@ -119,7 +119,7 @@ impl Media {
     /// Whether a stream has a decodable codec that can reach `to`.
     fn has_alternative(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         audio: &sdp::Media<'_>,
         role: SdpRole<'_>,
@@ -134,9 +134,9 @@ impl Media {
             };
             return decodable.any(|codec| offered.codecs().any(|known| known.is(codec.name)));
         }
-        let own = identity.settings(to);
-        let far = identity.settings(to.other());
-        let can_transcode = self.may_transcode(identity)
+        let own = profile.settings(to);
+        let far = profile.settings(to.other());
+        let can_transcode = self.may_transcode(profile)
             && AudioCodec::ALL
                 .iter()
                 .any(|codec| is_listed(own, codec.name()));
@@ -146,12 +146,12 @@ impl Media {
     }
 
     /// Whether the first offer to a callee lacks a codec that it is offered after a 488.
-    pub(super) fn withholds_codecs(&self, identity: &Identity) -> bool {
-        if self.samples(identity) != Samples::Preferred {
+    pub(super) fn withholds_codecs(&self, profile: &CallProfile) -> bool {
+        if self.samples(profile) != Samples::Preferred {
             return false;
         }
         let invited = self.invited();
-        let is_ours = invited.is_empty() && self.needs_offer(identity, Side::Egress);
+        let is_ours = invited.is_empty() && self.needs_offer(profile, Side::Egress);
         let Ok(offer) = Session::parse(if is_ours { EVERY_CODEC } else { &invited }) else {
             return false;
         };
@@ -161,15 +161,15 @@ impl Media {
         let is_allowed = |codec: Codec<'_>| {
             Side::BOTH
                 .iter()
-                .all(|side| is_listed(identity.settings(*side), codec.name))
+                .all(|side| is_listed(profile.settings(*side), codec.name))
         };
         audio.codecs().filter(lacks_decoder).any(is_allowed)
-            && self.has_alternative(identity, Side::Egress, audio, SdpRole::Offer)
+            && self.has_alternative(profile, Side::Egress, audio, SdpRole::Offer)
     }
 
     /// Whether a callee that has sent 488 gets another INVITE, with the codecs that were withheld.
-    pub fn retry_with_all_codecs(&mut self, identity: &Identity) -> bool {
-        if self.codec_refusals(identity) > 0 || !self.withholds_codecs(identity) {
+    pub fn retry_with_all_codecs(&mut self, profile: &CallProfile) -> bool {
+        if self.codec_refusals(profile) > 0 || !self.withholds_codecs(profile) {
             return false;
         }
         self.refusals += 1;

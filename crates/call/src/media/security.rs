@@ -12,23 +12,23 @@ use smallvec::SmallVec;
 use trunk::Features;
 use trunk::settings::{Settings, Srtp};
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::media::latch::Latch;
 use crate::media::{Described, Media};
 use crate::wire::context::Context;
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 use crate::wire::sdp_lines::{o_address, o_version};
 
 impl Media {
     /// The SRTP setting of each stream when the far side's SDP is sent to `to`.
     pub fn securities(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         theirs: &Session<'_>,
         role: SdpRole<'_>,
-    ) -> Result<Securities, Answer> {
+    ) -> Result<Securities, LocalResponse> {
         let offer = match role {
             SdpRole::Offer => None,
             // Keys are accepted only over TLS, so the answer has none.
@@ -39,9 +39,9 @@ impl Media {
         for (index, media) in theirs.media().iter().enumerate() {
             all.push(match &offer {
                 _ if !is_ours(media) => Security::Keep,
-                None => self.offering(identity, to, index)?,
+                None => self.offering(profile, to, index)?,
                 Some(offer) => self.answering(
-                    identity,
+                    profile,
                     to,
                     index,
                     offer.as_ref().and_then(|offer| offer.media().get(index)),
@@ -54,24 +54,24 @@ impl Media {
     /// The security of a stream in our answer: the offered form, with the suite of the first usable key.
     fn answering(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         index: usize,
         offered: Option<&sdp::Media<'_>>,
-    ) -> Result<Security, Answer> {
+    ) -> Result<Security, LocalResponse> {
         let Some(offered) = offered.filter(|offered| offered.is_active()) else {
             return Ok(Security::Keep);
         };
         let form = match offered.transport() {
             _ if offered.is_sdes() => Security::Sdes,
-            _ if offered.is_opportunistic() && self.accepts_avp_keys(identity, to) => {
+            _ if offered.is_opportunistic() && self.accepts_avp_keys(profile, to) => {
                 Security::Opportunistic
             }
             sdp::Transport::Rtp => return Ok(Security::Plain),
             _ => return Ok(Security::Keep),
         };
         let chosen = offered.cryptos().next().ok_or_else(no_usable_key)?;
-        let key = self.key(identity, to, index, chosen.key.suite());
+        let key = self.key(profile, to, index, chosen.key.suite());
         Ok(form(SmallVec::from_elem(
             Crypto {
                 tag: chosen.tag,
@@ -82,11 +82,16 @@ impl Media {
     }
 
     /// The security with which a stream is offered: an existing stream stays as it is, a new one follows the party's settings.
-    fn offering(&self, identity: &Identity, to: Side, index: usize) -> Result<Security, Answer> {
+    fn offering(
+        &self,
+        profile: &CallProfile,
+        to: Side,
+        index: usize,
+    ) -> Result<Security, LocalResponse> {
         let keys = || {
             let crypto = |(tag, suite)| Crypto {
                 tag,
-                key: self.key(identity, to, index, suite),
+                key: self.key(profile, to, index, suite),
             };
             (1..).zip(OFFERED).map(crypto).collect()
         };
@@ -99,23 +104,23 @@ impl Media {
         if let Some(known) = known.filter(|media| is_ours(media)) {
             return Ok(if known.is_sdes() {
                 Security::Sdes(keys())
-            } else if self.uses_avp_keys(identity, to, index, known) {
+            } else if self.uses_avp_keys(profile, to, index, known) {
                 Security::Opportunistic(keys())
             } else {
                 Security::Plain
             });
         }
-        let can = self.can_secure(to);
-        let is_secured = match self.srtp_policy(identity, to) {
-            Srtp::Required if !can => return Err(reject::media(NEEDS_TLS)),
+        let can_secure = self.can_secure(to);
+        let is_secured = match self.srtp_policy(profile, to) {
+            Srtp::Required if !can_secure => return Err(reject::media(NEEDS_TLS)),
             Srtp::Required => true,
-            Srtp::Optional => can && !(to == Side::Egress && self.refusals > 0),
+            Srtp::Optional => can_secure && !(to == Side::Egress && self.refusals > 0),
             Srtp::Off => false,
         };
         if !is_secured {
             return Ok(Security::Plain);
         }
-        if identity
+        if profile
             .settings(to)
             .is_some_and(|settings| settings.media.srtp_as_avp)
         {
@@ -125,21 +130,21 @@ impl Media {
     }
 
     /// Whether keys that a side offers with RTP/AVP are accepted. An older node would relay such a call as plain RTP.
-    fn accepts_avp_keys(&self, identity: &Identity, side: Side) -> bool {
+    fn accepts_avp_keys(&self, profile: &CallProfile, side: Side) -> bool {
         self.can_secure(side)
-            && self.srtp_policy(identity, side) != Srtp::Off
-            && identity.context().features().has_numbered_fields
+            && self.srtp_policy(profile, side) != Srtp::Off
+            && profile.context().features().has_numbered_fields
     }
 
     /// Whether a stream that a side describes as RTP/AVP uses SRTP: both its SDP and ours have keys (RFC 8643).
     fn uses_avp_keys(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         side: Side,
         index: usize,
         theirs: &sdp::Media<'_>,
     ) -> bool {
-        if !theirs.is_opportunistic() || !identity.context().features().has_numbered_fields {
+        if !theirs.is_opportunistic() || !profile.context().features().has_numbered_fields {
             return false;
         }
         let Some(ours) = self
@@ -147,7 +152,7 @@ impl Media {
             .and_then(|ours| Session::parse(ours).ok())
         else {
             // It is an offer, and the answer is still to be written.
-            return self.accepts_avp_keys(identity, side);
+            return self.accepts_avp_keys(profile, side);
         };
         // A peer without SRTP may copy the lines of our offer into its answer.
         let is_copied = |ours: Crypto| theirs.cryptos().any(|crypto| crypto.key == ours.key);
@@ -156,16 +161,16 @@ impl Media {
             .is_some_and(|ours| ours.has_keys() && !ours.cryptos().any(is_copied))
     }
 
-    pub(super) fn srtp_policy(&self, identity: &Identity, side: Side) -> Srtp {
-        if identity.is_internal(side) {
+    pub(super) fn srtp_policy(&self, profile: &CallProfile, side: Side) -> Srtp {
+        if profile.is_internal(side) {
             Srtp::Optional
         } else {
-            srtp_policy(identity.settings(side), self.can_secure(side))
+            srtp_policy(profile.settings(side), self.can_secure(side))
         }
     }
 
     /// Whether the leg of a side has SRTP.
-    pub fn is_secured(&self, identity: &Identity, side: Side) -> bool {
+    pub fn is_secured(&self, profile: &CallProfile, side: Side) -> bool {
         let ours = self.ours(side);
         let theirs = self.theirs(side);
         let has_avp_keys = |theirs: Session<'_>| {
@@ -173,7 +178,7 @@ impl Media {
                 .media()
                 .iter()
                 .enumerate()
-                .any(|(index, media)| self.uses_avp_keys(identity, side, index, media))
+                .any(|(index, media)| self.uses_avp_keys(profile, side, index, media))
         };
         Session::parse(&ours).is_ok_and(|session| {
             session
@@ -186,7 +191,7 @@ impl Media {
     /// The media state for a new leg's first offer or answer. `may_secure`: keys may be sent on it.
     pub fn fresh(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         (side, flow): (Side, Flow),
         may_secure: bool,
     ) -> Media {
@@ -199,18 +204,18 @@ impl Media {
             ..Media::default()
         };
         *media.under_tls.of_mut(side) = may_secure;
-        media.place(identity, side, flow, &[]);
+        media.place(profile, side, flow, &[]);
         media
     }
 
     /// A new leg has a side. Nothing that was learned of the old peer holds for it.
     pub fn replace(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         (side, flow): (Side, Flow),
         described: Described,
     ) {
-        self.place(identity, side, flow, &described.theirs);
+        self.place(profile, side, flow, &described.theirs);
         *self.versions.of_mut(side) = o_version(&described.ours);
         *self.origins.of_mut(side) = o_address(&described.ours);
         *self.under_tls.of_mut(side) = flow.is_confidential();
@@ -230,9 +235,9 @@ impl Media {
     }
 
     /// Whether a callee has refused an offer of RTP/SAVP (488) that is now made in clear.
-    pub fn retry_in_clear(&mut self, identity: &Identity, status: u16) -> bool {
+    pub fn retry_in_clear(&mut self, profile: &CallProfile, status: u16) -> bool {
         let may = status == 488
-            && self.srtp_policy(identity, Side::Egress) == Srtp::Optional
+            && self.srtp_policy(profile, Side::Egress) == Srtp::Optional
             && is_secured(&self.offer());
         if !may || self.refusals > 0 {
             return false;
@@ -249,12 +254,12 @@ impl Media {
     /// The streams of a peer's offer that it can't have.
     pub fn refused_by(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         from: Side,
         offer: &Session<'_>,
-    ) -> Result<Streams, Answer> {
+    ) -> Result<Streams, LocalResponse> {
         // A session that was admitted with plain RTP may continue with it.
-        let srtp_policy = match self.srtp_policy(identity, from) {
+        let srtp_policy = match self.srtp_policy(profile, from) {
             Srtp::Required
                 if self
                     .described(from)
@@ -269,7 +274,7 @@ impl Media {
             srtp_policy,
             self.can_secure(from),
             self.is_emergency,
-            identity.context().features(),
+            profile.context().features(),
         )?;
         let ports = self.ports.as_ref().map_or(0, |ports| ports.ingress.len());
         let mut left = (0..offer.media().len()).filter(|index| !refused.contains(*index));
@@ -286,12 +291,12 @@ impl Media {
     }
 
     /// Whether a callee's answer is as secure as its party's settings demand.
-    pub fn is_secure_enough(&self, identity: &Identity, answer: &[u8]) -> bool {
-        let demanded = self.srtp_policy(identity, Side::Egress) == Srtp::Required;
+    pub fn is_secure_enough(&self, profile: &CallProfile, answer: &[u8]) -> bool {
+        let demanded = self.srtp_policy(profile, Side::Egress) == Srtp::Required;
         let is_in_clear = |(index, media): (usize, &sdp::Media<'_>)| {
             media.is_active()
                 && media.transport() == sdp::Transport::Rtp
-                && !self.uses_avp_keys(identity, Side::Egress, index, media)
+                && !self.uses_avp_keys(profile, Side::Egress, index, media)
         };
         !demanded
             || self.ports.is_none()
@@ -302,15 +307,15 @@ impl Media {
     /// The SRTP keys that the relay needs for one stream of a side.
     pub fn keys(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         side: Side,
         index: usize,
         theirs: Option<&sdp::Media<'_>>,
     ) -> Option<SideKeys> {
         let theirs = theirs.filter(|media| media.is_active())?;
-        if theirs.is_sdes() || self.uses_avp_keys(identity, side, index, theirs) {
+        if theirs.is_sdes() || self.uses_avp_keys(profile, side, index, theirs) {
             let chosen = theirs.cryptos().next().map(|crypto| crypto.key);
-            let send = chosen.map(|chosen| self.key(identity, side, index, chosen.suite()));
+            let send = chosen.map(|chosen| self.key(profile, side, index, chosen.suite()));
             return Some(SideKeys {
                 receive: chosen,
                 send,
@@ -318,7 +323,7 @@ impl Media {
         }
         // A peer that answers with plain RTP where SRTP is required gets no media.
         let demanded =
-            self.srtp_policy(identity, side) == Srtp::Required && self.has_sent_keys(side);
+            self.srtp_policy(profile, side) == Srtp::Required && self.has_sent_keys(side);
         let is_closed = demanded && theirs.transport() == sdp::Transport::Rtp;
         is_closed.then_some(SideKeys {
             receive: None,
@@ -332,16 +337,16 @@ impl Media {
     }
 
     /// Our key for a stream of a side: another for each attempt, since each is a session of its own.
-    fn key(&self, identity: &Identity, side: Side, index: usize, suite: SrtpSuite) -> SrtpKey {
-        let attempt = match identity.added(side) {
+    fn key(&self, profile: &CallProfile, side: Side, index: usize, suite: SrtpSuite) -> SrtpKey {
+        let attempt = match profile.added(side) {
             // Above the number of any attempt.
             Some(added) => 0x8000 | added.number,
-            None if side == Side::Egress => identity.attempts(),
+            None if side == Side::Egress => profile.attempts(),
             None => 0,
         };
         our_key(
-            identity.context(),
-            (identity.id(), identity.seed()),
+            profile.context(),
+            (profile.id(), profile.seed()),
             (side, attempt, index),
             suite,
         )
@@ -367,9 +372,12 @@ const OFFERED: [SrtpSuite; 3] = [
     SrtpSuite::AesGcm128,
 ];
 
-/// Checks that an INVITE without an offer can meet its party's SRTP policy. `can`: keys may be agreed on this leg.
-pub(crate) fn check_late_offer(settings: Option<&Settings>, can: bool) -> Result<(), Answer> {
-    if srtp_policy(settings, can) == Srtp::Required && !can {
+/// Checks that an INVITE without an offer can meet its party's SRTP policy. `can_secure`: keys may be agreed on this leg.
+pub(crate) fn check_late_offer(
+    settings: Option<&Settings>,
+    can_secure: bool,
+) -> Result<(), LocalResponse> {
+    if srtp_policy(settings, can_secure) == Srtp::Required && !can_secure {
         Err(reject::media(NEEDS_TLS))
     } else {
         Ok(())
@@ -384,10 +392,10 @@ pub(crate) fn check_late_offer(settings: Option<&Settings>, can: bool) -> Result
 pub(crate) fn refused(
     offer: &Session<'_>,
     srtp_policy: Srtp,
-    can: bool,
+    can_secure: bool,
     is_emergency: bool,
     features: Features,
-) -> Result<Streams, Answer> {
+) -> Result<Streams, LocalResponse> {
     offer
         .check_relayable()
         .map_err(|error| reject::media(format!("media.mode: {error}")))?;
@@ -402,40 +410,40 @@ pub(crate) fn refused(
         .filter(|(_, media)| media.is_active());
     for (index, media) in active.filter(|(index, _)| !unrelayable.contains(*index)) {
         let kind_and_port = (media.kind(), media.port());
-        let has_avp_keys = can && media.is_opportunistic() && features.has_numbered_fields;
+        let has_avp_keys = can_secure && media.is_opportunistic() && features.has_numbered_fields;
         let checked = if has_avp_keys {
             Ok(())
         } else {
-            check(media, srtp_policy, can)
+            check(media, srtp_policy, can_secure)
         };
         match checked {
             Ok(()) if taken.contains(&kind_and_port) => refused.insert(index),
             Ok(()) => taken.push(kind_and_port),
-            Err(answer) => {
+            Err(refusal) => {
                 refused.insert(index);
-                why.get_or_insert(answer);
+                why.get_or_insert(refusal);
             }
         }
     }
     match why {
         // An emergency call is better unencrypted than refused.
         Some(_) if taken.is_empty() && is_emergency => Ok(unrelayable),
-        Some(answer) if taken.is_empty() => Err(answer),
+        Some(refusal) if taken.is_empty() => Err(refusal),
         _ => Ok(refused),
     }
 }
 
 /// Whether a stream is secured as its author's settings want it.
-fn check(media: &sdp::Media<'_>, srtp_policy: Srtp, can: bool) -> Result<(), Answer> {
+fn check(media: &sdp::Media<'_>, srtp_policy: Srtp, can_secure: bool) -> Result<(), LocalResponse> {
     let is_clear = media.transport() == sdp::Transport::Rtp;
     match (media.is_sdes(), srtp_policy) {
-        (false, Srtp::Required) if is_clear && !can => Err(reject::media(NEEDS_TLS)),
+        (false, Srtp::Required) if is_clear && !can_secure => Err(reject::media(NEEDS_TLS)),
         (false, Srtp::Required) if is_clear => Err(reject::media(
             "media.srtp: required, and RTP/AVP was offered",
         )),
         (false, _) => Ok(()),
         (true, Srtp::Off) => Err(reject::media("media.srtp: off, and RTP/SAVP was offered")),
-        (true, _) if !can => Err(reject::media(
+        (true, _) if !can_secure => Err(reject::media(
             "media.srtp: RTP/SAVP needs signalling over TLS",
         )),
         (true, _) if media.cryptos().next().is_none() => Err(no_usable_key()),
@@ -445,14 +453,16 @@ fn check(media: &sdp::Media<'_>, srtp_policy: Srtp, can: bool) -> Result<(), Ans
 
 const NEEDS_TLS: &str = "media.srtp: required, and keys travel under TLS alone";
 
-fn no_usable_key() -> Answer {
+fn no_usable_key() -> LocalResponse {
     reject::media("media.srtp: no usable a=crypto")
 }
 
-/// A party's effective SRTP policy on a leg. `can`: keys may be exchanged on that leg.
-pub(crate) fn srtp_policy(settings: Option<&Settings>, can: bool) -> Srtp {
+/// A party's effective SRTP policy on a leg. `can_secure`: keys may be exchanged on that leg.
+pub(crate) fn srtp_policy(settings: Option<&Settings>, can_secure: bool) -> Srtp {
     match settings.map(|settings| &settings.media) {
-        Some(media) if media.srtp == Srtp::Optional && media.srtp_with_tls && can => Srtp::Required,
+        Some(media) if media.srtp == Srtp::Optional && media.srtp_with_tls && can_secure => {
+            Srtp::Required
+        }
         Some(media) => media.srtp,
         None => Srtp::Off,
     }

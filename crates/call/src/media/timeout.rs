@@ -9,9 +9,9 @@ use machine::Instant;
 use record::Side;
 use sdp::{Direction, Session};
 
+use crate::base::call_context::{CallContext, CallTimer};
 use crate::base::hangup::Hangup;
 use crate::base::io::RelayChange;
-use crate::base::scope::{CallTimer, Scope};
 use crate::media::Media;
 
 /// The time without media of one call.
@@ -33,7 +33,7 @@ impl Inactivity {
 
 impl Media {
     /// Starts the timeout again after an offer and answer, or stops it. `is_bridged`: the call has two peers.
-    pub(super) fn restart_timeout(&mut self, cx: &mut Scope, is_bridged: bool) {
+    pub(super) fn restart_timeout(&mut self, cx: &mut CallContext, is_bridged: bool) {
         self.inactivity = None;
         if let Some(limit) = cx.media_timeout()
             && is_bridged
@@ -54,7 +54,7 @@ impl Media {
     }
 
     /// Forgets the time without media, because packets may not have reached this node.
-    pub fn interrupt_timeout(&mut self, cx: &mut Scope, now: Instant) {
+    pub fn interrupt_timeout(&mut self, cx: &mut CallContext, now: Instant) {
         if cx.is_answered()
             && let Some(inactivity) = &mut self.inactivity
         {
@@ -65,7 +65,7 @@ impl Media {
     }
 
     /// A check is due. `is_suspended`: the peers may not know where to send yet.
-    pub fn check_timeout(&mut self, cx: &mut Scope, is_suspended: bool) {
+    pub fn check_timeout(&mut self, cx: &mut CallContext, is_suspended: bool) {
         if is_suspended {
             self.interrupt_timeout(cx, cx.now())
         } else {
@@ -74,7 +74,7 @@ impl Media {
     }
 
     /// Takes the relay's answer to a check. The hangup is dated back to the last packet.
-    pub fn last_packet(&mut self, cx: &mut Scope, last: Option<Instant>) -> Option<Hangup> {
+    pub fn last_packet(&mut self, cx: &mut CallContext, last: Option<Instant>) -> Option<Hangup> {
         if !cx.is_answered() {
             return None;
         }

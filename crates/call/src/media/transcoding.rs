@@ -9,7 +9,7 @@ use record::Side;
 use sdp::{Codec, MediaKind, Session};
 use trunk::settings::{Dtmf, Settings, Srtp, Transcode};
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::media::Media;
 use crate::media::digits::takes_events;
@@ -17,61 +17,61 @@ use crate::media::security::SdpRole;
 
 impl Media {
     /// Whether the call may be transcoded at all. No setting forbids it in an emergency call (I-27).
-    pub(super) fn may_transcode(&self, identity: &Identity) -> bool {
+    pub(super) fn may_transcode(&self, profile: &CallProfile) -> bool {
         let forbids = |side| {
-            identity
+            profile
                 .settings(side)
                 .is_some_and(|settings| settings.media.transcode == Transcode::Never)
         };
         self.is_anchored()
-            && (identity.is_emergency() || !Side::BOTH.into_iter().any(forbids))
-            && identity.context().features().has_numbered_fields
+            && (profile.is_emergency() || !Side::BOTH.into_iter().any(forbids))
+            && profile.context().features().has_numbered_fields
     }
 
     /// The far side's SDP with the audio codecs that `to` is to see; `None` if it needs no others.
     pub(super) fn translated(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         theirs: &Session<'_>,
         role: SdpRole<'_>,
     ) -> Option<Bytes> {
         let (index, audio) = audio_of(theirs)?;
-        let own = identity.settings(to);
-        let far = identity.settings(to.other());
-        let far_filter = identity.codec_filter(to.other());
+        let own = profile.settings(to);
+        let far = profile.settings(to.other());
+        let far_filter = profile.codec_filter(to.other());
         let is_usable = |codec: &Codec<'_>| {
             is_listed(far_filter, codec.name) && AudioCodec::from_name(codec.name).is_some()
         };
         let codecs = match role {
-            SdpRole::Offer => self.offered(identity, to, audio)?,
+            SdpRole::Offer => self.offered(profile, to, audio)?,
             SdpRole::Answer(offer) => {
                 let is_strict = self.is_recoding || wants_all([own, far]);
-                answered(own, identity.codec_filter(to), audio, offer, is_strict)?
+                answered(own, profile.codec_filter(to), audio, offer, is_strict)?
             }
         };
-        (audio.codecs().any(|codec| is_usable(&codec)) && self.may_transcode(identity))
+        (audio.codecs().any(|codec| is_usable(&codec)) && self.may_transcode(profile))
             .then(|| theirs.with_codecs(index, &codecs).into())
     }
 
     /// The codecs of an offer to `to`, if they are not simply those of the far side that both allow.
     fn offered(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         to: Side,
         audio: &sdp::Media<'_>,
     ) -> Option<Vec<Codec<'static>>> {
-        let own = identity.settings(to);
-        let far = identity.settings(to.other());
-        let own_filter = self.recipient_filter(identity, to);
-        let far_filter = identity.codec_filter(to.other());
+        let own = profile.settings(to);
+        let far = profile.settings(to.other());
+        let own_filter = self.recipient_filter(profile, to);
+        let far_filter = profile.codec_filter(to.other());
         let is_shared = |codec: &Codec<'_>| {
             codec.is_primary()
                 && is_listed(own_filter, codec.name)
                 && is_listed(far_filter, codec.name)
         };
         let is_first = self.offers().is_some();
-        let is_retry = is_first && self.is_retry(identity);
+        let is_retry = is_first && self.is_retry(profile);
         let adds = is_first && wants_all([own, far]);
         let keeps = self.is_recoding && !is_first;
         if !is_retry && !adds && !keeps && audio.codecs().any(|codec| is_shared(&codec)) {
@@ -113,7 +113,7 @@ impl Media {
         wanted.sort_by_key(|codec| !is_offered(*codec));
         if adds
             && wanted.first().is_some_and(|codec| is_offered(*codec))
-            && !self.has_capacity(identity)
+            && !self.has_capacity(profile)
         {
             return None;
         }
@@ -132,29 +132,29 @@ impl Media {
     }
 
     /// Whether the current target has refused all of the caller's own codecs.
-    fn is_retry(&self, identity: &Identity) -> bool {
-        let refusals = self.codec_refusals(identity);
-        refusals > 1 || (refusals == 1 && !self.withholds_codecs(identity))
+    fn is_retry(&self, profile: &CallProfile) -> bool {
+        let refusals = self.codec_refusals(profile);
+        refusals > 1 || (refusals == 1 && !self.withholds_codecs(profile))
     }
 
     /// The number of offers that the current target has refused for their codecs. A first refusal of SRTP is about that.
-    pub(super) fn codec_refusals(&self, identity: &Identity) -> u8 {
+    pub(super) fn codec_refusals(&self, profile: &CallProfile) -> u8 {
         let offers_keys = self.can_secure(Side::Egress)
-            && self.srtp_policy(identity, Side::Egress) == Srtp::Optional;
+            && self.srtp_policy(profile, Side::Egress) == Srtp::Optional;
         self.refusals.saturating_sub(u8::from(offers_keys))
     }
 
     /// Whether a callee that has sent 488 gets another INVITE, with the codecs that it was not offered.
-    pub fn retry_transcoded(&mut self, identity: &Identity) -> bool {
-        if self.is_retry(identity) || self.is_recoding {
+    pub fn retry_transcoded(&mut self, profile: &CallProfile) -> bool {
+        if self.is_retry(profile) || self.is_recoding {
             return false;
         }
         let refusals = std::mem::replace(&mut self.refusals, 3);
         let invited = self.invited();
         let offer = Session::parse(&invited)
             .ok()
-            .and_then(|session| self.translated(identity, Side::Egress, &session, SdpRole::Offer));
-        if offer.is_none() || wants_all(Side::BOTH.map(|side| identity.settings(side))) {
+            .and_then(|session| self.translated(profile, Side::Egress, &session, SdpRole::Offer));
+        if offer.is_none() || wants_all(Side::BOTH.map(|side| profile.settings(side))) {
             self.refusals = refusals;
         }
         self.refusals != refusals
@@ -162,19 +162,19 @@ impl Media {
 
     /// Whether the node has room for a call that needs G.722 or Opus. An emergency call, or a call that it has taken
     /// over, is never refused.
-    fn has_capacity(&self, identity: &Identity) -> bool {
+    fn has_capacity(&self, profile: &CallProfile) -> bool {
         self.resumed
             || self.is_costly
-            || identity.is_emergency()
-            || identity
+            || profile.is_emergency()
+            || profile
                 .context()
                 .status
-                .has_codec_capacity(identity.admitted_tenant())
+                .has_codec_capacity(profile.admitted_tenant())
     }
 
     /// Takes the call's part of that budget, if there is room.
-    pub fn take_capacity(&mut self, identity: &Identity) -> bool {
-        self.is_costly = self.has_capacity(identity);
+    pub fn take_capacity(&mut self, profile: &CallProfile) -> bool {
+        self.is_costly = self.has_capacity(profile);
         self.is_costly
     }
 
@@ -184,9 +184,9 @@ impl Media {
     }
 
     /// Whether an offer to a callee may lead to work on G.722 or Opus.
-    pub(super) fn may_be_costly(&self, identity: &Identity, offer: &[u8]) -> bool {
+    pub(super) fn may_be_costly(&self, profile: &CallProfile, offer: &[u8]) -> bool {
         let modes = Side::BOTH.map(|side| {
-            identity
+            profile
                 .settings(side)
                 .is_some_and(|settings| settings.media.dtmf == Dtmf::Inband)
         });
@@ -212,13 +212,13 @@ impl Media {
     /// The formats of the stream at `index`, if the relay needs them. `theirs` is that stream in each peer's last SDP.
     pub(super) fn audio(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         index: usize,
         theirs: Sides<Option<&sdp::Media<'_>>>,
     ) -> Option<Box<Audio>> {
         let theirs = Sides::from_fn(|side| theirs.of(side).filter(|media| is_audio(media)));
-        let settings = Sides::from_fn(|side| identity.settings(side));
-        let filters = Sides::from_fn(|side| identity.codec_filter(side));
+        let settings = Sides::from_fn(|side| profile.settings(side));
+        let filters = Sides::from_fn(|side| profile.codec_filter(side));
         let has_tones = |side| {
             settings
                 .of(side)
@@ -270,16 +270,16 @@ impl Media {
                     mixes_digits && a.digits != b.digits && b.codec.law().is_none();
                 let is_foreign = is_foreign(Side::Ingress, b.codec)
                     || (ours.ingress.is_some() && is_foreign(Side::Egress, a.codec));
-                (is_foreign || converts_tones) && self.may_transcode(identity)
+                (is_foreign || converts_tones) && self.may_transcode(profile)
             }
             // The offer reserves its part of the budget.
             (Some(_), None) => self.is_costly && theirs.egress.is_none() && self.offers().is_some(),
             _ => false,
         };
-        let seed = identity.secret().digest(&[
+        let seed = profile.secret().digest(&[
             b"audio",
-            &identity.id().0.to_be_bytes(),
-            &identity.context().epoch.0.to_be_bytes(),
+            &profile.id().0.to_be_bytes(),
+            &profile.context().epoch.0.to_be_bytes(),
         ]);
         let is_needed = is_transcoded
             || (self.describes_audio && (theirs.ingress.is_some() || theirs.egress.is_some()));

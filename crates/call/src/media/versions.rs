@@ -5,7 +5,7 @@ use machine::ClusterTime;
 use record::{CallRecord, Side};
 use sdp::Origin;
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::media::Media;
 use crate::wire::sdp_lines::{o_version, under_version, with_origin_of};
@@ -17,12 +17,12 @@ const VERSIONS_OF_AN_ATTEMPT: u64 = 10_000_000;
 
 impl Media {
     /// The `o=` line that a side sees.
-    pub(super) fn origin(&self, identity: &Identity, to: Side, version: u64) -> Origin {
+    pub(super) fn origin(&self, profile: &CallProfile, to: Side, version: u64) -> Origin {
         let known = *self.origins.of(to);
         Origin {
-            id: identity.id().0 & 0x7FFF_FFFF_FFFF,
+            id: profile.id().0 & 0x7FFF_FFFF_FFFF,
             version,
-            address: known.unwrap_or_else(|| self.addresses(identity, to).1),
+            address: known.unwrap_or_else(|| self.addresses(profile, to).1),
         }
     }
 
@@ -75,7 +75,7 @@ impl Media {
 
     /// Raises the `o=` versions by the time since the attempt began, above any that were sent uncommitted. The caller's
     /// rises across attempts. The callee's stays until it has sent SDP, since its INVITE may be resent unchanged.
-    pub fn pass_versions(&mut self, record: &CallRecord, time: ClusterTime) {
+    pub fn advance_versions(&mut self, record: &CallRecord, time: ClusterTime) {
         let passed =
             u64::try_from(time.since(record.moments.attempt).as_millis()).unwrap_or_default();
         let before = u64::from(record.attempt) * VERSIONS_OF_AN_ATTEMPT;

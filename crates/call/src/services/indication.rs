@@ -31,7 +31,7 @@ impl Serving<'_> {
                 .dialogs
                 .dialog(side)
                 .is_some_and(|dialog| dialog.may_send(Method::Invite, true).is_ok());
-            if is_free && self.dialogs.asked_until(side).is_none() {
+            if is_free && self.dialogs.reinvite_deadline(side).is_none() {
                 self.media.redescribe(self.cx, side);
                 self.dialogs.renegotiate(self.cx, self.media, side);
             }

@@ -6,10 +6,10 @@ use record::{RecorderLeg, Side};
 use sdp::{Direction, Session};
 
 use super::offer::Offer;
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::dialogs::leg::Role;
 
-pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>, recorder: &RecorderLeg) -> String {
+pub(super) fn snapshot(profile: &CallProfile, offer: &Offer<'_>, recorder: &RecorderLeg) -> String {
     let session_id = offer
         .record
         .session_id
@@ -22,17 +22,17 @@ pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>, recorder: &Record
         .as_deref()
         .map(|data| extension("userToUser", data))
         .unwrap_or_default();
-    let session = id(identity, "session");
+    let session = id(profile, "session");
     let began = offer.record.began_at.to_rfc3339();
     let participants = Side::BOTH.map(|side| {
         participant(
-            identity,
+            profile,
             offer,
             side,
             offer.record.tenant_of(&recorder.party),
         )
     });
-    let streams = ["stream 1", "stream 2"].map(|name| id(identity, name));
+    let streams = ["stream 1", "stream 2"].map(|name| id(profile, name));
     let mut xml = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\r\n<recording xmlns=\"urn:ietf:params:xml:ns:recording:1\">\
          <datamode>complete</datamode><session session_id=\"{session}\">{session_id}<start-time>{began}</start-time>\
@@ -44,7 +44,7 @@ pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>, recorder: &Record
             escaped(aor)
         );
         // The other leg's Call-ID may name a host that this party must not learn.
-        if identity
+        if profile
             .party_of(side)
             .is_some_and(|party| *party.name() == recorder.party)
             && let Some(dialog) = offer.dialogs.dialog(side)
@@ -89,19 +89,19 @@ pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>, recorder: &Record
 /// The id and the address of record of a side's participant. A transfer brings a new one, and so does the end of a flow.
 /// `tenant` is that of the recorder.
 fn participant(
-    identity: &Identity,
+    profile: &CallProfile,
     offer: &Offer<'_>,
     side: Side,
     tenant: Option<&trunk::Name>,
 ) -> (String, String) {
     let leg = offer.dialogs.legs().with_role(Role::of(side));
-    let added = identity.added(side).map_or(0, |added| added.number);
+    let added = profile.added(side).map_or(0, |added| added.number);
     // The user of another owner's leg may be its extension, or the number that it forwards to.
     let is_foreign = tenant.is_some_and(|tenant| {
-        identity.reaches_another_owner(tenant)
-            && identity
+        profile.reaches_another_owner(tenant)
+            && profile
                 .party_of(side)
-                .and_then(|party| identity.owner_of(party))
+                .and_then(|party| profile.owner_of(party))
                 != Some(tenant)
     });
     let names_user = added > 0 || (side == Side::Egress && !is_foreign);
@@ -110,19 +110,15 @@ fn participant(
             .map(|address| crate::wire::user::named(&address).into_owned()),
         _ => None,
     };
-    let is_hidden = side == Side::Ingress && added == 0 && identity.is_withheld();
-    let user = remote.unwrap_or_else(|| identity.number(side).to_owned());
+    let is_hidden = side == Side::Ingress && added == 0 && profile.is_withheld();
+    let user = remote.unwrap_or_else(|| profile.number(side).to_owned());
     let aor = if user.is_empty() || is_hidden {
         "sip:anonymous@anonymous.invalid".to_owned()
     } else {
-        format!(
-            "sip:{}@{}",
-            trunk::escaped(&user),
-            identity.context().domain
-        )
+        format!("sip:{}@{}", trunk::escaped(&user), profile.context().domain)
     };
     (
-        id(identity, &format!("{side:?} {added} {}", leg.is_some())),
+        id(profile, &format!("{side:?} {added} {}", leg.is_some())),
         aor,
     )
 }
@@ -146,11 +142,11 @@ fn direction(offer: &Offer<'_>, side: Side) -> Direction {
 }
 
 /// A UUID of version 4 in base64 (RFC 7865 §6.9), the same at every owner of the call.
-fn id(identity: &Identity, name: &str) -> String {
+fn id(profile: &CallProfile, name: &str) -> String {
     let digest =
-        identity
+        profile
             .secret()
-            .digest(&[b"metadata", &identity.id().0.to_be_bytes(), name.as_bytes()]);
+            .digest(&[b"metadata", &profile.id().0.to_be_bytes(), name.as_bytes()]);
     BASE64.encode((digest & !(0xF << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62).to_be_bytes())
 }
 

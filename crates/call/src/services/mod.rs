@@ -26,13 +26,13 @@ use sip::{Message, OwnedMessage};
 use trunk::settings::{Recording, RecordingFormat, SiprecMode};
 use trunk::{Hop, Name, Party, RecorderUri, Word as _};
 
+use crate::base::call_context::{CallContext, Waiting};
 use crate::base::hangup::Hangup;
 use crate::base::io::{Event, RelayChange};
-use crate::base::scope::{Scope, Waiting};
 use crate::dialogs::Dialogs;
 use crate::media::samples::Samples;
 use crate::media::{Media, playback};
-use crate::wire::bot::StreamFacts;
+use crate::wire::stream_facts::StreamFacts;
 
 /// The services of a call. A call that has none has no such state.
 #[derive(Debug)]
@@ -53,11 +53,11 @@ pub(crate) struct Services {
     unpaused: Vec<u16>,
     is_changed: bool,
     /// The reason to end the call.
-    lost: Option<&'static str>,
+    hangup_reason: Option<&'static str>,
 }
 
 impl Services {
-    pub fn new(cx: &Scope, media: &Media) -> Box<Services> {
+    pub fn new(cx: &CallContext, media: &Media) -> Box<Services> {
         let record = ServiceRecord {
             began: ClusterTime(0),
             began_at: cx.wall(),
@@ -80,7 +80,7 @@ impl Services {
     }
 
     pub fn restore(
-        cx: &Scope,
+        cx: &CallContext,
         media: &Media,
         record: &ServiceRecord,
         time: ClusterTime,
@@ -113,7 +113,12 @@ impl Services {
         )
     }
 
-    fn of(cx: &Scope, media: &Media, record: ServiceRecord, passed: Duration) -> Box<Services> {
+    fn of(
+        cx: &CallContext,
+        media: &Media,
+        record: ServiceRecord,
+        passed: Duration,
+    ) -> Box<Services> {
         let recorders = record
             .recorders
             .iter()
@@ -130,12 +135,12 @@ impl Services {
             digits: Vec::new(),
             unpaused: Vec::new(),
             is_changed: false,
-            lost: None,
+            hangup_reason: None,
         })
     }
 
     /// The next deadline. There is none while a commit is awaited.
-    pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
+    pub fn poll_timeout(&self, cx: &CallContext) -> Option<Instant> {
         if is_committing(cx) {
             return None;
         }
@@ -179,13 +184,13 @@ impl Services {
     }
 }
 
-fn is_committing(cx: &Scope) -> bool {
+fn is_committing(cx: &CallContext) -> bool {
     cx.waiting()
         .any(|waiting| matches!(waiting, Waiting::Services))
 }
 
 /// The tenant that owns a party's recordings.
-pub(crate) fn tenant_of(cx: &Scope, party: &Party) -> Option<Name> {
+pub(crate) fn tenant_of(cx: &CallContext, party: &Party) -> Option<Name> {
     match party {
         Party::Trunk { name, .. } => cx.trunk(name)?.tenant.clone(),
         Party::Gateway { name } => cx.gateway(name)?.tenant.clone(),
@@ -193,7 +198,7 @@ pub(crate) fn tenant_of(cx: &Scope, party: &Party) -> Option<Name> {
 }
 
 /// Whether a party's settings ask for a recording.
-pub(crate) fn records(cx: &Scope, party: &Party) -> bool {
+pub(crate) fn records(cx: &CallContext, party: &Party) -> bool {
     cx.settings_of(party)
         .is_some_and(|settings| settings.recording.is_on())
         && cx.context().features().has_numbered_fields
@@ -202,7 +207,7 @@ pub(crate) fn records(cx: &Scope, party: &Party) -> bool {
 /// The services with the parts of the call that they use.
 pub(crate) struct Serving<'a> {
     pub state: &'a mut Services,
-    pub cx: &'a mut Scope,
+    pub cx: &'a mut CallContext,
     pub media: &'a mut Media,
     pub dialogs: &'a mut Dialogs,
 }
@@ -264,7 +269,7 @@ impl Serving<'_> {
             .parties
             .push((party.name().clone(), tenant.clone()));
         if !self.media.holds_ports() {
-            self.state.lost =
+            self.state.hangup_reason =
                 is_required.then_some("recording.required: the call's media is direct");
             return self.note(
                 &CdrEvent::RecordingFailed.with("direct-media"),
@@ -309,7 +314,7 @@ impl Serving<'_> {
     /// Keeps a restored call that was answered without a possible recording, as an older release allowed. Its CDR has the failure.
     pub fn tolerate_inherited_failure(&mut self) {
         if !self.media.holds_ports() || self.media.is_decodable() == Some(false) {
-            self.state.lost = None;
+            self.state.hangup_reason = None;
             for file in &mut self.state.record.files {
                 file.is_required = false;
             }
@@ -543,9 +548,10 @@ impl Serving<'_> {
             (Some(is_required), AttachmentEvent::Failed(why)) => {
                 self.note(&CdrEvent::RecordingFailed.with(why), tenant);
                 if is_required && event == AttachmentEvent::UNDECODABLE {
-                    self.state.lost = Some("recording.required: the audio can't be decoded");
+                    self.state.hangup_reason =
+                        Some("recording.required: the audio can't be decoded");
                 } else if is_required {
-                    self.state.lost = Some("recording.required: the file can't be stored");
+                    self.state.hangup_reason = Some("recording.required: the file can't be stored");
                 }
             }
             (None, AttachmentEvent::Delayed) => {
@@ -623,7 +629,7 @@ impl Serving<'_> {
                 Waiting::Services,
             );
         }
-        let reason = self.state.lost.take()?;
+        let reason = self.state.hangup_reason.take()?;
         self.cx.is_active().then(|| Hangup::ours(reason))
     }
 
@@ -717,7 +723,7 @@ impl Serving<'_> {
                 .filter_map(Recorder::leg)
                 .any(|other| other.party == leg.party && other.is_required);
             if leg.is_required && !is_replaced {
-                self.state.lost = Some("recording.required: no recorder takes the call");
+                self.state.hangup_reason = Some("recording.required: no recorder takes the call");
             }
         }
     }

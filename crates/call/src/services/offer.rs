@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use trunk::{Barred, Party};
 
 use super::metadata;
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::dialogs::Dialogs;
 use crate::media::Media;
 use crate::media::playback::law_of;
@@ -24,9 +24,9 @@ pub(super) struct Offer<'a> {
 
 impl Offer<'_> {
     /// The multipart body of an INVITE.
-    pub fn body(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow) -> Vec<u8> {
-        let sdp = self.sdp(identity, leg, flow, leg.version, None);
-        let xml = metadata::snapshot(identity, self, leg);
+    pub fn body(&self, profile: &CallProfile, leg: &RecorderLeg, flow: Flow) -> Vec<u8> {
+        let sdp = self.sdp(profile, leg, flow, leg.version, None);
+        let xml = metadata::snapshot(profile, self, leg);
         format!(
             "--{BOUNDARY}\r\nContent-Type: application/sdp\r\n\r\n{sdp}\r\n--{BOUNDARY}\r\n\
              Content-Type: application/rs-metadata+xml\r\nContent-Disposition: recording-session\r\n\r\n{xml}\r\n--{BOUNDARY}--\r\n"
@@ -35,27 +35,27 @@ impl Offer<'_> {
     }
 
     /// Changes whenever the recorder needs a new INVITE.
-    pub fn digest(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow) -> u64 {
-        let sdp = self.sdp(identity, leg, flow, 0, None);
-        let xml = metadata::snapshot(identity, self, leg);
-        identity.secret().digest(&[
+    pub fn digest(&self, profile: &CallProfile, leg: &RecorderLeg, flow: Flow) -> u64 {
+        let sdp = self.sdp(profile, leg, flow, 0, None);
+        let xml = metadata::snapshot(profile, self, leg);
+        profile.secret().digest(&[
             sdp.as_bytes(),
             xml.as_bytes(),
-            &identity.contact_value(Side::Egress, &flow, false),
+            &profile.contact_value(Side::Egress, &flow, false),
         ]) as u64
     }
 
     /// One stream for each track, with the labels 1 and 2. It answers `offer`, if there is one.
     pub fn sdp(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         leg: &RecorderLeg,
         flow: Flow,
         version: u32,
         offer: Option<&[u8]>,
     ) -> String {
         let places =
-            Side::BOTH.map(|side| self.media.fork_port(identity, (side, self.stream), flow));
+            Side::BOTH.map(|side| self.media.fork_port(profile, (side, self.stream), flow));
         let address = |at: std::net::SocketAddr| {
             format!(
                 "IN {} {}",
@@ -65,7 +65,7 @@ impl Offer<'_> {
         };
         let [(_, first), _] = places;
         // The origin stays when the call moves (RFC 3264 §8).
-        let id = identity.id().0 & 0x7FFF_FFFF_FFFF;
+        let id = profile.id().0 & 0x7FFF_FFFF_FFFF;
         let mut sdp = format!(
             "v=0\r\no=- {id} {version} IN IP4 0.0.0.0\r\ns=-\r\nc={}\r\nt=0 0\r\n",
             address(first)
@@ -89,7 +89,7 @@ impl Offer<'_> {
             } else {
                 "inactive"
             };
-            let key = key(identity, leg, flow, track);
+            let key = key(profile, leg, flow, track);
             sdp += &format!(
                 "m=audio {} {}{payloads}\r\n",
                 at.port(),
@@ -141,7 +141,7 @@ impl Offer<'_> {
     /// The tracks that a recorder's SDP accepts. `None`: it takes neither stream, or wants one where it may not go.
     pub fn tracks(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         leg: &RecorderLeg,
         flow: Flow,
         theirs: &[u8],
@@ -157,8 +157,8 @@ impl Offer<'_> {
             let Some(endpoint) = media.endpoint().or(media.named_endpoint(flow.remote.ip())) else {
                 continue;
             };
-            let key = key(identity, leg, flow, side);
-            let is_reachable = |at| barred(identity, leg, at).is_none();
+            let key = key(profile, leg, flow, side);
+            let is_reachable = |at| barred(profile, leg, at).is_none();
             if (key.is_some() && !media.is_sdes())
                 || !is_reachable(endpoint.rtp)
                 || !is_reachable(endpoint.rtcp)
@@ -168,7 +168,7 @@ impl Offer<'_> {
             *track = media.direction().receives().then(|| ForkTrack {
                 from: self
                     .media
-                    .fork_port(identity, (side, self.stream), flow)
+                    .fork_port(profile, (side, self.stream), flow)
                     .0
                     .into(),
                 remote: RelayRemote {
@@ -204,30 +204,30 @@ pub(super) fn received_tracks(sdp: &[u8]) -> [bool; 2] {
 }
 
 /// Why a recorder that a tenant has set may not be at an address.
-pub(super) fn barred(identity: &Identity, leg: &RecorderLeg, at: SocketAddr) -> Option<Barred> {
+pub(super) fn barred(profile: &CallProfile, leg: &RecorderLeg, at: SocketAddr) -> Option<Barred> {
     if !leg.uri.is_restricted {
         return None;
     }
     let name = leg.party.clone();
     // A trunk and a gateway may have the same name.
-    let party = match identity.resources().trunks.get(&name) {
+    let party = match profile.resources().trunks.get(&name) {
         Some(trunk) if trunk.recording.siprec.contains(&leg.uri) => Party::Trunk {
             name,
             account: None,
         },
         _ => Party::Gateway { name },
     };
-    identity.context().check_owner(&party, at).err()
+    profile.context().check_owner(&party, at).err()
 }
 
 /// Our key for a track, which is none of the call's own (RFC 7866 §12.2). Keys travel under TLS only.
-fn key(identity: &Identity, leg: &RecorderLeg, flow: Flow, track: Side) -> Option<SrtpKey> {
+fn key(profile: &CallProfile, leg: &RecorderLeg, flow: Flow, track: Side) -> Option<SrtpKey> {
     // No call has so many streams.
     let stream = 0x1_0000 + usize::from(leg.number);
     let derive = || {
         our_key(
-            identity.context(),
-            (identity.id(), identity.seed()),
+            profile.context(),
+            (profile.id(), profile.seed()),
             (track, 0, stream),
             SrtpSuite::AesCm80,
         )

@@ -12,7 +12,7 @@ use crate::media::playback;
 
 impl Serving<'_> {
     /// Whether an order has been decided, or another one with its Idempotency-Key.
-    pub fn knows(&self, order: u64) -> bool {
+    pub fn has_decided(&self, order: u64) -> bool {
         self.state
             .record
             .orders
@@ -47,7 +47,7 @@ impl Serving<'_> {
     }
 
     /// Carries out an order. `is_in_menu`: a flow is playing to the caller.
-    pub fn carry_out(&mut self, order: &Control, is_in_menu: bool) -> Result<(), OrderError> {
+    pub fn execute(&mut self, order: &Control, is_in_menu: bool) -> Result<(), OrderError> {
         if !self.media.holds_ports() {
             return Err(OrderError::DirectMedia);
         }

@@ -16,8 +16,8 @@ use trunk::{Hop, Host, Transport};
 
 use super::offer::{Offer, barred, received_tracks};
 use super::recorder_requests::{Client, Requests};
+use crate::base::call_context::CallContext;
 use crate::base::io::{Output, RelayChange};
-use crate::base::scope::Scope;
 use crate::dialogs::message::invite_sent;
 use crate::wire::description::description;
 
@@ -102,7 +102,7 @@ impl RecorderError {
 }
 
 impl Recorder {
-    pub fn new(cx: &Scope, mut leg: RecorderLeg) -> Recorder {
+    pub fn new(cx: &CallContext, mut leg: RecorderLeg) -> Recorder {
         if let Some(session) = &mut leg.session {
             session.flow = Flow {
                 connection: 0,
@@ -143,7 +143,7 @@ impl Recorder {
     }
 
     /// Continues a recorder from its record.
-    pub fn restore(cx: &Scope, mut leg: RecorderLeg) -> Recorder {
+    pub fn restore(cx: &CallContext, mut leg: RecorderLeg) -> Recorder {
         let is_unanswered = leg.session.is_none();
         // The first INVITE is sent again, perhaps from another address or after a pause (RFC 3264 §8).
         leg.version += u32::from(is_unanswered);
@@ -200,7 +200,7 @@ impl Recorder {
     }
 
     /// Whether a message is of this dialog. A request must have our tag, which can't be guessed.
-    pub fn owns(&self, cx: &Scope, message: &Message<'_>) -> bool {
+    pub fn owns(&self, cx: &CallContext, message: &Message<'_>) -> bool {
         let requests = Requests::of(cx, &self.leg);
         message
             .call_id()
@@ -224,7 +224,7 @@ impl Recorder {
         if let Some((client, _)) = self
             .request
             .as_mut()
-            .filter(|(client, _)| client.goes_along(flow))
+            .filter(|(client, _)| client.goes_to(flow))
         {
             client.handle(now, ClientInput::TransportError);
         }
@@ -233,7 +233,7 @@ impl Recorder {
     /// Does whatever is due. Gives its leg and the reason once, when it has failed.
     pub fn drive(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         offer: &Offer<'_>,
     ) -> Option<(RecorderLeg, RecorderError)> {
         if let Some((flow, response)) = self.response.take() {
@@ -262,7 +262,7 @@ impl Recorder {
         Some((self.leg.clone(), failure?))
     }
 
-    fn advance(&mut self, cx: &mut Scope, offer: &Offer<'_>) -> Result<(), RecorderError> {
+    fn advance(&mut self, cx: &mut CallContext, offer: &Offer<'_>) -> Result<(), RecorderError> {
         let now = cx.now();
         if matches!(self.state, State::New(at) if at <= now) {
             self.locate(cx);
@@ -344,7 +344,7 @@ impl Recorder {
 
     fn send_in_dialog(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         offer: &Offer<'_>,
         method: Method<'static>,
     ) -> Result<(), RecorderError> {
@@ -366,7 +366,7 @@ impl Recorder {
         Ok(())
     }
 
-    fn locate(&mut self, cx: &mut Scope) {
+    fn locate(&mut self, cx: &mut CallContext) {
         let target = &self.leg.uri.target;
         self.state = match (&target.host, target.wanted()) {
             (Host::Ip(ip), _) => {
@@ -401,7 +401,7 @@ impl Recorder {
     }
 
     /// Gives the relay the tracks of the recorder's last SDP.
-    fn attach(&mut self, cx: &mut Scope, offer: &Offer<'_>) -> Result<(), RecorderError> {
+    fn attach(&mut self, cx: &mut CallContext, offer: &Offer<'_>) -> Result<(), RecorderError> {
         let Some(session) = &self.leg.session else {
             return Ok(());
         };
@@ -419,7 +419,7 @@ impl Recorder {
     }
 
     /// Sends what the transaction has, and ends one that has failed.
-    fn pump(&mut self, cx: &mut Scope) {
+    fn pump(&mut self, cx: &mut CallContext) {
         let Some((client, _)) = &mut self.request else {
             return;
         };
@@ -444,7 +444,7 @@ impl Recorder {
     }
 
     /// Ends the dialog, or cancels its INVITE.
-    fn close(&mut self, cx: &mut Scope, stream: u8) {
+    fn close(&mut self, cx: &mut CallContext, stream: u8) {
         if self.attached.take().is_some() && !cx.has_ended() {
             cx.relay(RelayChange::Attach(stream, self.leg.number, None));
         }
@@ -457,13 +457,13 @@ impl Recorder {
         self.pump(cx);
     }
 
-    fn send_ack(&self, cx: &mut Scope, cseq: u32) {
+    fn send_ack(&self, cx: &mut CallContext, cseq: u32) {
         if let Some((flow, ack)) = Requests::of(cx, &self.leg).ack(cseq) {
             cx.send(flow, ack);
         }
     }
 
-    fn send_bye(&mut self, cx: &Scope) {
+    fn send_bye(&mut self, cx: &CallContext) {
         self.leg.cseq += std::mem::take(&mut self.uncommitted) + 1;
         let bye = Requests::of(cx, &self.leg).in_dialog(cx.now(), Method::Bye, self.leg.cseq, None);
         self.request = bye.map(|bye| (bye, 0));
@@ -472,7 +472,7 @@ impl Recorder {
     /// Takes a response. `is_committing`: the leg may have a change that is not committed.
     pub fn receive(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         response: &Message<'_>,
         flow: Flow,
         is_committing: bool,
@@ -484,7 +484,7 @@ impl Recorder {
         if status < 200 && method == Method::Invite {
             self.proceeds(cx.now(), flow);
         }
-        let Some((mut client, told)) = self
+        let Some((mut client, digest)) = self
             .request
             .take_if(|(client, _)| client.receive(cx.now(), response) && status >= 200)
         else {
@@ -495,7 +495,7 @@ impl Recorder {
             return;
         };
         if is_accepted {
-            self.accepted(cx, (client.invite(), told), response, flow);
+            self.accepted(cx, (client.invite(), digest), response, flow);
             self.unacknowledged = Some(cseq);
             if matches!(self.state, State::Closing(_)) {
                 self.send_ack(cx, cseq);
@@ -516,7 +516,7 @@ impl Recorder {
             // It keeps the session that it has, and is not asked again.
             (State::Up { .. }, _) if method == Method::Invite => {
                 if let Some(session) = &mut self.leg.session {
-                    session.told = told;
+                    session.told = digest;
                 }
             }
             _ => {}
@@ -528,7 +528,7 @@ impl Recorder {
         let is_current = self
             .request
             .as_ref()
-            .is_some_and(|(client, _)| client.goes_along(flow));
+            .is_some_and(|(client, _)| client.goes_to(flow));
         if let State::Inviting(hops, until) = &mut self.state
             && is_current
             && !self.is_proceeding
@@ -546,14 +546,14 @@ impl Recorder {
 
     fn accepted(
         &mut self,
-        cx: &Scope,
-        (invite, told): (Option<&OwnedMessage>, u64),
+        cx: &CallContext,
+        (invite, digest): (Option<&OwnedMessage>, u64),
         ok: &Message<'_>,
         flow: Flow,
     ) {
         let theirs = description(ok).map(Bytes::copy_from_slice);
         if let Some(session) = &mut self.leg.session {
-            session.told = told;
+            session.told = digest;
             session.theirs = theirs.unwrap_or_else(|| session.theirs.clone());
             return;
         }
@@ -565,12 +565,12 @@ impl Recorder {
             self.failure = Some(RecorderError::UnusableAnswer);
             return;
         };
-        let told = if self.is_repeated { 0 } else { told };
+        let digest = if self.is_repeated { 0 } else { digest };
         self.leg.session = Some(Box::new(RecorderSession {
             dialog,
             flow,
             theirs: theirs.unwrap_or_default(),
-            told,
+            told: digest,
         }));
         if self.leg().is_some() {
             self.state = State::Up {
@@ -581,7 +581,13 @@ impl Recorder {
     }
 
     /// Answers a request of the recorder. No provisional response is sent, so its retransmissions repair any loss.
-    pub fn serve(&mut self, cx: &mut Scope, offer: &Offer<'_>, request: &OwnedMessage, flow: Flow) {
+    pub fn serve(
+        &mut self,
+        cx: &mut CallContext,
+        offer: &Offer<'_>,
+        request: &OwnedMessage,
+        flow: Flow,
+    ) {
         let view = request.view();
         let is_changing = self
             .request
@@ -669,7 +675,7 @@ impl Recorder {
 
 /// The number of probes that may follow a committed CSeq without a commit. A successor skips as many, which RFC 3261 §12.2.2
 /// allows. One of a release before 0.5 does not, so none are sent while such a node may take over.
-fn uncommitted_max(cx: &Scope) -> u32 {
+fn uncommitted_max(cx: &CallContext) -> u32 {
     if cx.context().features().records_events {
         UNCOMMITTED_PROBES
     } else {

@@ -8,8 +8,8 @@ use sip::{Framing, Message, Method, Name, OwnedMessage, Uri, Writer};
 use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
 
 use super::offer::BOUNDARY;
-use crate::base::identity::Identity;
-use crate::base::scope::Scope;
+use crate::base::call_context::CallContext;
+use crate::base::profile::CallProfile;
 use crate::dialogs::exchange::Response;
 use crate::dialogs::invite::ClientInvite;
 use crate::wire::next_hop::PeerSource;
@@ -17,24 +17,24 @@ use crate::wire::route::{self, Branch, Tag};
 
 /// Writes the messages of one recorder's dialog.
 pub(super) struct Requests<'a> {
-    identity: &'a Identity,
+    profile: &'a CallProfile,
     leg: &'a RecorderLeg,
 }
 
 impl<'a> Requests<'a> {
-    pub const fn of(identity: &'a Identity, leg: &'a RecorderLeg) -> Requests<'a> {
-        Requests { identity, leg }
+    pub const fn of(profile: &'a CallProfile, leg: &'a RecorderLeg) -> Requests<'a> {
+        Requests { profile, leg }
     }
 
     pub fn call_id(&self) -> [u8; 32] {
         // Above the number of any attempt.
-        self.identity.egress_call_id(0x8000 | self.leg.number)
+        self.profile.egress_call_id(0x8000 | self.leg.number)
     }
 
     pub fn tag(&self) -> Tag {
         route::tag(
-            self.identity.secret(),
-            self.identity.id(),
+            self.profile.secret(),
+            self.profile.id(),
             Side::Egress,
             &[b"recorder", &self.leg.number.to_be_bytes()],
         )
@@ -47,14 +47,14 @@ impl<'a> Requests<'a> {
             &self.leg.number.to_be_bytes(),
             &cseq.to_be_bytes(),
         ];
-        route::branch(self.identity.secret(), self.identity.id(), &parts)
+        route::branch(self.profile.secret(), self.profile.id(), &parts)
     }
 
     /// RFC 7866 §6.1.1.
     fn contact(&self, flow: Flow) -> Vec<u8> {
         [
             &self
-                .identity
+                .profile
                 .contact_value(Side::Egress, &flow, self.leg.uri.target.secure)[..],
             b";+sip.src",
         ]
@@ -67,14 +67,14 @@ impl<'a> Requests<'a> {
         let branch = self.branch(Method::Invite, 1);
         let mut out = Vec::new();
         let mut writer = Writer::request(&mut out, Method::Invite, uri.as_bytes());
-        self.identity
+        self.profile
             .push_via(writer.buffer(), Side::Egress, &flow, &branch);
         writer.number(Name::MaxForwards, 70);
         writer.header(
             Name::From,
             &[
                 b"<sip:recording@",
-                self.identity.context().domain.as_bytes(),
+                self.profile.context().domain.as_bytes(),
                 b">;tag=",
                 &self.tag(),
             ],
@@ -85,7 +85,7 @@ impl<'a> Requests<'a> {
             .cseq(1, Method::Invite);
         writer
             .header(Name::Contact, &[&self.contact(flow)])
-            .named(b"X-Call-Id", &[self.identity.id().to_string().as_bytes()]);
+            .named(b"X-Call-Id", &[self.profile.id().to_string().as_bytes()]);
         writer.buffer().extend_from_slice(INVITE_LINES);
         writer.body(content_type().as_bytes(), body);
         self.start(now, (Method::Invite, branch), flow, out)
@@ -110,7 +110,7 @@ impl<'a> Requests<'a> {
 
     fn write(&self, method: Method<'_>, cseq: u32, body: Option<&[u8]>) -> Option<(Flow, Vec<u8>)> {
         let session = self.leg.session.as_ref()?;
-        let context = self.identity.context();
+        let context = self.profile.context();
         let kind = content_type();
         let named = if self.leg.uri.is_restricted {
             None
@@ -122,7 +122,7 @@ impl<'a> Requests<'a> {
             PeerSource::of(context, None, session.flow).request(context, &uri, None)
         });
         let via = self
-            .identity
+            .profile
             .via_value(Side::Egress, &flow, &self.branch(method, cseq));
         let contact = self.contact(flow);
         let (contact, extra) = if body.is_some() {
@@ -156,7 +156,7 @@ impl<'a> Requests<'a> {
         flow: Flow,
         request: Vec<u8>,
     ) -> Option<Client> {
-        let times = self.identity.times();
+        let times = self.profile.times();
         let bytes = Bytes::from(request);
         if method != Method::Invite {
             return Some(Client::Other(
@@ -195,7 +195,7 @@ impl<'a> Requests<'a> {
             None => writer.end(),
         }
         (
-            PeerSource::of(self.identity.context(), None, flow).answer(request),
+            PeerSource::of(self.profile.context(), None, flow).answer(request),
             out.into(),
         )
     }
@@ -229,7 +229,7 @@ impl Client {
         }
     }
 
-    pub fn goes_along(&self, other: Flow) -> bool {
+    pub fn goes_to(&self, other: Flow) -> bool {
         let flow = match self {
             Client::Invite(invite) => invite.flow(),
             Client::Other(_, flow, _) => *flow,
@@ -269,14 +269,14 @@ impl Client {
     }
 
     /// Sends the ACK for a failure response to an INVITE.
-    pub fn acknowledge(&mut self, cx: &mut Scope, response: &Message<'_>) {
+    pub fn acknowledge(&mut self, cx: &mut CallContext, response: &Message<'_>) {
         if let Client::Invite(invite) = self {
             invite.acknowledge(cx, response, invite.flow());
             while invite.poll(cx, false).is_some() {}
         }
     }
 
-    pub fn handle_timeout(&mut self, cx: &mut Scope) {
+    pub fn handle_timeout(&mut self, cx: &mut CallContext) {
         match self {
             Client::Invite(invite) => invite.handle_timeout(cx),
             Client::Other(client, ..) => client.handle_timeout(cx.now()),
@@ -291,7 +291,7 @@ impl Client {
     }
 
     /// Sends what is due, and gives the next other output.
-    pub fn poll(&mut self, cx: &mut Scope) -> Option<Tx> {
+    pub fn poll(&mut self, cx: &mut CallContext) -> Option<Tx> {
         match self {
             Client::Invite(invite) => invite.poll(cx, true),
             Client::Other(client, flow, _) => loop {

@@ -9,18 +9,18 @@ use sip::{Message, Name as Header, NameAddr};
 use trunk::settings::Settings;
 use trunk::{Caller, DialPlan, Lookups, Name, Party, Plan, Resources, Routing};
 
-use crate::base::identity::policy::session_policy;
+use crate::base::call_context::CallContext;
 use crate::base::io::{Arrival, TakePorts};
-use crate::base::scope::Scope;
+use crate::base::profile::policy::session_policy;
 use crate::dialogs::signature;
 use crate::media::anchoring::{StreamCount, streams};
 use crate::setup::numbers::{called_number, called_user, with_identities};
 use crate::setup::{portability, verification};
 use crate::wire::context::{Context, settings};
+use crate::wire::party_assertion::PartyAssertion;
 use crate::wire::ports::{Ranges, ranges};
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 use crate::wire::user::{named, written};
-use crate::wire::voucher::Voucher;
 use crate::wire::{header_rules, number_parameters, placing, region, reject, route};
 
 /// The result of screening an INVITE.
@@ -36,7 +36,7 @@ pub(crate) struct Refused {
     pub key: InviteKey,
     pub tenant: Option<Name>,
     pub facts: Facts,
-    pub answer: Answer,
+    pub refusal: LocalResponse,
 }
 
 /// The largest INVITE that is stored; larger ones get 513.
@@ -57,19 +57,19 @@ pub(crate) fn screen(
         dialog: 0,
         branch: 0,
     });
-    let refused = |mut facts: Facts, answer| {
+    let refused = |mut facts: Facts, refusal| {
         let tenant = tenant(&context.resources, &arrival.party);
         facts.owners = owners(context, tenant.as_ref(), arrival.party.trunk());
         Screened::Refuse(Box::new(Refused {
             key,
             tenant,
             facts,
-            answer,
+            refusal,
         }))
     };
     let examined = match examine(context, wall, &message, arrival, &mut facts) {
         Ok(examined) => examined,
-        Err(answer) => return refused(facts, answer),
+        Err(refusal) => return refused(facts, refusal),
     };
     if let Some(tenant) = &examined.plan.tenant {
         if context.resources.has_shares()
@@ -161,7 +161,7 @@ fn examine(
     message: &Message<'_>,
     arrival: &Arrival,
     facts: &mut Facts,
-) -> Result<Examined, Answer> {
+) -> Result<Examined, LocalResponse> {
     let resources = &context.resources;
     let settings = settings(resources, &arrival.party);
     let is_too_large = is_too_large(message, arrival, resources);
@@ -170,21 +170,21 @@ fn examine(
     } else {
         settings
     };
-    let ruled = header_rules::received(rules, message);
-    let ruled = ruled.as_ref().map(sip::OwnedMessage::view);
-    let message = ruled.as_ref().unwrap_or(message);
+    let rewritten = header_rules::received(rules, message);
+    let rewritten = rewritten.as_ref().map(sip::OwnedMessage::view);
+    let message = rewritten.as_ref().unwrap_or(message);
     let called = called_number(message, &arrival.party, arrival.strip, resources);
     gather(message, &called, settings, facts);
-    let voucher = if arrival.flow.is_internal() {
-        Voucher::read(&context.secret, message)
+    let assertion = if arrival.flow.is_internal() {
+        PartyAssertion::read(&context.secret, message)
     } else {
         None
     };
     let transferred = || Some(route::call_of_tag(message.from_tag().ok()??)?.0);
-    facts.link = voucher.as_ref().and_then(|voucher| {
+    facts.link = assertion.as_ref().and_then(|assertion| {
         Some(Link {
             call: transferred()?,
-            depth: voucher.depth,
+            depth: assertion.depth,
         })
     });
     if is_too_large {
@@ -196,11 +196,11 @@ fn examine(
         message,
         arrival,
         &called,
-        voucher.is_some(),
+        assertion.is_some(),
         facts,
     )?;
-    let mut caller = match &voucher {
-        Some(voucher) if voucher.shows_transferee && !plan.emergency => {
+    let mut caller = match &assertion {
+        Some(assertion) if assertion.shows_transferee && !plan.emergency => {
             with_identities(message, |received| {
                 resources.caller_from_gateway(&Default::default(), received)
             })
@@ -208,7 +208,7 @@ fn examine(
         _ => caller(context, message, arrival, settings, &plan)
             .map_err(|reject| reject::policy(&reject))?,
     };
-    if voucher.is_some() {
+    if assertion.is_some() {
         let is_placed =
             placing::second_target(message).is_some() && context.features().passes_channels;
         free_transferor(&mut plan, &arrival.party, resources, is_placed);
@@ -230,11 +230,11 @@ fn examine(
         facts.presented = Some(Facts::WITHHELD.to_owned());
     }
     check_charge_number(resources, &arrival.party, facts);
-    if voucher.is_some() {
+    if assertion.is_some() {
         charge_to_trunk(resources, &arrival.party, facts);
     }
     warn_of_missing_payer(settings, &caller.number, facts);
-    let timers = if voucher.is_none() { settings } else { None };
+    let timers = if assertion.is_none() { settings } else { None };
     check_session(message, timers)?;
     let streams = streams(message, arrival, &plan, context)?;
     facts.warnings.extend(region::keep_to(
@@ -257,16 +257,16 @@ fn examine(
     })
 }
 
-/// Routes an INVITE, and notes the results in `facts`. `has_voucher`: the cluster has made it, and may have named its target.
+/// Routes an INVITE, and notes the results in `facts`. `has_assertion`: the cluster has made it, and may have named its target.
 fn plan_call(
     context: &Context,
     wall: WallTime,
     message: &Message<'_>,
     arrival: &Arrival,
     called: &str,
-    has_voucher: bool,
+    has_assertion: bool,
     facts: &mut Facts,
-) -> Result<Plan, Answer> {
+) -> Result<Plan, LocalResponse> {
     let resources = &context.resources;
     let priced = priced_caller(context, message, &arrival.party);
     let lookups = Lookups::Done(&arrival.findings.numbers);
@@ -278,7 +278,7 @@ fn plan_call(
         lookups,
         ..context.routing(arrival.seed, wall)
     };
-    let chosen = if has_voucher {
+    let chosen = if has_assertion {
         placing::target(message)
     } else {
         None
@@ -406,7 +406,7 @@ fn check_charge_number(resources: &Resources, party: &Party, facts: &mut Facts) 
 
 /// Checks that the INVITE's session timer request is acceptable (RFC 4028 §9). Once the callee answers, it is too late
 /// to reject it.
-fn check_session(message: &Message<'_>, settings: Option<&Settings>) -> Result<(), Answer> {
+fn check_session(message: &Message<'_>, settings: Option<&Settings>) -> Result<(), LocalResponse> {
     let session = SessionHeaders::of(message).map_err(dialog::Reject::from);
     let session = session.and_then(|headers| session_policy(settings).answer(&headers));
     session.map(drop).map_err(|reject| reject::session(&reject))
@@ -490,7 +490,7 @@ fn tag(message: &Message<'_>, settings: Option<&Settings>) -> Option<(String, Op
 }
 
 /// Records the tag of the callee's answer.
-pub(crate) fn record_answer_tag(cx: &mut Scope, answer: &Message<'_>) {
+pub(crate) fn record_answer_tag(cx: &mut CallContext, answer: &Message<'_>) {
     let Some((tag, warning)) = tag(answer, cx.settings(Side::Egress)) else {
         return;
     };

@@ -6,8 +6,8 @@ use machine::museum::planted;
 use record::{CallRecord, Change, Flow, Progress, Side};
 use sip::{Message, Name, OwnedMessage};
 
+use crate::base::call_context::{CallContext, Waiting};
 use crate::base::io::{Event, RelayChange};
-use crate::base::scope::{Scope, Waiting};
 use crate::dialogs::Dialogs;
 use crate::dialogs::early_dialogs::EarlyDialogs;
 use crate::dialogs::invite::ClientInvite;
@@ -20,7 +20,7 @@ use crate::wire::description::description;
 
 /// The parts of a call that its early dialogs change.
 pub(crate) struct Ringing<'a> {
-    pub cx: &'a mut Scope,
+    pub cx: &'a mut CallContext,
     pub media: &'a mut Media,
     pub dialogs: &'a mut Dialogs,
     pub dialer: &'a mut Dialer,
@@ -160,7 +160,7 @@ impl Ringing<'_> {
     }
 
     /// A reliable 18x is recorded: it is acknowledged and relayed, if its attempt still goes on.
-    pub fn progress_recorded(
+    pub fn progress_committed(
         &mut self,
         (attempt, fork, message, flow): (u16, usize, OwnedMessage, Flow),
     ) {
@@ -311,7 +311,7 @@ impl Ringing<'_> {
         let cx = &*self.cx;
         let media = &*self.media;
         let pairs = early.iter().enumerate().filter_map(|(index, progress)| {
-            let mut caller = self.dialer.mirror(
+            let mut caller = self.dialer.caller_dialog(
                 cx,
                 media,
                 progress.attempt,
@@ -340,7 +340,7 @@ impl Ringing<'_> {
             *self.dialogs.early_mut() = restored;
         }
         if record.is_described_once(self.cx.context().epoch) {
-            self.media.recall_first(self.cx);
+            self.media.rebuild_first_sdp(self.cx);
         }
         if let Some(early) = described.zip(self.flow(Side::Egress)) {
             self.dialer.relay_early(self.cx, self.media, Some(early));

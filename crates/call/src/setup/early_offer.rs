@@ -7,7 +7,7 @@ use machine::museum::planted;
 use record::{Flow, Side};
 use sip::{Method, OwnedMessage};
 
-use crate::base::scope::Waiting;
+use crate::base::call_context::Waiting;
 use crate::dialogs::exchange::Step;
 use crate::media::security::SdpRole;
 use crate::setup::early::Ringing;
@@ -56,7 +56,7 @@ impl Ringing<'_> {
         } else if meaning == Meaning::Offer && !body.is_empty() && !is_recorded {
             self.offer(index, fork);
         } else {
-            self.dialogs.answer(self.cx, index, 200);
+            self.dialogs.respond_with(self.cx, index, 200);
         }
     }
 
@@ -115,7 +115,7 @@ impl Ringing<'_> {
             request.and_then(|(side, prack, _)| self.dialogs.early().find(side, &prack.view()))
         {
             self.answer_callee(fork, answer);
-            self.dialogs.answer(self.cx, index, 200);
+            self.dialogs.respond_with(self.cx, index, 200);
         }
     }
 
@@ -176,7 +176,7 @@ impl Ringing<'_> {
             Ok(ours) => self
                 .dialogs
                 .send_update(self.cx, index, (far, fork, flow), &ours),
-            Err(answer) => self.dialogs.refuse(self.cx, index, &answer),
+            Err(refusal) => self.dialogs.refuse(self.cx, index, &refusal),
         }
     }
 
@@ -199,7 +199,7 @@ impl Ringing<'_> {
             .find(near.other(), &view)
             .zip(self.dialogs.sent_offer(index))
         else {
-            return self.dialogs.pass_back(self.cx, index, &view);
+            return self.dialogs.relay_response(self.cx, index, &view);
         };
         if let Some(dialog) = self.dialogs.early_mut().get_mut(near.other(), fork) {
             // A malformed response changes nothing.
@@ -210,7 +210,7 @@ impl Ringing<'_> {
             200..300 if !received.is_empty() => {}
             // The peer keeps its previous SDP, or does not support UPDATE, whatever it advertised.
             200..300 | 405 | 501 => return self.answer_here(index, fork),
-            _ => return self.dialogs.pass_back(self.cx, index, &view),
+            _ => return self.dialogs.relay_response(self.cx, index, &view),
         }
         let received = self.media.fit(&sent, received);
         let answer = received.as_ref().and_then(|body| {
@@ -277,7 +277,7 @@ impl Ringing<'_> {
         };
         let answer = match self.media.own_answer(self.cx, side, &offer, &far) {
             Ok(answer) => answer,
-            Err(answer) => return self.dialogs.refuse(self.cx, index, &answer),
+            Err(refusal) => return self.dialogs.refuse(self.cx, index, &refusal),
         };
         self.note(fork, side, offer, answer.clone());
         if side == Side::Egress

@@ -9,10 +9,10 @@ use record::{Flow, Side};
 use sip::{Message, Method, Name, OwnedMessage};
 use transaction::{Answer2xx, InviteServer, Output as Tx, ServerInput};
 
-use crate::base::identity::Identity;
-use crate::base::scope::{OkAgain, Scope};
+use crate::base::call_context::{CallContext, UnacknowledgedOk};
+use crate::base::profile::CallProfile;
 use crate::dialogs::exchange::{pump_ok, repeat_until_ack};
-use crate::dialogs::failure_response::Verdict;
+use crate::dialogs::failure_response::FailureResponse;
 
 /// How a caller takes provisional responses (RFC 3262).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,9 +42,9 @@ enum State {
     New(Vec<u8>),
     Proceeding,
     /// The failure response, sent once the end is committed or its commit is overdue.
-    Refusing(Verdict),
+    Refusing(FailureResponse),
     /// That response is acknowledged, or never will be (timer H).
-    Refused(Verdict),
+    Refused(FailureResponse),
     /// The 200, until the answer is committed.
     Answering(Bytes),
     /// The 200 is retransmitted until its ACK.
@@ -53,7 +53,12 @@ enum State {
 }
 
 impl Invitation {
-    pub fn new(cx: &Scope, invite: OwnedMessage, flow: Flow, challenge: Vec<u8>) -> Invitation {
+    pub fn new(
+        cx: &CallContext,
+        invite: OwnedMessage,
+        flow: Flow,
+        challenge: Vec<u8>,
+    ) -> Invitation {
         let view = invite.view();
         let prack = if view.has_token(Name::Require, b"100rel") {
             Prack::Required
@@ -78,7 +83,7 @@ impl Invitation {
     }
 
     /// The INVITE of a record, which arrived along `flow`.
-    pub fn restore(cx: &Scope, invite: OwnedMessage, flow: Flow) -> Invitation {
+    pub fn restore(cx: &CallContext, invite: OwnedMessage, flow: Flow) -> Invitation {
         // Connections are numbered by each process for itself: the same number is another peer's here.
         let flow = Flow {
             connection: 0,
@@ -137,28 +142,28 @@ impl Invitation {
     }
 
     /// The failure response, once it is decided.
-    pub const fn verdict(&self) -> Option<&Verdict> {
-        if let State::Refusing(verdict) | State::Refused(verdict) = &self.state {
-            Some(verdict)
+    pub const fn failure(&self) -> Option<&FailureResponse> {
+        if let State::Refusing(failure) | State::Refused(failure) = &self.state {
+            Some(failure)
         } else {
             None
         }
     }
 
     /// Decides the failure response, unless one was sent.
-    pub fn decide(&mut self, verdict: Verdict) {
-        if self.verdict().is_none() || !self.server.is_final() {
-            self.state = State::Refusing(verdict);
+    pub fn decide(&mut self, failure: FailureResponse) {
+        if self.failure().is_none() || !self.server.is_final() {
+            self.state = State::Refusing(failure);
         }
     }
 
     /// Sends the failure response, if one is decided and unsent.
-    pub fn send_verdict(&mut self, cx: &mut Scope) {
-        if let Some(verdict) = self.verdict()
+    pub fn send_failure(&mut self, cx: &mut CallContext) {
+        if let Some(failure) = self.failure()
             && !self.server.is_final()
         {
-            let status = verdict.status();
-            let message = cx.final_response(&self.invite.view(), self.flow, verdict);
+            let status = failure.status();
+            let message = cx.final_response(&self.invite.view(), self.flow, failure);
             self.respond(cx, status, message);
         }
     }
@@ -169,7 +174,7 @@ impl Invitation {
     }
 
     /// Sends a provisional response that opens no dialog.
-    pub fn send_provisional(&mut self, cx: &mut Scope, status: u16) {
+    pub fn send_provisional(&mut self, cx: &mut CallContext, status: u16) {
         self.respond(
             cx,
             status,
@@ -180,7 +185,7 @@ impl Invitation {
     /// Rewrites a callee's response for the caller's dialog.
     pub fn relayed(
         &self,
-        cx: &Scope,
+        cx: &CallContext,
         response: &Message<'_>,
         dialog: &DialogState,
         extra: &[u8],
@@ -197,7 +202,13 @@ impl Invitation {
     }
 
     /// A 2xx without any of a callee's header fields.
-    pub fn own_ok(&self, cx: &Scope, status: u16, dialog: &DialogState, body: &[u8]) -> Bytes {
+    pub fn own_ok(
+        &self,
+        cx: &CallContext,
+        status: u16,
+        dialog: &DialogState,
+        body: &[u8],
+    ) -> Bytes {
         cx.own_ok(
             Side::Ingress,
             (&self.invite.view(), self.flow),
@@ -207,7 +218,7 @@ impl Invitation {
         )
     }
 
-    pub fn respond(&mut self, cx: &mut Scope, status: u16, message: Bytes) {
+    pub fn respond(&mut self, cx: &mut CallContext, status: u16, message: Bytes) {
         self.proceed();
         self.server
             .handle(cx.now(), ServerInput::Respond { status, message });
@@ -227,7 +238,7 @@ impl Invitation {
     }
 
     /// Sends that 200, and retransmits it until its ACK.
-    pub fn send_ok(&mut self, cx: &mut Scope) {
+    pub fn send_ok(&mut self, cx: &mut CallContext) {
         if let State::Answering(ok) = &self.state {
             let ok = ok.clone();
             self.state = State::Answered(repeat_until_ack(cx, ok.clone()));
@@ -236,7 +247,11 @@ impl Invitation {
     }
 
     /// Retransmits a predecessor's 200 for what is left of 64·T1. Gives whether nothing is left.
-    pub fn resume_ok(&mut self, cx: &mut Scope, OkAgain { bytes, lasted, at }: OkAgain) -> bool {
+    pub fn resume_ok(
+        &mut self,
+        cx: &mut CallContext,
+        UnacknowledgedOk { bytes, lasted, at }: UnacknowledgedOk,
+    ) -> bool {
         self.state = State::Answered(Answer2xx::resume(
             cx.now(),
             cx.times(),
@@ -247,7 +262,7 @@ impl Invitation {
     }
 
     /// The INVITE was retransmitted: the last response is sent again.
-    pub fn repeat(&mut self, cx: &mut Scope) {
+    pub fn repeat(&mut self, cx: &mut CallContext) {
         if matches!(self.state, State::New(_)) && cx.is_trying() {
             // A new owner does not know the last response sent; 100 is always correct.
             return self.send_provisional(cx, 100);
@@ -257,7 +272,7 @@ impl Invitation {
     }
 
     /// Takes an ACK. Gives whether it is the first for the 200.
-    pub fn acknowledge(&mut self, cx: &mut Scope) -> bool {
+    pub fn acknowledge(&mut self, cx: &mut CallContext) -> bool {
         if matches!(self.state, State::Answered(_)) {
             self.state = State::Acknowledged;
             return true;
@@ -268,8 +283,8 @@ impl Invitation {
     }
 
     /// The flow for responses.
-    pub fn response_flow(&self, identity: &Identity) -> Flow {
-        identity.response_flow(Side::Ingress, &self.invite.view(), self.flow)
+    pub fn response_flow(&self, profile: &CallProfile) -> Flow {
+        profile.response_flow(Side::Ingress, &self.invite.view(), self.flow)
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
@@ -287,7 +302,7 @@ impl Invitation {
     }
 
     /// Fires the timers. Gives whether the wait for the ACK of the 200 has timed out.
-    pub fn handle_timeout(&mut self, cx: &mut Scope) -> bool {
+    pub fn handle_timeout(&mut self, cx: &mut CallContext) -> bool {
         self.server.handle_timeout(cx.now());
         self.pump(cx);
         let State::Answered(ok) = &mut self.state else {
@@ -302,13 +317,13 @@ impl Invitation {
         self.expires_at.take_if(|at| *at <= now).is_some() && !self.is_cancelled
     }
 
-    fn pump(&mut self, cx: &mut Scope) {
+    fn pump(&mut self, cx: &mut CallContext) {
         while let Some(output) = self.server.poll_output() {
             match output {
                 Tx::Send(bytes) => cx.send(self.response_flow(cx), bytes),
                 Tx::TimedOut(_) | Tx::Acknowledged | Tx::Terminated => {
                     self.state = match std::mem::replace(&mut self.state, State::Proceeding) {
-                        State::Refusing(verdict) => State::Refused(verdict),
+                        State::Refusing(failure) => State::Refused(failure),
                         other => other,
                     };
                 }

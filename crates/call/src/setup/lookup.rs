@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use record::{Admit, Change};
 
+use crate::base::call_context::{CallContext, Waiting};
 use crate::base::io::{Arrival, Findings};
-use crate::base::scope::{Scope, Waiting};
 use crate::setup::verification;
 
 /// The wait for the results and for the admission, which end in either order.
@@ -37,7 +37,7 @@ impl Lookup {
     }
 
     /// Proposes the results once both are there, and writes them into `admit`. Returns whether it did.
-    pub fn propose(&self, cx: &mut Scope, admit: &mut Arc<Admit>) -> bool {
+    pub fn propose(&self, cx: &mut CallContext, admit: &mut Arc<Admit>) -> bool {
         if self.arrival.findings.is_pending || !cx.is_trying() {
             return false;
         }

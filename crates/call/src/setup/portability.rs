@@ -25,9 +25,9 @@ pub fn number_queries(context: &Context, wall: WallTime, arrival: &Arrival) -> V
     } else {
         settings(resources, party)
     };
-    let ruled = header_rules::received(rules, &message);
-    let ruled = ruled.as_ref().map(sip::OwnedMessage::view);
-    let message = ruled.as_ref().unwrap_or(&message);
+    let rewritten = header_rules::received(rules, &message);
+    let rewritten = rewritten.as_ref().map(sip::OwnedMessage::view);
+    let message = rewritten.as_ref().unwrap_or(&message);
     let caller = priced_caller(context, message, party);
     let routing = Routing {
         caller: &caller,

@@ -10,16 +10,16 @@ use trunk::Transport;
 
 use super::replaces::Replaces;
 use super::{Transferring, is_committing, session};
+use crate::base::call_context::Waiting;
 use crate::base::hangup::Hangup;
-use crate::base::scope::Waiting;
 use crate::dialogs::exchange::pump_ok;
 use crate::dialogs::leg::Leg;
 use crate::media::Described;
 use crate::wire::description::described;
+use crate::wire::party_assertion::PartyAssertion;
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 use crate::wire::route;
-use crate::wire::voucher::Voucher;
 
 /// The 200 to an INVITE with Replaces, until its ACK.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl Transferring<'_> {
     /// Takes an INVITE outside a dialog if it replaces a leg of this call.
     pub(super) fn receive_invite(&mut self, invite: &OwnedMessage, flow: Flow) -> bool {
         let view = invite.view();
-        let Some(voucher) = Voucher::read(self.cx.secret(), &view) else {
+        let Some(assertion) = PartyAssertion::read(self.cx.secret(), &view) else {
             return false;
         };
         if super::replaced_call(&view) != Some(self.cx.id()) {
@@ -53,28 +53,28 @@ impl Transferring<'_> {
             if !is_committing(self.cx) {
                 self.send_ok(side, &view, flow);
             }
-        } else if self.wait_for_answer(invite, flow, &voucher) {
+        } else if self.wait_for_answer(invite, flow, &assertion) {
             // The callee still rings.
         } else if is_early && flow.transport == Transport::Udp {
             // Its retransmission is served.
-        } else if let Some(proof) = voucher.proof {
+        } else if let Some(proof) = assertion.proof {
             let waiting = Waiting::Transfer(Some(Box::new((invite.clone(), flow))));
             self.cx.propose(Change::Proof(proof), waiting);
         } else {
-            self.replace(invite, flow, &voucher);
+            self.replace(invite, flow, &assertion);
         }
         true
     }
 
     /// The digest of an INVITE with Replaces was counted, or had been used before.
     pub(super) fn proof_applied(&mut self, invite: &OwnedMessage, flow: Flow, is_replayed: bool) {
-        match Voucher::read(self.cx.secret(), &invite.view()) {
+        match PartyAssertion::read(self.cx.secret(), &invite.view()) {
             _ if self.leg_made_by(&invite.view()).is_some() => {}
-            Some(voucher) if !is_replayed => self.replace(invite, flow, &voucher),
+            Some(assertion) if !is_replayed => self.replace(invite, flow, &assertion),
             _ => self.cx.refuse(
                 invite,
                 flow,
-                &Answer::new(403, "these credentials were used before"),
+                &LocalResponse::new(403, "these credentials were used before"),
             ),
         }
     }
@@ -91,9 +91,14 @@ impl Transferring<'_> {
         self.dialogs.legs().iter().find(is_match).map(Leg::side)
     }
 
-    pub(super) fn replace(&mut self, invite: &OwnedMessage, flow: Flow, voucher: &Voucher) {
-        if let Err(answer) = self.try_replace(invite, flow, voucher) {
-            self.cx.refuse(invite, flow, &answer);
+    pub(super) fn replace(
+        &mut self,
+        invite: &OwnedMessage,
+        flow: Flow,
+        assertion: &PartyAssertion,
+    ) {
+        if let Err(refusal) = self.try_replace(invite, flow, assertion) {
+            self.cx.refuse(invite, flow, &refusal);
         }
     }
 
@@ -101,10 +106,10 @@ impl Transferring<'_> {
         &mut self,
         invite: &OwnedMessage,
         flow: Flow,
-        voucher: &Voucher,
-    ) -> Result<(), Answer> {
+        assertion: &PartyAssertion,
+    ) -> Result<(), LocalResponse> {
         let view = invite.view();
-        let side = self.replaced_side(&view, voucher)?;
+        let side = self.replaced_side(&view, assertion)?;
         self.check_replaceable(side, None)?;
         let transferred = match view.from_tag() {
             Ok(Some(tag)) if flow.is_internal() => route::call_of_tag(tag),
@@ -124,7 +129,7 @@ impl Transferring<'_> {
         let number = self.state.legs_added + 1;
         let added = AddedLeg {
             number,
-            party: (!flow.is_internal()).then(|| voucher.party.clone()),
+            party: (!flow.is_internal()).then(|| assertion.party.clone()),
         };
         let remaining = self.media.theirs(side.other());
         let is_secured = self.media.is_secured(self.cx, side.other());
@@ -132,10 +137,10 @@ impl Transferring<'_> {
             (side, own_flow),
             added.clone(),
             flow.is_confidential(),
-            |media, identity| {
+            |media, profile| {
                 let answer =
-                    session::answer(media, identity, side, &theirs, (&remaining, is_secured));
-                answer.map(|answer| (answer, identity.dialog_settings(side)))
+                    session::answer(media, profile, side, &theirs, (&remaining, is_secured));
+                answer.map(|answer| (answer, profile.dialog_settings(side)))
             },
         )?;
         let tag = route::tag(
@@ -155,7 +160,7 @@ impl Transferring<'_> {
         dialog.responded(self.cx.now(), Method::Invite, 200, true);
         let link = transferred.map(|(call, _)| Link {
             call,
-            depth: voucher.depth,
+            depth: assertion.depth,
         });
         let leg = Leg::new(side, dialog, own_flow);
         self.state.legs_added = number;
@@ -174,13 +179,13 @@ impl Transferring<'_> {
     pub(super) fn replaced_side(
         &self,
         request: &Message<'_>,
-        voucher: &Voucher,
-    ) -> Result<Side, Answer> {
+        assertion: &PartyAssertion,
+    ) -> Result<Side, LocalResponse> {
         let replaces = Replaces::of(request)
-            .ok_or_else(|| Answer::new(400, "exactly one Replaces is needed"))?;
-        let is_sender = |side| self.is_sender(side, voucher);
+            .ok_or_else(|| LocalResponse::new(400, "exactly one Replaces is needed"))?;
+        let is_sender = |side| self.is_sender(side, assertion);
         let is_named = |side: &Side| match self.dialogs.legs().get(*side) {
-            Some(_) if voucher.names_call_only => is_sender(*side),
+            Some(_) if assertion.names_call_only => is_sender(*side),
             Some(leg) => replaces.names(leg.dialog().state()),
             None => false,
         };
@@ -191,11 +196,11 @@ impl Transferring<'_> {
                 .iter()
                 .filter_map(|former| self.dialogs.legs().by_id(former.leg()))
                 .any(|leg| replaces.names(leg.dialog().state()));
-            return Err(Answer::new(if has_ended { 603 } else { 481 }, ""));
+            return Err(LocalResponse::new(if has_ended { 603 } else { 481 }, ""));
         };
 
         if !is_sender(side) {
-            return Err(Answer::new(
+            return Err(LocalResponse::new(
                 403,
                 "transfer: only its own trunk or gateway may replace a dialog",
             ));
@@ -206,20 +211,20 @@ impl Transferring<'_> {
             .get(side)
             .is_some_and(|leg| leg.dialog().is_ended());
         if has_ended || self.cx.has_ended() {
-            return Err(Answer::new(603, ""));
+            return Err(LocalResponse::new(603, ""));
         }
         if replaces.is_early_only() {
-            Err(Answer::new(486, ""))
+            Err(LocalResponse::new(486, ""))
         } else {
             Ok(side)
         }
     }
 
     /// Whether a request comes from the trunk or gateway of a side.
-    pub(super) fn is_sender(&self, side: Side, voucher: &Voucher) -> bool {
+    pub(super) fn is_sender(&self, side: Side, assertion: &PartyAssertion) -> bool {
         let party = self.cx.party_of(side);
         party.is_some_and(|party| {
-            party.name() == voucher.party.name() && party.trunk() == voucher.party.trunk()
+            party.name() == assertion.party.name() && party.trunk() == assertion.party.trunk()
         })
     }
 

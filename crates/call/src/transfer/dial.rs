@@ -7,21 +7,21 @@ use record::{AddedLeg, CdrEvent, Dialling, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage, Writer};
 use trunk::{Chosen, Party, PartyResource, TargetSpec};
 
-use super::dialer::{Dialer, Dialled};
+use super::internal_invite::{InternalInvite, InviteResult};
 use super::replaces::Replaces;
 use super::{Transferring, is_committing, session};
 use crate::base::hangup::Hangup;
-use crate::base::identity::Identity;
 use crate::base::io::RelayChange;
 use crate::base::order::{Order, Target};
+use crate::base::profile::CallProfile;
 use crate::dialogs::leg::Leg;
 use crate::dialogs::message::invite_sent;
 use crate::media::security::SdpRole;
 use crate::media::{Described, playback};
 use crate::wire::description::described;
+use crate::wire::party_assertion::PartyAssertion;
 use crate::wire::reject;
-use crate::wire::reject::Answer;
-use crate::wire::voucher::Voucher;
+use crate::wire::reject::LocalResponse;
 use crate::wire::{placing, route};
 
 /// The content of an internal INVITE.
@@ -72,7 +72,7 @@ impl Transferring<'_> {
         Order { side, target }: &Order,
         transferor: Option<&Party>,
         is_restricted: bool,
-    ) -> Result<(), Answer> {
+    ) -> Result<(), LocalResponse> {
         let destination = match target {
             Target::Number(number) => Destination {
                 user: trunk::escaped(number).into_owned(),
@@ -88,9 +88,9 @@ impl Transferring<'_> {
                 }
             }
         };
-        if let Err(answer) = self.dial(*side, transferor, &destination) {
+        if let Err(refusal) = self.dial(*side, transferor, &destination) {
             self.cx.note(CdrEvent::TransferRefused);
-            return Err(answer);
+            return Err(refusal);
         }
         self.commit();
         Ok(())
@@ -118,7 +118,7 @@ impl Transferring<'_> {
         side: Side,
         transferor: Option<&Party>,
         to: &Destination,
-    ) -> Result<(), Answer> {
+    ) -> Result<(), LocalResponse> {
         let party = self.check_replaceable(side, transferor)?;
         let context = self.cx.context();
         let replaced = to
@@ -127,13 +127,13 @@ impl Transferring<'_> {
             .and_then(Replaces::parse)
             .and_then(|replaces| replaces.call());
         if replaced == Some(self.cx.id()) {
-            return Err(Answer::new(
+            return Err(LocalResponse::new(
                 403,
                 "transfer: a call can't be transferred to itself",
             ));
         }
         if self.cx.transfers_before() >= DEPTH_MAX {
-            return Err(Answer::new(
+            return Err(LocalResponse::new(
                 403,
                 format!("transfer: at most {DEPTH_MAX} in a row"),
             ));
@@ -142,7 +142,7 @@ impl Transferring<'_> {
             self.check_pause(side, other)?;
         } else {
             if PartyResource::find(&context.resources, &party).is_none() {
-                return Err(Answer::new(
+                return Err(LocalResponse::new(
                     403,
                     format!("transfer: {} has been deleted", party.name()),
                 ));
@@ -174,7 +174,7 @@ impl Transferring<'_> {
         let flow = self
             .cx
             .internal_flow()
-            .ok_or_else(|| Answer::new(500, ""))?;
+            .ok_or_else(|| LocalResponse::new(500, ""))?;
         let offer = self.for_new_leg(
             (side, flow),
             AddedLeg {
@@ -182,11 +182,11 @@ impl Transferring<'_> {
                 party: None,
             },
             is_secure,
-            |media, identity| media.describe(identity, side, &remaining, SdpRole::Offer),
+            |media, profile| media.describe(profile, side, &remaining, SdpRole::Offer),
         )?;
         let invite = write_invite(self.cx, (side, number), party, to, &offer);
-        let dialer = invite.and_then(|invite| {
-            Dialer::new(
+        let internal_invite = invite.and_then(|invite| {
+            InternalInvite::new(
                 Dialling {
                     side,
                     number,
@@ -196,34 +196,36 @@ impl Transferring<'_> {
                 self.cx,
             )
         });
-        self.state.dialer =
-            Some(dialer.ok_or_else(|| Answer::new(400, "transfer: the target can't be called"))?);
+        self.state.internal_invite = Some(
+            internal_invite
+                .ok_or_else(|| LocalResponse::new(400, "transfer: the target can't be called"))?,
+        );
         self.state.legs_added = number;
         Ok(())
     }
 
-    pub(super) fn drive_dialer(&mut self) -> Option<Hangup> {
-        let dialer = self.state.dialer.as_mut()?;
-        let dialling = dialer.record();
-        let is_new = dialer.is_new();
-        let dialled = dialer.drive(self.cx);
+    pub(super) fn drive_internal_invite(&mut self) -> Option<Hangup> {
+        let internal_invite = self.state.internal_invite.as_mut()?;
+        let dialling = internal_invite.record();
+        let is_new = internal_invite.is_new();
+        let result = internal_invite.drive(self.cx);
         if is_new {
             self.ringback(dialling.side.other(), Some(dialling.number));
         }
-        let dialled = dialled?;
-        self.state.dialer = None;
+        let result = result?;
+        self.state.internal_invite = None;
         self.ringback(dialling.side.other(), None);
-        let status = match dialled {
-            Dialled::Answered(ok)
+        let status = match result {
+            InviteResult::Answered(ok)
                 if self.cx.is_answered() && self.join(&dialling, &ok).is_some() =>
             {
                 return None;
             }
-            Dialled::Answered(ok) => {
+            InviteResult::Answered(ok) => {
                 self.dismiss(&ok.view());
                 488
             }
-            Dialled::Redirected(user) => {
+            InviteResult::Redirected(user) => {
                 match self.dial(
                     dialling.side,
                     None,
@@ -235,7 +237,7 @@ impl Transferring<'_> {
                     Ok(()) => {
                         if dialling.has_left {
                             self.state
-                                .dialer
+                                .internal_invite
                                 .as_mut()
                                 .expect("it was just made")
                                 .transferor_left();
@@ -243,10 +245,10 @@ impl Transferring<'_> {
                         self.commit();
                         return None;
                     }
-                    Err(answer) => answer.status,
+                    Err(refusal) => refusal.status,
                 }
             }
-            Dialled::Failed(status) => status,
+            InviteResult::Failed(status) => status,
         };
         self.report(status);
         self.cx.note(CdrEvent::TransferFailed);
@@ -300,7 +302,7 @@ impl Transferring<'_> {
     }
 
     /// Takes a response to an internal INVITE of this call.
-    pub(super) fn receive_dialled(&mut self, response: &OwnedMessage) -> bool {
+    pub(super) fn receive_invite_response(&mut self, response: &OwnedMessage) -> bool {
         let view = response.view();
         let via_branch = view.top_via().ok().and_then(|via| via.branch);
         let is_our_branch =
@@ -314,12 +316,12 @@ impl Transferring<'_> {
         );
         match self
             .state
-            .dialer
+            .internal_invite
             .as_mut()
-            .filter(|dialer| dialer.has_call_id(&view))
+            .filter(|internal_invite| internal_invite.has_call_id(&view))
         {
-            Some(dialer) => {
-                dialer.receive(self.cx, response);
+            Some(internal_invite) => {
+                internal_invite.receive(self.cx, response);
                 if matches!(view.status(), Some(101..200)) {
                     self.report(180);
                 }
@@ -352,11 +354,11 @@ impl Transferring<'_> {
             .dismiss(self.cx, self.media, None, response, flow);
     }
 
-    pub(super) fn cancel_dialer(&mut self) {
-        let Some(dialer) = self.state.dialer.as_mut() else {
+    pub(super) fn cancel_internal_invite(&mut self) {
+        let Some(internal_invite) = self.state.internal_invite.as_mut() else {
             return;
         };
-        dialer.cancel(self.cx);
+        internal_invite.cancel(self.cx);
         self.report(487);
     }
 
@@ -387,33 +389,33 @@ impl Transferring<'_> {
 }
 
 /// The number of the leg that leaves. The leg of an earlier transfer has none, so the trunk's own stands for it.
-fn transferor_number(identity: &Identity, side: Side, transferor: &Party) -> String {
-    let resources = identity.resources();
+fn transferor_number(profile: &CallProfile, side: Side, transferor: &Party) -> String {
+    let resources = profile.resources();
     match transferor
         .trunk()
         .and_then(|name| resources.trunks.get(name))
     {
-        Some(trunk) if identity.is_internal(side) && !identity.is_placed() => {
+        Some(trunk) if profile.is_internal(side) && !profile.is_placed() => {
             resources.default_caller_id(trunk).into_owned()
         }
-        _ => identity.number(side).to_owned(),
+        _ => profile.number(side).to_owned(),
     }
 }
 
 fn write_invite(
-    identity: &Identity,
+    profile: &CallProfile,
     (side, number): (Side, u16),
     party: Party,
     to: &Destination,
     offer: &[u8],
 ) -> Option<Bytes> {
-    let domain = &identity.context().domain;
-    let own = &transferor_number(identity, side, &party);
-    let is_withheld = identity.is_withheld() && side == Side::Egress;
-    let transferee = Some(identity.number(side.other()))
-        .filter(|number| !is_withheld && number.starts_with('+'));
+    let domain = &profile.context().domain;
+    let own = &transferor_number(profile, side, &party);
+    let is_withheld = profile.is_withheld() && side == Side::Egress;
+    let transferee =
+        Some(profile.number(side.other())).filter(|number| !is_withheld && number.starts_with('+'));
     // Both targets of a placed call see its caller ID, and it is nobody's diversion.
-    let transferee = if identity.is_placed() {
+    let transferee = if profile.is_placed() {
         None
     } else {
         transferee
@@ -436,13 +438,13 @@ fn write_invite(
     let uri = format!("sip:{user}@{domain}");
     let from = address(transferee.unwrap_or(own));
     let tag = route::tag(
-        identity.secret(),
-        identity.id(),
+        profile.secret(),
+        profile.id(),
         side,
         &[b"added", &number.to_be_bytes()],
     );
     let mut out = Vec::with_capacity(1024);
-    let mut writer = begin_request(&mut out, identity, (Method::Invite, number.into()), &uri)?;
+    let mut writer = begin_request(&mut out, profile, (Method::Invite, number.into()), &uri)?;
     let to_address = to
         .name()
         .map_or_else(|| format!("<{uri}>"), |name| address(&name));
@@ -453,8 +455,8 @@ fn write_invite(
     if is_withheld {
         writer.header(Name::Privacy, &[b"id"]);
     }
-    if own.starts_with('+') && !identity.is_placed() {
-        let privacy: &[u8] = if identity.is_withheld() && side == Side::Ingress {
+    if own.starts_with('+') && !profile.is_placed() {
+        let privacy: &[u8] = if profile.is_withheld() && side == Side::Ingress {
             b";privacy=full"
         } else {
             b""
@@ -480,16 +482,16 @@ fn write_invite(
             .extend(placing::target_line(spec, *is_restricted).into_bytes());
     }
     writer.body(b"application/sdp", offer);
-    let depth = identity.transfers_before() + 1;
+    let depth = profile.transfers_before() + 1;
     let shows_transferee = transferee.is_some();
-    let voucher = Voucher {
+    let assertion = PartyAssertion {
         depth,
         shows_transferee,
         names_call_only: to.names_call_only,
-        ..Voucher::new(party, None)
+        ..PartyAssertion::new(party, None)
     };
-    let invite = voucher.attach(
-        identity.secret(),
+    let invite = assertion.attach(
+        profile.secret(),
         &Message::parse(&out, Framing::Datagram).ok()?,
     )?;
     Some(invite.bytes().clone())
@@ -498,16 +500,16 @@ fn write_invite(
 /// Writes an internal request outside a dialog, up to its From and To. Method and number make it unique in the call.
 pub(super) fn begin_request<'o>(
     out: &'o mut Vec<u8>,
-    identity: &Identity,
+    profile: &CallProfile,
     (method, number): (Method<'_>, u64),
     uri: &str,
 ) -> Option<Writer<'o>> {
-    let flow = identity.internal_flow()?;
-    let branch = branch(identity, method, number);
+    let flow = profile.internal_flow()?;
+    let branch = branch(profile, method, number);
     let mut writer = Writer::request(out, method, uri.as_bytes());
-    identity.push_via(writer.buffer(), Side::Ingress, &flow, &branch);
-    identity.push_contact(writer.buffer(), Side::Ingress, &flow, false);
-    let call_id = format!("{:032x}", identity.context().secret.digest(&[&branch]));
+    profile.push_via(writer.buffer(), Side::Ingress, &flow, &branch);
+    profile.push_contact(writer.buffer(), Side::Ingress, &flow, false);
+    let call_id = format!("{:032x}", profile.context().secret.digest(&[&branch]));
     writer
         .number(Name::MaxForwards, 70)
         .header(Name::CallId, &[call_id.as_bytes()])
@@ -515,14 +517,14 @@ pub(super) fn begin_request<'o>(
     Some(writer)
 }
 
-pub(super) fn branch(identity: &Identity, method: Method<'_>, number: u64) -> route::Branch {
+pub(super) fn branch(profile: &CallProfile, method: Method<'_>, number: u64) -> route::Branch {
     let parts = [
         b"internal",
         method.as_bytes(),
-        &identity.seed().to_be_bytes(),
+        &profile.seed().to_be_bytes(),
         &number.to_be_bytes(),
     ];
-    route::branch(identity.secret(), identity.id(), &parts)
+    route::branch(profile.secret(), profile.id(), &parts)
 }
 
 /// Each transfer in a row adds a call, with its relay, to the media path.

@@ -1,6 +1,6 @@
 //! A leg that was replaced. It gets the last NOTIFY and a BYE, unless its peer sends one first.
 
-use crate::dialogs::outbound::Outbound;
+use crate::dialogs::standalone_request::StandaloneRequest;
 use std::time::Duration;
 
 use dialog::CSEQ_BLOCK;
@@ -10,9 +10,9 @@ use sip::{Message, Method};
 use trunk::Party;
 
 use super::notifier::Notifier;
-use crate::base::identity::Identity;
-use crate::base::scope::Scope;
-use crate::dialogs::exchange::Sent;
+use crate::base::call_context::CallContext;
+use crate::base::profile::CallProfile;
+use crate::dialogs::exchange::SentRequest;
 use crate::dialogs::leg::{Leg, LegId, Legs};
 use crate::dialogs::message::Request;
 use crate::media::Described;
@@ -37,7 +37,7 @@ enum State {
     Waiting(Instant),
     /// BYE is sent at the next call of `drive`.
     Due,
-    Closing(Box<Outbound>),
+    Closing(Box<StandaloneRequest>),
     /// Retransmitted requests are answered until then.
     Closed(Instant),
 }
@@ -71,7 +71,7 @@ impl Former {
         }
     }
 
-    pub fn restore(cx: &Scope, legs: &mut Legs, record: &FormerLeg) -> Former {
+    pub fn restore(cx: &CallContext, legs: &mut Legs, record: &FormerLeg) -> Former {
         let mut leg = Leg::restore(cx, record.side, &record.leg, Duration::ZERO);
         if record.has_left {
             leg.dialog_mut().end();
@@ -114,7 +114,7 @@ impl Former {
     }
 
     /// The NOTIFYs and the BYE in progress.
-    pub fn requests(&self) -> impl Iterator<Item = &Sent> + Clone {
+    pub fn requests(&self) -> impl Iterator<Item = &SentRequest> + Clone {
         let bye = match &self.state {
             State::Closing(bye) => Some(bye.sent()),
             _ => None,
@@ -138,7 +138,7 @@ impl Former {
             .min()
     }
 
-    pub fn drive(&mut self, cx: &mut Scope, legs: &mut Legs) {
+    pub fn drive(&mut self, cx: &mut CallContext, legs: &mut Legs) {
         let Some(leg) = legs.by_id_mut(self.leg) else {
             return;
         };
@@ -162,7 +162,7 @@ impl Former {
                         extra: b"Reason: SIP;cause=200;text=\"transferred\"\r\n",
                         body: None,
                     };
-                    let mut bye = Outbound::new(leg.start_request(cx, &bye));
+                    let mut bye = StandaloneRequest::new(leg.start_request(cx, &bye));
                     bye.drive(cx);
                     State::Closing(Box::new(bye))
                 }
@@ -189,14 +189,14 @@ impl Former {
     /// The status for a request, if it belongs to this leg.
     pub fn receive_request(
         &mut self,
-        identity: &Identity,
+        profile: &CallProfile,
         legs: &mut Legs,
         request: &Message<'_>,
         flow: Flow,
     ) -> Option<u16> {
         let leg = legs.by_id_mut(self.leg)?;
         let is_party = |party| {
-            identity.context().resources.admits(
+            profile.context().resources.admits(
                 party,
                 flow.remote,
                 flow.transport,

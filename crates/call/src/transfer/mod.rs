@@ -11,8 +11,8 @@
 
 mod accept;
 mod dial;
-mod dialer;
 mod former;
+mod internal_invite;
 mod notifier;
 mod pass;
 mod refer;
@@ -22,8 +22,8 @@ mod session;
 mod swap;
 
 use accept::Acceptance;
-use dialer::Dialer;
 use former::Former;
+use internal_invite::InternalInvite;
 use machine::Instant;
 use machine::museum::planted;
 use notifier::Notifier;
@@ -33,14 +33,14 @@ use ringing::WaitingJoin;
 use sip::{Message, Method, OwnedMessage};
 use swap::Stale;
 
+use crate::base::call_context::{CallContext, Waiting};
 use crate::base::hangup::Hangup;
-use crate::base::scope::{Scope, Waiting};
 use crate::dialogs::Dialogs;
-use crate::dialogs::exchange::{Kind, Sent};
+use crate::dialogs::exchange::{Kind, SentRequest};
 use crate::dialogs::leg::Leg;
 use crate::media::Media;
-use crate::wire::reject::Answer;
-use crate::wire::voucher::VOUCHER;
+use crate::wire::party_assertion::PARTY_HEADER;
+use crate::wire::reject::LocalResponse;
 
 pub use replaces::{has_valid_replaces, replaced_call, takes_replaces};
 
@@ -56,7 +56,7 @@ pub(crate) struct Transfers {
     /// The exchanges of REFERs that are passed on after a commit.
     passing: Vec<u32>,
     query: Option<Query>,
-    dialer: Option<Dialer>,
+    internal_invite: Option<InternalInvite>,
     /// The subscriptions of the two present legs.
     notifiers: Vec<Notifier>,
     acceptance: Option<Acceptance>,
@@ -73,12 +73,14 @@ pub(crate) struct Transfers {
 
 impl Transfers {
     /// The next deadline. There is none while a commit is awaited.
-    pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
+    pub fn poll_timeout(&self, cx: &CallContext) -> Option<Instant> {
         if is_committing(cx) {
             return None;
         }
         let deadlines = [
-            self.dialer.as_ref().and_then(Dialer::poll_timeout),
+            self.internal_invite
+                .as_ref()
+                .and_then(InternalInvite::poll_timeout),
             self.query.as_ref().and_then(Query::poll_timeout),
             self.acceptance.as_ref().and_then(Acceptance::poll_timeout),
             self.waiting_join.as_ref().map(WaitingJoin::poll_timeout),
@@ -101,7 +103,7 @@ impl Transfers {
     }
 
     /// The in-dialog requests in progress, on present and former legs.
-    pub fn requests(&self) -> impl Iterator<Item = &Sent> + Clone {
+    pub fn requests(&self) -> impl Iterator<Item = &SentRequest> + Clone {
         let former = self.former.iter().flat_map(Former::requests);
         self.notifiers
             .iter()
@@ -111,13 +113,13 @@ impl Transfers {
 
     /// Whether a request still waits for its response, so that a call which has ended must stay.
     pub fn is_busy(&self) -> bool {
-        self.dialer.is_some()
+        self.internal_invite.is_some()
             || !self.notifiers.is_empty()
             || self.former.iter().any(|former| !former.is_closed())
     }
 }
 
-fn is_committing(cx: &Scope) -> bool {
+fn is_committing(cx: &CallContext) -> bool {
     cx.waiting()
         .any(|waiting| matches!(waiting, Waiting::Transfer(_)))
 }
@@ -128,7 +130,7 @@ const HELD_MAX: usize = 8;
 /// The transfer state with the parts of the call that a transfer changes.
 pub(crate) struct Transferring<'a> {
     pub state: &'a mut Transfers,
-    pub cx: &'a mut Scope,
+    pub cx: &'a mut CallContext,
     pub media: &'a mut Media,
     pub dialogs: &'a mut Dialogs,
     /// Whether an IVR has the call.
@@ -149,7 +151,9 @@ impl Transferring<'_> {
         if is_committing(self.cx) {
             return None;
         }
-        let hangup = self.drive_dialer().or_else(|| self.drive_acceptance());
+        let hangup = self
+            .drive_internal_invite()
+            .or_else(|| self.drive_acceptance());
         if is_committing(self.cx) {
             return hangup;
         }
@@ -229,7 +233,8 @@ impl Transferring<'_> {
                 return true;
             }
         }
-        flow.is_internal() && (self.receive_query_response(&view) || self.receive_dialled(message))
+        flow.is_internal()
+            && (self.receive_query_response(&view) || self.receive_invite_response(message))
     }
 
     /// Takes a request that neither of the present legs owns.
@@ -251,13 +256,13 @@ impl Transferring<'_> {
         let status = match self.state.former.iter_mut().find_map(of_former) {
             Some(status) => status,
             None if !flow.is_internal() => return false,
-            None if view.find(VOUCHER).is_some() => return self.answer_query(message, flow),
+            None if view.find(PARTY_HEADER).is_some() => return self.answer_query(message, flow),
             // The called side's dialog may be confirmed before this side's. The request is retransmitted.
             None if self
                 .state
-                .dialer
+                .internal_invite
                 .as_ref()
-                .is_some_and(|dialer| dialer.has_call_id(&view)) =>
+                .is_some_and(|internal_invite| internal_invite.has_call_id(&view)) =>
             {
                 return true;
             }
@@ -265,7 +270,8 @@ impl Transferring<'_> {
             None if !self.dialogs.legs().is_bridged() => return false,
             None => 481,
         };
-        self.cx.refuse(message, flow, &Answer::new(status, ""));
+        self.cx
+            .refuse(message, flow, &LocalResponse::new(status, ""));
         true
     }
 
@@ -280,13 +286,15 @@ impl Transferring<'_> {
 
     /// The peer of a side has left. Gives whether it is the transferor of a running transfer, which goes on without it.
     pub fn transferor_leaves(&mut self, side: Side) -> bool {
-        let dialer = self
+        let internal_invite = self
             .state
-            .dialer
+            .internal_invite
             .as_mut()
-            .filter(|dialer| dialer.side() == side && self.cx.is_answered());
-        let Some(dialer) = dialer else { return false };
-        dialer.transferor_left();
+            .filter(|internal_invite| internal_invite.side() == side && self.cx.is_answered());
+        let Some(internal_invite) = internal_invite else {
+            return false;
+        };
+        internal_invite.transferor_left();
         self.cx.set_bye_reason(Vec::new());
         if let Some(leg) = self.dialogs.legs_mut().get_mut(side) {
             leg.dialog_mut().end();
@@ -298,7 +306,7 @@ impl Transferring<'_> {
     /// The call ends: the running transfer is cancelled, and former legs get their BYE now.
     pub fn abort(&mut self) {
         self.state.query = None;
-        self.cancel_dialer();
+        self.cancel_internal_invite();
         for former in &mut self.state.former {
             former.close_soon();
         }
@@ -329,7 +337,7 @@ impl Transferring<'_> {
         TransferRecord {
             legs_added: state.legs_added,
             last_refer: state.last_refer,
-            dialling: state.dialer.as_ref().map(Dialer::record),
+            dialling: state.internal_invite.as_ref().map(InternalInvite::record),
             subscriptions: state.notifiers.iter().map(Notifier::record).collect(),
             ingress: cx.added(Side::Ingress).cloned(),
             egress: cx.added(Side::Egress).cloned(),
@@ -349,10 +357,10 @@ impl Transferring<'_> {
         *self.state = Transfers {
             legs_added: record.legs_added,
             last_refer: record.last_refer,
-            dialer: record
+            internal_invite: record
                 .dialling
                 .as_ref()
-                .and_then(|dialling| Dialer::new(dialling.clone(), cx)),
+                .and_then(|dialling| InternalInvite::new(dialling.clone(), cx)),
             notifiers: record
                 .subscriptions
                 .iter()
@@ -368,7 +376,7 @@ impl Transferring<'_> {
             ..Transfers::default()
         };
         if planted("transfer-forgotten") {
-            self.state.dialer = None;
+            self.state.internal_invite = None;
         }
         let left = record
             .dialling

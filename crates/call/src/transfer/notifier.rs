@@ -5,12 +5,12 @@ use machine::Instant;
 use record::{Side, Subscription};
 use sip::{Message, Method};
 
-use super::dialer::RINGS_MAX;
-use crate::base::scope::Scope;
-use crate::dialogs::exchange::Sent;
+use super::internal_invite::RINGS_MAX;
+use crate::base::call_context::CallContext;
+use crate::dialogs::exchange::SentRequest;
 use crate::dialogs::leg::Leg;
 use crate::dialogs::message::Request;
-use crate::dialogs::outbound::Outbound;
+use crate::dialogs::standalone_request::StandaloneRequest;
 
 /// One subscription. It has one NOTIFY in progress at a time, so that they arrive in order.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(super) struct Notifier {
 enum State {
     /// The peer has this status; 0 before the first NOTIFY.
     Reported(u16),
-    Reporting(u16, Box<Outbound>),
+    Reporting(u16, Box<StandaloneRequest>),
     Over,
 }
 
@@ -55,7 +55,7 @@ impl Notifier {
     }
 
     /// The NOTIFY in progress.
-    pub fn request(&self) -> Option<&Sent> {
+    pub fn request(&self) -> Option<&SentRequest> {
         let State::Reporting(_, request) = &self.state else {
             return None;
         };
@@ -84,7 +84,7 @@ impl Notifier {
     }
 
     /// Sends what is due. A refused NOTIFY ends the subscription, but not the dialog (RFC 5057 §5.1).
-    pub fn drive(&mut self, cx: &mut Scope, leg: &mut Leg) {
+    pub fn drive(&mut self, cx: &mut CallContext, leg: &mut Leg) {
         if let State::Reporting(reported, request) = &mut self.state {
             self.state = match request.drive(cx) {
                 None => return,
@@ -120,7 +120,7 @@ impl Notifier {
             extra: extra.as_bytes(),
             body,
         };
-        let mut request = Outbound::new(leg.start_request(cx, &request));
+        let mut request = StandaloneRequest::new(leg.start_request(cx, &request));
         request.drive(cx);
         self.state = State::Reporting(status, Box::new(request));
     }

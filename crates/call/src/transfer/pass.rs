@@ -5,17 +5,17 @@ use machine::museum::planted;
 use record::{PassedRefer, Side};
 
 use super::Transferring;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 impl Transferring<'_> {
     /// Queues the REFER of an exchange for the other leg, if its sender may call the number.
-    pub(super) fn pass(&mut self, index: usize) -> Result<(), Answer> {
+    pub(super) fn pass(&mut self, index: usize) -> Result<(), LocalResponse> {
         let Some((.., number)) = self.dialogs.exchanges().request(index) else {
             return Ok(());
         };
         self.dialogs.refer_lines(self.cx, index)?;
         if planted("refer-passed-before-commit") {
-            self.dialogs.send_on(self.cx, self.media, index);
+            self.dialogs.relay_request(self.cx, self.media, index);
             return Ok(());
         }
         self.state.passing.push(number);
@@ -54,7 +54,7 @@ impl Transferring<'_> {
                     let received = refer.cseq().map_or(0, |(number, _)| number);
                     return self.propose_passed(from, received);
                 }
-                self.dialogs.send_on(self.cx, self.media, index);
+                self.dialogs.relay_request(self.cx, self.media, index);
             }
             self.state.passing.remove(0);
             is_unsent = false;

@@ -1,6 +1,6 @@
 //! A REFER arrives (RFC 3515 §2.4, RFC 4488): it is performed here or passed on.
 
-use crate::dialogs::outbound::Outbound;
+use crate::dialogs::standalone_request::StandaloneRequest;
 use bytes::Bytes;
 use machine::Instant;
 use record::{Flow, Side, Subscription};
@@ -12,12 +12,12 @@ use super::Transferring;
 use super::dial::{Destination, begin_request, branch};
 use super::notifier::Notifier;
 use super::replaces::Replaces;
-use crate::dialogs::exchange::{Reply, Sent};
+use crate::dialogs::exchange::{Reply, SentRequest};
 use crate::dialogs::refer::{is_refer_to, refer_to};
-use crate::wire::passage::header_lines;
-use crate::wire::reject::Answer;
+use crate::wire::header_filter::header_lines;
+use crate::wire::party_assertion::PartyAssertion;
+use crate::wire::reject::LocalResponse;
 use crate::wire::user::named;
-use crate::wire::voucher::Voucher;
 
 /// An internal OPTIONS that asks the call named in Replaces for the dialog of its other leg. A REFER with Replaces can be passed
 /// on only if both calls lead to the same peer.
@@ -25,7 +25,7 @@ use crate::wire::voucher::Voucher;
 pub(super) struct Query {
     /// The REFER's exchange.
     exchange: u32,
-    request: Outbound,
+    request: StandaloneRequest,
     refer_to: Bytes,
 }
 
@@ -38,12 +38,12 @@ impl Query {
 impl Transferring<'_> {
     /// Serves the REFER of an exchange.
     pub fn refer(&mut self, index: usize) {
-        if let Err(answer) = self.try_refer(index, false) {
-            self.dialogs.refuse(self.cx, index, &answer);
+        if let Err(refusal) = self.try_refer(index, false) {
+            self.dialogs.refuse(self.cx, index, &refusal);
         }
     }
 
-    fn try_refer(&mut self, index: usize, must_be_local: bool) -> Result<(), Answer> {
+    fn try_refer(&mut self, index: usize, must_be_local: bool) -> Result<(), LocalResponse> {
         let exchanges = self.dialogs.exchanges();
         let request = exchanges
             .get(index)
@@ -160,19 +160,25 @@ impl Transferring<'_> {
                 .is_some_and(|(own, far)| own != far)
     }
 
-    fn destination(&self, side: Side, refer: &Message<'_>) -> Result<Destination, Answer> {
+    fn destination(&self, side: Side, refer: &Message<'_>) -> Result<Destination, LocalResponse> {
         let address: NameAddr<'_> = refer_to(refer)?;
         let uri = address
             .parse_uri()
-            .map_err(|_| Answer::new(400, "Refer-To has no valid URI"))?;
+            .map_err(|_| LocalResponse::new(400, "Refer-To has no valid URI"))?;
         if !matches!(uri.scheme, Scheme::Sip | Scheme::Sips | Scheme::Tel) {
-            return Err(Answer::new(416, "Refer-To must be a sip, sips or tel URI"));
+            return Err(LocalResponse::new(
+                416,
+                "Refer-To must be a sip, sips or tel URI",
+            ));
         }
         if uri
             .param(b"method")
             .is_some_and(|method| method != b"INVITE")
         {
-            return Err(Answer::new(403, "Refer-To may ask for an INVITE only"));
+            return Err(LocalResponse::new(
+                403,
+                "Refer-To may ask for an INVITE only",
+            ));
         }
         let fields = uri.headers.unwrap_or_default().split(|byte| *byte == b'&');
         let named_replaces = |field: &&[u8]| {
@@ -189,19 +195,19 @@ impl Transferring<'_> {
             .as_deref()
             .is_some_and(|value| Replaces::parse(value).is_none())
         {
-            return Err(Answer::new(
+            return Err(LocalResponse::new(
                 400,
                 "Replaces needs a Call-ID, to-tag and from-tag",
             ));
         }
-        let passage = self.cx.passage(refer, side.other());
+        let filter = self.cx.header_filter(refer, side.other());
         let is_of_refer = |name: &[u8]| {
             ["Refer-Sub", "Event", "Expires", "Accept"]
                 .iter()
                 .any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
         };
         let mut lines = header_lines(refer, |header| {
-            passage.lets(header) && !is_refer_to(header) && !is_of_refer(header.name)
+            filter.allows(header) && !is_refer_to(header) && !is_of_refer(header.name)
         });
         for (name, value) in crate::wire::redirect::embedded(&uri).fields {
             let is_data = name.eq_ignore_ascii_case("User-to-User")
@@ -225,9 +231,9 @@ impl Transferring<'_> {
         (index, number): (usize, u32),
         side: Side,
         to: &Destination,
-    ) -> Result<(), Answer> {
+    ) -> Result<(), LocalResponse> {
         if !self.cx.party_serves(side.other(), Method::Refer) {
-            return Err(Answer::new(
+            return Err(LocalResponse::new(
                 405,
                 "transfer.mode: the other party is not served REFER",
             ));
@@ -241,14 +247,19 @@ impl Transferring<'_> {
             return self.pass(index);
         };
         if Replaces::parse(replaces).and_then(|replaces| replaces.call()) == Some(self.cx.id()) {
-            return Err(Answer::new(
+            return Err(LocalResponse::new(
                 403,
                 "transfer: a call can't be transferred to itself",
             ));
         }
         let request = match self.write_query(side, replaces) {
             Some(request) if self.state.query.is_none() => request,
-            _ => return Err(Answer::new(491, "transfer: another one is in progress")),
+            _ => {
+                return Err(LocalResponse::new(
+                    491,
+                    "transfer: another one is in progress",
+                ));
+            }
         };
         self.state.query = Some(Query {
             exchange: number,
@@ -258,12 +269,12 @@ impl Transferring<'_> {
         Ok(())
     }
 
-    fn write_query(&mut self, side: Side, replaces: &[u8]) -> Option<Outbound> {
+    fn write_query(&mut self, side: Side, replaces: &[u8]) -> Option<StandaloneRequest> {
         let number = self.cx.draw();
-        let identity = &*self.cx;
-        let uri = format!("sip:{}", identity.context().domain);
+        let profile = &*self.cx;
+        let uri = format!("sip:{}", profile.context().domain);
         let mut out = Vec::with_capacity(512);
-        let mut writer = begin_request(&mut out, identity, (Method::Options, number), &uri)?;
+        let mut writer = begin_request(&mut out, profile, (Method::Options, number), &uri)?;
         writer.header(Name::From, &[b"<", uri.as_bytes(), b">;tag=query"]);
         writer.header(
             Name::To,
@@ -278,20 +289,20 @@ impl Transferring<'_> {
             .named(b"Replaces", &[replaces])
             .named(PEER, &[self.peer(side.other())?.as_bytes()])
             .end();
-        let voucher = Voucher::new(identity.party_of(side)?.clone(), None);
-        let bytes = voucher
+        let assertion = PartyAssertion::new(profile.party_of(side)?.clone(), None);
+        let bytes = assertion
             .attach(
-                identity.secret(),
+                profile.secret(),
                 &Message::parse(&out, Framing::Datagram).ok()?,
             )?
             .bytes()
             .clone();
-        let flow = identity.internal_flow()?;
-        let branch = branch(identity, Method::Options, number);
+        let flow = profile.internal_flow()?;
+        let branch = branch(profile, Method::Options, number);
         let key = (Method::Options, 1, branch);
-        Some(Outbound::new(Sent::start(
-            identity.now(),
-            identity.times(),
+        Some(StandaloneRequest::new(SentRequest::start(
+            profile.now(),
+            profile.times(),
             (side, flow),
             key,
             bytes,
@@ -315,14 +326,14 @@ impl Transferring<'_> {
     /// Answers another call's [`Query`]: 200 with the Refer-To for the common peer, or 488 if there is none.
     pub(super) fn answer_query(&mut self, query: &OwnedMessage, flow: Flow) -> bool {
         let view = query.view();
-        let Some(voucher) = Voucher::read(self.cx.secret(), &view) else {
+        let Some(assertion) = PartyAssertion::read(self.cx.secret(), &view) else {
             return true;
         };
         // A ringing call has no dialog that the peer could replace, so the transfer is performed here.
-        let side = if self.names_ringing_call(&view, &voucher) {
-            Err(Answer::new(488, ""))
+        let side = if self.names_ringing_call(&view, &assertion) {
+            Err(LocalResponse::new(488, ""))
         } else {
-            self.replaced_side(&view, &voucher)
+            self.replaced_side(&view, &assertion)
         };
         let far = side.map(Side::other).and_then(|far| {
             let is_same_peer = self
@@ -330,7 +341,7 @@ impl Transferring<'_> {
                 .is_some_and(|peer| view.find(PEER) == Some(peer.as_bytes()));
             match self.dialogs.legs().get(far) {
                 Some(leg) if is_same_peer => Ok(leg),
-                _ => Err(Answer::new(488, "")),
+                _ => Err(LocalResponse::new(488, "")),
             }
         });
         let mut out = Vec::with_capacity(512);
@@ -388,13 +399,13 @@ impl Transferring<'_> {
             // The other party has no dialog that it could replace.
             488 => self.try_refer(index, true),
             // 481 and 408 would mean the REFER's own dialog (RFC 5057 §5.1).
-            _ => Err(Answer::new(
+            _ => Err(LocalResponse::new(
                 403,
                 format!("transfer: Replaces names no established call of the sender ({status})"),
             )),
         };
-        if let Err(answer) = served {
-            self.dialogs.refuse(self.cx, index, &answer);
+        if let Err(refusal) = served {
+            self.dialogs.refuse(self.cx, index, &refusal);
         }
     }
 }

@@ -10,7 +10,7 @@ use sip::{Message, Name, OwnedMessage, response_to};
 
 use super::replaces::Replaces;
 use super::{Transferring, is_committing};
-use crate::wire::voucher::Voucher;
+use crate::wire::party_assertion::PartyAssertion;
 
 /// The internal INVITE that is to replace the caller's leg once the callee has answered.
 #[derive(Debug)]
@@ -33,14 +33,18 @@ impl WaitingJoin {
 
 impl Transferring<'_> {
     /// Whether a request's Replaces names an early dialog with the caller, and comes from that party.
-    pub(super) fn names_ringing_call(&self, request: &Message<'_>, voucher: &Voucher) -> bool {
+    pub(super) fn names_ringing_call(
+        &self,
+        request: &Message<'_>,
+        assertion: &PartyAssertion,
+    ) -> bool {
         let Some(replaces) = Replaces::of(request) else {
             return false;
         };
         let early = self.dialogs.early();
         let mut dialogs = (0..early.len()).filter_map(|index| early.get(Side::Ingress, index));
         self.cx.is_trying()
-            && self.is_sender(Side::Ingress, voucher)
+            && self.is_sender(Side::Ingress, assertion)
             && dialogs.any(|dialog| replaces.names(dialog.state()))
     }
 
@@ -49,7 +53,7 @@ impl Transferring<'_> {
         &mut self,
         invite: &OwnedMessage,
         flow: Flow,
-        voucher: &Voucher,
+        assertion: &PartyAssertion,
     ) -> bool {
         let view = invite.view();
         let expires = self.cx.now() + REPEATED_WITHIN;
@@ -64,15 +68,15 @@ impl Transferring<'_> {
                 self.replace(
                     invite,
                     flow,
-                    &Voucher {
+                    &PartyAssertion {
                         names_call_only: true,
-                        ..voucher.clone()
+                        ..assertion.clone()
                     },
                 );
                 return true;
             }
             join.expires = expires;
-        } else if flow.is_internal() && self.names_ringing_call(&view, voucher) {
+        } else if flow.is_internal() && self.names_ringing_call(&view, assertion) {
             self.state.waiting_join = Some(WaitingJoin {
                 invite: invite.clone(),
                 flow,

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use record::Side;
 use sdp::{Codecs, Direction, Rewrite, Session};
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::media::Media;
 use crate::media::security::SdpRole;
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 /// A description without its hold, which concerned the leg that leaves.
 pub(super) fn resumed(body: &Bytes) -> Bytes {
@@ -82,16 +82,16 @@ fn narrowed(session: &Session<'_>, payload: u8) -> Option<Bytes> {
 /// The answer to a new leg's offer, from the remaining party's description and whether its leg has SRTP.
 pub(super) fn answer(
     media: &mut Media,
-    identity: &Identity,
+    profile: &CallProfile,
     side: Side,
     offer: &Bytes,
     (remaining, is_secured): (&Bytes, bool),
-) -> Result<Bytes, Answer> {
+) -> Result<Bytes, LocalResponse> {
     let offered =
         Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
     let remaining = resumed(remaining);
     let decodable = match Session::parse(&remaining) {
-        Ok(far) => media.narrowed(identity, side, &far, SdpRole::Answer(offer))?,
+        Ok(far) => media.narrowed(profile, side, &far, SdpRole::Answer(offer))?,
         Err(_) => None,
     };
     let remaining = decodable.unwrap_or(remaining);
@@ -102,7 +102,7 @@ pub(super) fn answer(
     let far = far.or_else(|| media.is_anchored().then(|| remaining.clone()));
     let far = far.ok_or_else(|| reject::no_common_codec(&offered))?;
     if media.is_anchored() {
-        return media.own_answer(identity, side, offer, &far);
+        return media.own_answer(profile, side, offer, &far);
     }
     let has = |test: fn(&sdp::Media<'_>) -> bool| offered.media().iter().any(test);
     let fits = if is_secured {
@@ -119,7 +119,7 @@ pub(super) fn answer(
         .ok()
         .and_then(|far| sdp::fitted(&offered, &far).ok()?);
     media.describe(
-        identity,
+        profile,
         side,
         &fitted.map_or(far, Bytes::from),
         SdpRole::Answer(offer),

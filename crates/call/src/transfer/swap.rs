@@ -8,12 +8,12 @@ use trunk::Party;
 
 use super::former::Former;
 use super::{Transferring, is_committing, session};
-use crate::base::identity::Identity;
-use crate::base::scope::Waiting;
+use crate::base::call_context::Waiting;
+use crate::base::profile::CallProfile;
 use crate::dialogs::leg::Leg;
 use crate::media::{Described, Media};
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 /// The sides whose SDP may not fit the other side's since a replacement: the remaining one, then the new one.
 #[derive(Debug, Default)]
@@ -53,17 +53,25 @@ impl Transferring<'_> {
         &self,
         side: Side,
         transferor: Option<&Party>,
-    ) -> Result<Party, Answer> {
+    ) -> Result<Party, LocalResponse> {
         let placer = (side == Side::Ingress && self.cx.is_placed()).then(|| self.cx.caller());
         let party = match transferor.or(self.cx.party_of(side)).or(placer) {
             Some(party) if !self.is_in_flow && self.state.legs_added < LEGS_MAX => party,
-            _ => return Err(Answer::new(403, "transfer: this leg can't be replaced")),
+            _ => {
+                return Err(LocalResponse::new(
+                    403,
+                    "transfer: this leg can't be replaced",
+                ));
+            }
         };
-        let is_busy = self.state.dialer.is_some()
+        let is_busy = self.state.internal_invite.is_some()
             || self.state.acceptance.is_some()
             || is_committing(self.cx);
         if is_busy || self.dialogs.awaits_ack() || !self.cx.is_answered() {
-            return Err(Answer::new(491, "transfer: the call is being changed"));
+            return Err(LocalResponse::new(
+                491,
+                "transfer: the call is being changed",
+            ));
         }
         let is_stuck = !self.media.is_anchored() && !self.cx.may_reinvite(side.other());
         if is_stuck || self.media.theirs(side.other()).is_empty() {
@@ -76,14 +84,14 @@ impl Transferring<'_> {
 
     /// Whether the leg of a side may be joined to another call. This call would inherit that call's pause, but a third one behind
     /// the remaining leg would go on recording.
-    pub(super) fn check_pause(&self, side: Side, other: CallId) -> Result<(), Answer> {
+    pub(super) fn check_pause(&self, side: Side, other: CallId) -> Result<(), LocalResponse> {
         if !self.cx.is_internal(side.other()) {
             return Ok(());
         }
         let [own, others] =
             [self.cx.id(), other].map(|call| self.cx.context().calls.paused_tenants(call));
         if others.iter().any(|tenant| !own.contains(tenant)) {
-            return Err(Answer::new(
+            return Err(LocalResponse::new(
                 403,
                 "transfer: pause or resume the recordings of both calls first",
             ));
@@ -97,12 +105,12 @@ impl Transferring<'_> {
         (side, flow): (Side, Flow),
         added: AddedLeg,
         may_secure: bool,
-        describe: impl FnOnce(&mut Media, &Identity) -> T,
+        describe: impl FnOnce(&mut Media, &CallProfile) -> T,
     ) -> T {
-        self.cx.assuming(side, added, |identity| {
+        self.cx.assuming(side, added, |profile| {
             describe(
-                &mut self.media.fresh(identity, (side, flow), may_secure),
-                identity,
+                &mut self.media.fresh(profile, (side, flow), may_secure),
+                profile,
             )
         })
     }
@@ -197,7 +205,7 @@ impl Transferring<'_> {
         while self.cx.is_answered()
             && let Some(&side) = self.state.stale.sides.first()
         {
-            let busy = self.dialogs.asked_until(side).is_some();
+            let busy = self.dialogs.reinvite_deadline(side).is_some();
             let Some(leg) = self.dialogs.legs().get(side) else {
                 break;
             };

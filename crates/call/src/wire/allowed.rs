@@ -4,7 +4,7 @@ use sdp::{Codec, CodecList, Media, MediaKind, Session, Streams};
 use smallvec::SmallVec;
 use trunk::settings::{self, Dtmf};
 
-use crate::wire::reject::{self, Answer};
+use crate::wire::reject::{self, LocalResponse};
 
 /// The settings of both parties that affect SDP.
 pub(crate) struct Allowed<'a> {
@@ -68,7 +68,11 @@ impl<'a> Allowed<'a> {
     ///
     /// # Errors
     /// The offer has no other stream.
-    pub fn refuse_fax(&self, offer: &Session<'_>, refused: &mut Streams) -> Result<(), Answer> {
+    pub fn refuse_fax(
+        &self,
+        offer: &Session<'_>,
+        refused: &mut Streams,
+    ) -> Result<(), LocalResponse> {
         if self.fax {
             return Ok(());
         }

@@ -63,7 +63,7 @@ pub(crate) fn push_counted(
     writer: &mut Writer<'_>,
     challenge: &Challenged,
     (username, password): (&str, &str),
-    asked: &ChallengedRequest<'_>,
+    challenged_request: &ChallengedRequest<'_>,
     count: u32,
 ) {
     let offered = Offered {
@@ -78,7 +78,7 @@ pub(crate) fn push_counted(
         method,
         uri,
         cnonce,
-    } = *asked;
+    } = *challenged_request;
     let Ok(digest) = auth::respond(
         username,
         password,

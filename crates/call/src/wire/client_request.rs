@@ -73,7 +73,7 @@ impl ClientRequest<'_> {
         if let Some((challenge, password)) = what.answers {
             let parts: [&[u8]; 2] = [b"errand", &self.id.0.to_be_bytes()];
             let cnonce = format!("{:032x}", self.context.secret.digest(&parts));
-            let asked = ChallengedRequest {
+            let challenged_request = ChallengedRequest {
                 method: b"REGISTER",
                 uri: uri.as_bytes(),
                 cnonce: &cnonce,
@@ -82,7 +82,7 @@ impl ClientRequest<'_> {
                 &mut writer,
                 challenge,
                 (what.digest_name, password),
-                &asked,
+                &challenged_request,
                 what.nonce_count,
             );
         }
@@ -259,7 +259,7 @@ pub fn granted(response: &Message<'_>, contact: &str, former: &[String], asked_s
         .iter()
         .filter_map(|contact| Uri::parse(contact.as_bytes()).ok())
         .collect();
-    let mut best: Option<(Likeness, u32)> = None;
+    let mut best: Option<(Similarity, u32)> = None;
     for listed in response.contacts().filter_map(Result::ok) {
         let Contact::Address(address) = listed else {
             continue;
@@ -267,25 +267,27 @@ pub fn granted(response: &Message<'_>, contact: &str, former: &[String], asked_s
         let Ok(uri) = address.parse_uri() else {
             continue;
         };
-        let likeness = own
+        let similarity = own
             .as_ref()
-            .map_or(Likeness::None, |own| likeness(own, &uri));
+            .map_or(Similarity::None, |own| similarity(own, &uri));
         let listed_s = contact_expires(&address);
         let seconds = match (listed_s, header.filter(|seconds| *seconds > 0)) {
-            (Some(listed_s), Some(header)) if likeness != Likeness::Same => listed_s.min(header),
+            (Some(listed_s), Some(header)) if similarity != Similarity::Same => {
+                listed_s.min(header)
+            }
             (listed_s, _) => listed_s.or(header).unwrap_or(asked_s),
         };
         let is_former = former
             .iter()
-            .any(|former| self::likeness(former, &uri) == Likeness::Same);
+            .any(|former| self::similarity(former, &uri) == Similarity::Same);
         // Skip expired and former bindings, unless they match ours exactly.
-        if likeness != Likeness::Same && (seconds == 0 || is_former) {
+        if similarity != Similarity::Same && (seconds == 0 || is_former) {
             continue;
         }
         best = match best {
-            Some((known, least)) if known == likeness => Some((known, least.min(seconds))),
-            Some((known, least)) if known > likeness => Some((known, least)),
-            _ => Some((likeness, seconds)),
+            Some((known, least)) if known == similarity => Some((known, least.min(seconds))),
+            Some((known, least)) if known > similarity => Some((known, least)),
+            _ => Some((similarity, seconds)),
         };
     }
     best.map_or(header.unwrap_or(asked_s), |(_, seconds)| seconds)
@@ -316,7 +318,7 @@ const ROUTE_BYTES_MAX: usize = 1_024;
 
 /// The similarity of a registrar's listed Contact to ours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Likeness {
+enum Similarity {
     /// Nothing matches.
     None,
     /// The account matches: our binding with a rewritten address, or another device's.
@@ -327,16 +329,16 @@ enum Likeness {
     Same,
 }
 
-fn likeness(own: &Uri<'_>, listed: &Uri<'_>) -> Likeness {
+fn similarity(own: &Uri<'_>, listed: &Uri<'_>) -> Similarity {
     let port = |uri: &Uri<'_>| uri.port.unwrap_or(if is_tls(uri) { 5061 } else { 5060 });
     let has_user = own.user_decoded() == listed.user_decoded();
     let has_host = own.host.eq_ignore_ascii_case(listed.host);
     let has_port = port(own) == port(listed);
     match (has_user, has_host, has_port) {
-        (true, true, true) => Likeness::Same,
-        (true, true, false) | (false, true, true) => Likeness::Address,
-        (true, false, _) => Likeness::Account,
-        (false, ..) => Likeness::None,
+        (true, true, true) => Similarity::Same,
+        (true, true, false) | (false, true, true) => Similarity::Address,
+        (true, false, _) => Similarity::Account,
+        (false, ..) => Similarity::None,
     }
 }
 
@@ -559,9 +561,9 @@ mod tests {
 
     #[test]
     fn a_challenge_is_answered_for_its_realm_and_no_other() {
-        let asked = answer("401 Unauthorized", ASKS);
-        let (challenge, stale) =
-            with(&asked, |response| challenged(response, None)).expect("it can be answered");
+        let challenged_request = answer("401 Unauthorized", ASKS);
+        let (challenge, stale) = with(&challenged_request, |response| challenged(response, None))
+            .expect("it can be answered");
         assert!(!stale);
         let text = register(2, 600, Some((&challenge, "canary")));
         let listed_s = line(&text, "Authorization");
@@ -572,8 +574,20 @@ mod tests {
         );
         assert!(!text.contains("canary"), "{text}");
         // I-35: the realm of the first challenge, and none beside it.
-        assert!(with(&asked, |response| challenged(response, Some("carrier"))).is_some());
-        assert!(with(&asked, |response| challenged(response, Some("another"))).is_none());
+        assert!(
+            with(&challenged_request, |response| challenged(
+                response,
+                Some("carrier")
+            ))
+            .is_some()
+        );
+        assert!(
+            with(&challenged_request, |response| challenged(
+                response,
+                Some("another")
+            ))
+            .is_none()
+        );
         // A challenge in another answer is none.
         assert!(
             with(&answer("403 Forbidden", ASKS), |response| challenged(
@@ -704,9 +718,9 @@ mod tests {
             series: id,
             cseq: 1,
         };
-        let asked = answer("401 Unauthorized", ASKS);
-        let (challenge, _) =
-            with(&asked, |response| challenged(response, None)).expect("it can be answered");
+        let challenged_request = answer("401 Unauthorized", ASKS);
+        let (challenge, _) = with(&challenged_request, |response| challenged(response, None))
+            .expect("it can be answered");
         let username = "line 7@ims.example";
         let contact = contact(&context, username, flow);
         let answers = Some((&challenge, "secret"));

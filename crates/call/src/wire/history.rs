@@ -9,7 +9,7 @@ use trunk::{DialPlan, Forward, NumberIn, Party, Resources};
 
 use crate::wire::address::{ANONYMOUS, Addresses};
 use crate::wire::context::settings;
-use crate::wire::passage::{Passage, allows_header, asks};
+use crate::wire::header_filter::{HeaderFilter, allows_header, asks_privacy};
 use crate::wire::user::named;
 
 /// One forwarding, as a header field has it.
@@ -70,7 +70,7 @@ pub(crate) fn read(message: &Message<'_>, from: Sender<'_>) -> Vec<Entry> {
     entries.reverse();
     if entries.is_empty() {
         let history: Vec<NameAddr<'_>> = all(Name::HistoryInfo).collect();
-        let is_private = asks(message, &["history"]);
+        let is_private = asks_privacy(message, &["history"]);
         let read = |(at, address)| of_history(address, history.get(at + 1), is_private, from);
         entries.extend(history.iter().enumerate().filter_map(read));
     }
@@ -201,7 +201,7 @@ impl<'a> History<'a> {
         invite: &Message<'_>,
         (from, to): (Sender<'_>, &'a Settings),
         own: &[Forward],
-        (is_carrier, passage): (bool, &Passage<'_>),
+        (is_carrier, filter): (bool, &HeaderFilter<'_>),
     ) -> Option<History<'a>> {
         let [had_diversion, had_history] =
             [Name::Diversion, Name::HistoryInfo].map(|name| invite.get(name).is_some());
@@ -227,14 +227,14 @@ impl<'a> History<'a> {
             || entries.iter().any(|entry| entry.is_converted)
             || !(outbound.caller_prefixes.is_empty() && outbound.forwarder_prefixes.is_empty());
         // A carrier is not sent `Privacy: history`, so each entry must be marked.
-        let hides = asks(invite, &["history"]) || (!is_carrier && names_private(invite));
+        let hides = asks_privacy(invite, &["history"]) || (!is_carrier && names_private(invite));
         if own.is_empty() && !has_form && !hides {
             return None;
         }
         entries.extend(own.iter().cloned().map(Entry::of));
-        if passage.hides_caller() {
+        if filter.hides_caller() {
             entries.retain(|entry| {
-                !entry.forward.private && !passage.reveals(entry.forward.number.as_bytes())
+                !entry.forward.private && !filter.reveals(entry.forward.number.as_bytes())
             });
             for entry in &mut entries {
                 entry.display = None;

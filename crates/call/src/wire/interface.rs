@@ -58,7 +58,7 @@ impl Interface {
 
 /// The media address of a leg: an interface of a home, and whether its bound address is advertised to the peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct MediaPlace {
+pub(crate) struct MediaInterface {
     interface: u8,
     is_local: bool,
 }
@@ -161,7 +161,7 @@ impl Context {
     }
 
     /// The media address for the peer of a flow: that of the flow's interface, in the family of the peer's SDP.
-    pub(crate) fn media_place(&self, flow: Flow, signalled: Option<IpAddr>) -> MediaPlace {
+    pub(crate) fn media_interface(&self, flow: Flow, signalled: Option<IpAddr>) -> MediaInterface {
         let at = |local: SocketAddr| {
             self.interfaces
                 .iter()
@@ -182,7 +182,7 @@ impl Context {
             .interfaces
             .get(index)
             .is_some_and(|interface| interface.is_local(peer(interface)));
-        let place = MediaPlace {
+        let place = MediaInterface {
             interface: u8::try_from(index).unwrap_or(0),
             is_local,
         };
@@ -192,7 +192,7 @@ impl Context {
     }
 
     /// That media address if it has a peer's family; else another that has, of the same `[[interface]]` if possible.
-    pub(crate) fn with_family(&self, place: MediaPlace, peer: IpAddr) -> MediaPlace {
+    pub(crate) fn with_family(&self, place: MediaInterface, peer: IpAddr) -> MediaInterface {
         let name = self
             .interfaces
             .get(usize::from(place.interface))
@@ -203,7 +203,7 @@ impl Context {
         match fitting.min_by_key(|(index, interface)| {
             (*index != place.interface, Some(&interface.name) != name)
         }) {
-            Some((interface, fitted)) if interface != place.interface => MediaPlace {
+            Some((interface, fitted)) if interface != place.interface => MediaInterface {
                 interface,
                 is_local: fitted.is_local(peer),
             },
@@ -212,7 +212,7 @@ impl Context {
     }
 
     /// The address that a leg's RTP sockets are bound to, and the one in its SDP.
-    pub(crate) fn media_addresses(&self, place: MediaPlace) -> (IpAddr, IpAddr) {
+    pub(crate) fn media_addresses(&self, place: MediaInterface) -> (IpAddr, IpAddr) {
         let unspecified = IpAddr::from([0; 4]);
         self.interfaces.get(usize::from(place.interface)).map_or(
             (unspecified, unspecified),

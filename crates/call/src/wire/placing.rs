@@ -9,7 +9,7 @@ use sip::{Framing, Message, Method, Name, OwnedMessage, Writer};
 use trunk::{Party, TargetSpec};
 
 use crate::wire::context::{Context, Secret};
-use crate::wire::voucher::Voucher;
+use crate::wire::party_assertion::PartyAssertion;
 
 /// The prefix of the header fields that only internal INVITEs have.
 pub(crate) const INTERNAL: &[u8] = b"Banyan-";
@@ -90,7 +90,7 @@ impl Placing {
             b"application/sdp",
             offer(context.interfaces.first()?.media).as_bytes(),
         );
-        let invite = Voucher::new(self.party.clone(), None).attach(
+        let invite = PartyAssertion::new(self.party.clone(), None).attach(
             &context.secret,
             &Message::parse(&out, Framing::Datagram).ok()?,
         )?;

@@ -3,7 +3,7 @@
 use trunk::{Party, Plan, Resources};
 
 use crate::wire::context::Context;
-use crate::wire::reject::{self, Answer};
+use crate::wire::reject::{self, LocalResponse};
 
 /// Removes the targets that this home cannot call. Refuses the call if none is left or the caller is outside its
 /// region, but never an emergency call (I-27). A node that does not enforce regions only returns warnings for the
@@ -13,7 +13,7 @@ pub(crate) fn keep_to(
     caller: &Party,
     plan: &mut Plan,
     is_anchored: bool,
-) -> Result<Vec<String>, Answer> {
+) -> Result<Vec<String>, LocalResponse> {
     if context.resources.regions.is_empty() || plan.emergency {
         return Ok(Vec::new());
     }
@@ -64,7 +64,7 @@ pub fn planned(
     caller_id: &str,
     now: machine::WallTime,
     numbers: &[trunk::LookedUp],
-) -> Result<Plan, Answer> {
+) -> Result<Plan, LocalResponse> {
     let routing = trunk::Routing {
         caller: caller_id,
         lookups: trunk::Lookups::Done(numbers),

@@ -6,7 +6,7 @@ use trunk::{Plan, Reject, Resources};
 
 /// A locally generated final response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct LocalResponse {
     /// The status.
     pub status: u16,
     /// Why: the rule's name first. Goes into Warning (399) and the CDR.
@@ -27,11 +27,14 @@ pub struct Answer {
     pub challenge: Vec<u8>,
 }
 
-impl Answer {
+/// The name by which other crates know it.
+pub type Answer = LocalResponse;
+
+impl LocalResponse {
     /// A status with its reason.
-    pub fn new(status: u16, text: impl Into<String>) -> Answer {
+    pub fn new(status: u16, text: impl Into<String>) -> LocalResponse {
         let text = text.into();
-        Answer {
+        LocalResponse {
             status,
             text,
             recorded: None,
@@ -44,35 +47,35 @@ impl Answer {
         }
     }
 
-    const fn retry_after(mut self, seconds: u32) -> Answer {
+    const fn retry_after(mut self, seconds: u32) -> LocalResponse {
         self.retry_after_s = Some(seconds);
         self
     }
 
-    const fn cause(mut self, q850: u8) -> Answer {
+    const fn cause(mut self, q850: u8) -> LocalResponse {
         self.q850 = Some(q850);
         self
     }
 }
 
-impl From<limit::Refusal> for Answer {
-    fn from(refusal: limit::Refusal) -> Answer {
+impl From<limit::Refusal> for LocalResponse {
+    fn from(refusal: limit::Refusal) -> LocalResponse {
         let limit::Refusal {
             status,
             text,
             retry_after_s,
             q850,
         } = refusal;
-        Answer {
+        LocalResponse {
             retry_after_s,
             q850,
-            ..Answer::new(status, text)
+            ..LocalResponse::new(status, text)
         }
     }
 }
 
 /// The response to a call that policy refuses.
-pub fn policy(reject: &Reject) -> Answer {
+pub fn policy(reject: &Reject) -> LocalResponse {
     let text = reject.to_string();
     match reject {
         Reject::NotIdentified
@@ -94,72 +97,74 @@ pub fn policy(reject: &Reject) -> Answer {
         | Reject::ForeignAddress { .. }
         | Reject::Destination { .. }
         | Reject::CallerIdForeign { .. }
-        | Reject::CallerIdMissing => Answer::new(403, text),
+        | Reject::CallerIdMissing => LocalResponse::new(403, text),
         Reject::Full { side, answers, .. } => limit::full(text, *side, answers).into(),
         Reject::RatePerMinute { retry_after_s, .. } => {
-            Answer::new(503, text).retry_after((*retry_after_s).clamp(1, 60))
+            LocalResponse::new(503, text).retry_after((*retry_after_s).clamp(1, 60))
         }
-        Reject::RatePerWindow { .. } => Answer::new(403, text),
+        Reject::RatePerWindow { .. } => LocalResponse::new(403, text),
         Reject::NumberForm { .. } | Reject::NumberLength { .. } | Reject::NoNumber { .. } => {
-            Answer::new(484, text)
+            LocalResponse::new(484, text)
         }
-        Reject::UnknownNumber { unmatched, .. } => Answer::new(*unmatched, text),
-        Reject::NoTarget { .. } => Answer::new(480, text),
-        Reject::LookupFailed { .. } => Answer::new(503, text),
-        Reject::DeliveryLoop { .. } => Answer::new(482, text),
-        Reject::Suspended { .. } | Reject::BlockedDestination { .. } => Answer::new(403, text),
+        Reject::UnknownNumber { unmatched, .. } => LocalResponse::new(*unmatched, text),
+        Reject::NoTarget { .. } => LocalResponse::new(480, text),
+        Reject::LookupFailed { .. } => LocalResponse::new(503, text),
+        Reject::DeliveryLoop { .. } => LocalResponse::new(482, text),
+        Reject::Suspended { .. } | Reject::BlockedDestination { .. } => {
+            LocalResponse::new(403, text)
+        }
         // Q.850: 1 is "unallocated number", 20 "subscriber absent", 21 "call rejected".
-        Reject::Unassigned { .. } => Answer::new(404, text).cause(1),
-        Reject::OutOfService { .. } => Answer::new(480, text).cause(20),
-        Reject::BlockedCaller => Answer::new(603, text).cause(21),
+        Reject::Unassigned { .. } => LocalResponse::new(404, text).cause(1),
+        Reject::OutOfService { .. } => LocalResponse::new(480, text).cause(20),
+        Reject::BlockedCaller => LocalResponse::new(603, text).cause(21),
         Reject::Overload { retry_after_s } | Reject::NoQuorum { retry_after_s } => {
-            Answer::new(503, text).retry_after((*retry_after_s).clamp(2, 10))
+            LocalResponse::new(503, text).retry_after((*retry_after_s).clamp(2, 10))
         }
         // A new kind of refusal without an answer of its own is still a refusal.
-        _ => Answer::new(403, text),
+        _ => LocalResponse::new(403, text),
     }
 }
 
 /// The home has no address in the trunk's region. Another node may have one, and a carrier tries it next.
-pub fn outside_region(why: String) -> Answer {
-    Answer::new(503, why)
+pub fn outside_region(why: String) -> LocalResponse {
+    LocalResponse::new(503, why)
 }
 
 /// The response to a call that a limit refuses: the default, or the one that the limit's owner configured.
-pub fn limited(limited: &Limited, resources: &Resources, plan: &Plan) -> Answer {
+pub fn limited(limited: &Limited, resources: &Resources, plan: &Plan) -> LocalResponse {
     limit::refusal(limited, resources, plan).into()
 }
 
 /// The answer to a caller whose last target failed so: `status` is what the attempt counts as.
-pub fn unreached(status: u16) -> Answer {
+pub fn unreached(status: u16) -> LocalResponse {
     match status {
-        408 => Answer::new(408, "no target answered").cause(18),
+        408 => LocalResponse::new(408, "no target answered").cause(18),
         // A redirect that may not be followed, or an unreachable address.
-        300..400 => Answer::new(480, "redirect: it is not followed").cause(20),
-        503 => Answer::new(480, "no target is reachable").cause(20),
-        502 => Answer::new(502, "the target answered nonsense"),
-        504 => Answer::new(504, "the target's name has no address"),
-        other => Answer::new(other, "the target refused"),
+        300..400 => LocalResponse::new(480, "redirect: it is not followed").cause(20),
+        503 => LocalResponse::new(480, "no target is reachable").cause(20),
+        502 => LocalResponse::new(502, "the target answered nonsense"),
+        504 => LocalResponse::new(504, "the target's name has no address"),
+        other => LocalResponse::new(other, "the target refused"),
     }
 }
 
 /// The answer to a caller whose digest was used before (RFC 7616 §3.3: `stale`).
-pub fn replayed(challenge: Vec<u8>) -> Answer {
-    Answer {
+pub fn replayed(challenge: Vec<u8>) -> LocalResponse {
+    LocalResponse {
         challenge,
-        ..Answer::new(407, "")
+        ..LocalResponse::new(407, "")
     }
 }
 
 /// The answer to a caller whose callee asks for credentials that this node has not, or does not take them. Its challenge
 /// would make the caller believe that its own password is wrong.
-pub fn challenged(who: &str, has_account: bool) -> Answer {
+pub fn challenged(who: &str, has_account: bool) -> LocalResponse {
     let text = if has_account {
         format!("account: {who} does not take the credentials that this node has for it")
     } else {
         format!("account: {who} asks for credentials, and this node has none for it")
     };
-    Answer::new(403, text)
+    LocalResponse::new(403, text)
 }
 
 /// The status with which a peer's refusal is passed on: its 503 would make the caller avoid us (RFC 3261
@@ -174,17 +179,17 @@ pub const fn relayed(status: u16) -> u16 {
 }
 
 /// The caller gave up (RFC 3261 §9.2).
-pub fn cancelled() -> Answer {
-    Answer::new(487, "cancelled")
+pub fn cancelled() -> LocalResponse {
+    LocalResponse::new(487, "cancelled")
 }
 
 /// The same request arrived over another path (RFC 3261 §8.2.2.2).
-pub fn merged() -> Answer {
-    Answer::new(482, "merged request")
+pub fn merged() -> LocalResponse {
+    LocalResponse::new(482, "merged request")
 }
 
 /// None of the codecs that a side has is allowed on both.
-pub fn no_common_codec(theirs: &sdp::Session<'_>) -> Answer {
+pub fn no_common_codec(theirs: &sdp::Session<'_>) -> LocalResponse {
     let codecs = theirs
         .media()
         .iter()
@@ -206,9 +211,9 @@ pub fn no_common_codec(theirs: &sdp::Session<'_>) -> Answer {
     } else {
         format!(" among {}", names.join(", "))
     };
-    Answer {
+    LocalResponse {
         warning: 305,
-        ..Answer::new(488, format!("media.codecs: no common codec{among}"))
+        ..LocalResponse::new(488, format!("media.codecs: no common codec{among}"))
     }
 }
 
@@ -216,21 +221,21 @@ pub fn no_common_codec(theirs: &sdp::Session<'_>) -> Answer {
 const CODECS_NAMED: usize = 8;
 
 /// The media in the SDP is not supported.
-pub fn media(text: impl Into<String>) -> Answer {
-    Answer {
+pub fn media(text: impl Into<String>) -> LocalResponse {
+    LocalResponse {
         warning: 304,
-        ..Answer::new(488, text)
+        ..LocalResponse::new(488, text)
     }
 }
 
 /// The SDP is malformed.
-pub fn malformed(text: impl Into<String>) -> Answer {
-    Answer::new(400, text)
+pub fn malformed(text: impl Into<String>) -> LocalResponse {
+    LocalResponse::new(400, text)
 }
 
 /// The session timer that the caller wants, or has not, is not served.
-pub fn session(reject: &dialog::Reject) -> Answer {
-    let mut answer = Answer::new(reject.status(), format!("timers.session: {reject}"));
+pub fn session(reject: &dialog::Reject) -> LocalResponse {
+    let mut answer = LocalResponse::new(reject.status(), format!("timers.session: {reject}"));
     match reject {
         dialog::Reject::IntervalTooSmall { min_se_s } => answer.min_se_s = Some(*min_se_s),
         dialog::Reject::TimerRequired => answer.needs_timer = true,
@@ -240,37 +245,37 @@ pub fn session(reject: &dialog::Reject) -> Answer {
 }
 
 /// The node's budget for G.722 and Opus is used up.
-pub fn no_codec_capacity() -> Answer {
-    Answer::new(
+pub fn no_codec_capacity() -> LocalResponse {
+    LocalResponse::new(
         503,
         "media.transcoded_calls: this node transcodes no more calls",
     )
 }
 
 /// The call's tenant holds its share of the pool that a setting bounds.
-pub fn share_used(setting: &str) -> Answer {
-    Answer::new(503, format!("{setting}: the tenant's share is in use"))
+pub fn share_used(setting: &str) -> LocalResponse {
+    LocalResponse::new(503, format!("{setting}: the tenant's share is in use"))
         .retry_after(5)
         .cause(34)
 }
 
 /// The home has no RTP ports left.
-pub fn no_ports() -> Answer {
-    Answer::new(503, "media.ports: none is free")
+pub fn no_ports() -> LocalResponse {
+    LocalResponse::new(503, "media.ports: none is free")
         .retry_after(5)
         .cause(34)
 }
 
 /// The commit that the caller waits for did not come. `draw` spreads the callers that come again.
-pub fn no_quorum(draw: u64) -> Answer {
+pub fn no_quorum(draw: u64) -> LocalResponse {
     // 2 to 10 seconds.
     let retry_after_s = 2 + u32::try_from(draw % 9).unwrap_or_default();
     policy(&Reject::NoQuorum { retry_after_s })
 }
 
 /// The INVITE is larger than what a quorum keeps.
-pub fn too_large() -> Answer {
-    Answer::new(513, "the INVITE is larger than 8192 bytes")
+pub fn too_large() -> LocalResponse {
+    LocalResponse::new(513, "the INVITE is larger than 8192 bytes")
 }
 
 #[cfg(test)]
@@ -305,7 +310,7 @@ mod tests {
         }
     }
 
-    fn full(scope: &str, egress: bool, answers: &Answers) -> Answer {
+    fn full(scope: &str, egress: bool, answers: &Answers) -> LocalResponse {
         let mut resources = Resources::default();
         let mut easy = trunk::Trunk::new(name("easy"));
         easy.settings.answers = answers.clone();

@@ -12,7 +12,7 @@ use crate::wire::user::named;
 pub(crate) const ATTESTATION_INFO: &str = "Attestation-Info";
 
 /// The value of `verstat` for a PBX, if it gets one.
-pub(crate) fn shown(details: &Details, callee: &Identity) -> Option<String> {
+pub(crate) fn parameter_for(details: &Details, callee: &Identity) -> Option<String> {
     if !callee.stir.verify {
         return None;
     }

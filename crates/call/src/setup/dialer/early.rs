@@ -4,8 +4,8 @@ use dialog::Dialog;
 use record::{Flow, Side};
 use sip::{Message, Method, OwnedMessage};
 
-use crate::base::identity::Identity;
-use crate::base::scope::Scope;
+use crate::base::call_context::CallContext;
+use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::dialogs::early_dialogs::EarlyDialogs;
 use crate::dialogs::invite::ClientInvite;
@@ -13,12 +13,17 @@ use crate::dialogs::leg::Leg;
 use crate::dialogs::message::{invite_sent, session_request};
 use crate::media::Media;
 use crate::media::early_session::Early;
-use crate::setup::dialer::{Dialer, End};
+use crate::setup::dialer::{AttemptState, Dialer};
 use crate::wire::description::description;
 
 impl Dialer {
     /// Configures the relay for early media: of an early dialog and the flow of its last message, or of the INVITE alone.
-    pub fn relay_early(&self, cx: &mut Scope, media: &mut Media, early: Option<(usize, Flow)>) {
+    pub fn relay_early(
+        &self,
+        cx: &mut CallContext,
+        media: &mut Media,
+        early: Option<(usize, Flow)>,
+    ) {
         if let Some(egress) = early
             .map(|(_, flow)| flow)
             .or(self.invite().map(ClientInvite::flow))
@@ -35,24 +40,24 @@ impl Dialer {
     }
 
     /// The caller's side of the dialog that an attempt has with a callee's tag.
-    pub fn mirror(
+    pub fn caller_dialog(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         media: &Media,
         attempt: u16,
         remote_tag: &[u8],
     ) -> Option<Dialog> {
-        let tag = identity.ingress_tag(&[&attempt.to_be_bytes(), remote_tag]);
+        let tag = profile.ingress_tag(&[&attempt.to_be_bytes(), remote_tag]);
         let view = self.invite.view();
         // A successor's numbers begin above those that its predecessors may have used while it rang.
         let epoch = if media.is_resumed() {
-            identity.context().epoch.0 % EPOCHS
+            profile.context().epoch.0 % EPOCHS
         } else {
             0
         };
         let first = 1 + u32::try_from(epoch).unwrap_or(0) * dialog::CSEQ_BLOCK;
         let has_sdp = description(&view).is_some();
-        let settings = identity.dialog_settings(Side::Ingress);
+        let settings = profile.dialog_settings(Side::Ingress);
         Dialog::from_invite(
             &view,
             std::str::from_utf8(&tag).ok()?,
@@ -66,7 +71,7 @@ impl Dialer {
     /// Gives a response of the attempt to its early dialog.
     pub fn take_early(
         &self,
-        cx: &Scope,
+        cx: &CallContext,
         media: &Media,
         early: &mut EarlyDialogs,
         response: &Message<'_>,
@@ -78,7 +83,7 @@ impl Dialer {
             session_request(cx.settings(Side::Egress), self.session_expires),
         )?;
         let taken = early.receive(cx, &sent, response, || {
-            self.mirror(
+            self.caller_dialog(
                 cx,
                 media,
                 number,
@@ -98,17 +103,17 @@ impl Dialer {
     /// Holds a 2xx until the caller's PRACK.
     pub fn hold(&mut self, ok: OwnedMessage, flow: Flow) {
         if let Some(attempt) = &mut self.attempt {
-            attempt.end = End::Held(Box::new(ok), flow);
+            attempt.state = AttemptState::Held(Box::new(ok), flow);
         }
     }
 
     pub fn take_held(&mut self) -> Option<(OwnedMessage, Flow)> {
-        let end = &mut self
+        let state = &mut self
             .attempt
             .as_mut()
             .filter(|attempt| attempt.is_open())?
-            .end;
-        if let End::Held(ok, flow) = std::mem::replace(end, End::Open) {
+            .state;
+        if let AttemptState::Held(ok, flow) = std::mem::replace(state, AttemptState::Open) {
             Some((*ok, flow))
         } else {
             None
@@ -118,7 +123,7 @@ impl Dialer {
     /// Makes the legs of the early dialog that has answered along `flow`: the caller's, then the callee's.
     pub fn answered(
         &self,
-        cx: &Scope,
+        cx: &CallContext,
         early: &mut EarlyDialogs,
         (index, flow): (usize, Flow),
         caller: Flow,

@@ -8,33 +8,37 @@ use record::{Attempt, AttemptEnd, CdrEvent, Challenged, Change, Side};
 use sip::{Message, OwnedMessage};
 use trunk::{Hop, Offered, Party, Target, Unfollowed};
 
-use crate::base::identity::Identity;
-use crate::base::scope::Scope;
-use crate::dialogs::failure_response::Verdict;
+use crate::base::call_context::CallContext;
+use crate::base::profile::CallProfile;
+use crate::dialogs::failure_response::FailureResponse;
 use crate::media::Media;
 use crate::setup::dialer::screening::is_trusted_redirect;
-use crate::setup::dialer::{Dialer, End, hunt};
+use crate::setup::dialer::{AttemptState, Dialer, hunt};
 use crate::wire::challenge::{ANSWERS_MAX, is_stale, lines, topmost};
 use crate::wire::context::settings;
 use crate::wire::forwarding::Redirection;
 use crate::wire::number_parameters::pass_called;
 use crate::wire::redirect::offered;
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 impl Dialer {
     /// Notes the end of the current attempt. Gives whether it was open. A response that comes later still needs its ACK.
-    pub fn fail(&mut self, cx: &Scope, response: Option<Box<OwnedMessage>>) -> bool {
+    pub fn fail(&mut self, cx: &CallContext, response: Option<Box<OwnedMessage>>) -> bool {
         let is_calling = self.is_calling(cx);
         let Some(attempt) = &mut self.attempt else {
             return false;
         };
         let was_open = attempt.is_open() && is_calling;
-        attempt.end = match (response, std::mem::replace(&mut attempt.end, End::Open)) {
-            (Some(response), _) | (None, End::Held(response, _) | End::Response(response)) => {
-                End::Response(response)
+        attempt.state = match (
+            response,
+            std::mem::replace(&mut attempt.state, AttemptState::Open),
+        ) {
+            (Some(response), _)
+            | (None, AttemptState::Held(response, _) | AttemptState::Response(response)) => {
+                AttemptState::Response(response)
             }
-            (None, _) => End::Silent,
+            (None, _) => AttemptState::Silent,
         };
         attempt.respond_by = None;
         attempt.ring_until = None;
@@ -45,12 +49,12 @@ impl Dialer {
     /// failed attempt has an early dialog. `keeps_status`: the attempt's status is committed even if it is the call's.
     pub fn try_next(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         (status, response): (u16, Option<Box<OwnedMessage>>),
         has_rung: bool,
         keeps_status: bool,
-    ) -> Option<Verdict> {
+    ) -> Option<FailureResponse> {
         let (number, target) = self
             .attempt
             .as_ref()
@@ -105,25 +109,30 @@ impl Dialer {
             );
             return None;
         }
-        let verdict = match response {
-            Some(response) if matches!(status, 401 | 407) => {
-                Verdict::Ours(cx.unanswered(cx.party_of(Side::Egress), &response.view()))
-            }
-            Some(response) if status / 100 != 3 => Verdict::Theirs(response),
-            _ => Verdict::Ours(Answer {
+        let failure = match response {
+            Some(response) if matches!(status, 401 | 407) => FailureResponse::Local(
+                cx.challenge_refusal(cx.party_of(Side::Egress), &response.view()),
+            ),
+            Some(response) if status / 100 != 3 => FailureResponse::Relayed(response),
+            _ => FailureResponse::Local(LocalResponse {
                 recorded: unfollowed,
                 ..reject::unreached(status)
             }),
         };
-        if verdict.status() != status || keeps_status {
+        if failure.status() != status || keeps_status {
             cx.lazy(Change::Attempt(next));
         }
-        Some(verdict)
+        Some(failure)
     }
 
     /// Whether the same host gets another INVITE: with the interval that it demands (RFC 4028 §7.3), with credentials
     /// (RFC 3261 §22.3), without SRTP, or with other codecs.
-    fn retries(&mut self, cx: &Scope, media: &mut Media, response: Option<&Message<'_>>) -> bool {
+    fn retries(
+        &mut self,
+        cx: &CallContext,
+        media: &mut Media,
+        response: Option<&Message<'_>>,
+    ) -> bool {
         let status = response.and_then(Message::status).unwrap_or_default();
         let demanded = match response {
             Some(response) if status == 422 => response.min_se().ok().flatten(),
@@ -162,12 +171,12 @@ impl Dialer {
     }
 
     /// The challenge that the next INVITE to this target answers, if one may be answered.
-    fn challenged(&self, identity: &Identity, response: &Message<'_>) -> Option<Challenged> {
+    fn challenged(&self, profile: &CallProfile, response: &Message<'_>) -> Option<Challenged> {
         let (lines, by_proxy) = lines(response.status()?)?;
         let Party::Gateway { name } = &self.target()?.party else {
             return None;
         };
-        identity.resources().gateways.get(name)?.accounts.first()?;
+        profile.resources().gateways.get(name)?.accounts.first()?;
         let had = self.challenge.as_deref();
         let challenge = topmost(response, lines, by_proxy, had.map(|had| had.realm.as_str()))?;
         // A second challenge means a wrong password, unless the nonce was stale (RFC 7616 §3.3).
@@ -180,7 +189,7 @@ impl Dialer {
     /// Whether to fail over to the target's next host; if so, counts the failed host. There is no failover once a
     /// callee has rung: the target is reachable, and its response is final.
     fn tries_next_host(&mut self, status: u16, is_response: bool, has_rung: bool) -> bool {
-        let hunts = self.attempt.as_ref().is_some_and(|attempt| {
+        let fails_over = self.attempt.as_ref().is_some_and(|attempt| {
             let has_failed = if is_response {
                 status == 503 && !has_rung
             } else {
@@ -188,14 +197,14 @@ impl Dialer {
             };
             has_failed && !attempt.hops.is_empty()
         });
-        if hunts {
+        if fails_over {
             self.hosts.passed += 1;
         }
-        hunts
+        fails_over
     }
 
     /// Whether the current target is a Contact that the call skips: none of its hosts responds, and another target follows.
-    pub(super) fn skips_contact(&self, cx: &Scope, media: &Media, hops: &[Hop]) -> bool {
+    pub(super) fn skips_contact(&self, cx: &CallContext, media: &Media, hops: &[Hop]) -> bool {
         let Some(attempt) = &self.attempt else {
             debug_assert!(false, "hosts are chosen for the current attempt");
             return false;
@@ -218,18 +227,18 @@ impl Dialer {
     /// The target that follows a failed one: by the rules of failover, and in a hunt the next person.
     fn next_after_failure(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         current: u16,
         status: u16,
         is_response: bool,
     ) -> Option<u16> {
-        let failover = self.next_target(identity, current, status, is_response);
+        let failover = self.next_target(profile, current, status, is_response);
         if self.hunt.is_none() {
             return failover;
         }
         let targets = &self.admit.plan.targets;
         let next_person = hunt::next_person(targets, current);
-        if is_response && hunt::is_stopped(identity.resources(), targets, current, status) {
+        if is_response && hunt::is_stopped(profile.resources(), targets, current, status) {
             // Another route to the same person still follows the rules of failover.
             return failover.filter(|next| next_person.is_none_or(|person| *next < person));
         }
@@ -239,7 +248,7 @@ impl Dialer {
     /// The first target after `current` that may be tried after `status`.
     pub fn next_target(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         current: u16,
         status: u16,
         is_response: bool,
@@ -247,7 +256,7 @@ impl Dialer {
         let targets = &self.admit.plan.targets;
         targets.get(usize::from(current) + 1)?;
         // A deleted trunk or gateway has no rules of failover.
-        let Some(settings) = identity.settings_of(&targets.get(usize::from(current))?.party) else {
+        let Some(settings) = profile.settings_of(&targets.get(usize::from(current))?.party) else {
             return Some(current + 1);
         };
         let delivery = &settings.delivery;
@@ -270,7 +279,7 @@ impl Dialer {
     /// The targets to which the current target's 3xx redirects the call, or why it is not followed, for the CDR.
     fn redirected(
         &self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         current: u16,
         response: &Message<'_>,
     ) -> Option<Result<Vec<Target>, String>> {
@@ -366,7 +375,7 @@ impl Dialer {
 }
 
 /// Records the header fields of followed Contacts that their targets will not get.
-fn note_dropped_headers(cx: &mut Scope, offered: &[Offered], targets: &[Target]) {
+fn note_dropped_headers(cx: &mut CallContext, offered: &[Offered], targets: &[Target]) {
     let is_forwarded = targets
         .iter()
         .filter_map(|target| target.redirected.as_ref())

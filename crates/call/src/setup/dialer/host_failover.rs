@@ -32,7 +32,7 @@ impl HostFailover {
     }
 
     /// The next attempt is to this target.
-    pub fn turn_to(&mut self, target: u16) {
+    pub fn set_target(&mut self, target: u16) {
         if self.target != target {
             *self = HostFailover { target, passed: 0 };
         }
@@ -79,9 +79,9 @@ mod tests {
             target: 4,
             passed: 2,
         };
-        host_failover.turn_to(4);
+        host_failover.set_target(4);
         assert_eq!(host_failover.passed, 2);
-        host_failover.turn_to(5);
+        host_failover.set_target(5);
         assert_eq!((host_failover.target, host_failover.passed), (5, 0));
     }
 

@@ -10,16 +10,16 @@ use smallvec::SmallVec;
 use transaction::{InviteClient, Output as Tx};
 use trunk::{Hop, Target, Transport};
 
-use crate::base::identity::Identity;
+use crate::base::call_context::CallContext;
 use crate::base::io::Output;
 use crate::base::outgoing::Outgoing;
-use crate::base::scope::Scope;
+use crate::base::profile::CallProfile;
 use crate::dialogs::invite::ClientInvite;
 use crate::dialogs::new_invite;
 use crate::media::Media;
 use crate::media::transcoding::is_listed;
 use crate::setup::dialer::host_failover::HostFailover;
-use crate::setup::dialer::{Dialer, Dialled, screening};
+use crate::setup::dialer::{Dialer, DialerEvent, screening};
 use crate::wire::context::settings;
 use crate::wire::next_hop::{current_address, rings_at};
 use crate::wire::reject;
@@ -27,21 +27,21 @@ use crate::wire::reject;
 impl Dialer {
     pub(super) fn call_target(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
-        rings: Option<&DialogState>,
-    ) -> Option<Dialled> {
+        early_dialog: Option<&DialogState>,
+    ) -> Option<DialerEvent> {
         let target = self.target_index().expect("an attempt is open");
         let admit = self.admit.clone();
         let chosen = &admit.plan.targets[usize::from(target)];
-        if rings.is_none() && screening::blocks_caller(cx.resources(), &self.admit, chosen) {
+        if early_dialog.is_none() && screening::blocks_caller(cx.resources(), &self.admit, chosen) {
             return Some(self.refuse(reject::policy(&trunk::Reject::BlockedCaller)));
         }
         if let Some(url) = chosen.lookup() {
-            return self.ask(cx, url);
+            return self.send_lookup(cx, url);
         }
         if chosen.is_application() {
-            return Some(Dialled::Flow);
+            return Some(DialerEvent::Flow);
         }
         // Targets from a redirect or an IVR flow were not checked at admission.
         if cx.context().keeps_regions
@@ -49,7 +49,7 @@ impl Dialer {
             && cx.is_outside_region(Side::Egress, media.is_anchored())
         {
             cx.note(CdrEvent::OutsideRegion);
-            return Some(Dialled::Failed(503));
+            return Some(DialerEvent::Failed(503));
         }
         media.restart();
         if let Some(ring) = cx
@@ -66,7 +66,7 @@ impl Dialer {
             address,
         });
         // A ringing callee's name may resolve differently by now.
-        if let Some(hop) = fixed.or_else(|| rings_at(cx.resources(), rings?, chosen)) {
+        if let Some(hop) = fixed.or_else(|| rings_at(cx.resources(), early_dialog?, chosen)) {
             return self.hosts_known(
                 cx,
                 media,
@@ -78,7 +78,7 @@ impl Dialer {
             return self.hosts_known(cx, media, hops.into(), self.hosts);
         }
         let Some(wanted) = cx.resources().wanted(chosen) else {
-            return Some(Dialled::Failed(503));
+            return Some(DialerEvent::Failed(503));
         };
         self.resolving += 1;
         cx.output(Output::Locate {
@@ -91,10 +91,10 @@ impl Dialer {
     /// Handles a DNS result. Results for finished attempts are ignored.
     pub fn located(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         hops: Vec<Hop>,
-    ) -> Option<Dialled> {
+    ) -> Option<DialerEvent> {
         self.resolving = self.resolving.saturating_sub(1);
         if self.resolving > 0 || !self.is_calling(cx) {
             return None;
@@ -106,11 +106,11 @@ impl Dialer {
     /// The target's hosts are known: the first that has not failed yet is tried.
     fn hosts_known(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         mut hops: SmallVec<[Hop; 1]>,
         hosts: HostFailover,
-    ) -> Option<Dialled> {
+    ) -> Option<DialerEvent> {
         let was_found = !hops.is_empty();
         let barred = screening::screen_hosts(cx.context(), self.target()?, &mut hops);
         if let Some(barred) = barred {
@@ -130,13 +130,13 @@ impl Dialer {
                 context.health.is_overloaded(hop.address)
                     || (is_contact && context.health.is_silent(**hop))
             };
-            self.resting = hops
+            self.deprioritized = hops
                 .iter()
                 .filter(goes_last)
                 .map(|hop| hop.address)
                 .collect();
         }
-        hops.sort_by_key(|hop| self.resting.contains(&hop.address));
+        hops.sort_by_key(|hop| self.deprioritized.contains(&hop.address));
         hosts.pass(&mut hops);
         if let Some((transport, address)) =
             self.challenge.as_ref().and_then(|challenge| challenge.host)
@@ -147,11 +147,11 @@ impl Dialer {
             hops.insert(0, Hop { transport, address });
         }
         if hops.is_empty() {
-            return Some(Dialled::Failed(if leads_nowhere { 504 } else { 503 }));
+            return Some(DialerEvent::Failed(if leads_nowhere { 504 } else { 503 }));
         }
         if self.skips_contact(cx, media, &hops) {
             cx.note(CdrEvent::RedirectSkipped);
-            return Some(Dialled::Failed(503));
+            return Some(DialerEvent::Failed(503));
         }
         self.try_host(cx, media, hops)
     }
@@ -159,10 +159,10 @@ impl Dialer {
     /// The first of these hosts gets its INVITE; the others wait.
     fn try_host(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         mut hops: SmallVec<[Hop; 1]>,
-    ) -> Option<Dialled> {
+    ) -> Option<DialerEvent> {
         let attempt = self
             .attempt
             .as_mut()
@@ -193,16 +193,16 @@ impl Dialer {
                 if (media.is_recoding() || cx.is_emergency())
                     && has_better_carrier(cx, media, target, later) =>
             {
-                return Some(Dialled::Failed(488));
+                return Some(DialerEvent::Failed(488));
             }
             Ok(offer) => offer,
-            Err(answer)
-                if answer.status == 488
+            Err(refusal)
+                if refusal.status == 488
                     && later.iter().any(|other| other.party != target.party) =>
             {
-                return Some(Dialled::Failed(488));
+                return Some(DialerEvent::Failed(488));
             }
-            Err(answer) => return Some(self.refuse(answer)),
+            Err(refusal) => return Some(self.refuse(refusal)),
         };
         let number = attempt.number;
         let session_expires = self.session_expires;
@@ -219,9 +219,9 @@ impl Dialer {
             at: attempt.began,
         };
         let bytes = new_invite::write(cx, &self.admit, &self.invite.view(), &leg, &offer);
-        let rings = std::mem::take(&mut attempt.rings);
-        let is_outgrown = attempt.outgrown == Some(remote);
-        if !rings && !is_outgrown && cx.outgrows_udp(target, flow, bytes.len()) {
+        let is_ringing = std::mem::take(&mut attempt.is_ringing);
+        let is_tcp_for_size = attempt.tcp_for_size == Some(remote);
+        if !is_ringing && !is_tcp_for_size && cx.exceeds_udp_size(target, flow, bytes.len()) {
             hops.insert_many(
                 0,
                 [Transport::Tcp, transport].map(|transport| Hop {
@@ -229,15 +229,15 @@ impl Dialer {
                     address: remote,
                 }),
             );
-            attempt.outgrown = Some(remote);
+            attempt.tcp_for_size = Some(remote);
             return self.try_host(cx, media, hops);
         }
         let Ok(invite) = OwnedMessage::parse(bytes.clone(), Framing::Datagram) else {
-            return Some(Dialled::Failed(503));
+            return Some(DialerEvent::Failed(503));
         };
         cx.store_credentials(target, challenge, &invite.view());
         // A stream connection to this address closed with the previous owner: resend the INVITE to get a response.
-        let client = if rings && !flow.is_reliable() {
+        let client = if is_ringing && !flow.is_reliable() {
             InviteClient::proceed(cx.times(), false, bytes)
         } else {
             InviteClient::start(cx.now(), cx.times(), flow.is_reliable(), bytes)
@@ -245,10 +245,10 @@ impl Dialer {
         attempt.invite = Some(ClientInvite::new(flow, branch, invite, client));
         attempt.hops = hops;
         // The timer starts when the INVITE is sent, so DNS time does not count against the host.
-        if !rings && let Some(settings) = cx.settings(Side::Egress) {
+        if !is_ringing && let Some(settings) = cx.settings(Side::Egress) {
             let wait = settings.timers.no_response;
-            let wait = if attempt.is_outgrown() {
-                wait.min(OUTGROWN_TIMEOUT)
+            let wait = if attempt.is_tcp_for_size() {
+                wait.min(TCP_FOR_SIZE_TIMEOUT)
             } else {
                 wait
             };
@@ -259,15 +259,15 @@ impl Dialer {
     }
 
     /// Drains the outputs of the attempt's transaction until one needs a decision by the call.
-    pub fn poll(&mut self, cx: &mut Scope, media: &mut Media) -> Option<Dialled> {
+    pub fn poll(&mut self, cx: &mut CallContext, media: &mut Media) -> Option<DialerEvent> {
         loop {
             let attempt = self.attempt.as_mut()?;
             match attempt.invite.as_mut()?.poll(cx, true)? {
                 Tx::Deliver { status } => {
                     attempt.responded(cx, status);
-                    return Some(Dialled::Response(status));
+                    return Some(DialerEvent::Response(status));
                 }
-                Tx::TimedOut(_) => return Some(Dialled::Failed(408)),
+                Tx::TimedOut(_) => return Some(DialerEvent::Failed(408)),
                 Tx::TransportFailed if let Some(failed) = self.next_host(cx, media) => {
                     return Some(failed);
                 }
@@ -277,13 +277,17 @@ impl Dialer {
     }
 
     /// The host is unreachable: tries the target's next host, or fails the attempt.
-    pub(super) fn next_host(&mut self, cx: &mut Scope, media: &mut Media) -> Option<Dialled> {
+    pub(super) fn next_host(
+        &mut self,
+        cx: &mut CallContext,
+        media: &mut Media,
+    ) -> Option<DialerEvent> {
         let is_calling = self.is_calling(cx);
         let attempt = self.attempt.as_mut()?;
         if attempt.hops.is_empty() || !attempt.is_open() || !is_calling {
-            return Some(Dialled::Failed(503));
+            return Some(DialerEvent::Failed(503));
         }
-        self.hosts.passed += u16::from(!attempt.is_outgrown());
+        self.hosts.passed += u16::from(!attempt.is_tcp_for_size());
         attempt.invite = None;
         let hops = std::mem::take(&mut attempt.hops);
         self.try_host(cx, media, hops)
@@ -293,7 +297,7 @@ impl Dialer {
 /// Whether a target is a carrier that allows no codec of the caller, while a later one does. If the target would
 /// get unlisted codecs, as only in an emergency call, a carrier that needs transcoding is better too.
 fn has_better_carrier(
-    identity: &Identity,
+    profile: &CallProfile,
     media: &Media,
     target: &Target,
     later: &[Target],
@@ -302,9 +306,8 @@ fn has_better_carrier(
     let Ok(offer) = sdp::Session::parse(&invited) else {
         return false;
     };
-    let allows = |target: &Target, name: &str| {
-        is_listed(settings(identity.resources(), &target.party), name)
-    };
+    let allows =
+        |target: &Target, name: &str| is_listed(settings(profile.resources(), &target.party), name);
     let codecs = || {
         offer
             .audio()
@@ -314,8 +317,7 @@ fn has_better_carrier(
     };
     let is_native = |target: &Target| {
         codecs().any(|codec| {
-            allows(target, codec.name)
-                && is_listed(identity.codec_filter(Side::Ingress), codec.name)
+            allows(target, codec.name) && is_listed(profile.codec_filter(Side::Ingress), codec.name)
         })
     };
     let is_decodable =
@@ -330,13 +332,13 @@ fn has_better_carrier(
         |target: &Target| is_native(target) || (!media.is_recoding() && can_transcode(target));
     // A tenant's own carrier knows the location of its emergency callers, which matters more than a codec.
     let tenant_of = |target: &Target| {
-        identity
+        profile
             .gateway(target.party.name())
             .map(|gateway| &gateway.tenant)
     };
     let may_replace = |other: &Target| {
         other.party.trunk().is_none()
-            && (!identity.is_emergency() || tenant_of(other) == tenant_of(target))
+            && (!profile.is_emergency() || tenant_of(other) == tenant_of(target))
     };
     target.party.trunk().is_none()
         && !is_native(target)
@@ -363,4 +365,4 @@ fn connection_to(target: &trunk::Target) -> u64 {
 
 /// The response timeout for an INVITE that was sent over TCP only because of its size. The UDP retry has the same
 /// branch, so a host that was merely slow treats it as a retransmission.
-const OUTGROWN_TIMEOUT: Duration = Duration::from_secs(1);
+const TCP_FOR_SIZE_TIMEOUT: Duration = Duration::from_secs(1);

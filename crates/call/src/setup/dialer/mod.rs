@@ -1,9 +1,9 @@
 //! Calls the targets of a plan in turn, until one answers (RFC 3261 §13.2).
 
-mod asking;
 mod early;
 mod failover;
 mod host_failover;
+mod http_lookup;
 pub(crate) mod hunt;
 mod invite;
 mod screening;
@@ -22,8 +22,8 @@ use smallvec::SmallVec;
 use transaction::ClientInput;
 use trunk::{Hop, Target, Transport};
 
-use crate::base::identity::Identity;
-use crate::base::scope::{Scope, Waiting};
+use crate::base::call_context::{CallContext, Waiting};
+use crate::base::profile::CallProfile;
 use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::AbandonedInvite;
 use crate::dialogs::invite::ClientInvite;
@@ -33,17 +33,17 @@ use crate::setup::dialer::hunt::Hunt;
 use crate::setup::lookup::Lookup;
 use crate::wire::challenge::AccountAt;
 use crate::wire::reject;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 /// What the call must do for its dialer.
 #[derive(Debug)]
-pub(crate) enum Dialled {
+pub(crate) enum DialerEvent {
     /// The current attempt failed without a response; this is the equivalent status (RFC 3261 §8.1.3.1).
     Failed(u16),
     /// A new response with this status arrived.
     Response(u16),
     /// The call can't go on: the caller gets this response.
-    Refuse(Answer),
+    Refuse(LocalResponse),
     /// The target is an IVR flow or a voice bot.
     Flow,
 }
@@ -57,7 +57,7 @@ pub(crate) struct Dialer {
     /// The caller's INVITE, from which those to callees are written, and its flow.
     invite: OwnedMessage,
     caller: Flow,
-    attempt: Option<Try>,
+    attempt: Option<CurrentAttempt>,
     /// The target of the current attempt, and the first of the attempts that went there in a row.
     series: Option<(u16, u16)>,
     /// A Session-Expires that the current target demanded (RFC 4028 §7.3).
@@ -68,7 +68,7 @@ pub(crate) struct Dialer {
     /// The hosts that the name of the current target has led to. They stay the same for all of its attempts.
     located: Option<Box<[Hop]>>,
     /// Hosts of the current target that were overloaded or silent when it was first tried. They are tried last.
-    resting: SmallVec<[SocketAddr; 1]>,
+    deprioritized: SmallVec<[SocketAddr; 1]>,
     /// Names that are being looked up; only the answer to the last one counts.
     resolving: u32,
     /// Whether an 18x was relayed.
@@ -85,7 +85,7 @@ pub(crate) struct Dialer {
 
 /// One attempt: an INVITE to one target.
 #[derive(Debug)]
-struct Try {
+struct CurrentAttempt {
     /// Its number: branch, Call-ID and tag follow from it.
     number: u16,
     /// The target's index in the plan.
@@ -96,20 +96,20 @@ struct Try {
     /// Whether the callee has sent any response, so that a CANCEL may be sent (RFC 3261 §9.1).
     has_response: bool,
     /// Whether the record shows that the callee has the INVITE, so that it gets no copy.
-    rings: bool,
+    is_ringing: bool,
     /// The target's hosts that are left to try.
     hops: SmallVec<[Hop; 1]>,
     /// The host that gets the INVITE over TCP only because of its size. UDP is tried next.
-    outgrown: Option<SocketAddr>,
+    tcp_for_size: Option<SocketAddr>,
     /// The deadline for any response (`timers.no_response`), and then for one other than 100 (`timers.progress`).
     respond_by: Option<Instant>,
     /// The end of `timers.ring`.
     ring_until: Option<Instant>,
-    end: End,
+    state: AttemptState,
 }
 
 #[derive(Debug)]
-enum End {
+enum AttemptState {
     Open,
     /// The callee's 2xx waits while a reliable 18x with SDP has no PRACK (RFC 3262 §3).
     Held(Box<OwnedMessage>, Flow),
@@ -119,16 +119,16 @@ enum End {
     Response(Box<OwnedMessage>),
 }
 
-impl Try {
+impl CurrentAttempt {
     const fn is_open(&self) -> bool {
-        matches!(self.end, End::Open | End::Held(..))
+        matches!(self.state, AttemptState::Open | AttemptState::Held(..))
     }
 
     /// Whether it goes by TCP for its size alone.
-    fn is_outgrown(&self) -> bool {
+    fn is_tcp_for_size(&self) -> bool {
         let flow = self.invite.as_ref().map(ClientInvite::flow);
         flow.is_some_and(|flow| {
-            flow.transport == Transport::Tcp && self.outgrown == Some(flow.remote)
+            flow.transport == Transport::Tcp && self.tcp_for_size == Some(flow.remote)
         })
     }
 }
@@ -147,7 +147,7 @@ impl Dialer {
             challenge: None,
             hosts: HostFailover::default(),
             located: None,
-            resting: SmallVec::new(),
+            deprioritized: SmallVec::new(),
             resolving: 0,
             has_progressed: false,
             ring: None,
@@ -158,7 +158,7 @@ impl Dialer {
     }
 
     /// Whether it still calls targets: none has answered, and the call has not ended.
-    pub const fn is_calling(&self, cx: &Scope) -> bool {
+    pub const fn is_calling(&self, cx: &CallContext) -> bool {
         !self.is_finished && cx.is_active()
     }
 
@@ -175,7 +175,7 @@ impl Dialer {
     }
 
     /// Passes an event to the lookups that it waits for. Returns whether there are any.
-    pub fn look_up(&mut self, cx: &mut Scope, event: impl FnOnce(&mut Lookup)) -> bool {
+    pub fn look_up(&mut self, cx: &mut CallContext, event: impl FnOnce(&mut Lookup)) -> bool {
         let Some(lookup) = &mut self.lookup else {
             return false;
         };
@@ -250,8 +250,8 @@ impl Dialer {
 
     /// Whether the current attempt has ended with a 3xx.
     pub fn was_redirected(&self) -> bool {
-        let Some(Try {
-            end: End::Response(response),
+        let Some(CurrentAttempt {
+            state: AttemptState::Response(response),
             ..
         }) = &self.attempt
         else {
@@ -266,20 +266,20 @@ impl Dialer {
     }
 
     /// The account that we use in the dialogs of the current target, if they have this Call-ID.
-    pub fn account(&self, identity: &Identity, call_id: &[u8]) -> Option<AccountAt> {
+    pub fn account(&self, profile: &CallProfile, call_id: &[u8]) -> Option<AccountAt> {
         let (target, _) = self
             .series
-            .filter(|(_, first)| identity.egress_call_id(*first) == *call_id)?;
+            .filter(|(_, first)| profile.egress_call_id(*first) == *call_id)?;
         AccountAt::of(self.admit.plan.targets.get(usize::from(target))?)
     }
 
     /// The response configured for a limit that was reached.
-    pub fn limited(&self, identity: &Identity, limited: &Limited) -> Answer {
-        reject::limited(limited, identity.resources(), &self.admit.plan)
+    pub fn limited(&self, profile: &CallProfile, limited: &Limited) -> LocalResponse {
+        reject::limited(limited, profile.resources(), &self.admit.plan)
     }
 
     /// Proposes an attempt.
-    pub fn propose(&mut self, cx: &mut Scope, mut attempt: Attempt) {
+    pub fn propose(&mut self, cx: &mut CallContext, mut attempt: Attempt) {
         assert!(
             self.is_calling(cx),
             "only a dialer that is calling makes an attempt"
@@ -321,16 +321,21 @@ impl Dialer {
     }
 
     /// The current target may not be called. That ends the call, unless it is one of a hunt.
-    fn refuse(&self, answer: Answer) -> Dialled {
+    fn refuse(&self, refusal: LocalResponse) -> DialerEvent {
         if self.hunt.is_some() {
-            Dialled::Failed(answer.status)
+            DialerEvent::Failed(refusal.status)
         } else {
-            Dialled::Refuse(answer)
+            DialerEvent::Refuse(refusal)
         }
     }
 
     /// Begins a newly granted attempt.
-    pub fn start(&mut self, cx: &mut Scope, media: &mut Media, target: u16) -> Option<Dialled> {
+    pub fn start(
+        &mut self,
+        cx: &mut CallContext,
+        media: &mut Media,
+        target: u16,
+    ) -> Option<DialerEvent> {
         let number = cx.attempts();
         self.open(cx, number, target, false);
         let chosen = self.target().expect("a granted target is in the plan");
@@ -339,7 +344,7 @@ impl Dialer {
             if self.hunt.is_some() && usize::from(target) + 1 == self.admit.plan.targets.len() {
                 cx.note(CdrEvent::FlowWithoutTarget);
             }
-            return Some(Dialled::Failed(503));
+            return Some(DialerEvent::Failed(503));
         }
         // The first attempt has just been screened. A later one may have been planned minutes ago.
         if number > 0
@@ -352,28 +357,28 @@ impl Dialer {
             return Some(if is_last {
                 self.refuse(reject::policy(&reject))
             } else {
-                Dialled::Failed(503)
+                DialerEvent::Failed(503)
             });
         }
         self.call_target(cx, media, None)
     }
 
-    /// Continues the current attempt of a record. `rings` is an early dialog of it.
+    /// Continues the current attempt of a record. `early_dialog` is one of its dialogs.
     pub fn resume(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         record: &CallRecord,
-        rings: Option<&DialogState>,
-    ) -> Option<Dialled> {
+        early_dialog: Option<&DialogState>,
+    ) -> Option<DialerEvent> {
         let target = record.attempts.last()?.target;
         self.admit.plan.targets.get(usize::from(target))?;
-        self.open(cx, record.attempt, target, rings.is_some());
+        self.open(cx, record.attempt, target, early_dialog.is_some());
         cx.retain_deleted_parties();
-        self.call_target(cx, media, rings)
+        self.call_target(cx, media, early_dialog)
     }
 
-    fn open(&mut self, cx: &mut Scope, number: u16, target: u16, rings: bool) {
+    fn open(&mut self, cx: &mut CallContext, number: u16, target: u16, is_ringing: bool) {
         let chosen = self
             .admit
             .plan
@@ -381,33 +386,35 @@ impl Dialer {
             .get(usize::from(target))
             .expect("a granted target is in the plan");
         cx.begin_attempt(number, chosen);
-        self.hosts.turn_to(target);
+        self.hosts.set_target(target);
         if self.series.is_none_or(|(known, _)| known != target) {
             self.series = Some((target, number));
             self.located = None;
         }
-        self.attempt = Some(Try {
+        self.attempt = Some(CurrentAttempt {
             number,
             target,
             began: cx.wall(),
             invite: None,
-            has_response: rings,
-            rings,
+            has_response: is_ringing,
+            is_ringing,
             hops: SmallVec::new(),
-            outgrown: None,
+            tcp_for_size: None,
             respond_by: None,
             ring_until: None,
-            end: End::Open,
+            state: AttemptState::Open,
         });
     }
 
-    fn current(&mut self) -> &mut Try {
+    fn current(&mut self) -> &mut CurrentAttempt {
         self.attempt.as_mut().expect("an attempt is open")
     }
 
     /// Whether the INVITE went over TCP only for its size. Its copy over UDP has the same branch.
-    pub fn is_outgrown(&self) -> bool {
-        self.attempt.as_ref().is_some_and(Try::is_outgrown)
+    pub fn is_tcp_for_size(&self) -> bool {
+        self.attempt
+            .as_ref()
+            .is_some_and(CurrentAttempt::is_tcp_for_size)
     }
 
     /// Drops the current attempt, whose answer a leg has taken over.
@@ -419,24 +426,26 @@ impl Dialer {
     /// Ends the current attempt: acknowledges its final response, or cancels it. `is_last`: the caller has left.
     pub fn abandon(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &Media,
         dialogs: &mut Dialogs,
         is_last: bool,
     ) -> Option<AbandonedInvite> {
         dialogs.clear_early();
         let account = self.target().and_then(AccountAt::of);
-        let Try {
+        let CurrentAttempt {
             invite: Some(mut invite),
-            end,
+            state,
             ..
         } = self.attempt.take()?
         else {
             return None;
         };
-        let response = match &end {
-            End::Held(response, _) | End::Response(response) => Some(response.view()),
-            End::Open | End::Silent => None,
+        let response = match &state {
+            AttemptState::Held(response, _) | AttemptState::Response(response) => {
+                Some(response.view())
+            }
+            AttemptState::Open | AttemptState::Silent => None,
         };
         let is_answered = response
             .as_ref()

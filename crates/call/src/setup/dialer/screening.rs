@@ -120,7 +120,7 @@ pub(super) fn blocks_caller(resources: &Resources, admit: &Admit, target: &Targe
     if !admit.ingress.is_internal() && tenant_of(called) == Some(tenant) {
         return false;
     }
-    let shown = resources.replaced_caller(
+    let replaced = resources.replaced_caller(
         &admit.plan.called,
         &target.party,
         target.forwarded.as_deref(),
@@ -128,7 +128,7 @@ pub(super) fn blocks_caller(resources: &Resources, admit: &Admit, target: &Targe
     );
     resources
         .blocklists
-        .blocks_caller(tenant, shown.as_ref().unwrap_or(&admit.caller))
+        .blocks_caller(tenant, replaced.as_ref().unwrap_or(&admit.caller))
 }
 
 /// Why a trunk may not forward a call to this target any more. `routing` is that of the call.

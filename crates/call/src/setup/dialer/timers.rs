@@ -5,13 +5,13 @@ use std::time::Duration;
 use machine::Instant;
 use record::Side;
 
-use super::{Dialer, Dialled, Try};
-use crate::base::scope::Scope;
+use super::{CurrentAttempt, Dialer, DialerEvent};
+use crate::base::call_context::CallContext;
 use crate::media::Media;
 
 impl Dialer {
     /// The next deadline of the current attempt or its transaction.
-    pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
+    pub fn poll_timeout(&self, cx: &CallContext) -> Option<Instant> {
         let attempt = self.attempt.as_ref()?;
         let transaction = attempt
             .invite
@@ -27,19 +27,23 @@ impl Dialer {
     }
 
     /// Fires the timers of the current attempt that are due.
-    pub fn handle_timeout(&mut self, cx: &mut Scope, media: &mut Media) -> Option<Dialled> {
+    pub fn handle_timeout(
+        &mut self,
+        cx: &mut CallContext,
+        media: &mut Media,
+    ) -> Option<DialerEvent> {
         if !self.is_calling(cx) {
             return None;
         }
         let attempt = self.attempt.as_mut()?;
         if attempt.ring_until.take_if(|at| *at <= cx.now()).is_some() {
-            return Some(Dialled::Failed(408));
+            return Some(DialerEvent::Failed(408));
         }
         attempt.respond_by.take_if(|at| *at <= cx.now())?;
-        if attempt.is_outgrown() && !attempt.has_response {
+        if attempt.is_tcp_for_size() && !attempt.has_response {
             self.next_host(cx, media)
         } else {
-            Some(Dialled::Failed(408))
+            Some(DialerEvent::Failed(408))
         }
     }
 
@@ -59,9 +63,9 @@ impl Dialer {
     /// Sets the ring timer to the time that remains (kamailio#4938), but at least T2: a callee that answered during the
     /// takeover retransmits its 2xx within T2 (RFC 3261 §13.3.1.4), and an INVITE that waits for DNS precedes its
     /// CANCEL.
-    pub fn keep_ringing(&mut self, cx: &Scope, rang: Duration) {
+    pub fn keep_ringing(&mut self, cx: &CallContext, rang: Duration) {
         let earliest = cx.now() + cx.times().t2 + cx.times().t1;
-        if let Some(Try {
+        if let Some(CurrentAttempt {
             ring_until: Some(at),
             ..
         }) = &mut self.attempt
@@ -71,9 +75,9 @@ impl Dialer {
     }
 }
 
-impl Try {
+impl CurrentAttempt {
     /// The first response ends `timers.no_response`. If it is a 100, `timers.progress` runs until any other response.
-    pub(super) fn responded(&mut self, cx: &Scope, status: u16) {
+    pub(super) fn responded(&mut self, cx: &CallContext, status: u16) {
         let is_first = !std::mem::replace(&mut self.has_response, true);
         // The timer does not run for a call that rang before a takeover.
         if self.respond_by.is_none() || (status == 100 && !is_first) {

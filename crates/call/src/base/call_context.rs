@@ -1,4 +1,4 @@
-//! What every part of a call is given: the time, the call's identity and stage, its timers and its outputs.
+//! What every part of a call is given: the time, the call's profile and state, its timers and its outputs.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -12,14 +12,14 @@ use machine::{Instant, Timers, WallTime};
 use record::{CallCommand, CdrEvent, Change, End, Flow, Mark, Side};
 use sip::OwnedMessage;
 
-use crate::base::identity::Identity;
 use crate::base::io::{CachedResponse, Event, Output, RelayChange};
-use crate::wire::reject::Answer;
+use crate::base::profile::CallProfile;
+use crate::wire::reject::LocalResponse;
 use crate::wire::route;
 
-/// The stage of a call. It only moves forward, and only `Call` moves it.
+/// The state of a call. It only moves forward, and only `Call` moves it.
 #[derive(Debug)]
-pub(crate) enum Stage {
+pub(crate) enum CallState {
     /// `Admit` or `Refuse` is proposed; no response has been sent to the caller.
     Admitting,
     /// The caller waits for its final response.
@@ -38,17 +38,17 @@ pub(crate) enum Stage {
     Gone,
 }
 
-impl Stage {
+impl CallState {
     const fn rank(&self) -> u8 {
         match self {
-            Stage::Admitting => 0,
-            Stage::Trying => 1,
-            Stage::Confirming => 2,
-            Stage::Answered => 3,
+            CallState::Admitting => 0,
+            CallState::Trying => 1,
+            CallState::Confirming => 2,
+            CallState::Answered => 3,
             // An answered call is `Ending` from its hangup on, and measures in between.
-            Stage::Measuring(_) | Stage::Ending => 4,
-            Stage::Over => 5,
-            Stage::Gone => 6,
+            CallState::Measuring(_) | CallState::Ending => 4,
+            CallState::Over => 5,
+            CallState::Gone => 6,
         }
     }
 }
@@ -78,7 +78,7 @@ pub(crate) enum Waiting {
     /// CSeqs of a side.
     Advance(Side, u32),
     /// The SDP to send to the peers from a new home; the caller's 200 is then resent.
-    Described(Box<OkAgain>),
+    Described(Box<UnacknowledgedOk>),
     /// Ports for streams that a peer adds; the held message is then processed.
     Ports,
     /// An upper bound of an SRTP packet index.
@@ -115,13 +115,13 @@ pub(crate) enum CallTimer {
     Fallback,
 }
 
-/// The state that all parts of a call share. It dereferences to the call's identity.
+/// What all parts of a call share, as `cx`. It dereferences to the call's profile.
 #[derive(Debug)]
-pub(crate) struct Scope {
+pub(crate) struct CallContext {
     now: Instant,
     wall: WallTime,
-    identity: Identity,
-    stage: Stage,
+    profile: CallProfile,
+    state: CallState,
     timers: Timers<CallTimer>,
     outputs: VecDeque<Output>,
     /// The action waiting for each proposal in flight, oldest first.
@@ -129,37 +129,42 @@ pub(crate) struct Scope {
     /// Events for the CDR.
     events: Vec<String>,
     /// Responses for retransmissions that arrive when the call is gone.
-    remains: Vec<CachedResponse>,
+    cached_responses: Vec<CachedResponse>,
     /// The position in the call's pseudo-random sequence.
     drawn: u64,
 }
 
-impl Deref for Scope {
-    type Target = Identity;
+impl Deref for CallContext {
+    type Target = CallProfile;
 
-    fn deref(&self) -> &Identity {
-        &self.identity
+    fn deref(&self) -> &CallProfile {
+        &self.profile
     }
 }
 
-impl DerefMut for Scope {
-    fn deref_mut(&mut self) -> &mut Identity {
-        &mut self.identity
+impl DerefMut for CallContext {
+    fn deref_mut(&mut self) -> &mut CallProfile {
+        &mut self.profile
     }
 }
 
-impl Scope {
-    pub fn new(now: Instant, wall: WallTime, identity: Identity, stage: Stage) -> Scope {
-        Scope {
+impl CallContext {
+    pub fn new(
+        now: Instant,
+        wall: WallTime,
+        profile: CallProfile,
+        state: CallState,
+    ) -> CallContext {
+        CallContext {
             now,
             wall,
-            identity,
-            stage,
+            profile,
+            state,
             timers: Timers::default(),
             outputs: VecDeque::new(),
             waiting: VecDeque::new(),
             events: Vec::new(),
-            remains: Vec::new(),
+            cached_responses: Vec::new(),
             drawn: 0,
         }
     }
@@ -193,37 +198,37 @@ impl Scope {
         }
     }
 
-    pub const fn stage(&self) -> &Stage {
-        &self.stage
+    pub const fn state(&self) -> &CallState {
+        &self.state
     }
 
-    /// Enters a stage, and gives the one before.
-    pub fn enter(&mut self, stage: Stage) -> Stage {
+    /// Enters a state, and gives the one before.
+    pub fn enter(&mut self, state: CallState) -> CallState {
         assert!(
-            stage.rank() >= self.stage.rank(),
-            "{:?} can't be followed by {stage:?}",
-            self.stage
+            state.rank() >= self.state.rank(),
+            "{:?} can't be followed by {state:?}",
+            self.state
         );
-        std::mem::replace(&mut self.stage, stage)
+        std::mem::replace(&mut self.state, state)
     }
 
     /// Whether the caller waits for its final response, and none is being committed.
     pub const fn is_trying(&self) -> bool {
-        matches!(self.stage, Stage::Trying)
+        matches!(self.state, CallState::Trying)
     }
 
     /// Whether an answer is being committed: the first one, or that of a flow's target.
     pub fn is_confirming(&self) -> bool {
-        match self.stage {
-            Stage::Confirming => true,
-            Stage::Answered => self.has_confirm_in_flight(),
+        match self.state {
+            CallState::Confirming => true,
+            CallState::Answered => self.has_confirm_in_flight(),
             _ => false,
         }
     }
 
     /// Whether the caller is answered, and the other end of its bridge is committed.
     pub fn is_answered(&self) -> bool {
-        matches!(self.stage, Stage::Answered) && !self.has_confirm_in_flight()
+        matches!(self.state, CallState::Answered) && !self.has_confirm_in_flight()
     }
 
     fn has_confirm_in_flight(&self) -> bool {
@@ -234,19 +239,19 @@ impl Scope {
     /// Whether the call is admitted and has not ended.
     pub const fn is_active(&self) -> bool {
         matches!(
-            self.stage,
-            Stage::Trying | Stage::Confirming | Stage::Answered
+            self.state,
+            CallState::Trying | CallState::Confirming | CallState::Answered
         )
     }
 
     /// Whether the call has ended, committed or not.
     pub const fn has_ended(&self) -> bool {
-        !self.is_active() && !matches!(self.stage, Stage::Admitting)
+        !self.is_active() && !matches!(self.state, CallState::Admitting)
     }
 
     /// Whether the end is committed.
     pub const fn is_over(&self) -> bool {
-        matches!(self.stage, Stage::Over | Stage::Gone)
+        matches!(self.state, CallState::Over | CallState::Gone)
     }
 
     /// The next number that follows from the call's seed (SplitMix64): for waits, not for secrets.
@@ -351,8 +356,8 @@ impl Scope {
     }
 
     /// Rejects a request without a transaction.
-    pub fn refuse(&mut self, message: &OwnedMessage, flow: Flow, answer: &Answer) {
-        let bytes = self.plain_response(&message.view(), flow, answer);
+    pub fn refuse(&mut self, message: &OwnedMessage, flow: Flow, refusal: &LocalResponse) {
+        let bytes = self.plain_response(&message.view(), flow, refusal);
         self.send(
             self.response_flow(Side::Ingress, &message.view(), flow),
             bytes,
@@ -360,9 +365,10 @@ impl Scope {
     }
 
     /// Keeps a response for retransmissions of `message` that arrive when the call is gone.
-    pub fn remain(&mut self, message: &sip::Message<'_>, flow: Flow, bytes: Bytes) {
+    pub fn cache_response(&mut self, message: &sip::Message<'_>, flow: Flow, bytes: Bytes) {
         if let Some(key) = route::transaction_key(self.secret(), message) {
-            self.remains.push(CachedResponse { key, flow, bytes });
+            self.cached_responses
+                .push(CachedResponse { key, flow, bytes });
         }
     }
 
@@ -402,23 +408,23 @@ impl Scope {
 
     /// Proposes the end, with the events that were noted.
     pub fn propose_end(&mut self, mut end: Box<End>) {
-        self.enter(Stage::Ending);
+        self.enter(CallState::Ending);
         end.events = std::mem::take(&mut self.events);
         self.propose(Change::End(end), Waiting::End);
     }
 
     /// Another node has the call: nothing is awaited any more.
     pub fn relinquish(&mut self) {
-        self.stage = Stage::Over;
+        self.state = CallState::Over;
         self.waiting.clear();
         self.timers.clear_all();
     }
 
     /// Gives the last output of the call.
-    pub fn finish(&mut self, mut remains: Vec<CachedResponse>) {
-        self.stage = Stage::Gone;
-        remains.append(&mut self.remains);
-        self.output(Output::Ended(remains));
+    pub fn finish(&mut self, mut cached_responses: Vec<CachedResponse>) {
+        self.state = CallState::Gone;
+        cached_responses.append(&mut self.cached_responses);
+        self.output(Output::Ended(cached_responses));
     }
 
     pub const fn timers(&mut self) -> &mut Timers<CallTimer> {
@@ -455,7 +461,7 @@ impl Scope {
 
 /// The 200 to a caller that has not acknowledged it.
 #[derive(Debug)]
-pub(crate) struct OkAgain {
+pub(crate) struct UnacknowledgedOk {
     pub bytes: Bytes,
     /// The time since it was first sent.
     pub lasted: Duration,

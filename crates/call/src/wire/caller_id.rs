@@ -5,22 +5,22 @@ use trunk::settings::Settings;
 use trunk::{Caller, Presented};
 
 /// The caller ID in an outgoing INVITE.
-pub(crate) struct Shown {
+pub(crate) struct CallerId {
     /// Its number and name.
-    pub who: Presented,
+    pub presented: Presented,
     /// Whether P-Asserted-Identity has the name, too.
-    pub named: bool,
+    pub has_asserted_name: bool,
     /// Parameters of the URIs, each with its leading semicolon.
     pub parameters: String,
 }
 
-impl Shown {
+impl CallerId {
     /// The caller ID presented to a callee with these settings.
-    pub fn to(callee: &Settings, admit: &Admit, caller: &Caller, is_carrier: bool) -> Shown {
-        let mut who = callee.identity.present(caller, is_carrier);
+    pub fn to(callee: &Settings, admit: &Admit, caller: &Caller, is_carrier: bool) -> CallerId {
+        let mut presented = callee.identity.present(caller, is_carrier);
         let mut parameters = String::new();
         if !is_carrier
-            && !who.anonymous
+            && !presented.anonymous
             && let Some(details) = &admit.facts.details
         {
             for (name, value) in [("isup-oli", &details.isup_oli), ("jip", &details.jip)] {
@@ -28,15 +28,15 @@ impl Shown {
                     parameters += &format!(";{name}={value}");
                 }
             }
-            if let Some(verstat) = crate::wire::verstat::shown(details, &callee.identity) {
+            if let Some(verstat) = crate::wire::verstat::parameter_for(details, &callee.identity) {
                 // A parameter of the number, where that is asserted (3GPP TS 24.229 §7.2A.20); else in From.
-                let number = who.pai.as_mut().unwrap_or(&mut who.from_user);
+                let number = presented.pai.as_mut().unwrap_or(&mut presented.from_user);
                 *number += &format!(";verstat={verstat}");
             }
         }
-        Shown {
-            who,
-            named: !is_carrier,
+        CallerId {
+            presented,
+            has_asserted_name: !is_carrier,
             parameters,
         }
     }

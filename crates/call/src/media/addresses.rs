@@ -7,18 +7,18 @@ use machine::Instant;
 use record::{Flow, Side};
 use sdp::Anchor;
 
-use crate::base::identity::Identity;
+use crate::base::call_context::CallContext;
 use crate::base::io::RelayChange;
-use crate::base::scope::Scope;
+use crate::base::profile::CallProfile;
 use crate::media::Media;
-use crate::wire::interface::MediaPlace;
+use crate::wire::interface::MediaInterface;
 use crate::wire::sdp_lines::c_address;
 
 /// A side's ports at the node's own address. They are in no record: a successor gives the peer the home's again.
 #[derive(Debug, Default)]
 pub(super) struct Fallback {
     ports: Vec<u16>,
-    place: MediaPlace,
+    place: MediaInterface,
     /// Whether the relay and new SDP have them.
     is_in_use: bool,
     /// Until when they are in use although the peer has not accepted them.
@@ -35,26 +35,26 @@ impl Media {
     }
 
     /// The address that a side's RTP sockets are bound to, and the one in its SDP.
-    pub fn addresses(&self, identity: &Identity, side: Side) -> (IpAddr, IpAddr) {
+    pub fn addresses(&self, profile: &CallProfile, side: Side) -> (IpAddr, IpAddr) {
         match self
             .fallback(side)
             .filter(|fallback| fallback.is_in_use)
-            .zip(identity.context().fallback.as_ref())
+            .zip(profile.context().fallback.as_ref())
         {
             Some((fallback, own)) => own.media_addresses(fallback.place),
-            None => identity.context().media_addresses(*self.places.of(side)),
+            None => profile.context().media_addresses(*self.places.of(side)),
         }
     }
 
     /// The address and ports that a side's peer is sent, if media is anchored.
-    pub(super) fn anchor(&self, identity: &Identity, side: Side) -> Option<Anchor<'_>> {
+    pub(super) fn anchor(&self, profile: &CallProfile, side: Side) -> Option<Anchor<'_>> {
         let own = self.ports.as_ref()?.of(side);
         let ports = self
             .fallback(side)
             .filter(|fallback| fallback.is_in_use)
             .map_or(own, |fallback| &fallback.ports);
         Some(Anchor {
-            address: self.addresses(identity, side).1,
+            address: self.addresses(profile, side).1,
             ports,
         })
     }
@@ -63,23 +63,23 @@ impl Media {
     /// own side, unless only the other one is on the recorder's interface.
     pub fn fork_port(
         &self,
-        identity: &Identity,
+        profile: &CallProfile,
         (track, stream): (Side, u8),
         flow: Flow,
     ) -> (Side, std::net::SocketAddr) {
-        let context = identity.context();
-        let (bound, advertised) = context.media_addresses(context.media_place(flow, None));
+        let context = profile.context();
+        let (bound, advertised) = context.media_addresses(context.media_interface(flow, None));
         let fitting = [track, track.other()]
             .into_iter()
-            .find(|side| self.addresses(identity, *side).0 == bound);
+            .find(|side| self.addresses(profile, *side).0 == bound);
         let side = fitting.unwrap_or(track);
         let port = self
-            .anchor(identity, side)
+            .anchor(profile, side)
             .and_then(|anchor| anchor.ports.get(usize::from(stream)).copied());
         (
             side,
             (
-                fitting.map_or(self.addresses(identity, side).1, |_| advertised),
+                fitting.map_or(self.addresses(profile, side).1, |_| advertised),
                 port.unwrap_or(0),
             )
                 .into(),
@@ -87,16 +87,16 @@ impl Media {
     }
 
     /// A new leg has a side, along this flow and with this SDP.
-    pub(super) fn place(&mut self, identity: &Identity, side: Side, flow: Flow, theirs: &[u8]) {
-        *self.places.of_mut(side) = identity.context().media_place(flow, c_address(theirs));
+    pub(super) fn place(&mut self, profile: &CallProfile, side: Side, flow: Flow, theirs: &[u8]) {
+        *self.places.of_mut(side) = profile.context().media_interface(flow, c_address(theirs));
         if let Some(fallbacks) = &mut self.fallbacks {
             *fallbacks.of_mut(side) = None;
         }
     }
 
     /// An offer is answered in its own address family (RFC 6157 §4.1).
-    pub(super) fn follow_family(&mut self, identity: &Identity, side: Side, offer: &[u8]) {
-        let context = identity.context();
+    pub(super) fn follow_family(&mut self, profile: &CallProfile, side: Side, offer: &[u8]) {
+        let context = profile.context();
         if context.interfaces.len() > 1
             && let Some(offered) = c_address(offer).filter(|address| !address.is_unspecified())
         {
@@ -105,7 +105,7 @@ impl Media {
     }
 
     /// Whether a side has its ports at the node's own address, or needs none. If not, they are requested.
-    pub fn has_fallback(&self, cx: &mut Scope, side: Side) -> bool {
+    pub fn has_fallback(&self, cx: &mut CallContext, side: Side) -> bool {
         let Some(ports) = &self.ports else {
             return true;
         };
@@ -117,7 +117,7 @@ impl Media {
     }
 
     /// Requests ports for so many further streams, for the sides that have some at the node's own address.
-    pub(super) fn extend_fallbacks(&self, cx: &mut Scope, streams: usize) {
+    pub(super) fn extend_fallbacks(&self, cx: &mut CallContext, streams: usize) {
         for side in Side::BOTH
             .into_iter()
             .filter(|side| self.fallback(*side).is_some())
@@ -136,20 +136,25 @@ impl Media {
     }
 
     /// The offer that moves a side to the node's own address, sent along `flow`. The session stays as it is meanwhile.
-    pub fn fallback_offer(&mut self, identity: &Identity, side: Side, flow: Flow) -> Option<Bytes> {
+    pub fn fallback_offer(
+        &mut self,
+        profile: &CallProfile,
+        side: Side,
+        flow: Flow,
+    ) -> Option<Bytes> {
         if !self.is_anchored() {
             return Some(self.ours(side));
         }
-        let own = identity.context().fallback.as_ref()?;
-        let place = own.media_place(flow, c_address(&self.theirs(side)));
-        let (before, _) = self.addresses(identity, side);
+        let own = profile.context().fallback.as_ref()?;
+        let place = own.media_interface(flow, c_address(&self.theirs(side)));
+        let (before, _) = self.addresses(profile, side);
         if own.media_addresses(place).0.is_ipv4() != before.is_ipv4() {
             return None;
         }
         let fallback = self.fallback_mut(side)?;
         fallback.place = place;
         fallback.is_in_use = true;
-        let offer = self.moved(identity, side);
+        let offer = self.moved(profile, side);
         self.fallback_mut(side)?.is_in_use = false;
         offer
     }

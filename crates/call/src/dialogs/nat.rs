@@ -11,13 +11,13 @@ use sip::{Framing, Message, Uri};
 use transaction::NonInviteClient;
 use trunk::{Party, Registered, Transport};
 
-use crate::base::identity::Identity;
+use crate::base::call_context::CallContext;
 use crate::base::io::Event;
-use crate::base::scope::Scope;
+use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::dialogs::Dialogs;
 use crate::dialogs::any_transaction::Client;
-use crate::dialogs::exchange::Sent;
+use crate::dialogs::exchange::SentRequest;
 use crate::dialogs::leg::Role;
 use crate::media::Media;
 
@@ -38,7 +38,7 @@ impl Dialogs {
     /// The dialog of a side has accepted a request that came along `flow`.
     pub(super) fn follow_request(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         side: Side,
         flow: Flow,
@@ -65,7 +65,7 @@ impl Dialogs {
     /// connection has just been lost.
     pub fn follow_bindings(
         &mut self,
-        cx: &mut Scope,
+        cx: &mut CallContext,
         media: &mut Media,
         disconnected: Sides<bool>,
     ) {
@@ -102,7 +102,7 @@ impl Dialogs {
 
     /// The peer of a side has sent a request along `flow`. If its registration names a lost connection, its other calls
     /// need this one.
-    pub fn report_reconnection(&self, cx: &mut Scope, side: Side, flow: Flow) {
+    pub fn report_reconnection(&self, cx: &mut CallContext, side: Side, flow: Flow) {
         let Some(leg) = self.legs.with_role(Role::of(side)) else {
             return;
         };
@@ -120,7 +120,7 @@ impl Dialogs {
 
     /// Requests along `flow` could not be sent. Where only their peer can open a connection, they wait for one, as long as
     /// their transactions last.
-    pub(super) fn await_connection(&mut self, cx: &mut Scope, flow: Flow) {
+    pub(super) fn await_connection(&mut self, cx: &mut CallContext, flow: Flow) {
         for sent in self.exchanges.all_sent() {
             let is_registered = self
                 .legs
@@ -143,7 +143,7 @@ impl Dialogs {
     }
 
     /// Sends again what waits for a connection, in the order of CSeq.
-    pub fn reconnect(&mut self, cx: &mut Scope) {
+    pub fn reconnect(&mut self, cx: &mut CallContext) {
         let mut waiting: Vec<_> = self
             .exchanges
             .all_sent()
@@ -158,7 +158,7 @@ impl Dialogs {
         }
     }
 
-    fn move_to(&mut self, cx: &mut Scope, media: &mut Media, side: Side, flow: Flow) {
+    fn move_to(&mut self, cx: &mut CallContext, media: &mut Media, side: Side, flow: Flow) {
         let Some(leg) = self.legs.get_mut(side) else {
             debug_assert!(false, "only a bridged leg moves");
             return;
@@ -184,7 +184,7 @@ impl Dialogs {
 
 /// Sends a request to the Contact of a peer that has registered over TLS without NAT. A PBX listens there and has a
 /// certificate; a telephone may have neither, so this is tried once.
-fn try_contact(cx: &mut Scope, sent: &Sent) {
+fn try_contact(cx: &mut CallContext, sent: &SentRequest) {
     let Ok(message) = Message::parse(&sent.bytes, Framing::Stream) else {
         return;
     };
@@ -216,15 +216,15 @@ pub(crate) struct KnownPeer<'a> {
 impl KnownPeer<'_> {
     /// The id and the source address of its binding, if it is reachable only there. `is_lost`: its connection is gone, and
     /// it may have registered over another.
-    pub fn binding(&self, identity: &Identity, is_lost: bool) -> Option<(u32, SocketAddr)> {
+    pub fn binding(&self, profile: &CallProfile, is_lost: bool) -> Option<(u32, SocketAddr)> {
         let Party::Trunk {
             name,
             account: Some(account),
-        } = identity.party_of(self.side)?
+        } = profile.party_of(self.side)?
         else {
             return None;
         };
-        let all = identity.context().registrations.bindings(name, *account);
+        let all = profile.context().registrations.bindings(name, *account);
         let usable = || {
             let usable = all
                 .iter()

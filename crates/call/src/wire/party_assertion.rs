@@ -8,11 +8,11 @@ use trunk::{Name, Party};
 
 use crate::wire::context::Secret;
 
-pub(crate) const VOUCHER: &[u8] = b"Banyan-Party";
+pub(crate) const PARTY_HEADER: &[u8] = b"Banyan-Party";
 
 /// The authenticated sender of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Voucher {
+pub struct PartyAssertion {
     /// The transferor, or the sender of an INVITE with Replaces.
     pub party: Party,
     /// The use of a nonce by which it authenticated, still to be counted.
@@ -25,10 +25,10 @@ pub struct Voucher {
     pub names_call_only: bool,
 }
 
-impl Voucher {
+impl PartyAssertion {
     /// The assertion for a party that has authenticated.
-    pub const fn new(party: Party, proof: Option<auth::Use>) -> Voucher {
-        Voucher {
+    pub const fn new(party: Party, proof: Option<auth::Use>) -> PartyAssertion {
+        PartyAssertion {
             party,
             proof,
             depth: 0,
@@ -63,15 +63,15 @@ impl Voucher {
         let (start, rest) =
             bytes.split_at_checked(bytes.iter().position(|byte| *byte == b'\n')? + 1)?;
         OwnedMessage::parse(
-            Bytes::from([start, VOUCHER, field.as_bytes(), rest].concat()),
+            Bytes::from([start, PARTY_HEADER, field.as_bytes(), rest].concat()),
             Framing::Datagram,
         )
         .ok()
     }
 
     /// The assertion in a request, if it has one with the right MAC.
-    pub fn read(secret: &Secret, request: &Message<'_>) -> Option<Voucher> {
-        let (received_mac, claim) = std::str::from_utf8(request.find(VOUCHER)?)
+    pub fn read(secret: &Secret, request: &Message<'_>) -> Option<PartyAssertion> {
+        let (received_mac, claim) = std::str::from_utf8(request.find(PARTY_HEADER)?)
             .ok()?
             .split_once(' ')?;
         if u128::from_str_radix(received_mac, 16).ok()? != mac(secret, request, claim)? {
@@ -97,7 +97,7 @@ impl Voucher {
             },
             _ => Party::Gateway { name },
         };
-        Some(Voucher {
+        Some(PartyAssertion {
             party,
             proof: has_proof.then_some(proof),
             depth,
@@ -111,7 +111,7 @@ fn mac(secret: &Secret, request: &Message<'_>, claim: &str) -> Option<u128> {
     let call_id = request.call_id().ok()?;
     let replaces = request.find(b"Replaces").unwrap_or_default();
     Some(secret.digest(&[
-        VOUCHER,
+        PARTY_HEADER,
         claim.as_bytes(),
         call_id,
         request.from_tag().ok()?.unwrap_or_default(),
@@ -124,11 +124,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_voucher_is_read_back_and_only_with_its_own_request_and_key() {
+    fn an_assertion_is_read_back_and_only_with_its_own_request_and_key() {
         let invite = "INVITE sip:a@b SIP/2.0\r\nVia: SIP/2.0/UDP c;branch=z9hG4bK1\r\nFrom: <sip:c@d>;tag=1\r\n\
                       To: <sip:a@b>\r\nCall-ID: one\r\nCSeq: 1 INVITE\r\nReplaces: x;to-tag=y;from-tag=z\r\n\r\n";
         let read = |text: &str, key| {
-            Voucher::read(
+            PartyAssertion::read(
                 &Secret::new([key; 16]),
                 &Message::parse(text.as_bytes(), Framing::Datagram).unwrap(),
             )
@@ -137,9 +137,9 @@ mod tests {
             name: Name::new("pbx").unwrap(),
             account: Some(2),
         };
-        let voucher = Voucher {
+        let assertion = PartyAssertion {
             depth: 3,
-            ..Voucher::new(
+            ..PartyAssertion::new(
                 party,
                 Some(auth::Use {
                     issued: ClusterTime(5),
@@ -149,9 +149,9 @@ mod tests {
             )
         };
         let message = Message::parse(invite.as_bytes(), Framing::Datagram).unwrap();
-        let digests = voucher.attach(&Secret::new([1; 16]), &message).unwrap();
+        let digests = assertion.attach(&Secret::new([1; 16]), &message).unwrap();
         let text = std::str::from_utf8(digests.bytes()).unwrap();
-        assert_eq!(read(text, 1), Some(voucher));
+        assert_eq!(read(text, 1), Some(assertion));
         assert_eq!(read(text, 2), None);
         for (old, new) in [
             (" pbx", " other"),

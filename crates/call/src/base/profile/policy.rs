@@ -8,11 +8,11 @@ use sip::{Message, Method};
 use trunk::settings::{Nat, Refresh, Reinvite, SessionTimer, Settings};
 use trunk::{Party, Quirk};
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::wire::allowed::Allowed;
 use crate::wire::context::settings;
 
-impl Identity {
+impl CallProfile {
     /// Whether the party of a side may transfer the call: it is served REFER, and every node can store a transfer.
     pub fn may_transfer(&self, side: Side) -> bool {
         self.settings(side)

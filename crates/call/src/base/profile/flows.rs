@@ -5,11 +5,11 @@ use record::{CallRecord, Flow, LegState, Side};
 use sip::{Message, Uri};
 use trunk::{Hop, Party, Target, Transport};
 
-use crate::base::identity::Identity;
+use crate::base::profile::CallProfile;
 use crate::wire::context::Context;
 use crate::wire::next_hop::PeerSource;
 
-impl Identity {
+impl CallProfile {
     /// The flow of an internal leg of this home.
     pub fn internal_flow(&self) -> Option<Flow> {
         let (_, local) = *self.context.addresses.first()?;
@@ -112,7 +112,7 @@ impl Identity {
 
     /// Whether to send an INVITE over TCP to avoid UDP fragmentation (RFC 3261 §18.1.1). Never for a target that names
     /// its transport or is a registered Contact.
-    pub fn outgrows_udp(&self, target: &Target, flow: Flow, length: usize) -> bool {
+    pub fn exceeds_udp_size(&self, target: &Target, flow: Flow, length: usize) -> bool {
         let Context {
             resources, health, ..
         } = &*self.context;
@@ -125,7 +125,7 @@ impl Identity {
     }
 
     /// Whether the caller's INVITE came to another home.
-    pub fn is_stranded(&self, record: &CallRecord) -> bool {
+    pub fn is_from_another_home(&self, record: &CallRecord) -> bool {
         let Flow {
             transport, local, ..
         } = record.admit.ingress;

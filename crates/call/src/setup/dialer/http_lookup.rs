@@ -6,15 +6,15 @@ use serde_json::json;
 use sip::Message;
 use trunk::{Chosen, InFlow, ServiceUrl, Target, TargetSpec};
 
-use super::{Dialer, Dialled};
+use super::{Dialer, DialerEvent};
+use crate::base::call_context::CallContext;
 use crate::base::io::{Output, Question};
-use crate::base::scope::Scope;
 use crate::wire::next_hop::target_address;
-use crate::wire::reject::Answer;
+use crate::wire::reject::LocalResponse;
 
 /// The answer of a web service. Unknown keys are ignored.
 #[derive(Deserialize)]
-struct Routed {
+struct LookupResponse {
     #[serde(default)]
     targets: Vec<String>,
     #[serde(default)]
@@ -25,12 +25,16 @@ struct Routed {
 
 impl Dialer {
     /// Sends the HTTP request of the current attempt. A successor sends it again.
-    pub(super) fn ask(&mut self, cx: &mut Scope, url: &ServiceUrl) -> Option<Dialled> {
+    pub(super) fn send_lookup(
+        &mut self,
+        cx: &mut CallContext,
+        url: &ServiceUrl,
+    ) -> Option<DialerEvent> {
         let attempt = self.attempt()?;
         let trunk = self.target()?.party.name().clone();
         let admit = &self.admit;
         let Some(owner) = cx.trunk(&trunk) else {
-            return Some(Dialled::Failed(503));
+            return Some(DialerEvent::Failed(503));
         };
         let timeout = owner.delivery.lookup_timeout;
         let key = cx.secret().lookup_key(owner, cx.resources());
@@ -61,13 +65,20 @@ impl Dialer {
     }
 
     /// Takes the web service's answer for an attempt; `None` if there is none.
-    pub fn routed(&mut self, cx: &mut Scope, attempt: u16, body: Option<&[u8]>) -> Option<Dialled> {
+    pub fn routed(
+        &mut self,
+        cx: &mut CallContext,
+        attempt: u16,
+        body: Option<&[u8]>,
+    ) -> Option<DialerEvent> {
         if !self.is_calling(cx) || self.open_attempt() != Some(attempt) {
             return None;
         }
         let current = self.current().target;
-        let Some(routed) = body.and_then(|body| serde_json::from_slice::<Routed>(body).ok()) else {
-            return Some(Dialled::Failed(502));
+        let Some(routed) =
+            body.and_then(|body| serde_json::from_slice::<LookupResponse>(body).ok())
+        else {
+            return Some(DialerEvent::Failed(502));
         };
         if let Some(status) = routed
             .refuse
@@ -86,14 +97,14 @@ impl Dialer {
             } else {
                 &reason
             };
-            return Some(Dialled::Refuse(Answer::new(
+            return Some(DialerEvent::Refuse(LocalResponse::new(
                 status,
                 format!("lookup: {reason}"),
             )));
         }
         let onward = self.routed_targets(cx, &routed)?;
         if onward.is_empty() {
-            return Some(Dialled::Failed(404));
+            return Some(DialerEvent::Failed(404));
         }
         self.fail(cx, None);
         self.propose(
@@ -114,19 +125,19 @@ impl Dialer {
     }
 
     /// The targets of an answer that the trunk may call. A look-up can't lead to another.
-    fn routed_targets(&self, cx: &mut Scope, routed: &Routed) -> Option<Vec<Target>> {
-        let asked = self.target()?;
+    fn routed_targets(&self, cx: &mut CallContext, routed: &LookupResponse) -> Option<Vec<Target>> {
+        let lookup_target = self.target()?;
         let admit = &self.admit;
         let call = InFlow {
             ingress: (!admit.ingress.is_internal()).then(|| cx.caller()),
-            owner: asked.party.name(),
+            owner: lookup_target.party.name(),
             called: &admit.plan.called,
-            is_failover: asked.is_failover,
+            is_failover: lookup_target.is_failover,
             is_before_queue: false,
             routing: cx.routing(&admit.facts),
         };
-        let is_restricted = asked.lookup()?.is_restricted;
-        let headers = headers(routed, asked);
+        let is_restricted = lookup_target.lookup()?.is_restricted;
+        let headers = headers(routed, lookup_target);
         let is_ours = |target: &Target| {
             target_address(target).is_some_and(|at| cx.context().has_socket(target.transport, at))
         };
@@ -180,18 +191,21 @@ fn is_of_application(name: &str) -> bool {
 }
 
 /// The application's fields of the INVITE that a callee of the trunk would get.
-fn passed_headers(cx: &Scope, invite: &Message<'_>) -> serde_json::Map<String, serde_json::Value> {
-    let passage = cx.passage(invite, Side::Egress);
+fn passed_headers(
+    cx: &CallContext,
+    invite: &Message<'_>,
+) -> serde_json::Map<String, serde_json::Value> {
+    let filter = cx.header_filter(invite, Side::Egress);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let passed = invite
         .headers()
-        .filter(|header| passage.lets(header))
+        .filter(|header| filter.allows(header))
         .map(|header| (text(header.name), text(header.value).into()));
     passed.filter(|(name, _)| is_of_application(name)).collect()
 }
 
 /// The fields of an answer that may go into an INVITE, and those of an earlier look-up that it does not replace.
-fn headers(routed: &Routed, asked: &Target) -> Option<Box<[(String, String)]>> {
+fn headers(routed: &LookupResponse, lookup_target: &Target) -> Option<Box<[(String, String)]>> {
     let text = |value: &serde_json::Value| {
         value
             .as_str()
@@ -212,7 +226,7 @@ fn headers(routed: &Routed, asked: &Target) -> Option<Box<[(String, String)]>> {
             .keys()
             .any(|key| key.eq_ignore_ascii_case(name))
     };
-    let earlier = asked
+    let earlier = lookup_target
         .headers
         .iter()
         .flatten()

@@ -23,7 +23,7 @@ use crate::wire::route::{Branch, Tag};
 
 /// The ids, parties and shared context of a call.
 #[derive(Debug)]
-pub(crate) struct Identity {
+pub(crate) struct CallProfile {
     id: CallId,
     context: Arc<Context>,
     /// The trunks and gateways of the legs that are older than the resources in `context`.
@@ -65,20 +65,20 @@ pub(crate) struct Identity {
     day: u16,
 }
 
-impl Identity {
-    /// The identity of a call whose INVITE arrived on `ingress`, before any attempt.
+impl CallProfile {
+    /// The profile of a call whose INVITE arrived on `ingress`, before any attempt.
     pub fn new(
         context: Arc<Context>,
         id: CallId,
         seed: u64,
         party: Party,
         ingress: Flow,
-    ) -> Identity {
+    ) -> CallProfile {
         let added = Sides {
             ingress: ingress.is_internal().then(Box::default),
             egress: None,
         };
-        Identity {
+        CallProfile {
             id,
             context,
             retained: None,
@@ -103,22 +103,22 @@ impl Identity {
         }
     }
 
-    /// The identity in a record. Its current attempt counts as begun.
-    pub fn restore(context: Arc<Context>, record: &CallRecord) -> Identity {
+    /// The profile in a record. Its current attempt counts as begun.
+    pub fn restore(context: Arc<Context>, record: &CallRecord) -> CallProfile {
         let admit = &record.admit;
-        let mut identity = Identity::new(
+        let mut profile = CallProfile::new(
             context,
             record.id,
             admit.seed,
             admit.party.clone(),
             admit.ingress,
         );
-        identity.note_admission(admit);
-        identity.attempts = record.attempt + 1;
+        profile.note_admission(admit);
+        profile.attempts = record.attempt + 1;
         if !record.is_in_flow() {
-            identity.callee = record.attempts.last().map(|attempt| attempt.party.clone());
+            profile.callee = record.attempts.last().map(|attempt| attempt.party.clone());
         }
-        identity.is_forwarded_outside = record
+        profile.is_forwarded_outside = record
             .attempts
             .last()
             .is_some_and(|attempt| attempt.forwarded.is_some() && attempt.party.trunk().is_none());
@@ -128,16 +128,16 @@ impl Identity {
                 .as_ref()
                 .and_then(|transfers| transfers.added(side))
             {
-                identity.replace_leg(side, added.clone());
+                profile.replace_leg(side, added.clone());
             }
         }
         if let Some(target) = record.target() {
-            identity.note_forwarders(target);
+            profile.note_forwarders(target);
         }
-        identity.retain_deleted_parties();
-        identity.hide_handed_over_trunks();
-        identity.restore_credentials(record);
-        identity
+        profile.retain_deleted_parties();
+        profile.hide_handed_over_trunks();
+        profile.restore_credentials(record);
+        profile
     }
 
     /// Gives the legs of a restored call the trunks and gateways that have been deleted or have changed hands since they began.
@@ -416,7 +416,7 @@ impl Identity {
         &mut self,
         side: Side,
         added: AddedLeg,
-        work: impl FnOnce(&Identity) -> T,
+        work: impl FnOnce(&CallProfile) -> T,
     ) -> T {
         let before = self.added.of_mut(side).replace(Box::new(added));
         let retained = self.release_retained(side);
@@ -427,7 +427,7 @@ impl Identity {
     }
 
     /// Runs `work` as if no callee were being tried.
-    pub fn without_callee<T>(&mut self, work: impl FnOnce(&Identity) -> T) -> T {
+    pub fn without_callee<T>(&mut self, work: impl FnOnce(&CallProfile) -> T) -> T {
         let callee = self.callee.take();
         let retained = self.release_retained(Side::Egress);
         let result = work(self);

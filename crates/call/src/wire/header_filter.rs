@@ -9,38 +9,38 @@ use trunk::{Fate, Way};
 use crate::wire::placing::INTERNAL;
 
 /// The filter for the header fields of one relayed message.
-pub(crate) struct Passage<'a> {
+pub(crate) struct HeaderFilter<'a> {
     from: Option<&'a Settings>,
     to: Option<&'a Settings>,
     way: Way,
     /// The digits of withheld numbers: nothing that holds them goes to a customer.
-    secrets: SmallVec<[SmallVec<[u8; SECRET]>; 2]>,
+    withheld_numbers: SmallVec<[SmallVec<[u8; SUFFIX_DIGITS]>; 2]>,
 }
 
-impl<'a> Passage<'a> {
+impl<'a> HeaderFilter<'a> {
     pub fn of(
         (from, to, to_carrier): (Option<&'a Settings>, Option<&'a Settings>, bool),
         message: &Message<'_>,
         hides: bool,
-    ) -> Passage<'a> {
-        let withheld = hides || asks(message, &["id", "user", "header"]);
-        let mut secrets = SmallVec::new();
+    ) -> HeaderFilter<'a> {
+        let withheld = hides || asks_privacy(message, &["id", "user", "header"]);
+        let mut withheld_numbers = SmallVec::new();
         if withheld && !to_carrier {
             let named = [Name::PAssertedIdentity, Name::RemotePartyId, Name::From];
-            secrets.extend(
+            withheld_numbers.extend(
                 named
                     .into_iter()
                     .filter_map(|name| number_of(message.get(name)?)),
             );
         }
-        Passage {
+        HeaderFilter {
             from,
             to,
             way: Way {
                 to_carrier,
                 withheld,
             },
-            secrets,
+            withheld_numbers,
         }
     }
 
@@ -51,14 +51,14 @@ impl<'a> Passage<'a> {
 
     /// Whether a text has a number that is withheld from the recipient.
     pub(crate) fn reveals(&self, text: &[u8]) -> bool {
-        self.secrets.iter().any(|digits| {
+        self.withheld_numbers.iter().any(|digits| {
             text.windows(digits.len())
                 .any(|window| window == &digits[..])
         })
     }
 
     /// Whether a header field is relayed.
-    pub(crate) fn lets(&self, header: &Header<'_>) -> bool {
+    pub(crate) fn allows(&self, header: &Header<'_>) -> bool {
         // Most header fields are per-leg ones, recognised by id without comparing names.
         if is_ours(header)
             || header
@@ -103,7 +103,7 @@ impl<'a> Passage<'a> {
 }
 
 /// Whether a message asks for privacy of one of these kinds (RFC 3323 §4.2, RFC 3325 §9.3).
-pub(crate) fn asks(message: &Message<'_>, kinds: &[&str]) -> bool {
+pub(crate) fn asks_privacy(message: &Message<'_>, kinds: &[&str]) -> bool {
     let Some(value) = message.get(Name::Privacy) else {
         return false;
     };
@@ -118,7 +118,7 @@ pub(crate) fn asks(message: &Message<'_>, kinds: &[&str]) -> bool {
 }
 
 /// The last digits of an address's number, which all of its spellings have in common.
-fn number_of(address: &[u8]) -> Option<SmallVec<[u8; SECRET]>> {
+fn number_of(address: &[u8]) -> Option<SmallVec<[u8; SUFFIX_DIGITS]>> {
     let uri = sip::NameAddr::parse(address)?;
     let uri = uri.parse_uri().ok()?;
     let digits: SmallVec<[u8; 32]> = uri
@@ -129,13 +129,13 @@ fn number_of(address: &[u8]) -> Option<SmallVec<[u8; SECRET]>> {
         .collect();
     digits
         .len()
-        .checked_sub(SECRET)
+        .checked_sub(SUFFIX_DIGITS)
         .and_then(|from| digits.get(from..))
         .map(SmallVec::from_slice)
 }
 
 /// The number of trailing digits that identify a phone number.
-const SECRET: usize = 8;
+const SUFFIX_DIGITS: usize = 8;
 
 /// Header fields that a B2BUA writes itself for each leg: those of `trunk::fate` that most messages have, by number.
 fn is_ours(header: &Header<'_>) -> bool {

@@ -4,23 +4,23 @@ use machine::Instant;
 use sip::Message;
 use transaction::{ClientInput, Output as Tx};
 
-use crate::base::scope::Scope;
-use crate::dialogs::exchange::Sent;
+use crate::base::call_context::CallContext;
+use crate::dialogs::exchange::SentRequest;
 
 /// A non-INVITE client transaction whose responses do not concern the session.
 #[derive(Debug)]
-pub(crate) struct Outbound {
-    sent: Sent,
+pub(crate) struct StandaloneRequest {
+    sent: SentRequest,
     status: Option<u16>,
 }
 
-impl Outbound {
-    pub const fn new(sent: Sent) -> Outbound {
-        Outbound { sent, status: None }
+impl StandaloneRequest {
+    pub const fn new(sent: SentRequest) -> StandaloneRequest {
+        StandaloneRequest { sent, status: None }
     }
 
     /// The request and its transaction.
-    pub const fn sent(&self) -> &Sent {
+    pub const fn sent(&self) -> &SentRequest {
         &self.sent
     }
 
@@ -43,7 +43,7 @@ impl Outbound {
     }
 
     /// Sends what is due. Gives the final status once there is one; 408 for a timeout.
-    pub fn drive(&mut self, cx: &mut Scope) -> Option<u16> {
+    pub fn drive(&mut self, cx: &mut CallContext) -> Option<u16> {
         self.sent.client.handle_timeout(cx.now());
         while let Some(output) = self.sent.client.poll_output() {
             match output {

@@ -10,13 +10,13 @@ use record::{Dialling, Flow, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage};
 
 use super::ringing::REPEAT_NOW;
-use crate::base::identity::Identity;
-use crate::base::scope::Scope;
+use crate::base::call_context::CallContext;
+use crate::base::profile::CallProfile;
 use crate::dialogs::invite::{refusal_ack, write_cancel};
 use crate::wire::user::named;
 
 #[derive(Debug)]
-pub(super) struct Dialer {
+pub(super) struct InternalInvite {
     dialling: Dialling,
     invite: OwnedMessage,
     flow: Flow,
@@ -36,25 +36,25 @@ enum State {
         again: Instant,
         end: Instant,
     },
-    Done(Dialled),
+    Done(InviteResult),
 }
 
 /// The result of an internal INVITE.
 #[derive(Clone, Debug)]
-pub(super) enum Dialled {
+pub(super) enum InviteResult {
     Answered(Box<OwnedMessage>),
     /// The call that was to be joined was cancelled while it rang this user.
     Redirected(String),
     Failed(u16),
 }
 
-impl Dialer {
-    pub fn new(dialling: Dialling, identity: &Identity) -> Option<Dialer> {
+impl InternalInvite {
+    pub fn new(dialling: Dialling, profile: &CallProfile) -> Option<InternalInvite> {
         let invite = OwnedMessage::parse(dialling.invite.clone(), Framing::Datagram).ok()?;
-        Some(Dialer {
+        Some(InternalInvite {
             dialling,
             invite,
-            flow: identity.internal_flow()?,
+            flow: profile.internal_flow()?,
             state: State::New,
         })
     }
@@ -89,7 +89,7 @@ impl Dialer {
     }
 
     /// Sends what is due. Gives the result once there is one.
-    pub fn drive(&mut self, cx: &mut Scope) -> Option<Dialled> {
+    pub fn drive(&mut self, cx: &mut CallContext) -> Option<InviteResult> {
         let now = cx.now();
         if self.is_new() {
             self.state = State::Calling {
@@ -99,9 +99,9 @@ impl Dialer {
             };
         }
         match &mut self.state {
-            State::Done(dialled) => return Some(dialled.clone()),
+            State::Done(result) => return Some(result.clone()),
             State::Calling { silent, end, .. } if now >= (*silent).min(*end) => self.cancel(cx),
-            State::Cancelling { end, .. } if now >= *end => return Some(Dialled::Failed(408)),
+            State::Cancelling { end, .. } if now >= *end => return Some(InviteResult::Failed(408)),
             State::Calling { again, .. } if now >= *again => {
                 *again = now + AGAIN;
                 cx.send(self.flow, self.dialling.invite.clone());
@@ -115,7 +115,7 @@ impl Dialer {
         None
     }
 
-    pub fn cancel(&mut self, cx: &mut Scope) {
+    pub fn cancel(&mut self, cx: &mut CallContext) {
         if matches!(self.state, State::New | State::Calling { .. }) {
             self.state = State::Cancelling {
                 again: cx.now() + AGAIN,
@@ -125,12 +125,12 @@ impl Dialer {
         }
     }
 
-    fn send_cancel(&self, cx: &mut Scope) {
+    fn send_cancel(&self, cx: &mut CallContext) {
         cx.send(self.flow, write_cancel(&self.invite.view(), b""));
     }
 
     /// Takes a response to the INVITE or its CANCEL.
-    pub fn receive(&mut self, cx: &mut Scope, response: &OwnedMessage) {
+    pub fn receive(&mut self, cx: &mut CallContext, response: &OwnedMessage) {
         let view = response.view();
         let (Some(status), Ok((_, Method::Invite))) = (view.status(), view.cseq()) else {
             return;
@@ -146,16 +146,16 @@ impl Dialer {
             }
             (State::Done(_), _) | (_, ..200) => {}
             (_, 200..300) => {
-                self.state = State::Done(Dialled::Answered(Box::new(response.clone())))
+                self.state = State::Done(InviteResult::Answered(Box::new(response.clone())))
             }
             (_, _) => {
                 cx.send(self.flow, refusal_ack(&self.invite.view(), &view));
                 let contact = view.address(Name::Contact).ok().flatten();
                 self.state = State::Done(match (&self.state, status, contact) {
                     (State::Calling { .. }, 302, Some(contact)) => {
-                        Dialled::Redirected(trunk::escaped(&named(&contact)).into_owned())
+                        InviteResult::Redirected(trunk::escaped(&named(&contact)).into_owned())
                     }
-                    _ => Dialled::Failed(status),
+                    _ => InviteResult::Failed(status),
                 });
             }
         }
