@@ -19,7 +19,7 @@ use crate::shard::{MainGroup, Shards};
 
 /// Receives other nodes' frames for the upper layers. Called on the node's thread; must not block.
 pub trait FrameSink: Send + Sync + 'static {
-    /// A SIP message that reached another node has come.
+    /// Another node has forwarded a SIP message.
     fn forwarded(&self, from: NodeId, bytes: Vec<u8>);
 
     /// A query or its response has arrived.
@@ -49,7 +49,7 @@ pub(crate) struct Dispatch {
 }
 
 impl Dispatch {
-    /// Makes the parts that frames are for.
+    /// Creates the services that receive frames.
     pub(crate) async fn open(main: MainGroup, raft: Raft, sink: Arc<dyn FrameSink>) -> Dispatch {
         let time = LeaderTime::new(main.seams.clock.clone());
         let copy = main.replica.clone();
@@ -78,7 +78,7 @@ impl Dispatch {
         }
     }
 
-    /// Starts what a node does all the time.
+    /// Starts the tasks that run for the node's lifetime.
     pub(crate) fn begin(self) -> Vec<Box<dyn Task>> {
         let outbox = self.outbox.clone();
         let leases = self.leases.clone();
@@ -98,13 +98,16 @@ impl Dispatch {
         let mut answers = self.raft.group.answers();
         let mut events = Vec::new();
         let read = poll_fn(|cx| {
-            let has_more = (0..ROUNDS).all(|_| {
-                let has_come = frames.poll_events(cx, &mut events).is_ready();
+            let mut has_more = true;
+            for _ in 0..ROUNDS {
+                has_more = frames.poll_events(cx, &mut events).is_ready();
                 for event in events.drain(..) {
-                    self.take(&mut answers, event, cx);
+                    self.handle(&mut answers, event, cx);
                 }
-                has_come
-            });
+                if !has_more {
+                    break;
+                }
+            }
             answers.poll(cx);
             if has_more {
                 // Yield to other tasks.
@@ -115,7 +118,7 @@ impl Dispatch {
         self.raft.group.scope(read).await;
     }
 
-    fn take(&self, answers: &mut PendingAnswers, event: LinkEvent, cx: &mut Context<'_>) {
+    fn handle(&self, answers: &mut PendingAnswers, event: LinkEvent, cx: &mut Context<'_>) {
         // The spool has a thread of its own, so its frames don't show that the node still serves calls.
         if let LinkEvent::Frame { from, purpose, .. } = &event
             && *purpose != Purpose::Spool
@@ -219,5 +222,5 @@ impl Dispatch {
     }
 }
 
-/// Readings of the links before other tasks have their turn.
+/// The number of times that the links are polled before this task yields.
 const ROUNDS: usize = 8;

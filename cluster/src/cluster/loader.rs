@@ -15,7 +15,7 @@ use crate::state::{Activation, Item, Kept, Piece, PromptKey, Restore, StageOrder
 /// The result of applying resources; `None` if this process was fenced off meanwhile.
 pub(crate) type Put = Option<Result<Result<Vec<Applied>, ApplyError>, Refused>>;
 
-/// One change on its way. Dropped before its end, it abandons what it has staged.
+/// One change in progress. If it is dropped early, it abandons what it has staged.
 pub(crate) struct Loader<'a> {
     cluster: &'a Cluster,
     open: Option<u64>,
@@ -51,7 +51,8 @@ impl<'a> Loader<'a> {
             }
             _ => Command::PutResources(set),
         };
-        put(self.cluster.proposer().ask(command).await?, Vec::new())
+        let outcome = self.cluster.proposer().ask(command).await?;
+        put_result(outcome, Vec::new())
     }
 
     /// Puts a backup into an empty cluster, all or nothing.
@@ -127,11 +128,9 @@ impl<'a> Loader<'a> {
             .flat_map(Row::of)
             .map(Item::Row);
         let items: Box<dyn Iterator<Item = Item> + Send> = Box::new(items);
-        put(
-            self.send(id, items, seen.map_or(Activation::Always, Activation::At))
-                .await?,
-            applied,
-        )
+        let condition = seen.map_or(Activation::Always, Activation::At);
+        let outcome = self.send(id, items, condition).await?;
+        put_result(outcome, applied)
     }
 
     /// Opens the stage, as soon as it is free.
@@ -207,13 +206,15 @@ impl Drop for Loader<'_> {
 
 /// Refuses new resources that some node can't read, or that are above a limit.
 pub(crate) fn check(cluster: &Cluster, set: &[Resource]) -> Result<(), ApplyError> {
-    // The lock on the state is held for a few at a time.
-    set.chunks(1_000)
-        .try_for_each(|chunk| cluster.read(|state| state.version().can_read(chunk)))?;
-    for resource in set
-        .iter()
-        .filter(|resource| !matches!(resource, Resource::Tariff(_)))
-    {
+    // Check in chunks, so that the lock on the state is held only briefly.
+    for chunk in set.chunks(1_000) {
+        cluster.read(|state| state.version().can_read(chunk))?;
+    }
+    for resource in set {
+        // A tariff is staged rate by rate, so its size is not limited here.
+        if matches!(resource, Resource::Tariff(_)) {
+            continue;
+        }
         let bytes = codec::size(resource);
         if bytes > RESOURCE_BYTES_MAX {
             let kind = resource.kind();
@@ -229,7 +230,7 @@ pub(crate) fn check(cluster: &Cluster, set: &[Resource]) -> Result<(), ApplyErro
     trunk::check_capacity(&cluster.read(|state| state.resources().clone()), set)
 }
 
-fn put(outcome: Outcome, if_done: Vec<Applied>) -> Put {
+fn put_result(outcome: Outcome, if_done: Vec<Applied>) -> Put {
     match outcome {
         Outcome::Done => Some(Ok(Ok(if_done))),
         Outcome::Put(result) => Some(Ok(result)),

@@ -46,7 +46,7 @@ pub enum Health {
     DiskFull,
     /// Like `DiskFull`, for a read-only file system. A node with peers exits instead, and they take over its calls.
     DiskReadOnly,
-    /// A write has been under way for seconds.
+    /// A write has been in progress for seconds.
     DiskHangs,
     /// A million CDRs wait to be written.
     CdrsPile,
@@ -63,7 +63,7 @@ pub struct Status {
     pub leads: bool,
     /// The leader, if known.
     pub leader: Option<NodeId>,
-    /// In which term.
+    /// The current Raft term.
     pub term: u64,
     /// The members of the cluster.
     pub members: Vec<Member>,
@@ -142,20 +142,17 @@ impl Cluster {
         // Upkeep is not running yet, so without these retries a write to a full disk would wait forever.
         let _retries = Retries::begin(&log, &seams);
         let node = config.node;
-        let shard = ShardId::MAIN;
-        let detect = config.detect;
-        let replicated = replica.clone();
-        let begin = GroupParams {
+        let params = GroupParams {
             node,
-            shard,
-            detect,
+            shard: ShardId::MAIN,
+            detect: config.detect,
             log: log.clone(),
             seams: seams.clone(),
             rng,
-            replicated,
+            replicated: replica.clone(),
             place,
         };
-        let raft = Raft::start(begin, replica.clone(), &config.peers, waiting.clone()).await?;
+        let raft = Raft::start(params, replica.clone(), &config.peers, waiting.clone()).await?;
         let main = MainGroup::new(&config, &seams, &raft.group, &replica, &proposer, listeners);
         log.syncs().count_in(&main.syncs);
         let dispatch = Dispatch::open(main, raft.clone(), frames).await;
@@ -219,7 +216,7 @@ impl Cluster {
         Ok(Cluster { shared })
     }
 
-    /// Which node this is.
+    /// This node's id.
     pub fn node(&self) -> NodeId {
         self.shared.node
     }
@@ -409,12 +406,8 @@ impl Cluster {
         if !self.read(|state| state.version().knows(kind)) {
             return Some(Err(trunk::DeleteError::Unknown { kind, name }));
         }
-        match self
-            .shared
-            .proposer
-            .ask(Command::DeleteResource { kind, name })
-            .await?
-        {
+        let command = Command::DeleteResource { kind, name };
+        match self.shared.proposer.ask(command).await? {
             Outcome::Deleted(result) => Some(result),
             _ => None,
         }
@@ -468,32 +461,30 @@ impl Cluster {
         }
     }
 
-    /// Writes what is left to write and ends. Proposals that are under way are found again at the next start.
+    /// Writes the remaining CDRs and stops. Proposals in flight are recovered at the next start.
     pub fn close(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.end())
+        Box::pin(self.close_inner())
     }
 
-    async fn end(&self) {
-        let deadline = self.shared.seams.clock.now() + CLOSE_MAX;
-        while self.shared.seams.clock.now() < deadline {
-            self.shared.shards.forward_all_events();
-            self.shared.projection.flush();
+    async fn close_inner(&self) {
+        let shared = &self.shared;
+        let Seams { clock, spawn, .. } = &shared.seams;
+        let deadline = clock.now() + CLOSE_MAX;
+        while clock.now() < deadline {
+            shared.shards.forward_all_events();
+            shared.projection.flush();
             let made = self.read(State::cdrs_made);
             // If even `Leave` was not committed, nothing else will be.
-            let is_settled = self.shared.progress.leave_failed.load(Ordering::Relaxed)
-                || self.shared.shards.backlog().commands == 0;
-            if is_settled && self.shared.projection.durable() >= made {
+            let is_settled = shared.progress.leave_failed.load(Ordering::Relaxed)
+                || shared.shards.backlog().commands == 0;
+            if is_settled && shared.projection.durable() >= made {
                 break;
             }
-            self.shared
-                .seams
-                .spawn
-                .sleep_until(self.shared.seams.clock.now() + CLOSE_STEP)
-                .await;
+            spawn.sleep_until(clock.now() + CLOSE_STEP).await;
         }
-        self.shared.raft.transfer_leadership().await;
-        for task in self
-            .shared
+
+        shared.raft.transfer_leadership().await;
+        for task in shared
             .tasks
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -501,14 +492,11 @@ impl Cluster {
         {
             task.abort();
         }
+
         // Writes that wait for space on a full disk never complete. The process exits without them, as in a crash.
-        let end = self
-            .shared
-            .seams
-            .spawn
-            .sleep_until(self.shared.seams.clock.now() + CLOSE_MAX);
-        let stop = futures::future::join(self.shared.raft.group.stop(), self.shared.shards.stop());
-        futures::future::select(pin!(stop), end).await;
+        let timeout = spawn.sleep_until(clock.now() + CLOSE_MAX);
+        let stop = futures::future::join(shared.raft.group.stop(), shared.shards.stop());
+        futures::future::select(pin!(stop), timeout).await;
     }
 }
 

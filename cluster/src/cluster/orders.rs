@@ -78,11 +78,8 @@ impl Cluster {
         if !self.read(|state| state.version().has_tokens()) {
             return self.delete(kind, name).await.map(Ok);
         }
-        match self
-            .proposer()
-            .ask(Command::Edit(Box::new(Edit::Delete(version, kind, name))))
-            .await?
-        {
+        let edit = Edit::Delete(version, kind, name);
+        match self.proposer().ask(Command::Edit(Box::new(edit))).await? {
             Outcome::Deleted(result) => Some(Ok(result)),
             Outcome::Refused(why) => Some(Err(why)),
             _ => None,
@@ -95,13 +92,8 @@ impl Cluster {
         version: u64,
         numbers: Vec<Name>,
     ) -> Option<Result<Result<(), trunk::DeleteError>, Refused>> {
-        match self
-            .proposer()
-            .ask(Command::Edit(Box::new(Edit::DeleteNumbers(
-                version, numbers,
-            ))))
-            .await?
-        {
+        let edit = Edit::DeleteNumbers(version, numbers);
+        match self.proposer().ask(Command::Edit(Box::new(edit))).await? {
             Outcome::Deleted(result) => Some(Ok(result)),
             Outcome::Refused(why) => Some(Err(why)),
             _ => None,
@@ -110,14 +102,7 @@ impl Cluster {
 
     /// Changes a block list. `None` if this process was fenced off meanwhile.
     pub async fn change_blocklist(&self, change: trunk::ListChange) -> Option<Result<(), Refused>> {
-        match self
-            .proposer()
-            .ask(Command::Blocklist(Box::new(change)))
-            .await?
-        {
-            Outcome::Refused(why) => Some(Err(why)),
-            _ => Some(Ok(())),
-        }
+        self.execute(Command::Blocklist(Box::new(change))).await
     }
 
     /// Adds an API token. `None` if this process was fenced off meanwhile.
@@ -154,10 +139,7 @@ impl Cluster {
         {
             return Some(Err(why));
         }
-        match self.proposer().ask(Command::User(Box::new(order))).await? {
-            Outcome::Refused(why) => Some(Err(why)),
-            _ => Some(Ok(())),
-        }
+        self.execute(Command::User(Box::new(order))).await
     }
 
     /// Appends entries to the audit log. `author` is the tenant of the token or user that has made them. `None` if this
@@ -196,10 +178,8 @@ impl Cluster {
             && self.may_send()
             && self.proposer().backlog().commands < BACKLOG_MAX
         {
-            self.proposer().submit(
-                Command::Exhausted(exhausted),
-                crate::replica::proposer::Urgency::Urgent,
-            );
+            self.proposer()
+                .submit(Command::Exhausted(exhausted), Urgency::Urgent);
         }
     }
 
@@ -212,15 +192,16 @@ impl Cluster {
         }
     }
 
-    async fn change_access(&self, order: AccessOrder) -> Option<Result<(), Refused>> {
-        match self
-            .proposer()
-            .ask(Command::Access(Box::new(order)))
-            .await?
-        {
+    /// Proposes a command whose only result is success or a refusal.
+    async fn execute(&self, command: Command) -> Option<Result<(), Refused>> {
+        match self.proposer().ask(command).await? {
             Outcome::Refused(why) => Some(Err(why)),
             _ => Some(Ok(())),
         }
+    }
+
+    async fn change_access(&self, order: AccessOrder) -> Option<Result<(), Refused>> {
+        self.execute(Command::Access(Box::new(order))).await
     }
 
     /// Adds money to a tenant's balance, or takes some back. `None` if this process was fenced off meanwhile.
@@ -263,14 +244,7 @@ impl Cluster {
     }
 
     async fn order_balance(&self, order: BalanceOrder) -> Option<Result<(), Refused>> {
-        match self
-            .proposer()
-            .ask(Command::Balance(Box::new(order)))
-            .await?
-        {
-            Outcome::Refused(why) => Some(Err(why)),
-            _ => Some(Ok(())),
-        }
+        self.execute(Command::Balance(Box::new(order))).await
     }
 
     /// Extends the reservations of active calls. Does not wait: the result appears in the state.
@@ -290,14 +264,7 @@ impl Cluster {
     ) -> Option<Result<(), Refused>> {
         let text = serde_json::to_string(certificate).expect("texts and numbers are JSON");
         let note = CertificateNote { follows, text };
-        match self
-            .proposer()
-            .ask(Command::Certificate(Box::new(note)))
-            .await?
-        {
-            Outcome::Refused(why) => Some(Err(why)),
-            _ => Some(Ok(())),
-        }
+        self.execute(Command::Certificate(Box::new(note))).await
     }
 
     /// Reports the result of a delivery to a sink. Does not wait: if the report is lost with this process, the next
@@ -323,5 +290,5 @@ impl Cluster {
     }
 }
 
-/// A node repeats that it is exhausted only while fewer commands than these wait.
+/// Periodic reports are proposed only while fewer commands than this are pending.
 const BACKLOG_MAX: usize = 256;

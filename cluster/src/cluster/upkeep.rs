@@ -48,7 +48,7 @@ impl Shared {
         let spawn = &self.seams.spawn;
         let weak = || Arc::downgrade(self);
         let upkeep = spawn.spawn("upkeep", Box::pin(run_upkeep(weak(), self.seams.clone())));
-        let pulse = spawn.spawn(
+        let failures = spawn.spawn(
             "pulse",
             Box::pin(watch_failures(weak(), self.seams.clone())),
         );
@@ -61,7 +61,7 @@ impl Shared {
         self.tasks
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .extend([upkeep, pulse, shards]);
+            .extend([upkeep, failures, shards]);
     }
 
     /// A dead node that is in the state but is not a member. Versions below 5 let a node boot again while it was being
@@ -82,6 +82,47 @@ impl Shared {
         })
     }
 
+    /// The time since the last batch was applied.
+    fn idle_for(&self) -> Duration {
+        let now = self.seams.clock.now();
+        let (_, applied_at) = self.replica.last_batch_time();
+        now.since(applied_at)
+    }
+
+    /// Asks a peer for the CDRs that this node never applied.
+    fn request_missing_cdrs(&self, peers: &[u64]) {
+        self.projection
+            .skip_to(self.replica.read(State::cdrs_released));
+        if let Some((node, span)) = self.projection.wants(self.seams.clock.now(), peers) {
+            self.raft.ask_cdrs(NodeId(node), span);
+        }
+    }
+
+    /// Reports the CDRs on this node's disk, so that the state can release them.
+    fn report_durable_cdrs(&self) {
+        let durable = self.projection.durable();
+        let reported = self
+            .replica
+            .read(|state| state.node(self.node).map_or(0, |node| node.cdrs_durable));
+        if durable > reported && self.proposer.backlog().commands < REPORT_MAX {
+            self.proposer
+                .submit(Command::CdrsDurable(durable), Urgency::Lazy);
+        }
+    }
+
+    /// Takes a snapshot if the log has grown enough since the last one.
+    async fn snapshot_if_due(&self) {
+        let snapshot_at = &self.progress.snapshot_at;
+        let written = self.log.syncs().sample().bytes + self.replica.replay_surcharge();
+        if written.saturating_sub(snapshot_at.load(Ordering::Relaxed)) < self.snapshot_every {
+            return;
+        }
+        snapshot_at.store(written, Ordering::Relaxed);
+        if let Err(error) = self.raft.group.snapshot().await {
+            tracing::warn!(%error, "can't take a snapshot; the log keeps growing until the next one");
+        }
+    }
+
     /// The leader's periodic work.
     fn lead(&self) {
         if self.raft.group.leader().0 != Leader::Me || self.proposer.backlog().commands > 0 {
@@ -94,13 +135,7 @@ impl Shared {
         } else if let Some(node) = self.stale_node() {
             tracing::info!(%node, "removing a former member from the state");
             self.proposer.submit(Command::Remove(node), Urgency::Urgent);
-        } else if self
-            .seams
-            .clock
-            .now()
-            .since(self.replica.last_batch_time().1)
-            >= self.replica.read(State::idle_max)
-        {
+        } else if self.idle_for() >= self.replica.read(State::idle_max) {
             // Windows and cached responses must expire in an idle cluster too.
             self.proposer.submit(Command::Tick, Urgency::Lazy);
         }
@@ -117,12 +152,8 @@ async fn watch_failures(shared: Weak<Shared>, seams: Seams) {
         let Some(shared) = shared.upgrade() else {
             return;
         };
-        if let Some(why) = shared
-            .raft
-            .stopped()
-            .map(|stopped| stopped.to_string())
-            .or_else(|| shared.shards.failure())
-        {
+        let stopped = shared.raft.stopped().map(|stopped| stopped.to_string());
+        if let Some(why) = stopped.or_else(|| shared.shards.failure()) {
             let mut failed = shared.failed.lock().unwrap_or_else(PoisonError::into_inner);
             failed.get_or_insert(why);
         }
@@ -147,18 +178,19 @@ async fn run_upkeep(shared: Weak<Shared>, seams: Seams) {
             return;
         };
         let is_joint = shared.raft.group.leader().0 == Leader::Me && shared.raft.is_joint_config();
+        // A joint configuration that outlasts a tick was left by an interrupted change of the members.
         if is_joint && was_joint {
             shared.raft.end_change().await;
         }
         was_joint = is_joint;
         shared.raft.adjust_voters().await;
-        let kept = shared
+        let durable_index = shared
             .replica
             .applied()
             .min(shared.log.durable().saturating_sub(1));
-        if kept != reported || ticks_until_report == 0 {
-            report_durable(&shared.raft, kept);
-            reported = kept;
+        if durable_index != reported || ticks_until_report == 0 {
+            report_durable(&shared.raft, durable_index);
+            reported = durable_index;
             ticks_until_report = REPORT_AGAIN;
         }
         ticks_until_report -= 1;
@@ -170,38 +202,11 @@ async fn run_upkeep(shared: Weak<Shared>, seams: Seams) {
             shared.projection.flush();
         }
         let peers: Vec<u64> = shared.raft.peers().iter().map(|peer| peer.node).collect();
-        shared
-            .projection
-            .skip_to(shared.replica.read(State::cdrs_released));
-        if let Some((node, span)) = shared.projection.wants(seams.clock.now(), &peers) {
-            shared.raft.ask_cdrs(NodeId(node), span);
-        }
+        shared.request_missing_cdrs(&peers);
         shared.sync_audit_files(&peers);
         shared.log.retry();
-        let durable = shared.projection.durable();
-        let known = shared.replica.read(|state| {
-            state
-                .nodes()
-                .find(|(id, _)| *id == shared.node)
-                .map_or(0, |(_, node)| node.cdrs_durable)
-        });
-        if durable > known && shared.proposer.backlog().commands < REPORT_MAX {
-            shared
-                .proposer
-                .submit(Command::CdrsDurable(durable), Urgency::Lazy);
-        }
-        let written = shared.log.syncs().sample().bytes + shared.replica.replay_surcharge();
-        if written.saturating_sub(shared.progress.snapshot_at.load(Ordering::Relaxed))
-            >= shared.snapshot_every
-        {
-            shared
-                .progress
-                .snapshot_at
-                .store(written, Ordering::Relaxed);
-            if let Err(error) = shared.raft.group.snapshot().await {
-                tracing::warn!(%error, "can't take a snapshot; the log keeps growing until the next one");
-            }
-        }
+        shared.report_durable_cdrs();
+        shared.snapshot_if_due().await;
     }
 }
 

@@ -129,7 +129,7 @@ pub enum Command {
     RaiseVersion(u32),
     /// An account of a trunk registers.
     Register(Box<Register>),
-    /// A registration of ours with a carrier.
+    /// Updates an outbound registration with a carrier.
     RegistrationUpdate(Box<RegistrationUpdate>),
     /// Restores a backup into an empty cluster.
     Restore(Box<OldRestore>),
@@ -407,7 +407,7 @@ pub enum Refused {
     /// There are too many.
     #[error("the limit of {0} tokens is reached: withdraw some first")]
     TooManyTokens(usize),
-    /// Another large change is under way.
+    /// Another large change is in progress.
     #[error("another large change is being loaded: try again when it is done")]
     Busy,
     /// A chunk of a large change can't be decoded.

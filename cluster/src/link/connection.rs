@@ -185,6 +185,6 @@ async fn read(table: Arc<Table>, who: (u64, u64), mut stream: RecvStream) -> Opt
 }
 
 const READ_BYTES_MAX: usize = 256 << 10;
-/// Handshakes under way at once.
+/// Handshakes in progress at once.
 const HANDSHAKES_MAX: usize = 32;
 const HANDSHAKE_MAX: Duration = Duration::from_secs(3);

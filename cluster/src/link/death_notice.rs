@@ -29,7 +29,7 @@ pub enum NoticeSubject {
     Current,
     /// An earlier process, or one of another cluster.
     Other,
-    /// The receiver can't tell yet, or not from this form. The guard must try again.
+    /// The receiver can't decide yet, or not from this form. The guard must try again.
     Unknown,
 }
 

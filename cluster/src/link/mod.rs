@@ -52,7 +52,7 @@ pub struct LinkConfig {
     pub listen: SocketAddr,
     /// Its credentials.
     pub identity: Identity,
-    /// After how much silence a node is held dead; a link gives up after twice that.
+    /// After how much silence a node is considered dead; a link gives up after twice that.
     pub detect: Duration,
     /// Whether it waits to be admitted: while it has no peers, any node of the cluster may dial it.
     pub waits: bool,

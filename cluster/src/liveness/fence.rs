@@ -31,8 +31,8 @@ pub struct Fence {
     /// Whether that end has been acted on.
     has_lapsed: bool,
     keeping: Keeping,
-    standing: BTreeSet<IpAddr>,
-    /// The standing addresses for which announcements of other machines are received. No other is kept.
+    configured: BTreeSet<IpAddr>,
+    /// The configured addresses for which announcements of other machines are received. No other is kept.
     watched: BTreeSet<IpAddr>,
     /// When each is announced, earliest first.
     announcements: BTreeSet<(Instant, IpAddr)>,
@@ -49,7 +49,7 @@ impl Fence {
             self.until.min(now)
         };
         if planted("kept-address-comes-back") && now < self.until + self.keeping.limit {
-            self.standing.clone_from(&self.wanted);
+            self.configured.clone_from(&self.wanted);
             self.watched.clone_from(&self.wanted);
         }
         self.act(now)
@@ -71,7 +71,7 @@ impl Fence {
 
     /// Records whether announcements of other machines are received for an address that was put.
     pub fn watch(&mut self, address: IpAddr, is_watched: bool) {
-        if is_watched && self.standing.contains(&address) {
+        if is_watched && self.configured.contains(&address) {
             self.watched.insert(address);
         } else {
             self.watched.remove(&address);
@@ -96,7 +96,7 @@ impl Fence {
 
     /// An address could not be put: it is tried again when it is asked for again.
     pub fn refused(&mut self, address: IpAddr) {
-        self.standing.remove(&address);
+        self.configured.remove(&address);
         self.watched.remove(&address);
         self.announcements
             .retain(|(_, announced)| *announced != address);
@@ -114,7 +114,7 @@ impl Fence {
         } else {
             self.until
         };
-        let deadline = (!self.standing.is_empty()).then_some(deadline);
+        let deadline = (!self.configured.is_empty()).then_some(deadline);
         let announcement = self.announcements.first().map(|(at, _)| *at);
         [deadline, announcement, self.renew_at]
             .into_iter()
@@ -143,7 +143,7 @@ impl Fence {
     fn act(&mut self, now: Instant) -> Vec<Act> {
         let due = self.due(now);
         let mut acts: Vec<Act> = self
-            .standing
+            .configured
             .difference(&due)
             .copied()
             .map(Act::Take)
@@ -154,11 +154,11 @@ impl Fence {
         let fresh: Vec<IpAddr> = due
             .iter()
             .copied()
-            .filter(|address| is_resumed || !self.standing.contains(address))
+            .filter(|address| is_resumed || !self.configured.contains(address))
             .collect();
-        self.standing = due;
+        self.configured = due;
         self.watched
-            .retain(|address| self.standing.contains(address));
+            .retain(|address| self.configured.contains(address));
         for address in fresh {
             acts.push(Act::Put(address));
             let times = if address.is_ipv4() {
@@ -171,10 +171,10 @@ impl Fence {
             self.renew_at.get_or_insert(now + RENEW);
         }
         acts.extend(self.announce(now));
-        if self.standing.is_empty() {
+        if self.configured.is_empty() {
             self.renew_at = None;
         } else if self.renew_at.is_some_and(|at| at <= now) {
-            acts.extend(self.standing.iter().copied().map(Act::Put));
+            acts.extend(self.configured.iter().copied().map(Act::Put));
             self.renew_at = Some(now + RENEW);
         }
         acts
@@ -192,7 +192,7 @@ impl Fence {
             repeats = false;
         }
         self.announcements
-            .retain(|(_, address)| may_announce && self.standing.contains(address));
+            .retain(|(_, address)| may_announce && self.configured.contains(address));
         let mut acts = Vec::new();
         while let Some((at, address)) = self
             .announcements
@@ -204,7 +204,7 @@ impl Fence {
             acts.push(Act::Announce(address));
         }
         if may_announce && repeats {
-            for address in &self.standing {
+            for address in &self.configured {
                 if self
                     .announcements
                     .iter()

@@ -237,7 +237,7 @@ pub fn scan(bytes: &[u8], mut visit: impl FnMut(Record<'_>, u64)) -> Result<Scan
         end = body.end.next_multiple_of(BLOCK);
         next_group = next_group.checked_add(1).ok_or(invalid)?;
     }
-    // Only one write is ever under way, so behind a torn group there can be no sound one.
+    // Only one write is ever in progress, so behind a torn group there can be no sound one.
     if first_group_at_or_after(bytes, end, Some((&header, next_group))).is_some() {
         return Err(ScanError::Middle(end as u64));
     }

@@ -37,7 +37,7 @@ pub enum LogHealth {
     Full,
     /// The file system takes no writes any more: what is to be written waits, as with a full disk.
     ReadOnly,
-    /// A write has been under way for seconds.
+    /// A write has been in progress for seconds.
     Hangs,
     /// A write failed for good; nothing after it is durable.
     Failed(io::ErrorKind),
@@ -111,7 +111,7 @@ struct Inner {
     places: VecDeque<Place>,
     /// The number of entries at the back of `places` that are still in `filling`.
     unplaced: usize,
-    /// Entries below this index are on disk; those below the second will be, once the write under way is done.
+    /// Entries below this index are on disk; those below the second will be, once the write in progress is done.
     durable: u64,
     written: u64,
     vote: Option<Vote>,
@@ -178,7 +178,7 @@ impl Log {
         self.shared.lock().settled = below;
     }
 
-    /// Writes what waits.
+    /// Writes the deferred entries.
     pub fn flush(&self) {
         let mut inner = self.shared.lock();
         if !inner.waiting.is_empty() {
@@ -216,7 +216,7 @@ impl Log {
         self.shared.flush_with(inner, done);
     }
 
-    /// Notes what is committed. Rides along with the next write; lost with a crash, it is found again.
+    /// Records the committed index with the next write. If a crash loses it, Raft finds it again.
     pub fn save_committed(&self, at: Position) {
         let mut inner = self.shared.lock();
         if inner.committed.is_none_or(|known| known < at) {
@@ -482,12 +482,10 @@ impl Shared {
     ) {
         let mut inner = self.lock();
         let result = match result {
-            Ok(()) if inner.follows.is_some() => {
+            Ok(()) if let Some(group) = inner.follows.take() => {
                 inner.health = LogHealth::Writing;
                 // The segment's header is durable. Its first group follows.
-                if let Some(group) = inner.follows.take() {
-                    self.submit(group);
-                }
+                self.submit(group);
                 return;
             }
             Ok(()) => {
@@ -542,7 +540,7 @@ impl Shared {
             && inner
                 .segments
                 .front()
-                .is_some_and(|s| s.last.is_none_or(|last| last <= purged.index))
+                .is_some_and(|segment| segment.last.is_none_or(|last| last <= purged.index))
         {
             if let Some(segment) = inner.segments.pop_front() {
                 let file = recover::segment_name(segment.number).into();

@@ -46,7 +46,7 @@ gates! {
         enrols
     }
     SECOND {
-        /// Whether the way that a registration with a carrier took is recorded.
+        /// Whether the route of a registration with a carrier is recorded.
         leads,
         /// Whether the step of a call in a flow can be recorded.
         runs_flows,

@@ -331,7 +331,7 @@ mod tests {
             windows.hour.0.len() <= 61 && windows.day.0.len() <= 97 && windows.week.0.len() <= 169
         );
         assert!(windows.minute.len() <= 10);
-        // 20,000 minutes are more than a week: 168 hours and the one under way.
+        // 20,000 minutes are more than a week: 168 hours and the one in progress.
         assert_eq!(
             windows.counts(ClusterTime(19_999 * 60_000))[2..],
             [61, 96 * 15 + 5, 168 * 60 + 20]

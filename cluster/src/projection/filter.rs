@@ -377,39 +377,34 @@ impl Wanted {
             is_trunk(Some(&called.trunk)) && tenant.is_none_or(|id| called.tenant_id.is(id))
         };
         let is_received = self.includes_received && (is_callee || facts.called().any(is_called));
-        // Times are written alike, so that they compare as texts do.
-        self.since
-            .as_deref()
-            .is_none_or(|since| &*facts.ended_at >= since)
-            && self
-                .until
-                .as_deref()
-                .is_none_or(|until| &*facts.ended_at < until)
-            && self
-                .status
-                .is_none_or(|(from, to)| (from..=to).contains(&facts.sip_status))
+        if !is_own && !is_received {
+            return false;
+        }
+
+        // All times have the same format, so they compare as strings.
+        let ended_at = &*facts.ended_at;
+        let has_gateway = |name: &String| facts.gateways().any(|found| found == name);
+        let has_call_id = |id: &String| facts.ids().any(|found| found == id);
+        let has_status = |(from, to): (u16, u16)| (from..=to).contains(&facts.sip_status);
+        let has_number = |number: &String| self.has_number(facts, number, is_own);
+        self.since.as_deref().is_none_or(|since| ended_at >= since)
+            && self.until.as_deref().is_none_or(|until| ended_at < until)
+            && self.status.is_none_or(has_status)
             && (!self.only_bad_audio || facts.bad_audio.is_some())
-            && (is_own || is_received)
-            && self
-                .gateway
-                .as_ref()
-                .is_none_or(|name| facts.gateways().any(|found| found == name))
+            && self.gateway.as_ref().is_none_or(has_gateway)
             && self.id.as_ref().is_none_or(|id| facts.id == *id)
-            && self
-                .call_id
-                .as_ref()
-                .is_none_or(|id| facts.ids().any(|found| found == id))
-            && self
-                .number
-                .as_ref()
-                .is_none_or(|number| self.has_number(facts, number, is_own))
+            && self.call_id.as_ref().is_none_or(has_call_id)
+            && self.number.as_ref().is_none_or(has_number)
     }
 
     /// Looks only at the numbers that the asking side is shown.
     fn has_number(&self, facts: &Facts<'_>, number: &str, is_own: bool) -> bool {
-        let is_wanted = |found: &str| match self.is_prefix {
-            true => dialled(found).is_some_and(|digits| digits.starts_with(number)),
-            false => is_same(&normalize(found), number),
+        let is_wanted = |found: &str| {
+            if self.is_prefix {
+                dialled(found).is_some_and(|digits| digits.starts_with(number))
+            } else {
+                is_same(&normalize(found), number)
+            }
         };
         if !is_own {
             // A call from a gateway has no `callee_caller_id`.

@@ -2,7 +2,7 @@
 //! order of their numbers. A number is written once: after a crash the torn tail is cut off and writing goes
 //! on behind the last whole line. What a node never applied it asks of others ([`gaps`]).
 //!
-//! The audit log is a second [`Series`] in files of the same kind. What this folder says of CDRs holds for its entries too,
+//! The audit log is a second [`Series`] in files of the same kind. Everything here about CDRs applies to its entries too,
 //! except for the rollups of usage.
 
 mod audio;
@@ -164,14 +164,14 @@ impl Projection {
         for (from, to) in spans.map_err(|error| failed(".", error))? {
             inner.gaps.open(from, to);
         }
-        let (memory_index, rollups) = Default::default();
+
         Ok(Arc::new(Projection {
             series,
             disk,
             file_len,
             inner: Mutex::new(inner),
-            memory_index,
-            rollups,
+            memory_index: Mutex::default(),
+            rollups: Mutex::default(),
         }))
     }
 
@@ -219,7 +219,7 @@ impl Projection {
         inner.durable = number;
     }
 
-    /// Hands what was taken to the disk. Called now and then: CDRs stay in the state meanwhile.
+    /// Writes the pending lines. Called periodically: the CDRs stay in the state until then.
     pub fn flush(self: &Arc<Self>) {
         let mut inner = self.lock();
         if inner.writing || inner.pending.is_empty() {
@@ -237,20 +237,12 @@ impl Projection {
             let name = self.series.file(first);
             inner.files.insert(first, File::new(name, 0));
         }
-        let Some((
-            first,
-            File {
-                name: file,
-                len: at,
-                ..
-            },
-        )) = inner
+        let (&first, newest) = inner
             .files
             .last_key_value()
-            .map(|(first, file)| (*first, file.clone()))
-        else {
-            return;
-        };
+            .expect("a file was just added if there was none");
+        let file = newest.name.clone();
+        let at = newest.len;
         let spare = std::mem::take(&mut inner.spare);
         let mut bytes = std::mem::replace(&mut inner.pending, spare);
         let mut last = inner.last;
@@ -391,7 +383,7 @@ impl Projection {
         Ok(())
     }
 
-    /// Takes what another node had of what was asked of it.
+    /// Writes the lines that another node has sent for a gap.
     pub(crate) fn fill(self: &Arc<Self>, from: u64, lines: Lines) {
         let mut inner = self.lock();
         if !inner.gaps.awaits(from, lines.span) {
@@ -402,12 +394,12 @@ impl Projection {
             .split_inclusive(|byte| *byte == b'\n')
             .map_while(whole_number)
             .collect();
-        let rise = numbers.is_sorted_by(|one, next| one < next);
-        let within = numbers
+        let is_ascending = numbers.is_sorted_by(|one, next| one < next);
+        let is_in_span = numbers
             .iter()
             .all(|number| (span.from..=span.to).contains(number));
         let count = bytes.iter().filter(|byte| **byte == b'\n').count();
-        if !rise || !within || count != numbers.len() {
+        if !is_ascending || !is_in_span || count != numbers.len() {
             return inner.gaps.filled(&[]);
         }
         let Some(&first) = numbers.first() else {
@@ -563,5 +555,5 @@ fn missing(disk: &dyn Disk, files: &BTreeMap<u64, File>, from: u64) -> io::Resul
     Ok(spans)
 }
 
-/// One answer to a node that misses CDRs.
+/// The maximum size of a response to a node that lacks CDRs.
 const ANSWER_MAX: usize = 512 << 10;

@@ -61,7 +61,7 @@ pub(super) fn dialled(text: &str) -> Option<String> {
     (is_number && !digits.is_empty()).then(|| digits.to_owned())
 }
 
-/// Whether two spelled numbers are one: one may lack the code of its country or region.
+/// Whether two normalized numbers are the same: one may lack the code of its country or region.
 pub(super) fn is_same(one: &str, other: &str) -> bool {
     let (short, long) = if one.len() < other.len() {
         (one, other)

@@ -114,8 +114,7 @@ async fn pre_vote(raft: &Raft) -> Option<Instant> {
         .filter(|voter| *voter != raft.node.0)
         .collect();
     let ask = |voter: u64| async move {
-        let request = Request::PreVote(VoteRequest::new(vote, last));
-        let mut request = request;
+        let mut request = Request::PreVote(VoteRequest::new(vote, last));
         if planted("log-overstated") {
             request = overstate(request);
         }

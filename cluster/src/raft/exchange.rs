@@ -37,7 +37,7 @@ struct Waiting {
 }
 
 impl Exchange {
-    /// `first` is drawn by chance: see [`Ticket`].
+    /// `first` is random: see [`Ticket`].
     pub(super) fn new(
         shard: ShardId,
         frames: Option<Arc<dyn Frames>>,

@@ -58,9 +58,9 @@ pub(crate) struct GroupParams {
 }
 
 impl Group {
-    /// Begins: what is known to be committed is applied.
+    /// Starts the group, and applies what is known to be committed.
     pub(super) async fn start(
-        begin: GroupParams,
+        params: GroupParams,
         config: Config,
         first_ticket: u64,
     ) -> Result<Group, Stopped> {
@@ -73,7 +73,7 @@ impl Group {
             rng,
             replicated,
             place,
-        } = begin;
+        } = params;
         let Seams {
             clock,
             spawn,
@@ -108,21 +108,23 @@ impl Group {
         })
     }
 
-    /// Starts a group without ticks or heartbeats: its leader leads until [`stand`](Group::stand) is called on another
+    /// Starts a group without ticks or heartbeats: its leader leads until [`Group::campaign`] is called on another
     /// node.
-    pub(crate) async fn start_without_heartbeats(mut begin: GroupParams) -> Result<Group, Stopped> {
+    pub(crate) async fn start_without_heartbeats(
+        mut params: GroupParams,
+    ) -> Result<Group, Stopped> {
         let mut config = Config {
             enable_tick: false,
 
-            // An older copy of a disk is known by its main log alone. One that passes is given again what it has forgotten.
+            // Only the main log detects a rolled-back disk. If one passes that check, the shard's leader resends what it lost.
             allow_log_reversion: Some(true),
-            ..super::config(begin.detect)
+            ..super::config(params.detect)
         };
         if planted("shard-log-not-given-again") {
             config.allow_log_reversion = Some(false);
         }
-        let first_ticket = begin.rng.next_u64();
-        let group = Group::start(begin, config, first_ticket).await?;
+        let first_ticket = params.rng.next_u64();
+        let group = Group::start(params, config, first_ticket).await?;
         group.exchange.followers.use_minimal_quorum();
         Ok(group)
     }
@@ -239,7 +241,7 @@ impl Group {
         (leader, server.vote.leader_id.term)
     }
 
-    /// Waits until another leads, or the members are others. `false` once Raft has ended.
+    /// Waits until the leader or the members change. `false` once Raft has stopped.
     pub(crate) async fn changed(&mut self) -> bool {
         self.server.changed().await.is_ok()
     }
@@ -298,7 +300,7 @@ impl Group {
         let _ = self.ambient.scope(stand).await;
     }
 
-    /// Ends; what is not committed is found again at the next start.
+    /// Stops the group. Uncommitted entries are recovered at the next start.
     pub(crate) async fn stop(&self) {
         // openraft may panic when a failed core is queried after an earlier query was abandoned, so a failed core is
         // not shut down.
@@ -325,7 +327,7 @@ impl Group {
         })
     }
 
-    /// The same, where another answers requests.
+    /// Handles a frame for this group, with `answer` to respond to requests.
     pub(super) fn dispatch(
         &self,
         answers: &mut PendingAnswers,

@@ -31,7 +31,7 @@ pub struct Member {
     pub node: NodeId,
     /// Its cluster address; a cluster of one needs none.
     pub at: Option<SocketAddr>,
-    /// Whether it votes; others learn only.
+    /// Whether it is a voter rather than a learner.
     pub is_voter: bool,
     /// Up to where its log is known to be the leader's; known to the leader only.
     pub matched: Option<u64>,
@@ -40,9 +40,9 @@ pub struct Member {
 /// A change of the members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Change {
-    /// A node comes.
+    /// Adds a node.
     Join(NodeId, SocketAddr),
-    /// A node goes.
+    /// Removes a node.
     Remove(NodeId),
 }
 
@@ -53,7 +53,7 @@ pub enum ChangeError {
     /// There is no leader, or it is unreachable.
     #[error("no leader can be reached: the members can't change without a majority of the voters")]
     NoLeader,
-    /// Another change is under way.
+    /// Another change is in progress.
     #[error("the members are changing already; try again when that is done")]
     Busy,
     /// The cluster would have no voter left.
@@ -240,23 +240,23 @@ impl Raft {
             || (self.group.exchange.takes_snapshot(node.0, began) && responds(SNAPSHOT_MAX).await);
         if !has_responded {
             if is_new {
-                let gone = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
+                let removal = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
                 self.group
                     .raft
-                    .change_membership(gone, true)
+                    .change_membership(removal, true)
                     .await
-                    .map_err(error)?;
+                    .map_err(to_change_error)?;
             }
             return Err(ChangeError::Silent(node));
         }
-        let learnt = self.group.raft.wait(None);
-        let learnt = learnt
+        let caught_up = self.group.raft.wait(None);
+        let caught_up = caught_up
             .metrics(
                 |metrics| is_gone(metrics) || matched(metrics) >= target,
                 "the node has the log",
             )
             .await;
-        learnt.map(drop).map_err(|_| ChangeError::Stopped)
+        caught_up.map(drop).map_err(|_| ChangeError::Stopped)
     }
 
     async fn change_here(&self, change: Change) -> Result<(), ChangeError> {
@@ -279,7 +279,7 @@ impl Raft {
                         .raft
                         .change_membership(moved, true)
                         .await
-                        .map_err(error)?;
+                        .map_err(to_change_error)?;
                 }
                 if known(node).is_some_and(|member| member.is_voter) {
                     // It is a voter already in the joint configuration, but its join is complete only after that.
@@ -293,22 +293,21 @@ impl Raft {
                     .raft
                     .add_learner(node.0, place, false)
                     .await
-                    .map_err(error)?;
+                    .map_err(to_change_error)?;
                 self.await_learner(node, known(node).is_none()).await?;
-                // A vote that was free may have gone to another while it learnt.
-                if self
+                // Count again: another node may have become a voter while this one caught up.
+                let voters = self
                     .members()
                     .iter()
                     .filter(|member| member.is_voter)
-                    .count()
-                    < VOTERS_MAX
-                {
+                    .count();
+                if voters < VOTERS_MAX {
                     let voter = ChangeMembers::AddVoterIds(BTreeSet::from([node.0]));
                     self.group
                         .raft
                         .change_membership(voter, true)
                         .await
-                        .map_err(error)?;
+                        .map_err(to_change_error)?;
                 }
             }
             // A removal would also complete the pending change, and would drop the members that were only to lose their
@@ -322,22 +321,24 @@ impl Raft {
             }
             Change::Remove(node) => {
                 let ids = BTreeSet::from([node.0]);
-                let gone = match known(node).ok_or(ChangeError::Unknown(node))?.is_voter {
-                    true => ChangeMembers::RemoveVoters(ids),
-                    false => ChangeMembers::RemoveNodes(ids),
+                let member = known(node).ok_or(ChangeError::Unknown(node))?;
+                let removal = if member.is_voter {
+                    ChangeMembers::RemoveVoters(ids)
+                } else {
+                    ChangeMembers::RemoveNodes(ids)
                 };
                 self.group
                     .raft
-                    .change_membership(gone, false)
+                    .change_membership(removal, false)
                     .await
-                    .map_err(error)?;
+                    .map_err(to_change_error)?;
             }
         }
         Ok(())
     }
 }
 
-fn error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeError {
+fn to_change_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeError {
     let RaftError::APIError(error) = error else {
         return ChangeError::Stopped;
     };

@@ -69,7 +69,7 @@ pub use rollback_guard::OlderCopy;
 pub(crate) use rollback_guard::{read_older_copy, report_durable};
 pub(crate) use store::written_from;
 
-/// Why consensus can't begin.
+/// Why Raft can't start.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RaftError {
@@ -95,7 +95,7 @@ impl Stopped {
     }
 }
 
-/// Reads the newest snapshot, to begin with.
+/// Reads the newest snapshot, or returns the empty state if there is none.
 pub(crate) fn find_snapshot<S: Default>(
     disk: &dyn Disk,
     unpack: Unpack<S>,
@@ -128,7 +128,7 @@ pub(crate) enum Leader {
     Unknown,
 }
 
-/// A frame that is for others than Raft itself.
+/// A frame that Raft passes on to the services above it.
 pub(crate) enum Received {
     /// Commands of another node.
     Proposed(Arc<Stamped>),
@@ -159,10 +159,10 @@ pub(crate) enum Received {
 }
 
 impl Raft {
-    /// Begins: what is committed is applied, then a sole voter stands for election; others wait for each
+    /// Starts Raft and applies what is committed. A sole voter then stands for election; others wait for each
     /// other, and those whose disk is empty for [`Raft::discover_cluster`].
     pub(crate) async fn start(
-        mut begin: GroupParams,
+        mut params: GroupParams,
         replica: Arc<Replica>,
         peers: &[Peer],
         waiting: Waiting,
@@ -174,7 +174,7 @@ impl Raft {
             ref mut rng,
             ref place,
             ..
-        } = begin;
+        } = params;
         let is_empty = log.last().is_none() && log.vote().is_none() && place.0.is_none();
         if let Some(links) = &seams.frames {
             // Use the configured peers until the log provides the members.
@@ -191,14 +191,14 @@ impl Raft {
         let linked = seams.frames.is_some();
         let newcomer = Newcomer::open(seams.disk.clone(), rng, (is_empty, linked), waiting).await;
         let newcomer = newcomer.map_err(|error| RaftError::Stopped(Stopped::new(&error)))?;
-        begin.detect = if linked { begin.detect } else { ALONE };
+        params.detect = if linked { params.detect } else { ALONE };
         let has_state = !is_empty && linked;
-        let config = config(begin.detect);
-        let detect = begin.detect;
+        let config = config(params.detect);
+        let detect = params.detect;
         let timer_rng = ::machine::Rng::seeded(std::array::from_fn(|at| {
             first_ticket.rotate_left(at as u32 * 8) as u8
         }));
-        let group = Group::start(begin, config, first_ticket)
+        let group = Group::start(params, config, first_ticket)
             .await
             .map_err(RaftError::Stopped)?;
         let newcomer = Arc::new(newcomer);
@@ -229,7 +229,7 @@ impl Raft {
     /// A sole voter stands for election at once. Without links it is the only node.
     async fn campaign(&self, linked: bool) -> Result<(), Stopped> {
         let stopped = |error: &dyn std::fmt::Display| Stopped::new(&error.to_string());
-        let begin = async {
+        let elect = async {
             let is_initialized = self
                 .group
                 .raft
@@ -270,7 +270,7 @@ impl Raft {
                 .await;
             elected.map(drop).map_err(|error| stopped(&error))
         };
-        self.group.ambient.scope(begin).await
+        self.group.ambient.scope(elect).await
     }
 
     /// Asks the node that leads for a lease.
@@ -333,16 +333,16 @@ impl Raft {
     /// included: of both memberships, while they change.
     pub(crate) fn acknowledged(&self, term: u64, now: Instant) -> Option<Instant> {
         let server = self.group.server.borrow_watched();
-        let by = |voter: &u64| match *voter == self.node.0 {
-            true => Some(now),
-            false => self
-                .group
-                .exchange
-                .followers
-                .acknowledged(NodeId(*voter), term),
+        let followers = &self.group.exchange.followers;
+        let acknowledged_by = |voter: &u64| {
+            if *voter == self.node.0 {
+                Some(now)
+            } else {
+                followers.acknowledged(NodeId(*voter), term)
+            }
         };
         let of_majority = |voters: &BTreeSet<u64>| {
-            let mut times: Vec<_> = voters.iter().map(by).collect();
+            let mut times: Vec<_> = voters.iter().map(acknowledged_by).collect();
             times.sort_unstable_by(|a, b| b.cmp(a));
             times.get(voters.len() / 2).copied().flatten()
         };
@@ -431,7 +431,7 @@ impl Raft {
             .has_lost_its_disk(node.0, self.group.exchange.now())
     }
 
-    /// Hands the lead to the voter that is furthest, if this node leads and there is another.
+    /// Transfers leadership to the voter with the longest log, if this node leads and there is another voter.
     pub(crate) async fn transfer_leadership(&self) {
         if self.group.leader().0 != Leader::Me || self.stopped().is_some() {
             return;
@@ -445,19 +445,16 @@ impl Raft {
         else {
             return;
         };
-        if self
-            .group
-            .scope(self.group.raft.trigger().transfer_leader(successor.node.0))
-            .await
-            .is_err()
-        {
+        let trigger = self.group.raft.trigger();
+        let transfer = trigger.transfer_leader(successor.node.0);
+        if self.group.scope(transfer).await.is_err() {
             return;
         }
         let mut raft = self.clone();
         let over =
             async { while raft.group.leader().0 == Leader::Me && raft.group.changed().await {} };
         if TypeConfig::timeout(TRANSFER_TIMEOUT, over).await.is_err() {
-            tracing::warn!(successor = %successor.node, "the leadership transfer timed out; the other nodes will elect a leader");
+            tracing::warn!(heir = %successor.node, "the leadership transfer timed out; the other nodes will elect a leader");
         }
     }
 }

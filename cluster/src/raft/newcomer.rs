@@ -119,11 +119,12 @@ impl Newcomer {
         (is_empty, linked): (bool, bool),
         waiting: Waiting,
     ) -> io::Result<Newcomer> {
-        let is_there = disk.list()?.iter().any(|file| file.name == FILE);
+        let exists = disk.list()?.iter().any(|file| file.name == FILE);
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-        let origin: Option<Origin> = match is_there {
-            true => Some(codec::decode(&read_file(&*disk, FILE)?).map_err(invalid)?),
-            false => None,
+        let origin: Option<Origin> = if exists {
+            Some(codec::decode(&read_file(&*disk, FILE)?).map_err(invalid)?)
+        } else {
+            None
         };
         // A founder without a log has lost it, and now counts as a different disk.
         let origin = origin.filter(|origin| !is_empty || origin.founders.is_empty());
@@ -181,7 +182,7 @@ impl Newcomer {
 }
 
 impl Raft {
-    /// Whether requests of Raft's may be answered: a vote, or what a leader wants kept.
+    /// Whether this node may respond to a Raft request: for a vote, or to append entries.
     pub(super) async fn accepts(&self, from: NodeId, request: &Request) -> bool {
         if !self.rollback_guard.has_checked() {
             return false;
@@ -206,17 +207,16 @@ impl Raft {
             return true;
         }
         lock(&newcomer.requesters).insert(from.0);
-        if !is_vote
-            && self
-                .ask(vec![from.0])
-                .await
-                .values()
-                .any(Met::can_replicate)
-        {
-            newcomer.accepts_entries.store(true, Ordering::Relaxed);
-            return true;
+        if is_vote {
+            return false;
         }
-        false
+        // Accept entries only from a leader in whose cluster this id was never used.
+        let answers = self.ask(vec![from.0]).await;
+        let can_replicate = answers.values().any(Met::can_replicate);
+        if can_replicate {
+            newcomer.accepts_entries.store(true, Ordering::Relaxed);
+        }
+        can_replicate
     }
 
     /// Answers a node whose disk is empty.
@@ -299,13 +299,8 @@ impl Raft {
             .collect();
         let mut answers = BTreeMap::new();
         loop {
-            if self
-                .group
-                .raft
-                .is_initialized()
-                .await
-                .map_err(|error| Stopped::new(&error))?
-            {
+            let is_initialized = self.group.raft.is_initialized().await;
+            if is_initialized.map_err(|error| Stopped::new(&error))? {
                 self.newcomer.waiting.set(String::new());
                 return Ok(());
             }

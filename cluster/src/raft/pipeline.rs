@@ -35,7 +35,7 @@ pub(super) struct Pipeline<S> {
     /// The response timeout.
     response_timeout: Duration,
     alarm: Option<Timer>,
-    /// Of a heartbeat there is none: it goes at once.
+    /// `None` for heartbeats, which are sent at once.
     schedule: Option<Schedule>,
     is_finished: bool,
 }
@@ -65,7 +65,7 @@ impl Schedule {
         }
     }
 
-    /// Whether it is to get what there is.
+    /// Whether the pending entries are to be sent now.
     fn is_due(&mut self, channel: &Channel, to: u64, cx: &mut Context<'_>) -> bool {
         self.is_signalled |= self.signal.take_raised(cx);
         self.is_signalled
@@ -87,7 +87,7 @@ impl Schedule {
         self.commit_notice.take().map(|(request, _)| request)
     }
 
-    /// Whether it is so late; if not, the task is woken then.
+    /// Whether the time `at` has passed. If not, the task is woken then.
     fn has_passed(
         alarm: &mut Option<Timer>,
         at: Instant,
@@ -208,7 +208,7 @@ where
         true
     }
 
-    /// Takes an answer: to the oldest request, or that a mention failed.
+    /// Handles the response to the oldest request, or the rejection of a commit notification.
     fn settle(
         &mut self,
         number: u32,
@@ -221,19 +221,19 @@ where
                 let sent = self.window.drain(..=at).next_back();
                 sent.map_or((None, None), |sent| (sent.prev, sent.last))
             }
-            // A mention failed: what it followed conflicts.
+            // A commit notification was rejected: the entries before it conflict.
             None if !is_success => (self.covered.flatten(), None),
             None => return self.fail(),
         };
         if response.is_conflict() && prev.is_none() {
-            // Nothing can conflict with nothing.
+            // A request without a previous entry has nothing to conflict with, so the response is invalid.
             return self.fail();
         }
         self.is_finished = !is_success;
         Ok(response.into_stream_result(prev, last))
     }
 
-    /// Ends the conversation.
+    /// Ends the stream with an error.
     fn fail<T>(&mut self) -> Result<T, RPCError<TypeConfig>> {
         self.is_finished = true;
         Err(Unreachable::from_string(format_args!("node {} does not respond", self.to)).into())
@@ -320,5 +320,5 @@ where
 
 /// The longest that a commit notification waits for entries to be sent with.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(20);
-/// Requests under way to one follower.
+/// Requests in progress to one follower.
 const WINDOW: usize = 32;

@@ -6,7 +6,6 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use env::{Disk, DiskOp, Frames, Lane, LinkEvent, Peer, Purpose};
@@ -190,10 +189,7 @@ impl Repair {
                     }
                 }
             }
-            match task.as_mut().poll(cx) {
-                Poll::Ready(value) => Poll::Ready(value),
-                Poll::Pending => Poll::Pending,
-            }
+            task.as_mut().poll(cx)
         })
         .await
     }
@@ -266,7 +262,7 @@ impl Repair {
              on its machine instead.")
         });
         Ok(format!(
-            "Node {node} would go on as the only member of its cluster. Of the voters, {gone} give no answer.\n\
+            "Node {node} would continue as the only member of its cluster. These voters do not respond: {gone}.\n\
              What it has: the log up to entry {last} ({known} known to be committed), {calls} live calls, {trunks} trunks.\n\
              What may be lost: every change, call and call detail record that the others committed after entry {last}.\n\
              Nodes {gone} must never start again with the disks that they had.{further}",
@@ -316,7 +312,7 @@ impl Repair {
             .await
             .ok_or(RepairError::NoSource)?;
         let disk = &*self.seams.disk;
-        // Until all is in its place, nothing starts from it.
+        // Mark the disk as diverged, so that the node does not start from a half-finished repair.
         if read_divergence(disk)?.is_none() {
             condemn(disk, 0).await?;
         }
@@ -424,7 +420,7 @@ pub(super) async fn respond(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Opti
             Some(Answer::Told(Reply::Snapshot { index, len, bytes }))
         }
         None => {
-            // It is there when it is asked for again.
+            // Take a snapshot now; the requester retries.
             raft.group.raft.trigger().snapshot().await.ok()?;
             None
         }

@@ -136,7 +136,14 @@ pub(super) async fn check_disk_age(raft: &Raft) -> Result<(), Stopped> {
     loop {
         let mut has_leader = false;
         let mut responses = 0;
-        for (by, (upto, matched, term, leads)) in query_durable(raft, &others).await {
+        for DurableReport {
+            by,
+            upto,
+            matched,
+            term,
+            leads,
+        } in query_durable(raft, &others).await
+        {
             // Later leaders may have truncated what an earlier leader replicated to this node.
             let had = if term >= own_term {
                 upto.max(matched)
@@ -180,10 +187,16 @@ pub(super) async fn check_disk_age(raft: &Raft) -> Result<(), Stopped> {
     Ok(())
 }
 
-async fn query_durable(
-    raft: &Raft,
-    others: &BTreeSet<u64>,
-) -> Vec<(NodeId, (u64, u64, u64, bool))> {
+/// Another voter's record of this node's log; see [`Reply::Kept`].
+struct DurableReport {
+    by: NodeId,
+    upto: u64,
+    matched: u64,
+    term: u64,
+    leads: bool,
+}
+
+async fn query_durable(raft: &Raft, others: &BTreeSet<u64>) -> Vec<DurableReport> {
     let asked = others.iter().map(|node| async move {
         let answer = raft
             .group
@@ -196,14 +209,20 @@ async fn query_durable(
                 matched,
                 term,
                 leads,
-            }))) => Some((NodeId(*node), (upto, matched, term, leads))),
+            }))) => Some(DurableReport {
+                by: NodeId(*node),
+                upto,
+                matched,
+                term,
+                leads,
+            }),
             _ => None,
         }
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Notes it on the disk, so that it stays known when the others have forgotten, and ends.
+/// Marks the disk as an older copy, so that the refusal outlasts the other nodes' records, and stops this node.
 async fn record_older_copy(raft: &Raft, found: OlderCopy) -> Result<(), Stopped> {
     let mut bytes = Vec::new();
     codec::encode(&found, &mut bytes);

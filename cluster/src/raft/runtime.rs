@@ -1,4 +1,4 @@
-//! openraft's runtime over the node's seams: tasks through [`env::Spawn`], chance from the node's generator.
+//! openraft's runtime over the node's seams: tasks through [`env::Spawn`], randomness from the node's generator.
 
 use std::fmt;
 use std::future::Future;

@@ -1,6 +1,5 @@
-//! A node's ordered stream of proposals: commands gather into batches, one batch is under way at a time, and
-//! none is ever given up. What is not acknowledged is sent again, in order, until it is applied; `apply`
-//! knows a repeated batch by its number.
+//! A node's ordered stream of proposals. Commands are collected into batches, and one batch is in flight at a time.
+//! A batch is resent until it is applied; `apply` recognises a duplicate by its sequence number.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -100,10 +99,17 @@ struct Stream {
     wanted_by: Instant,
     in_flight: Option<InFlightBatch>,
     sent_at: Instant,
-    /// The start of the current 100 ms window, its command count, and the count of the window before it.
-    rate: (Instant, u32, u32),
-    /// Another process has this node's name now: nothing is sent any more.
+    rate: CommandRate,
+    /// Whether another process has booted as this node. Nothing more is sent then.
     fenced: bool,
+}
+
+/// The number of commands per [`RATE_WINDOW`].
+#[derive(Default)]
+struct CommandRate {
+    window_start: Instant,
+    current: u32,
+    previous: u32,
 }
 
 struct InFlightBatch {
@@ -116,11 +122,11 @@ struct InFlightBatch {
 
 /// The next action of the task that sends batches.
 pub(crate) enum Step {
-    /// Hand this to the leader; whether it was sent before, and so its time is old.
+    /// Send this batch to the leader. `true` if it is a retransmission, whose timestamp is out of date.
     Send(Arc<Stamped>, bool),
-    /// Look again then, or when woken.
+    /// Poll again at this time, or when woken.
     Wait(Instant),
-    /// Look again when woken.
+    /// Poll again when woken.
     Idle,
 }
 
@@ -170,7 +176,7 @@ impl Proposer {
             wanted_by: Instant::ZERO,
             in_flight: None,
             sent_at: Instant::ZERO,
-            rate: (Instant::ZERO, 0, 0),
+            rate: CommandRate::default(),
             fenced: false,
         };
         let wake = Notify::new();
@@ -186,7 +192,7 @@ impl Proposer {
         }
     }
 
-    /// Makes it the stream to a shard, of a process that has booted.
+    /// Directs the stream to a shard, once the process has booted.
     pub(crate) fn begin_in(&self, shard: ShardId, incarnation: Incarnation) {
         let mut stream = self.lock();
         stream.shard = shard;
@@ -198,7 +204,7 @@ impl Proposer {
         self.lock().shard
     }
 
-    /// The batch that is under way.
+    /// The batch that is in flight.
     pub(crate) fn in_flight(&self) -> Option<Arc<Stamped>> {
         Some(self.lock().in_flight.as_ref()?.stamped.clone())
     }
@@ -273,7 +279,7 @@ impl Proposer {
         self.lock().fenced
     }
 
-    /// Whether a batch is the Boot that this process has under way.
+    /// Whether a batch is the Boot that this process has in flight.
     pub(crate) fn is_booting(&self, batch: &Batch) -> bool {
         let stream = self.lock();
         stream.incarnation.0 == 0
@@ -311,10 +317,13 @@ impl Proposer {
         if stream.open.is_empty() {
             return Step::Idle;
         }
-        let due = match stream.urgent {
-            true if stream.rate.2 < pace.quiet || stream.open.len() >= BATCH_MAX => stream.sent_at,
-            true => stream.sent_at.next_tick(pace.interval),
-            false => stream.wanted_by,
+        let due = if !stream.urgent {
+            stream.wanted_by
+        } else if stream.rate.previous < pace.quiet || stream.open.len() >= BATCH_MAX {
+            stream.sent_at
+        } else {
+            // Under load, urgent commands wait for the next interval, so that they share a write.
+            stream.sent_at.next_tick(pace.interval)
         };
         if now < due && stream.sent_at != Instant::ZERO {
             return Step::Wait(due);
@@ -322,7 +331,7 @@ impl Proposer {
         Step::Send(stream.seal(now, pace, stamp()), false)
     }
 
-    /// The batch under way is sent again at `at`, unless it is applied before.
+    /// The batch in flight is sent again at `at`, unless it is applied before.
     pub(crate) fn retry(&self, at: Instant) {
         let mut stream = self.lock();
         let Some(in_flight) = stream.in_flight.as_mut().filter(|sent| sent.resend_at > at) else {
@@ -333,12 +342,9 @@ impl Proposer {
         self.shared.wake.notify_one();
     }
 
-    /// The same, if the batch under way is this one.
+    /// As [`Proposer::retry`], if the batch in flight is the one that the leader has refused.
     pub(crate) fn refused(&self, incarnation: Incarnation, seq: u64, at: Instant) {
-        let is_in_flight = |sent: &InFlightBatch| {
-            (sent.stamped.batch.incarnation, sent.stamped.batch.seq) == (incarnation, seq)
-        };
-        if self.lock().in_flight.as_ref().is_some_and(is_in_flight) {
+        if self.lock().is_in_flight(incarnation, seq) {
             self.retry(at);
         }
     }
@@ -346,11 +352,7 @@ impl Proposer {
     /// Drops the batch in flight if it is this one, which was already applied. Its outcomes are lost.
     pub(crate) fn forget(&self, batch: &Batch) -> bool {
         let mut stream = self.lock();
-        let is_this = |sent: &InFlightBatch| {
-            (sent.stamped.batch.incarnation, sent.stamped.batch.seq)
-                == (batch.incarnation, batch.seq)
-        };
-        if batch.incarnation.0 == 0 || !stream.in_flight.as_ref().is_some_and(is_this) {
+        if batch.incarnation.0 == 0 || !stream.is_in_flight(batch.incarnation, batch.seq) {
             return false;
         }
         // Waiting callers see their channels close.
@@ -435,7 +437,7 @@ impl Proposer {
             stream.asks.push((index, ask));
         }
         stream.open.push(command);
-        // While a batch is under way its end wakes the sender.
+        // While a batch is in flight its end wakes the sender.
         let wake = (first || sooner || fills) && stream.in_flight.is_none();
         drop(stream);
         if wake {
@@ -451,20 +453,33 @@ impl Proposer {
     }
 }
 
-impl Stream {
-    /// Counts commands, tenth of a second by tenth of a second.
+impl CommandRate {
     fn count(&mut self, now: Instant, commands: usize) {
-        let (began, count, before) = &mut self.rate;
-        let passed = now.since(*began);
-        if passed >= RATE_WINDOW {
-            *before = if passed < RATE_WINDOW * 2 { *count } else { 0 };
-            *began = now;
-            *count = 0;
+        let elapsed = now.since(self.window_start);
+        if elapsed >= RATE_WINDOW {
+            self.previous = if elapsed < RATE_WINDOW * 2 {
+                self.current
+            } else {
+                0
+            };
+            self.window_start = now;
+            self.current = 0;
         }
-        *count = count.saturating_add(u32::try_from(commands).unwrap_or(u32::MAX));
+        self.current = self
+            .current
+            .saturating_add(u32::try_from(commands).unwrap_or(u32::MAX));
+    }
+}
+
+impl Stream {
+    fn is_in_flight(&self, incarnation: Incarnation, seq: u64) -> bool {
+        self.in_flight.as_ref().is_some_and(|sent| {
+            let batch = &sent.stamped.batch;
+            batch.incarnation == incarnation && batch.seq == seq
+        })
     }
 
-    /// Closes the open batch and puts it under way.
+    /// Turns the oldest open commands into the batch in flight.
     fn seal(&mut self, now: Instant, pace: &Pace, time: ClusterTime) -> Arc<Stamped> {
         debug_assert!(self.in_flight.is_none(), "one batch is in flight at a time");
         debug_assert!(!self.fenced, "a fenced process proposes nothing");
@@ -490,7 +505,7 @@ impl Stream {
             *at -= taken;
         }
         self.urgent &= !self.open.is_empty();
-        self.count(now, commands.len());
+        self.rate.count(now, commands.len());
         self.sent_at = now;
         let node = self.node;
         let incarnation = self.incarnation;
@@ -513,17 +528,17 @@ impl Stream {
                 commands,
             },
         });
+        // Right after an election the first write may find no leader yet.
+        let resend_after = if incarnation.0 == 0 {
+            BOOT_RESEND
+        } else {
+            pace.resend
+        };
         self.in_flight = Some(InFlightBatch {
             stamped: stamped.clone(),
             asks: mine,
             since: now,
-            // Right after an election the first write may find no leader yet.
-            resend_at: now
-                + if incarnation.0 == 0 {
-                    BOOT_RESEND
-                } else {
-                    pace.resend
-                },
+            resend_at: now + resend_after,
             resends: 0,
         });
         stamped
@@ -627,7 +642,7 @@ mod tests {
             (first.batch.incarnation, first.batch.seq),
             (Incarnation(7), 1)
         );
-        // One batch is under way at a time.
+        // One batch is in flight at a time.
         proposer.submit(Command::Tick, Urgency::Urgent);
         assert!(sent(&proposer, clock.turn(900)).is_none());
         apply(&proposer, &first);

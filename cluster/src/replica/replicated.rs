@@ -14,7 +14,7 @@ pub(crate) trait Replicated: Send + Sync {
         let _ = term;
     }
 
-    /// Applies a committed batch. Gives whether every member has to know of it soon.
+    /// Applies a committed batch. Returns whether every member has to know of it soon.
     fn apply(&self, index: u64, term: u64, stamped: &Stamped) -> bool;
 
     /// A snapshot of it as it is now.

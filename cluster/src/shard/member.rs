@@ -91,19 +91,17 @@ impl Member {
             proposer: proposer.clone(),
             listeners,
         });
-        let detect = config.detect;
-        let replicated = copy.clone();
-        let begin = GroupParams {
+        let params = GroupParams {
             node,
             shard: id,
-            detect,
+            detect: config.detect,
             log: log.clone(),
             seams: seams.clone(),
             rng,
-            replicated,
+            replicated: copy.clone(),
             place,
         };
-        let group = Group::start_without_heartbeats(begin)
+        let group = Group::start_without_heartbeats(params)
             .await
             .map_err(RaftError::Stopped)?;
         let replica = main.replica.clone();
@@ -147,7 +145,7 @@ impl Member {
         };
     }
 
-    /// Takes no part any more.
+    /// Stops this node's tasks and its Raft group for the shard.
     pub(super) async fn stop(&self) {
         let running = std::mem::take(&mut *lock(&self.running));
         for task in &running.tasks {
@@ -175,11 +173,13 @@ impl Member {
         let mut answers = self.outbox.group.answers();
         let read = poll_fn(|cx| {
             while let Poll::Ready(Some((from, bytes))) = frames.poll_next_unpin(cx) {
-                match of_shard(&bytes).and_then(|(_, frame)| {
-                    outbox
-                        .group
-                        .receive(&mut answers, from, frame, cx, || self.probe())
-                }) {
+                let Some((_, frame)) = of_shard(&bytes) else {
+                    continue;
+                };
+                match outbox
+                    .group
+                    .receive(&mut answers, from, frame, cx, || self.probe())
+                {
                     Some(Received::Proposed(stamped)) => outbox.take(from, stamped),
                     Some(Received::Refused(incarnation, seq)) => outbox.refused(incarnation, seq),
                     _ => {}
@@ -207,7 +207,7 @@ impl Member {
             .unwrap_or_default()
     }
 
-    /// Looks at this node's copy.
+    /// Reads this node's replica.
     pub(super) fn read<R>(&self, look: impl FnOnce(&ShardState) -> R) -> R {
         look(&lock(&self.copy.state))
     }

@@ -26,7 +26,7 @@ pub(super) struct Router {
     main: Arc<MainGroup>,
     /// The shards in which this node takes part.
     pub(super) members: BTreeMap<ShardId, Arc<Member>>,
-    /// Of calls that a shard keeps, and of others while something of them is under way.
+    /// The calls that a shard stores, and other calls while they have a command without an outcome.
     routes: BTreeMap<Key, CallRouting>,
     /// Calls that wait for revoked quota to return.
     deferred: BTreeSet<Key>,
@@ -56,14 +56,13 @@ struct CallRouting {
 
 impl Router {
     pub(super) fn new(main: Arc<MainGroup>) -> Router {
-        let (members, routes, deferred, requests, takeovers) = Default::default();
         Router {
             main,
-            members,
-            routes,
-            deferred,
-            requests,
-            takeovers,
+            members: BTreeMap::new(),
+            routes: BTreeMap::new(),
+            deferred: BTreeSet::new(),
+            requests: BTreeMap::new(),
+            takeovers: BTreeMap::new(),
         }
     }
 
@@ -176,12 +175,12 @@ impl Router {
         } else {
             command.into_plain()
         };
-        member
-            .map_or(&self.main.proposer, |member| &member.outbox.proposer)
-            .propose(key.0, key.1, key.2, command, urgency);
+        let proposer = member.map_or(&self.main.proposer, |member| &member.outbox.proposer);
+        let (home, epoch, call) = key;
+        proposer.propose(home, epoch, call, command, urgency);
     }
 
-    /// Sends what waits, as far as it can be sent.
+    /// Sends a call's queued commands until one blocks.
     fn resume(&mut self, key: Key) {
         while let Some(route) = self.routes.get_mut(&key).filter(|route| !route.is_blocked) {
             match route.waiting.pop_front() {
@@ -218,6 +217,7 @@ impl Router {
             return None;
         }
         let Outcome::Call(mut outcome) = outcome else {
+            // The group could not decide. A shard passes the call to the main group, which waits for recalled quota.
             route
                 .waiting
                 .push_front((command.clone().into_plain(), Urgency::Urgent));
@@ -269,11 +269,8 @@ impl Router {
         else {
             return;
         };
-        let ruling = match route
-            .decision
-            .take()
-            .filter(|decision| decision.number == *number)
-        {
+        let decision = route.decision.take();
+        let ruling = match decision.filter(|decision| decision.number == *number) {
             Some(decision) => decision.ruling,
             None => {
                 // A snapshot may have replaced the entry that had the decision.
@@ -359,11 +356,8 @@ impl Router {
     /// pending commands. No other node proposes for them, so nothing is missing.
     pub(super) fn move_stalled_calls(&mut self, member: &Member) {
         let mut stuck: BTreeMap<Key, Vec<CallCommand>> = BTreeMap::new();
-        for command in member
-            .outbox
-            .proposer
-            .pending(|command| matches!(command, Command::Call { .. }))
-        {
+        let is_of_call = |command: &Command| matches!(command, Command::Call { .. });
+        for command in member.outbox.proposer.pending(is_of_call) {
             if let Command::Call {
                 call,
                 home,
@@ -470,10 +464,8 @@ impl Router {
             let mut takeover =
                 known.unwrap_or_else(|| Takeover::new(self.main.now(), held.home, held.epoch));
             let was_complete = takeover.is_complete();
-            next = next
-                .into_iter()
-                .chain(takeover.round(&self.main, &self.members))
-                .min();
+            let due = takeover.round(&self.main, &self.members);
+            next = next.into_iter().chain(due).min();
             has_completed |= takeover.is_complete() && !was_complete;
             self.takeovers.insert(held.home, takeover);
         }
@@ -503,7 +495,7 @@ impl Router {
                     && !self.main.proposer.pending(fetches).is_empty()))
     }
 
-    /// The calls of which something is under way.
+    /// The calls that have a command without an outcome.
     pub(super) fn busy(&self) -> impl Iterator<Item = Key> {
         self.routes
             .iter()

@@ -78,7 +78,7 @@ impl MainGroup {
         self.seams.clock.now()
     }
 
-    /// Waits for something, but no longer than this.
+    /// Runs a task for at most `limit`.
     pub(super) async fn with_timeout(&self, limit: Duration, task: impl Future) {
         futures::future::select(
             std::pin::pin!(task),
@@ -93,7 +93,7 @@ impl MainGroup {
         }
     }
 
-    /// The shards that name this node, each with its nodes.
+    /// The shards of which this node is a replica, each with all its replicas.
     fn own_shards(&self) -> Vec<(ShardId, Vec<NodeId>)> {
         self.replica.read(|state| {
             let own = state
@@ -216,7 +216,8 @@ impl Shards {
                 woken.await;
                 continue;
             }
-            if may_request && !std::mem::replace(&mut has_requested, true) {
+            if may_request && !has_requested {
+                has_requested = true;
                 main.submit(ShardCommand::Wish(size));
             }
             // The work for a shard that is gone ends by itself.
@@ -266,7 +267,7 @@ impl Shards {
         });
     }
 
-    /// Takes part in none any more.
+    /// Stops all shards on this node.
     pub(crate) async fn stop(&self) {
         for task in lock(&self.upkeep).values() {
             task.abort();
@@ -359,7 +360,7 @@ impl Shards {
         backlog
     }
 
-    /// For how long a shard has not answered that a call waits for.
+    /// The longest time that a call has been waiting for a shard.
     pub fn longest_wait(&self) -> Duration {
         let router = lock(&self.router);
         let awaited = router
@@ -428,7 +429,7 @@ impl Shards {
         })
     }
 
-    /// Waits until that is so no more.
+    /// Waits until the home may be opened; see [`Shards::awaits`].
     pub async fn handed_over(&self, home: HomeId) {
         self.main.wait_while(|| self.awaits(home)).await;
     }

@@ -36,7 +36,7 @@ pub struct ShardState {
     tokens: BTreeMap<Scope, u32>,
     /// Its nonces that were used, or given back.
     spent: NonceUses,
-    /// Before which epoch it takes nothing of a home.
+    /// For each home, the first epoch whose commands are accepted.
     fences: BTreeMap<HomeId, Epoch>,
     pub(super) post: ChannelEnd<ShardEvent>,
     /// Events up to this number are awaited.
@@ -100,9 +100,10 @@ impl ShardState {
 
     /// At most `most` frozen calls; `None` until the fence is applied.
     pub fn frozen(&self, range: &FrozenRange, most: usize) -> Option<FrozenCalls> {
-        self.fences
-            .get(&range.home)
-            .filter(|fence| **fence >= range.epoch && range.first <= range.last)?;
+        let fence = *self.fences.get(&range.home)?;
+        if fence < range.epoch || range.first > range.last {
+            return None;
+        }
         let calls = self
             .calls
             .range(range.first..=range.last)
@@ -130,7 +131,7 @@ impl ShardState {
         self.time = self.time.max(stamped.time);
         self.spent.forget(self.time);
         self.is_numbered |= batch.encoding == Encoding::Numbered;
-        // A node has one batch under way at a time, so none is ever missing.
+        // A node has one batch in progress at a time, so none is ever missing.
         if self.has_applied(batch) {
             return Verdict::Repeated;
         }

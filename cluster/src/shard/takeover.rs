@@ -154,7 +154,7 @@ impl Takeover {
                 } else if now.since(last_progress) >= detect * READ_TIMEOUT_FACTOR {
                     tracing::warn!(
                         home = self.home.0,
-                        "no shard sends the calls of a home: the main group asks for them"
+                        "can't read a home's calls from its shards; requesting them through the main group"
                     );
                     self.finish(main, Phase::Failed);
                 }

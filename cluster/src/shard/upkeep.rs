@@ -32,10 +32,9 @@ pub(super) struct Upkeep {
 impl Upkeep {
     /// Takes part until the shard is gone, and removes its files then.
     pub(super) async fn run(self, incarnation: Incarnation, opened: Option<Member>) {
-        let member = if opened.is_some() {
-            opened
-        } else {
-            self.open().await
+        let member = match opened {
+            Some(member) => Some(member),
+            None => self.open().await,
         };
         if let Some(member) = member.map(Arc::new) {
             member.begin(incarnation);
@@ -66,6 +65,7 @@ impl Upkeep {
     /// Opens the shard's files. If that keeps failing, the shard is closed: the other replicas have its calls.
     async fn open(&self) -> Option<Member> {
         for tries in 0u64.. {
+            // Give up once the shard is gone.
             self.read_shard(|_| ())?;
             match Member::open(self.main.clone(), self.id).await {
                 Ok(member) => return Some(member),
@@ -118,7 +118,7 @@ impl Upkeep {
             if is_stalled {
                 let mut router = lock(&self.router);
                 if router.waits_for(self.id) {
-                    tracing::warn!(shard = %self.id, "a shard does not answer: the main group takes the calls that wait");
+                    tracing::warn!(shard = %self.id, "a shard does not respond; moving its waiting calls to the main group");
                     router.move_stalled_calls(member);
                 }
             }
@@ -144,9 +144,10 @@ impl Upkeep {
                     .iter()
                     .filter(|replica| frames.is_some_and(|links| links.is_up(replica.0)))
                     .count();
-                if now_linked > std::mem::replace(&mut linked, now_linked) {
+                if now_linked > linked {
                     elector.reset_backoff();
                 }
+                linked = now_linked;
                 if is_closing && main.proposer.backlog().oldest < UPKEEP_EVERY {
                     lock(&self.router).move_to_main(member, None, FETCHED_AT_ONCE);
                     if is_lost {

@@ -388,7 +388,7 @@ impl State {
             Kept::Books(row) => {
                 let records = self.cdrs.made();
                 let mut writer = JournalWriter::of(self);
-                writer.restore_item(row.clone());
+                writer.restore_row(row.clone());
                 writer.follow_adoption(records);
             }
             Kept::Delivered(sink, seq) => {
@@ -450,7 +450,7 @@ impl State {
         }
     }
 
-    /// The home that is called like one of another cluster, and moves as little or as much.
+    /// The home with the same name and kind as one of another cluster.
     fn equivalent_home(&self, other: &Home) -> Option<HomeId> {
         let found = self
             .roster

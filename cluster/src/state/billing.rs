@@ -96,22 +96,13 @@ impl Billing {
     pub(super) fn into_parts(self) -> impl Iterator<Item = Part> + Send {
         let head = (self.made > 0 || self.restored_at.is_some())
             .then_some(Part::Head(self.made, self.restored_at));
+        let journals = self.journals.into_iter();
+        let raised = self.raised.into_iter();
+        let unpriced = self.unpriced.into_iter();
         head.into_iter()
-            .chain(
-                self.journals
-                    .into_iter()
-                    .map(|(tenant, journal)| Part::Journal(tenant, journal)),
-            )
-            .chain(
-                self.raised
-                    .into_iter()
-                    .map(|(_, alert)| Part::Raised(alert)),
-            )
-            .chain(
-                self.unpriced
-                    .into_iter()
-                    .map(|(_, call)| Part::Unpriced(call)),
-            )
+            .chain(journals.map(|(tenant, journal)| Part::Journal(tenant, journal)))
+            .chain(raised.map(|(_, alert)| Part::Raised(alert)))
+            .chain(unpriced.map(|(_, call)| Part::Unpriced(call)))
             .chain(self.log.into_iter().map(|logged| match logged {
                 Logged::Tenant(alert) => Part::Logged(alert),
                 Logged::Unpriced(call, cleared_at) => Part::LoggedUnpriced(call, cleared_at),
@@ -365,12 +356,11 @@ impl<'a> JournalWriter<'a> {
     pub(super) fn raise_unpriced(&mut self, call: UnpricedCall) {
         self.add_to_history(&call);
         let call = Arc::new(call);
-        if self
+        let previous = self
             .billing
             .unpriced
-            .insert(call.trunk.clone(), call.clone())
-            .is_none()
-        {
+            .insert(call.trunk.clone(), call.clone());
+        if previous.is_none() {
             self.billing.append(Logged::Unpriced(call, None));
         }
     }
@@ -385,12 +375,11 @@ impl<'a> JournalWriter<'a> {
         let before = self.balances.get(tenant).cloned().unwrap_or_default();
         self.balances
             .pay(tenant, currency, payment, self.resources)?;
-        if !self.is_on
-            || before
-                .payments
-                .iter()
-                .any(|earlier| earlier.id == payment.id)
-        {
+        let is_repeated = before
+            .payments
+            .iter()
+            .any(|earlier| earlier.id == payment.id);
+        if !self.is_on || is_repeated {
             return Ok(());
         }
         let journal = self
@@ -486,8 +475,8 @@ impl<'a> JournalWriter<'a> {
         self.billing.restored_at = Some(self.now);
     }
 
-    /// Puts back a row of a backup. They follow its balances and journals.
-    pub(super) fn restore_item(&mut self, mut row: BooksRow) {
+    /// Restores a row of a backup. They follow its balances and journals.
+    pub(super) fn restore_row(&mut self, mut row: BooksRow) {
         if let BooksRow::UsageExtent(extent) = &mut row {
             // The gaps say more exactly what is missing. The last one began with the backup, and ends now.
             self.billing.restored_at = None;
@@ -501,13 +490,14 @@ impl<'a> JournalWriter<'a> {
     /// Drops the usage of a restored backup if the cluster has adopted `records` CDRs that were not taken out of it. Its
     /// calls would count twice.
     pub(super) fn follow_adoption(&mut self, records: u64) {
-        if records > 0
-            && self
-                .billing
-                .saved_usage
-                .take_if(|usage| usage.extent.restored_records == 0)
-                .is_some()
-        {
+        if records == 0 {
+            return;
+        }
+        let dropped = self
+            .billing
+            .saved_usage
+            .take_if(|usage| usage.extent.restored_records == 0);
+        if dropped.is_some() {
             self.note_restored();
         }
     }

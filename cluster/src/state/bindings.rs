@@ -30,13 +30,13 @@ type Key = (AccountKey, u32);
 #[serde(from = "Stored", into = "Stored")]
 pub(super) struct Bindings {
     bound: OrdMap<Key, Arc<Binding>>,
-    /// None of them runs out before. So most batches need no look at each.
+    /// No binding expires before this time, so most batches skip the check.
     soonest: Option<ClusterTime>,
     /// The sum of one digest for each.
     digest: u64,
     /// The bindings that are probed with OPTIONS at each target; derived from `bound`.
     by_probe_target: OrdMap<SipTarget, OrdSet<Key>>,
-    /// When each runs out; follows from them, too.
+    /// The expiry of each binding; derived from `bound`.
     ends: OrdSet<(ClusterTime, Key)>,
     /// Their source addresses; derived from `bound`.
     sources: Claims,
@@ -116,13 +116,13 @@ impl Bindings {
             .map(|(((trunk, account), _), binding)| (trunk, *account, binding))
     }
 
-    /// Those that are asked by OPTIONS at this target, by their trunks.
+    /// The bindings that are probed at this target, each with its trunk.
     pub(super) fn at(&self, target: &SipTarget) -> impl Iterator<Item = (&Name, &Arc<Binding>)> {
         let keys = self.by_probe_target.get(target).into_iter().flatten();
         keys.filter_map(|key| Some((&key.0.0, self.bound.get(key)?)))
     }
 
-    /// Forgets those that have run out; whether any has.
+    /// Removes the expired bindings. Returns whether there were any.
     pub(super) fn forget(&mut self, now: ClusterTime) -> bool {
         if self.soonest.is_none_or(|soonest| soonest > now) {
             return false;
@@ -158,12 +158,8 @@ impl Bindings {
 
     /// Whether the digest is that of its bindings.
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest
-            == self
-                .bound
-                .iter()
-                .map(|(key, binding)| digest(key, binding))
-                .fold(0, u64::wrapping_add)
+        let rows = self.bound.iter().map(|(key, binding)| digest(key, binding));
+        self.digest == rows.fold(0, u64::wrapping_add)
     }
 
     pub(super) fn put(&mut self, account: AccountKey, binding: Arc<Binding>) {
@@ -430,13 +426,14 @@ impl State {
     /// lower `access.bindings` applies at once.
     pub(super) fn follow_accounts(&mut self, old: &Trunk) {
         let new = self.resources.trunks.get(&old.name).cloned();
-        for (was, number) in old.accounts.iter().zip(1u8..) {
-            let is = new
+        for (old_account, number) in old.accounts.iter().zip(1u8..) {
+            let new_account = new
                 .as_ref()
                 .and_then(|trunk| trunk.accounts.get(usize::from(number) - 1));
-            if is.is_none_or(|is| {
-                is.username != was.username
-                    || (is.password != was.password && self.version().records_moves())
+            if new_account.is_none_or(|new_account| {
+                new_account.username != old_account.username
+                    || (new_account.password != old_account.password
+                        && self.version().records_moves())
             }) {
                 self.unbind(&old.name, number, None);
             } else if new
@@ -452,7 +449,7 @@ impl State {
         }
     }
 
-    /// Makes a use of a nonce; false if it was made before.
+    /// Records the use of a nonce. `false` if it is a replay.
     pub(super) fn use_nonce(&mut self, proof: &auth::Use) -> bool {
         let mut is_lent = super::shards::borrower(self, proof).is_some();
         if planted("nonce-not-recalled") {

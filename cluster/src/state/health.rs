@@ -39,12 +39,8 @@ impl Healths {
 
     /// Whether the digest is that of its targets.
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest
-            == self
-                .down
-                .iter()
-                .map(|(target, down)| digest(target, down))
-                .fold(0, u64::wrapping_add)
+        let rows = self.down.iter().map(|(target, down)| digest(target, down));
+        self.digest == rows.fold(0, u64::wrapping_add)
     }
 
     fn set(&mut self, target: &SipTarget, to: Option<Down>) {
@@ -136,12 +132,12 @@ impl State {
         }
     }
 
-    /// An account is not there any more.
+    /// Drops the failure record of a removed binding, unless its address is still probed.
     pub(super) fn forget_health_of(&mut self, place: &Place) {
-        let target = place
-            .asked_at()
-            .filter(|target| self.down(target).is_some());
-        if let Some(target) = target.filter(|target| self.probed_target(target).is_none()) {
+        if let Some(target) = place.asked_at()
+            && self.down(&target).is_some()
+            && self.probed_target(&target).is_none()
+        {
             self.health.set(&target, None);
         }
     }
@@ -166,7 +162,7 @@ impl State {
         self.health.down.len()
     }
 
-    /// Changes whenever another target may have to be asked, or by another node; see [`State::bindings_version`], too.
+    /// Changes whenever another target may have to be probed, or by another node; see [`State::bindings_version`], too.
     pub fn watch_version(&self) -> (u64, u64) {
         let roster = self
             .roster

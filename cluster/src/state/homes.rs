@@ -107,19 +107,14 @@ impl State {
                 Some((home, _)) => *home,
                 None => self.add_home(name, HomeKind::Fixed { of: id }),
             };
-            if self
-                .roster
-                .homes()
-                .get(&home)
-                .is_some_and(|state| state.holder.is_none())
-            {
+            if self.home(home).is_some_and(|state| state.holder.is_none()) {
                 self.assign_home(home, Some(id), deltas);
             }
         }
         self.place_orphans(deltas);
     }
 
-    /// A node's own addresses are its own again.
+    /// Returns to a node those of its fixed homes that have no holder.
     pub(super) fn take_fixed_homes_back(&mut self, id: NodeId, deltas: &mut Vec<Delta>) {
         let free = |home: &super::Home| home.is_fixed_of(id) && home.holder.is_none();
         let back: Vec<HomeId> = self
@@ -173,14 +168,11 @@ impl State {
             .homes()
             .get(&home)
             .is_some_and(|state| state.floating().is_none());
+        let can_adopt = |adopter: &Adopter| adopter.node != from && !adopter.drained;
         match self.next_holder(home, Reason::Yielded) {
             Some(to) => self.assign_home(home, Some(to), deltas),
-            None if is_fixed
-                && self
-                    .adopters()
-                    .iter()
-                    .any(|adopter| adopter.node != from && !adopter.drained) =>
-            {
+            // A fixed home can't move, so other nodes adopt its calls.
+            None if is_fixed && self.adopters().iter().any(can_adopt) => {
                 self.assign_home(home, None, deltas);
                 self.place_orphans(deltas);
             }
@@ -227,7 +219,7 @@ impl State {
         self.forget_homes();
     }
 
-    /// Re-homes the calls of lost homes, each to where its id leads: to all survivors, by their weights.
+    /// Re-homes the calls of lost homes. Their ids spread them over the surviving nodes, by weight.
     fn adopt(&mut self, lost: &BTreeSet<HomeId>, deltas: &mut Vec<Delta>) {
         let adopters = self.adopters();
         let orphans = self
@@ -312,7 +304,7 @@ impl State {
         };
         assert!(
             to.is_none_or(|to| self.roster.nodes().get(&to).is_some_and(|node| node.alive)),
-            "only the living hold"
+            "only a live node holds a home"
         );
         let from = home.holder;
         let mut epoch = Epoch(home.epoch.0 + 1);
@@ -333,9 +325,9 @@ impl State {
             self.shards.hand_over(id);
         }
         let freezes = self.version().freezes_calls() && to.is_some();
-        if from.is_some_and(|from| self.shards.claim(id, from, epoch, self.time, freezes))
-            || may_be_frozen
-        {
+        let has_fenced =
+            from.is_some_and(|from| self.shards.claim(id, from, epoch, self.time, freezes));
+        if has_fenced || may_be_frozen {
             deltas.push(Delta::Shards);
         }
         if from != to {

@@ -109,13 +109,13 @@ impl Invites {
         }
     }
 
-    /// Its caller is asked for other credentials, and so is each copy.
+    /// Records that an INVITE was challenged, so that its retransmissions are challenged too.
     pub(super) fn challenge(&mut self, key: &InviteKey, call: CallId, now: ClusterTime) {
         self.decide(key, call, None);
         self.finish(key, Some(CHALLENGED), now);
     }
 
-    /// Forgets what is due.
+    /// Removes the entries that have expired.
     pub(super) fn forget(&mut self, now: ClusterTime) {
         let is_due = |(at, _): &mut (ClusterTime, u128)| *at <= now;
         while let Some((_, dialog)) = self

@@ -109,12 +109,12 @@ impl LiveCalls {
 pub enum LiveCall<'a> {
     /// The main group has its record.
     Full(&'a CallRecord),
-    /// A shard has.
+    /// A shard has its record, and the main group this summary.
     Summary(&'a CallSummary),
 }
 
 impl<'a> LiveCall<'a> {
-    /// Its name.
+    /// Its id.
     pub fn id(self) -> CallId {
         match self {
             LiveCall::Full(record) => record.id,
@@ -149,7 +149,7 @@ impl<'a> LiveCall<'a> {
         }
     }
 
-    /// Which way it goes.
+    /// Its direction.
     pub fn direction(self) -> Direction {
         match self {
             LiveCall::Full(record) => record.admit.plan.direction,

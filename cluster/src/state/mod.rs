@@ -1,6 +1,6 @@
 //! The replicated state: the same on every node at the same index of the log.
 //!
-//! `apply` knows the batch, the leader's time on it, and nothing else: no clock, no chance, no I/O, no floats,
+//! `apply` knows the batch, the leader's time on it, and nothing else: no clock, no randomness, no I/O, no floats,
 //! ordered maps only.
 
 mod access;
@@ -146,9 +146,9 @@ pub enum Delta {
     Decided(Decision),
     /// A call has come from a shard, since its home has changed hands.
     HandedOver(Arc<CallRecord>),
-    /// Something about shards that some node waits for: one is new or gone, has an order, or has answered one.
+    /// A shard was founded or removed, or has received or answered an order. Some node may be waiting for that.
     Shards,
-    /// A call is over: what was known of it last.
+    /// A call has ended; this is its last record.
     CallEnded(Arc<CallRecord>),
     /// A CDR was made, with its number.
     Cdr(u64, Arc<Cdr>),
@@ -158,11 +158,11 @@ pub enum Delta {
     Retired(Arc<Resources>),
     /// A node booted; its homes have new epochs.
     Booted(NodeId),
-    /// A node does not count any more: it was evicted or left. What it held has moved.
+    /// A node was evicted or has left. Its homes have moved.
     Evicted(NodeId),
     /// A node was drained or resumed, or returned.
-    Standing(NodeId),
-    /// A node was forgotten.
+    Availability(NodeId),
+    /// A node was removed from the cluster.
     Removed(NodeId),
     /// A home changed hands, with all its calls.
     HomeMoved {
@@ -172,7 +172,7 @@ pub enum Delta {
         from: Option<NodeId>,
         /// The new holder.
         to: Option<NodeId>,
-        /// Since when, in epochs.
+        /// The home's new epoch.
         epoch: Epoch,
     },
     /// A call whose home is lost belongs to another now, whose holder re-homes it.
@@ -191,7 +191,7 @@ pub struct Usage {
     pub concurrent: u32,
     /// A trunk's legs that count against `limits.paid_legs`.
     pub paid_legs: u32,
-    /// Calls admitted in the second, as far back as its limits make us look.
+    /// Calls admitted in the last second, as far as the limits require them to be counted.
     pub second: u32,
     /// In the minute, likewise.
     pub minute: u32,
@@ -249,7 +249,7 @@ impl State {
         self.calls.live()
     }
 
-    /// One of them.
+    /// A live call of any group.
     pub fn live_call(&self, id: CallId) -> Option<LiveCall<'_>> {
         self.call(id)
             .map(|record| LiveCall::Full(record))
@@ -495,7 +495,7 @@ impl State {
         self.balances.has_reservations()
     }
 
-    /// The legs of these calls that are paid for less than `ahead_ms` more: whether money can be set aside for longer, and the
+    /// The legs of these calls that are paid for less than `ahead_ms` more: whether money can be reserved for longer, and the
     /// milliseconds that are left.
     pub fn paid_until(
         &self,
@@ -517,7 +517,7 @@ impl State {
         self.deleted_parties.of(call)
     }
 
-    /// The time up to which money is set aside, for each answered leg of these calls that needs it.
+    /// The time up to which money is reserved, for each answered leg of these calls that needs it.
     pub fn paid_ends(&self, calls: &[CallId]) -> Vec<(CallId, ClusterTime)> {
         self.balances.ends(calls)
     }
@@ -560,7 +560,7 @@ impl State {
         self.history.wrapping_add(self.table_digests())
     }
 
-    /// The digests of what keeps its own.
+    /// The sum of the digests that the tables maintain themselves.
     fn table_digests(&self) -> u64 {
         let tables = [
             digest::of_version(self.apply_version, self.roster.homes_made()),

@@ -25,9 +25,9 @@ pub struct Node {
     pub(super) seq: u64,
     /// CDRs up to this number are on its disk.
     pub cdrs_durable: u64,
-    /// Whether it counts: it booted or returned and was not evicted since. Only such a node holds homes.
+    /// Whether it has booted or returned, and was not evicted since. Only such a node holds homes.
     pub alive: bool,
-    /// Since when it counts, or does not.
+    /// The time of its last boot, eviction, return or resumption.
     pub since: ClusterTime,
     /// Whether it takes no homes, and how long.
     pub drained: Option<DrainedUntil>,
@@ -58,7 +58,7 @@ impl Node {
 }
 
 impl State {
-    /// Whether a batch is the next of its node's stream. Its number counts from here on.
+    /// Checks that a batch is the next of its node's stream, and records its sequence number.
     pub(super) fn accept(&mut self, batch: &Batch) -> Result<(), Verdict> {
         if let ([Command::Boot(boot)], 0) = (batch.commands.as_slice(), batch.incarnation.0) {
             let known = self
@@ -105,7 +105,7 @@ impl State {
                 supported,
             });
         }
-        // Its process may begin anew before it has left the members.
+        // A removed node's process may restart before it has left the Raft membership.
         if self.apply_version >= SECOND && self.removed().contains(&id) {
             return Err(Refused::Removed(id));
         }
@@ -163,7 +163,11 @@ impl State {
         self.roster.nodes().get(&id)
     }
 
-    /// Whether a node of this id ever booted, be it forgotten since.
+    fn known_node(&self, id: NodeId) -> Result<&Node, Refused> {
+        self.node(id).ok_or(Refused::UnknownNode(id))
+    }
+
+    /// Whether a node with this id has ever booted, even if it was removed since.
     pub fn has_booted(&self, id: NodeId) -> bool {
         self.roster.incarnations().values().any(|node| *node == id)
     }
@@ -204,12 +208,7 @@ impl State {
         id: NodeId,
         placement: NodePlacement,
     ) -> Result<(), Refused> {
-        let node = self
-            .roster
-            .nodes()
-            .get(&id)
-            .cloned()
-            .ok_or(Refused::UnknownNode(id))?;
+        let node = self.known_node(id)?.clone();
         self.roster.set_node(
             id,
             Some(Node {
@@ -222,17 +221,12 @@ impl State {
 
     /// Sets whether a node is out of disk, files or memory.
     pub(super) fn set_exhausted(&mut self, id: NodeId, exhausted: bool) -> Result<(), Refused> {
-        let node = self
-            .roster
-            .nodes()
-            .get(&id)
-            .cloned()
-            .ok_or(Refused::UnknownNode(id))?;
+        let node = self.known_node(id)?.clone();
         self.roster.set_node(id, Some(Node { exhausted, ..node }));
         Ok(())
     }
 
-    /// A leader holds a node dead.
+    /// Evicts a node that the leader of `term` has declared dead.
     pub(super) fn evict(
         &mut self,
         node: NodeId,
@@ -248,14 +242,9 @@ impl State {
         self.mark_dead(node, deltas)
     }
 
-    /// A node does not count any more; its homes go to others.
+    /// Marks a node as dead, and moves its homes to other nodes.
     pub(super) fn mark_dead(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
-        let mut node = self
-            .roster
-            .nodes()
-            .get(&id)
-            .cloned()
-            .ok_or(Refused::UnknownNode(id))?;
+        let mut node = self.known_node(id)?.clone();
         if node.alive {
             node.alive = false;
             node.since = self.time;
@@ -273,23 +262,18 @@ impl State {
         Ok(())
     }
 
-    /// A node that was evicted counts again.
+    /// Reinstates a node that was evicted.
     pub(super) fn mark_alive(
         &mut self,
         id: NodeId,
         deltas: &mut Vec<Delta>,
     ) -> Result<(), Refused> {
-        let mut node = self
-            .roster
-            .nodes()
-            .get(&id)
-            .cloned()
-            .ok_or(Refused::UnknownNode(id))?;
+        let mut node = self.known_node(id)?.clone();
         if !node.alive {
             node.alive = true;
             node.since = self.time;
             self.roster.set_node(id, Some(node));
-            deltas.push(Delta::Standing(id));
+            deltas.push(Delta::Availability(id));
             self.take_fixed_homes_back(id, deltas);
             self.place_orphans(deltas);
         } else if self.is_homeless(id) {
@@ -298,19 +282,14 @@ impl State {
         Ok(())
     }
 
-    /// A node takes no homes for a while.
+    /// Drains a node: it yields its homes and takes no others.
     pub(super) fn drain(
         &mut self,
         id: NodeId,
         until: DrainedUntil,
         deltas: &mut Vec<Delta>,
     ) -> Result<(), Refused> {
-        let mut node = self
-            .roster
-            .nodes()
-            .get(&id)
-            .cloned()
-            .ok_or(Refused::UnknownNode(id))?;
+        let mut node = self.known_node(id)?.clone();
         let others = self
             .roster
             .nodes()
@@ -323,25 +302,20 @@ impl State {
         if node.drained != Some(DrainedUntil::Resume) && node.drained != Some(until) {
             node.drained = Some(until);
             self.roster.set_node(id, Some(node));
-            deltas.push(Delta::Standing(id));
+            deltas.push(Delta::Availability(id));
         }
         Ok(())
     }
 
-    /// A drained node takes homes again.
+    /// Ends the drain of a node.
     pub(super) fn resume(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
-        let mut node = self
-            .roster
-            .nodes()
-            .get(&id)
-            .cloned()
-            .ok_or(Refused::UnknownNode(id))?;
+        let mut node = self.known_node(id)?.clone();
         if node.drained.take().is_some() {
-            // It proves itself anew before homes with calls come back.
+            // The hold-down starts again before homes with calls move back.
             node.since = self.time;
             let alive = node.alive;
             self.roster.set_node(id, Some(node));
-            deltas.push(Delta::Standing(id));
+            deltas.push(Delta::Availability(id));
             if alive {
                 self.take_fixed_homes_back(id, deltas);
                 self.place_orphans(deltas);
@@ -350,13 +324,9 @@ impl State {
         Ok(())
     }
 
-    /// A node is gone for good.
+    /// Removes a node permanently.
     pub(super) fn remove(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
-        let node = self
-            .roster
-            .nodes()
-            .get(&id)
-            .ok_or(Refused::UnknownNode(id))?;
+        let node = self.known_node(id)?;
         if node.alive
             && self
                 .roster
@@ -387,7 +357,7 @@ impl State {
             .forget(id, |node| self.roster.nodes().contains_key(node), self.time);
         deltas.push(Delta::Removed(id));
         self.forget_homes();
-        // One disk fewer counts.
+        // The removed node's disk no longer counts towards the durability of CDRs.
         self.cdrs.release(self.cdrs_safe());
         Ok(())
     }
@@ -411,7 +381,7 @@ impl State {
             .unwrap_or(0)
     }
 
-    /// Commands mean more from here on.
+    /// Raises the version of the command semantics.
     pub(super) fn raise_version(&mut self, to: u32) -> Result<(), Refused> {
         let from = self.apply_version;
         let supported = self.supported();
@@ -422,7 +392,7 @@ impl State {
                 supported,
             });
         }
-        // Applying what it does not understand would part this node from the others.
+        // This node would diverge from the others if it applied commands that it does not understand.
         assert!(
             to <= APPLY_VERSION,
             "the cluster is at version {to}: this node's program is too old"

@@ -26,10 +26,10 @@ const FORMER_MAX: usize = 4;
 
 type Key = (Name, u8);
 
-/// The way of one registration, as a snapshot has it.
+/// The route of one registration and its expiry, as a snapshot stores them.
 pub(super) type Led = (Key, (RegistrationRoute, ClusterTime));
 
-/// Registrations of ours, and their digest.
+/// The outbound registrations, and their digest.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct OutboundRegistrations {
     all: BTreeMap<Key, OutboundRegistration>,
@@ -46,7 +46,7 @@ impl OutboundRegistrations {
         self.all.is_empty()
     }
 
-    /// The ways that they took.
+    /// The routes of the registrations that have one.
     pub(super) fn registration_routes(&self) -> Vec<Led> {
         self.all
             .iter()
@@ -54,15 +54,15 @@ impl OutboundRegistrations {
             .collect()
     }
 
-    /// Puts the ways of a snapshot back; nothing, if one belongs to none of these.
+    /// Restores the routes from a snapshot. `None` if one belongs to no registration.
     pub(super) fn restore_routes(&mut self, registration_routes: Vec<Led>) -> Option<()> {
-        registration_routes.into_iter().try_for_each(|(key, way)| {
-            self.all.get_mut(&key)?.way = Some(way);
-            Some(())
-        })
+        for (key, route) in registration_routes {
+            self.all.get_mut(&key)?.way = Some(route);
+        }
+        Some(())
     }
 
-    /// Forgets those whose account is gone, or is called otherwise, or does not register any more.
+    /// Removes the registrations whose account was deleted or renamed, or whose gateway no longer registers.
     pub(super) fn follow(&mut self, resources: &Resources) {
         let is_wanted = |(gateway, account): &Key, registration: &OutboundRegistration| {
             username(resources, gateway, *account)
@@ -79,14 +79,13 @@ impl OutboundRegistrations {
         }
     }
 
-    /// Whether the digest is that of its enrolments.
+    /// Whether the digest is that of its rows.
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest
-            == self
-                .all
-                .iter()
-                .map(|(key, registration)| digest(key, registration))
-                .fold(0, u64::wrapping_add)
+        let rows = self
+            .all
+            .iter()
+            .map(|(key, registration)| digest(key, registration));
+        self.digest == rows.fold(0, u64::wrapping_add)
     }
 
     fn set(&mut self, key: &Key, to: Option<OutboundRegistration>) {
@@ -102,21 +101,21 @@ impl OutboundRegistrations {
     }
 }
 
-/// A node from which an account can be registered, or a target asked, and its homes.
+/// A node from which an account can be registered, or a target probed, and its homes.
 pub(super) struct Candidate {
     pub(super) node: NodeId,
     pub(super) homes: Vec<HomeId>,
 }
 
 impl State {
-    /// A registration of ours.
+    /// The outbound registration of a gateway's account.
     pub fn enrolment(&self, gateway: &Name, account: u8) -> Option<&OutboundRegistration> {
         self.outbound_registrations
             .all
             .get(&(gateway.clone(), account))
     }
 
-    /// Registrations of ours, by gateway and account.
+    /// All outbound registrations, by gateway and account.
     pub fn enrolments(&self) -> impl ExactSizeIterator<Item = (&Name, u8, &OutboundRegistration)> {
         self.outbound_registrations
             .all
@@ -124,7 +123,7 @@ impl State {
             .map(|((gateway, account), registration)| (gateway, *account, registration))
     }
 
-    /// The registration that leads to a target of a gateway's now, and its way: that of this home before another's.
+    /// An unexpired registration at a gateway's target, and its route. One made from `home` is preferred.
     pub fn way(
         &self,
         gateway: &Name,
@@ -143,7 +142,7 @@ impl State {
         )
     }
 
-    /// The same, whichever gateway has such a target.
+    /// The same for any gateway's target that matches.
     pub fn way_to(
         &self,
         home: HomeId,
@@ -159,8 +158,8 @@ impl State {
         is_target: impl Fn(&SipTarget) -> bool,
     ) -> Option<(&'a OutboundRegistration, &'a RegistrationRoute)> {
         let unexpired_route = |registration: &'a OutboundRegistration| {
-            let (way, until) = registration.way.as_ref()?;
-            (*until > self.time && is_target(&way.target)).then_some((registration, way))
+            let (route, until) = registration.way.as_ref()?;
+            (*until > self.time && is_target(&route.target)).then_some((registration, route))
         };
         all.filter_map(unexpired_route)
             .min_by_key(|(registration, _)| registration.home != home)
@@ -190,7 +189,7 @@ impl State {
         let candidates = self.sender_candidates();
         let mut chosen = vec![None; gateway.accounts.len()];
         let mut taken: Vec<NodeId> = Vec::with_capacity(chosen.len());
-        // Those that are made now come before those whose home has moved, perhaps to where another is made.
+        // Claimed registrations keep their node first. An unclaimed one may have moved with its home to such a node.
         for is_claimed in [true, false] {
             for (assigned, account) in chosen
                 .iter_mut()
@@ -263,7 +262,7 @@ impl State {
             .collect()
     }
 
-    /// The nodes that count and stay, each with its homes: first those that move with their bindings when it dies.
+    /// The live nodes that are not drained, each with its homes. Floating homes come first: their bindings survive the node.
     fn all_candidates(&self) -> Vec<Candidate> {
         let candidate = |node: NodeId| {
             let held = || {
@@ -377,14 +376,12 @@ impl State {
         };
         let Some(known) = known else { return Ok(fresh) };
         if known.contact == contact {
-            // The same Contact in other hands: what the registrar has still leads there.
-            let epoch = update.epoch;
-            let released = false;
+            // The Contact is unchanged, so the registrar's binding stays valid for the new owner.
             return Ok(OutboundRegistration {
                 home: update.home,
-                epoch,
+                epoch: update.epoch,
                 node,
-                released,
+                released: false,
                 ..known.clone()
             });
         }
@@ -437,13 +434,10 @@ impl State {
                     408 | 500..=599 => known.way.clone(),
                     _ => None,
                 };
-                let target = Some(target.clone());
-                let status = Some(*status);
-                let at = Some(*at);
                 OutboundRegistration {
-                    target,
-                    status,
-                    at,
+                    target: Some(target.clone()),
+                    status: Some(*status),
+                    at: Some(*at),
                     way,
                     ..known
                 }
@@ -452,7 +446,7 @@ impl State {
                 released: true,
                 ..known
             },
-            // Handled before: a claim is no step of one that is claimed.
+            // `after_claim` handles this step.
             RegistrationStep::Claim { .. } => known,
         }
     }

@@ -16,12 +16,12 @@ use super::digest::Mixer;
 use super::{Node, State};
 use crate::model::home::{Home, HomeKind};
 
-/// Why a home looks for a holder.
+/// Why a home needs a new holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
     /// It has no holder: a drained node is better than none.
     Orphan,
-    /// Its holder lets go of it: another must take it, and not a drained one.
+    /// Its holder yields it: only a node that is not drained may take it.
     Yielded,
 }
 
@@ -170,7 +170,7 @@ impl State {
             .map(|(id, _)| *id)
     }
 
-    /// Whether a node's hold-down would move a floating home away from it, or leave one without a taker.
+    /// Whether a node's hold-down would move a floating home away from it, or leave one without a next holder.
     pub fn needs_for_homes(&self, node: NodeId) -> bool {
         self.roster
             .homes()
@@ -217,13 +217,11 @@ impl State {
                     .is_some_and(|(holder, node)| then.should_yield(*holder, node, *id, self.time))
                 {
                     let holder = then.next_holder(*id, Reason::Yielded);
-                    then.roster.set_home(
-                        *id,
-                        then.home(*id).map(|home| Home {
-                            holder,
-                            ..home.clone()
-                        }),
-                    );
+                    let moved = then.home(*id).map(|home| Home {
+                        holder,
+                        ..home.clone()
+                    });
+                    then.roster.set_home(*id, moved);
                     is_moving = true;
                 }
             }

@@ -47,12 +47,8 @@ impl Qualities {
     }
 
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest
-            == self
-                .all
-                .iter()
-                .map(|(name, row)| digest(name, row))
-                .fold(0, u64::wrapping_add)
+        let rows = self.all.iter().map(|(name, row)| digest(name, row));
+        self.digest == rows.fold(0, u64::wrapping_add)
     }
 
     pub(super) fn into_rows(self) -> impl Iterator<Item = (Name, Arc<GatewayQuality>)> {
@@ -160,13 +156,8 @@ impl<'a> Counter<'a> {
         let (Party::Gateway { name: answerer }, Some(answer)) = (&last.party, last.ended) else {
             return;
         };
-        self.count_answer(
-            &last.party,
-            last.forwarded
-                .as_ref()
-                .map(|forwarded| &forwarded.trunk)
-                .or(record.admit.party.trunk()),
-        );
+        let forwarder = last.forwarded.as_ref().map(|forwarded| &forwarded.trunk);
+        self.count_answer(&last.party, forwarder.or(record.admit.party.trunk()));
         if record
             .attempts
             .iter()
@@ -175,15 +166,14 @@ impl<'a> Counter<'a> {
             return;
         }
         // This end only serves to classify the attempts. Its status is one that no attempt has.
-        let (reason, events, ingress_quality, egress_quality) = Default::default();
         let end = End {
             status: 0,
-            reason,
+            reason: String::new(),
             by: HangupBy::Callee,
             at: answer.at,
-            ingress_quality,
-            egress_quality,
-            events,
+            ingress_quality: None,
+            egress_quality: None,
+            events: Vec::new(),
         };
         let cdr = Cdr::ended(record, &end, None, (node, node));
         for attempt in cdr.gateway_attempts() {

@@ -34,10 +34,10 @@ pub enum SnapshotError {
     /// A version that this program does not know.
     #[error("snapshot version {0} is not known: this node's program is too old")]
     Version(u8),
-    /// Commands mean what this program does not know yet.
+    /// The cluster's `apply_version` is newer than this program.
     #[error("the cluster is at version {0}: this node's program is too old")]
     ApplyVersion(u32),
-    /// A chunk's CRC does not hold, or its contents make no sense.
+    /// A chunk's CRC is wrong, or its contents are invalid.
     #[error("the snapshot is damaged at byte {0}")]
     Damaged(u64),
     /// It ends too early.
@@ -319,32 +319,30 @@ impl State {
             .iter()
             .flat_map(|(n, cdr)| cdr_sections(n, cdr, is_old))
             .collect();
+        let shards =
+            (self.shards != Shards::default()).then(|| Section::Shards(Box::new(self.shards)));
+        let calls = self
+            .calls
+            .records()
+            .clone()
+            .into_iter()
+            .flat_map(move |(_, record)| call_sections(record, is_old));
+        let summaries = self
+            .calls
+            .summaries()
+            .clone()
+            .into_iter()
+            .map(|(_, summary)| summary_section(summary));
+
         let sections = std::iter::once(Section::Head(Box::new(head)))
             .chain(tables)
             .chain(optional)
             .chain(nodes)
-            .chain(
-                Some(self.shards)
-                    .filter(|shards| *shards != Shards::default())
-                    .map(Box::new)
-                    .map(Section::Shards),
-            )
+            .chain(shards)
             .chain(sinks)
             .chain(routes.map(Section::OldRoutes))
-            .chain(
-                self.calls
-                    .records()
-                    .clone()
-                    .into_iter()
-                    .flat_map(move |(_, record)| call_sections(record, is_old)),
-            )
-            .chain(
-                self.calls
-                    .summaries()
-                    .clone()
-                    .into_iter()
-                    .map(|(_, summary)| summary_section(summary)),
-            )
+            .chain(calls)
+            .chain(summaries)
             .chain(cdrs)
             .chain(finished)
             .chain(stage)
@@ -570,8 +568,12 @@ fn put_all<T: Frozen>(
     all: Vec<T>,
     resource: fn(T::Live) -> Resource,
 ) -> Option<()> {
-    all.into_iter()
-        .try_for_each(|frozen| draft.put(Row::Resource(resource(frozen.into_live()))).ok())
+    for frozen in all {
+        draft
+            .put(Row::Resource(resource(frozen.into_live())))
+            .ok()?;
+    }
+    Some(())
 }
 
 fn call_sections(record: Arc<CallRecord>, is_old: bool) -> impl Iterator<Item = Section> {

@@ -307,6 +307,7 @@ impl Cdr {
             Phase::Answered { .. } | Phase::Ringing { .. } => None,
         };
         cdr.call_id_b = record.egress_call_id().map(str::to_owned).or(call_id_b);
+        // The times come from the clocks of several nodes, so each is clamped to the one before it (I-30).
         cdr.ringing_at = record.ringing_at.map(|at| at.max(cdr.started_at));
         cdr.answered_at = answered.map(|confirm| {
             confirm
@@ -329,15 +330,11 @@ impl Cdr {
             .collect();
         cdr.redirect = record.attempts.iter().rev().find_map(|tried| {
             let by = tried.redirected.as_ref()?;
-            let server = by.server.clone();
-            let rule = by.rule.clone();
-            let to = tried.uri.clone();
-            let forwarded = by.reauthorized;
             Some(Box::new(CdrRedirect {
-                server,
-                to,
-                rule,
-                forwarded,
+                server: by.server.clone(),
+                to: tried.uri.clone(),
+                rule: by.rule.clone(),
+                forwarded: by.reauthorized,
             }))
         });
         // A forwarded leg has its own CDR, so its attempts are skipped here.
@@ -368,11 +365,8 @@ impl Cdr {
         cdr.ingress_quality = end.ingress_quality;
         cdr.egress_quality = end.egress_quality;
         cdr.events = end.events.clone();
-        for event in record
-            .events
-            .iter()
-            .chain(record.services.iter().flat_map(|services| &services.events))
-        {
+        let service_events = record.services.iter().flat_map(|services| &services.events);
+        for event in record.events.iter().chain(service_events) {
             if !cdr.events.contains(event) {
                 cdr.events.push(event.clone());
             }

@@ -217,11 +217,11 @@ impl CallRecord {
         }
     }
 
-    /// Takes a change that was committed at `at`. `granted` is the target that `apply` chose, for an `Attempt`.
+    /// Applies a change that was committed at `at`. `granted` is the target that `apply` chose, for an `Attempt`.
     pub fn apply(&mut self, change: &Change, granted: Option<u16>, at: ClusterTime) {
         match change {
-            Change::Attempt(attempt) => self.take_attempt(attempt, granted, at),
-            Change::Progress(progress) => self.take_progress(progress),
+            Change::Attempt(attempt) => self.apply_attempt(attempt, granted, at),
+            Change::Progress(progress) => self.apply_progress(progress),
             Change::Cancel(_) => {
                 if let Phase::Ringing { cancelled, .. } = &mut self.phase {
                     *cancelled = true;
@@ -230,7 +230,7 @@ impl CallRecord {
                     }
                 }
             }
-            Change::Confirm(confirm) => self.take_confirm(confirm, at),
+            Change::Confirm(confirm) => self.apply_confirm(confirm, at),
             Change::Acked(sdp) => {
                 if let Phase::Answered { acked, confirm } = &mut self.phase {
                     *acked = true;
@@ -244,15 +244,15 @@ impl CallRecord {
                 }
             }
             Change::Update(_) if planted("update-forgotten") => {}
-            Change::Update(update) => self.take_update(update, at),
-            Change::Advance(side, reserved_to) => self.take_advance(*side, *reserved_to),
+            Change::Update(update) => self.apply_update(update, at),
+            Change::Advance(side, reserved_to) => self.apply_advance(*side, *reserved_to),
             Change::Rehome(rehome) => {
                 let admit = Arc::make_mut(&mut self.admit);
                 admit.ingress.local = rehome.local;
                 admit.ports.clone_from(&rehome.ports);
             }
             Change::Mark(mark) => mark.note(&mut self.marks),
-            Change::Ivr(ivr) => self.take_ivr(ivr, at),
+            Change::Ivr(ivr) => self.apply_ivr(ivr, at),
             Change::Services(services) => {
                 self.order
                     .take_if(|order| services.orders.iter().any(|done| done.id == *order));
@@ -270,7 +270,7 @@ impl CallRecord {
                 .warnings
                 .push(warning.clone()),
             Change::Transfers(transfers) => self.transfers = Some(transfers.clone()),
-            Change::Replace(replacement) => self.take_replacement(replacement, at),
+            Change::Replace(replacement) => self.apply_replacement(replacement, at),
             Change::Reinvite(pending) => self.reinvite.clone_from(pending),
             Change::Event(event) if self.events.contains(event) => {}
             Change::Event(event) => self.events.push(event.clone()),
@@ -329,7 +329,7 @@ impl CallRecord {
     }
 
     /// A caller keeps its place for as long as it stays in one step.
-    fn take_ivr(&mut self, ivr: &IvrState, at: ClusterTime) {
+    fn apply_ivr(&mut self, ivr: &IvrState, at: ClusterTime) {
         self.queues.follow(self.ivr.as_deref(), ivr, at);
         let before = self.ivr.as_ref().filter(|before| {
             (&before.flow, before.flows, before.step) == (&ivr.flow, ivr.flows, ivr.step)
@@ -379,12 +379,8 @@ impl CallRecord {
             .iter()
             .rev()
             .take_while(|tried| tried.target == current.target);
-        u8::try_from(
-            before
-                .filter(|tried| tried.ended.is_some_and(|end| end.status == 488))
-                .count(),
-        )
-        .unwrap_or(u8::MAX)
+        let refused = before.filter(|tried| tried.ended.is_some_and(|end| end.status == 488));
+        u8::try_from(refused.count()).unwrap_or(u8::MAX)
     }
 
     /// The first of the attempts that went to the current one's target in a row: they are one call there.
@@ -453,12 +449,11 @@ impl CallRecord {
 
     /// The trunk or gateway at the end of a side's present leg; `None` if that leads to another call or to a flow.
     pub fn party(&self, side: Side) -> Option<&Party> {
-        match (
-            self.transfers
-                .as_ref()
-                .and_then(|transfers| transfers.added(side)),
-            side,
-        ) {
+        let added = self
+            .transfers
+            .as_ref()
+            .and_then(|transfers| transfers.added(side));
+        match (added, side) {
             (Some(added), _) => added.party.as_ref(),
             (None, Side::Ingress) => {
                 (!self.admit.ingress.is_internal()).then_some(&self.admit.party)
@@ -508,7 +503,7 @@ impl CallRecord {
         }
     }
 
-    fn take_attempt(&mut self, attempt: &Attempt, granted: Option<u16>, at: ClusterTime) {
+    fn apply_attempt(&mut self, attempt: &Attempt, granted: Option<u16>, at: ClusterTime) {
         if let Some(last) = self.attempts.last_mut() {
             last.ended = Some(attempt.ended);
         }
@@ -543,35 +538,30 @@ impl CallRecord {
         })
     }
 
-    fn take_update(&mut self, update: &Update, at: ClusterTime) {
+    fn apply_update(&mut self, update: &Update, at: ClusterTime) {
         for (side, new) in [
             (update.side, Some(&update.leg)),
             (update.side.other(), update.far.as_ref()),
         ] {
             if let (Some(leg), Some(new)) = (self.leg(side), new) {
-                replace(leg, new);
+                update_leg(leg, new);
                 *self.moments.leg(side) = at;
             }
         }
     }
 
-    fn take_replacement(
-        &mut self,
-        Replacement {
+    fn apply_replacement(&mut self, replacement: &Replacement, at: ClusterTime) {
+        let Replacement {
             side,
             leg,
             transfers,
             link,
-        }: &Replacement,
-        at: ClusterTime,
-    ) {
+        } = replacement;
         let released = self.slots_released_by(*side, transfers);
-        let Some(old) = self
-            .leg(*side)
-            .map(|old| std::mem::replace(old, leg.clone()))
-        else {
+        let Some(current) = self.leg(*side) else {
             return;
         };
+        let old = std::mem::replace(current, leg.clone());
         if let (Phase::Answered { confirm, .. }, Side::Egress) = (&mut self.phase, side) {
             confirm.delayed_offer = false;
             self.replaced_call_id.get_or_insert(old.dialog.call_id);
@@ -585,7 +575,7 @@ impl CallRecord {
         }
     }
 
-    fn take_progress(&mut self, progress: &Progress) {
+    fn apply_progress(&mut self, progress: &Progress) {
         if progress.attempt != self.attempt {
             return;
         }
@@ -605,7 +595,7 @@ impl CallRecord {
         }
     }
 
-    fn take_confirm(&mut self, confirm: &Confirm, at: ClusterTime) {
+    fn apply_confirm(&mut self, confirm: &Confirm, at: ClusterTime) {
         let answered = match &self.phase {
             // The IVR has already answered the caller, and a callee answers now.
             Phase::Answered { confirm, acked } => {
@@ -659,7 +649,7 @@ impl CallRecord {
         Arc::make_mut(&mut self.admit).plan.targets = Vec::new();
     }
 
-    fn take_advance(&mut self, side: Side, reserved_to: u32) {
+    fn apply_advance(&mut self, side: Side, reserved_to: u32) {
         match (&mut self.phase, side) {
             (Phase::Answered { confirm, .. }, Side::Ingress) => {
                 confirm.ingress.dialog.cseq.reserve(reserved_to);
@@ -689,8 +679,8 @@ pub fn slots_for(plan: &Plan, target: u16) -> Vec<Slot> {
     slots
 }
 
-/// A leg as an update has it. A reservation that was committed meanwhile is not taken back (I-12).
-fn replace(leg: &mut LegState, update: &LegState) {
+/// Replaces a leg by its update, but keeps a CSeq reservation that was committed meanwhile (I-12).
+fn update_leg(leg: &mut LegState, update: &LegState) {
     let reserved_to = leg.dialog.cseq.reserved_to();
     *leg = update.clone();
     leg.dialog.cseq.reserve(reserved_to);

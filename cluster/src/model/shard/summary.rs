@@ -197,7 +197,7 @@ impl Admitted {
     }
 }
 
-/// The token of a free call. No limit needs it, but the main group takes a shard without loans and calls for empty.
+/// The token of a free call. No limit needs it, but the main group takes a shard without quotas and calls for empty.
 pub(crate) fn free_tokens(caller: &Party) -> BTreeMap<Scope, u32> {
     BTreeMap::from([(caller.scope(), 1)])
 }

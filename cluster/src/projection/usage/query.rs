@@ -78,7 +78,7 @@ pub enum UsageError {
     Disk(#[from] ProjectionError),
 }
 
-/// A query under way.
+/// A query in progress.
 struct Run<'a> {
     rollups: &'a Rollups,
     waiting: &'a Unwritten,

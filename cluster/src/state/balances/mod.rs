@@ -26,7 +26,7 @@ pub(super) use reservations::Terms;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Reserve {
     tenant: Name,
-    /// The trunk whose tariff counts.
+    /// The trunk whose tariff applies.
     trunk: Name,
     direction: trunk::Direction,
     /// The number that was called.
@@ -39,18 +39,16 @@ struct Reserve {
 /// A tenant, if credit or a cap limits what it spends.
 fn limited_tenant<'a>(tenant: &Name, resources: &'a Resources) -> Option<&'a Tenant> {
     let tenant = resources.tenants.get(tenant)?;
-    tenant
-        .credit
-        .or(tenant.cap_per_hour)
-        .or(tenant.cap_per_day)
-        .map(|_| &**tenant)
+    let is_limited =
+        tenant.credit.is_some() || tenant.cap_per_hour.is_some() || tenant.cap_per_day.is_some();
+    is_limited.then_some(&**tenant)
 }
 
-/// All balances, and what is set aside.
+/// All balances, and what is reserved.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Balances {
     all: BTreeMap<Name, Balance>,
-    /// By the id that the record will have.
+    /// By the id that the CDR will have.
     reserves: BTreeMap<CallId, Reserve>,
     /// The sum of one digest for each.
     digest: u64,
@@ -91,7 +89,7 @@ impl Balances {
         self.all.iter()
     }
 
-    /// The same without calls.
+    /// The balances without any reservation, for a backup.
     pub(super) fn at_rest(&self) -> Balances {
         let mut rest = self.clone();
         let calls: Vec<CallId> = rest.reserves.keys().copied().collect();
@@ -101,7 +99,7 @@ impl Balances {
         rest
     }
 
-    /// Forgets those of tenants that are gone.
+    /// Removes the balances and reservations of deleted tenants.
     pub(super) fn follow(&mut self, resources: &Resources) {
         let gone: Vec<Name> = self
             .all
@@ -162,11 +160,7 @@ impl Balances {
         {
             return;
         }
-        if self
-            .all
-            .get(&tenant.name)
-            .is_some_and(|balance| !balance.takes(&price.currency))
-        {
+        if !self.accepts_currency(&tenant.name, &price.currency) {
             return;
         }
         // A cap or a credit limit that came after the call began does not lower its price.
@@ -180,7 +174,7 @@ impl Balances {
                 LimitedBy::Credit,
             ),
         };
-        // A limit that was lowered meanwhile takes nothing back that was set aside.
+        // A limit that was lowered during the call does not reduce its reservation.
         let taken = Money(cost.0.min(free.0.max(reserved)));
         if taken < cost {
             price.amount = Some(taken);
@@ -205,7 +199,7 @@ impl Balances {
         });
     }
 
-    /// Money comes, or is taken back. What was paid before under the same id does not count again.
+    /// Applies a payment or a refund. A repeated payment with the same id has no effect.
     pub(super) fn pay(
         &mut self,
         tenant: &Name,
@@ -217,13 +211,9 @@ impl Balances {
             return Err(Refused::UnknownTenant(tenant.clone()));
         };
         let balance = self.all.get(tenant);
-        let paid = balance.and_then(|balance| {
-            Some((
-                balance,
-                balance.payments.iter().find(|paid| paid.id == payment.id)?,
-            ))
-        });
-        if let Some((balance, before)) = paid {
+        if let Some(balance) = balance
+            && let Some(before) = balance.payments.iter().find(|paid| paid.id == payment.id)
+        {
             let is_same = before.amount == payment.amount && balance.currency == currency;
             let paid = format!("{} {}", before.amount, balance.currency);
             return if is_same {
@@ -264,7 +254,7 @@ impl Balances {
         Ok(())
     }
 
-    /// The balance that a tenant had in another cluster.
+    /// Restores the balance that a tenant had in another cluster.
     pub(super) fn put(
         &mut self,
         tenant: &Name,
@@ -284,6 +274,13 @@ impl Balances {
             }
         });
         Ok(())
+    }
+
+    /// Whether a tenant's balance can be charged in a currency. A tenant without a balance accepts any.
+    fn accepts_currency(&self, tenant: &Name, currency: &str) -> bool {
+        self.all
+            .get(tenant)
+            .is_none_or(|balance| balance.takes(currency))
     }
 
     /// The money that a tenant may reserve, and the limit that leaves no more than that.
@@ -349,7 +346,7 @@ impl Balances {
         self.digest = self.digest.wrapping_add(balance_digest(tenant, balance));
     }
 
-    /// Whether what is kept twice agrees.
+    /// Whether the reserved sums and the digest agree with the rows.
     pub(super) fn is_consistent(&self) -> bool {
         let reserved = |tenant: &Name| {
             let of_tenant = self

@@ -105,7 +105,7 @@ impl<'a> Payer<'a> {
 }
 
 impl Balances {
-    /// Sets money aside for a call of `trunk`, in place of what it had.
+    /// Reserves the first minute of a call of `trunk`, replacing the call's earlier reservation.
     pub(in crate::state) fn reserve(
         &mut self,
         call: CallId,
@@ -132,14 +132,7 @@ impl Balances {
             ..rated
         }) {
             Charged::Nobody => return Ok(()),
-            Charged::By(rate)
-                if self
-                    .all
-                    .get(&payer.tenant.name)
-                    .is_none_or(|balance| balance.takes(currency)) =>
-            {
-                rate
-            }
+            Charged::By(rate) if self.accepts_currency(&payer.tenant.name, currency) => rate,
             _ => return refused(LimitedBy::Unpriced, trunk),
         };
         self.remove_reservation(call);
@@ -182,17 +175,15 @@ impl Balances {
         resources: &Resources,
     ) {
         self.remove_reservation(account);
-        let money = Money(
-            money
-                .0
-                .min(self.free_for(trunk, resources).map_or(0, |free| free.0)),
-        );
+        let free = self.free_for(trunk, resources).map_or(0, |free| free.0);
+        let money = Money(money.0.min(free));
         if money.0 > 0 {
             let no_call = Rated::outgoing("", "", WallTime(0));
             self.reserve_amount(account, trunk, no_call, money, resources);
         }
     }
 
+    /// Reserves an amount that covers no call time.
     fn reserve_amount(
         &mut self,
         call: CallId,
@@ -205,27 +196,16 @@ impl Balances {
             return;
         };
         let currency = &payer.tariff.currency;
-        if self
-            .all
-            .get(&payer.tenant.name)
-            .is_none_or(|balance| balance.takes(currency))
-        {
-            let tenant = payer.tenant.name.clone();
-            let trunk = trunk.clone();
-            let to = rated.to.to_owned();
-            let covered = Covered { seconds: 0, cost };
-            self.insert_reservation(
-                call,
-                Reserve {
-                    tenant,
-                    trunk,
-                    direction: rated.direction,
-                    to,
-                    covered,
-                    answered: None,
-                },
-                currency,
-            );
+        if self.accepts_currency(&payer.tenant.name, currency) {
+            let reserve = Reserve {
+                tenant: payer.tenant.name.clone(),
+                trunk: trunk.clone(),
+                direction: rated.direction,
+                to: rated.to.to_owned(),
+                covered: Covered { seconds: 0, cost },
+                answered: None,
+            };
+            self.insert_reservation(call, reserve, currency);
         }
     }
 
@@ -244,12 +224,7 @@ impl Balances {
             ..rated
         }) {
             Charged::Nobody => Some(Money(0)),
-            Charged::By(rate)
-                if self
-                    .all
-                    .get(&tenant.name)
-                    .is_none_or(|balance| balance.takes(&tariff.currency)) =>
-            {
+            Charged::By(rate) if self.accepts_currency(&tenant.name, &tariff.currency) => {
                 Some(rate.covers(AHEAD_S, Money(u64::MAX))?.cost)
             }
             _ => None,
@@ -261,7 +236,7 @@ impl Balances {
         Payer::of(trunk, resources).map(|payer| self.headroom(payer.tenant).0)
     }
 
-    /// From now on the call costs something.
+    /// Records the answer, from which the reservation is used up.
     pub(in crate::state) fn answered(&mut self, call: CallId, at: ClusterTime) {
         if let Some(reserve) = self.reserves.get_mut(&call) {
             self.digest = self.digest.wrapping_sub(reservation_digest(call, reserve));
@@ -275,7 +250,7 @@ impl Balances {
         self.remove_reservation(call);
     }
 
-    /// Sets money aside for a minute from now on, or for as much of it as there is money for.
+    /// Extends a reservation to a minute from now, or as far as the money allows.
     pub(in crate::state) fn renew(&mut self, call: CallId, now: ClusterTime, terms: Terms<'_>) {
         let Some(reserve) = self.reserves.get(&call) else {
             return;
@@ -292,7 +267,7 @@ impl Balances {
         self.insert_reservation(call, reserve, &tariff.currency);
     }
 
-    /// For how long a call can be paid from now on, a minute at most, and by which tariff; nothing where money limits it no more.
+    /// The duration that a call's payer can afford, up to a minute from now, and its tariff. `None` if money no longer limits it.
     fn affordable<'a>(
         &self,
         call: CallId,
@@ -310,24 +285,14 @@ impl Balances {
             Charged::Blocked(_) => return Some((reserve.covered, tariff)),
             Charged::Nobody | Charged::Unknown => return None,
         };
-        // Another tariff counts meanwhile: what is set aside lasts as long as it was to.
-        if self
-            .all
-            .get(&tenant.name)
-            .is_some_and(|balance| !balance.takes(&tariff.currency))
-        {
+        // The tariff's currency has changed, so the reservation can't be extended.
+        if !self.accepts_currency(&tenant.name, &tariff.currency) {
             return Some((reserve.covered, tariff));
         }
-        let money = self
-            .headroom(tenant)
-            .0
-            .0
-            .saturating_add(reserve.covered.cost.0);
-        Some((
-            rate.covers(lasted_s + AHEAD_S, Money(money))
-                .unwrap_or(reserve.covered),
-            tariff,
-        ))
+        let (free, _) = self.headroom(tenant);
+        let money = Money(free.0.saturating_add(reserve.covered.cost.0));
+        let covered = rate.covers(lasted_s + AHEAD_S, money);
+        Some((covered.unwrap_or(reserve.covered), tariff))
     }
 
     /// The limit that leaves the least for a reservation's tenant.
@@ -358,7 +323,7 @@ impl Balances {
         legs.filter_map(|leg| self.reserves.get_key_value(&leg))
     }
 
-    /// Those of these calls whose money ends within `ahead_ms`: whether more can be set aside, and what is left in milliseconds.
+    /// Those of these calls whose money ends within `ahead_ms`: whether more can be reserved, and what is left in milliseconds.
     pub(in crate::state) fn ending(
         &self,
         calls: &[CallId],
@@ -368,8 +333,10 @@ impl Balances {
     ) -> Vec<(CallId, bool, u64)> {
         let ending = self.of_calls(calls).filter_map(|(id, reserve)| {
             let left_ms = reserve.ends()?.0.saturating_sub(now.0);
-            let (affordable, _) =
-                (left_ms <= ahead_ms).then(|| self.affordable(*id, reserve, now, terms))??;
+            if left_ms > ahead_ms {
+                return None;
+            }
+            let (affordable, _) = self.affordable(*id, reserve, now, terms)?;
             Some((*id, affordable.seconds > reserve.covered.seconds, left_ms))
         });
         ending.collect()

@@ -18,7 +18,7 @@ use crate::model::shard::{
 use crate::state::consistency::debug_assert_call;
 use crate::state::{Delta, State};
 
-/// The state, as it keeps account of shards.
+/// Applies the commands and events of shards to the main group's state.
 pub(in crate::state) struct Ledger<'a> {
     pub(in crate::state) state: &'a mut State,
     pub(in crate::state) deltas: &'a mut Vec<Delta>,
@@ -53,6 +53,7 @@ impl Ledger<'_> {
                 if replicas.iter().all(|node| shards.wishes.contains_key(node)) =>
             {
                 shards.founded += 1;
+                // A nonce names its shard by a short tag, which must be unique among the groups.
                 while shards
                     .all
                     .keys()
@@ -327,9 +328,11 @@ impl Ledger<'_> {
             return false;
         }
 
-        self.take(record.clone())
-            .map(|(_, record)| self.deltas.push(Delta::HandedOver(record)))
-            .is_some()
+        let Some((_, record)) = self.take(record.clone()) else {
+            return false;
+        };
+        self.deltas.push(Delta::HandedOver(record));
+        true
     }
 
     /// A record takes the place of its summary. Slots that were granted and are not in the record yet become free.

@@ -69,7 +69,7 @@ pub struct Shard {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Grant {
     pub(crate) tokens: u32,
-    /// The money that is set aside for each.
+    /// The money that is reserved for each.
     pub(crate) price: Money,
     /// The id under which that money is reserved; no real call has incarnation 0.
     account: CallId,
@@ -218,14 +218,8 @@ impl Shards {
     ) {
         self.wishes.remove(&node);
         for shard in self.all.values_mut() {
-            if shard
-                .replicas
-                .iter()
-                .filter(|replica| is_member(replica))
-                .count()
-                * 2
-                <= shard.replicas.len()
-            {
+            let members = shard.replicas.iter().filter(|replica| is_member(replica));
+            if members.count() * 2 <= shard.replicas.len() {
                 shard.lost_at.get_or_insert(now);
             }
         }

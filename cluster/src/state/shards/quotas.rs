@@ -15,18 +15,18 @@ use crate::model::windows::Windows;
 use crate::state::placed_channel::PlacedChannel;
 use crate::state::{Delta, State};
 
-/// The state, as a lender.
+/// Grants and revokes the quotas of shards.
 pub(in crate::state) struct Quotas<'a> {
     pub(in crate::state) state: &'a mut State,
     pub(in crate::state) deltas: &'a mut Vec<Delta>,
 }
 
-/// Why a loan is filled up.
+/// Why a quota is topped up.
 #[derive(Clone, Copy)]
 pub(super) enum Need {
     /// This many of its tokens were just spent.
     Spent(u32),
-    /// A call did without it.
+    /// The main group has admitted a call that the shard had no token for.
     More,
 }
 
@@ -48,7 +48,7 @@ impl Quotas<'_> {
         }
     }
 
-    /// Fills a loan up. Half of all room stays with the main group.
+    /// Tops a quota up. Half of a limit's free capacity stays with the main group.
     pub(super) fn grant_quota(&mut self, id: ShardId, scope: &Scope, need: Need, price: Money) {
         let now = self.state.time;
         let state = &mut *self.state;
@@ -65,7 +65,7 @@ impl Quotas<'_> {
         else {
             return;
         };
-        let (has, paid, is_in_use) = match shard.grants.get_mut(scope) {
+        let (held, held_price, is_in_use) = match shard.grants.get_mut(scope) {
             Some(grant) if grant.recalled_at.is_some() => return,
             Some(grant) => {
                 if matches!(need, Need::Spent(_)) {
@@ -79,18 +79,21 @@ impl Quotas<'_> {
             }
             None => (0, Money(0), false),
         };
-        let price = Money(price.0.max(paid.0));
-        let afforded = free
-            .and_then(|free| (free.0.saturating_add(has * paid.0) / parts).checked_div(price.0));
+        let price = Money(price.0.max(held_price.0));
+        let afforded = free.and_then(|free| {
+            (free.0.saturating_add(held * held_price.0) / parts).checked_div(price.0)
+        });
         // The target size of the quota, and the minimum size that justifies a message.
         let (wanted, block_min_to_send) = match need {
-            Need::Spent(tokens) => (u64::from(tokens.saturating_mul(AHEAD)), has * 2),
-            Need::More if is_in_use => (has + MORE, has + has.min(MORE)),
-            Need::More => (0, has * 2),
+            Need::Spent(tokens) => (u64::from(tokens.saturating_mul(AHEAD)), held * 2),
+            Need::More if is_in_use => (held + MORE, held + held.min(MORE)),
+            Need::More => (0, held * 2),
         };
-        let wanted = wanted.max(BLOCK_MIN).min((u64::from(unlent) + has) / parts);
-        let block = wanted.max(has).min(afforded.unwrap_or(u64::MAX));
-        if block == 0 || block < has || (block < block_min_to_send && price == paid) {
+        let wanted = wanted
+            .max(BLOCK_MIN)
+            .min((u64::from(unlent) + held) / parts);
+        let block = wanted.max(held).min(afforded.unwrap_or(u64::MAX));
+        if block == 0 || block < held || (block < block_min_to_send && price == held_price) {
             return;
         }
         let grant = shard.grants.entry(scope.clone()).or_insert_with(|| {
@@ -108,7 +111,7 @@ impl Quotas<'_> {
         grant.price = price;
         shard
             .post
-            .write(Order::Lend(scope.clone(), (block - has) as u32));
+            .write(Order::Lend(scope.clone(), (block - held) as u32));
         self.spend(id, scope, 0);
     }
 
@@ -138,7 +141,7 @@ impl Quotas<'_> {
         }
     }
 
-    /// A loan is over.
+    /// Ends a quota, and releases its money.
     pub(super) fn end(&mut self, shard: ShardId, scope: &Scope) {
         let mut tokens = u32::MAX;
         if planted("lent-money-kept-aside") {
@@ -150,7 +153,7 @@ impl Quotas<'_> {
         }
     }
 
-    /// Asks for a loan back, once. Gives whether it is still worth waiting for.
+    /// Recalls a quota, unless it is recalled already. Returns whether it is still worth waiting for.
     pub(super) fn recall(&mut self, shard: ShardId, scope: &Scope) -> bool {
         let Some(shard) = self.state.shards.all.get_mut(&shard) else {
             return false;
@@ -162,13 +165,12 @@ impl Quotas<'_> {
             shard.post.write(Order::Recall(scope.clone()));
             self.deltas.push(Delta::Shards);
         }
-        self.state
-            .time
-            .since(*grant.recalled_at.get_or_insert(self.state.time))
-            < RECALL_TIMEOUT
+        let now = self.state.time;
+        let recalled_at = *grant.recalled_at.get_or_insert(now);
+        now.since(recalled_at) < RECALL_TIMEOUT
     }
 
-    /// The same for all loans of a kind.
+    /// The same for all quotas of a kind.
     pub(super) fn revoke_all(
         &mut self,
         is_selected: impl Fn(&State, ShardId, &Scope, &Grant) -> bool,
@@ -176,14 +178,14 @@ impl Quotas<'_> {
         let selected = grants(self.state)
             .filter(|(id, scope, grant)| is_selected(self.state, *id, scope, grant));
         let selected: Vec<_> = selected.map(|(id, scope, _)| (id, scope.clone())).collect();
-        selected
-            .iter()
-            .filter(|(id, scope)| self.recall(*id, scope))
-            .count()
-            > 0
+        let mut waits = false;
+        for (id, scope) in &selected {
+            waits |= self.recall(*id, scope);
+        }
+        waits
     }
 
-    /// The resources are others: what a limit has no room for any more comes back.
+    /// After a change of the resources, recalls the quotas that exceed their limits.
     pub(in crate::state) fn follow(&mut self) {
         if planted("loans-outlast-limits") {
             return;
@@ -191,7 +193,7 @@ impl Quotas<'_> {
         self.revoke_all(|state, _, scope, _| state.shards.lent(scope) > room(state, scope));
     }
 
-    /// Recalls the loans that are in the way of a call that takes these tokens. Gives whether it should wait for them.
+    /// Recalls the quotas that are in the way of a call that takes these tokens. Returns whether it should wait for them.
     pub(in crate::state) fn make_room(&mut self, tokens: &BTreeMap<Scope, u32>) -> bool {
         let mut waits = false;
         for (scope, needed) in tokens {
@@ -289,7 +291,7 @@ pub(crate) fn may_admit(
         && state.resources.replaced_caller(&admit.plan.called, &target.party, None, &admit.caller).is_none()
 }
 
-/// Loans whose lease has ended since no call needed them, and money of which its tenant is short.
+/// Quotas whose lease has ended since no call needed them, and money of which its tenant is short.
 pub(crate) fn overdue(state: &State, now: ClusterTime) -> Vec<(Scope, ShardId)> {
     let is_overdue = |scope: &Scope, grant: &Grant| {
         let money = grant.price.0 * u64::from(grant.tokens);
@@ -305,7 +307,7 @@ pub(crate) fn overdue(state: &State, now: ClusterTime) -> Vec<(Scope, ShardId)> 
     due.map(|(id, scope, _)| (scope.clone(), id)).collect()
 }
 
-/// Whether a shard is about to give a loan back.
+/// Whether a shard is about to give a quota back.
 pub(crate) fn is_revoking(state: &State, now: ClusterTime) -> bool {
     grants(state).any(|(.., grant)| {
         grant
@@ -358,7 +360,7 @@ fn grants(state: &State) -> impl Iterator<Item = (ShardId, &Scope, &Grant)> {
     })
 }
 
-/// The trunk that pays for a call, and what has to be set aside for it, if that is known.
+/// The trunk that pays for a call, and what has to be reserved for it, if that is known.
 fn billed(state: &State, admit: &Admit) -> Option<(Scope, Option<Money>)> {
     let (trunk, _) = admit.billed_on()?;
     let scope = Scope::Trunk(trunk.clone());

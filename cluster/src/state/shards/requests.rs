@@ -36,7 +36,7 @@ impl<'a> ShardCall<'a> {
         })
     }
 
-    /// Decides a request, and tells the call's node.
+    /// Decides a request, and notifies the call's node.
     pub(super) fn decide(state: &mut State, deltas: &mut Vec<Delta>, request: &Request) {
         let (.., id) = request.key;
         let ruling = match (ShardCall::find(state, deltas, id), &request.need) {
@@ -96,12 +96,11 @@ impl<'a> ShardCall<'a> {
     fn take_slots(self, candidates: &[Candidate]) -> Ruling {
         if let Ok(candidate) = self.first_free(candidates, false) {
             let tokens = tokens_for(&self.lacking(candidate), std::iter::empty());
-            if (Quotas {
+            let mut quotas = Quotas {
                 state: self.state,
                 deltas: self.deltas,
-            })
-            .make_room(&tokens)
-            {
+            };
+            if quotas.make_room(&tokens) {
                 return Ruling::Later;
             }
         }

@@ -11,7 +11,7 @@ use crate::state::placed_channel::PlacedChannel;
 /// The call that goes on to another target, and its attempt. There is none at admission.
 pub(super) type Ongoing<'a> = Option<(&'a CallRecord, &'a Attempt)>;
 
-/// Whether what is lent to shards counts as used.
+/// Whether the quota that is granted to shards counts as used.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Grants {
     Count,
@@ -42,7 +42,7 @@ impl CallStep<'_> {
         }
     }
 
-    /// The first target from `from` on for which everything is free.
+    /// The first target from `from` on that has room under all limits, or the first limit that was full.
     pub(super) fn first_free(
         &self,
         admit: &Admit,
@@ -59,14 +59,9 @@ impl CallStep<'_> {
         let passed = passed.map(|channel| channel.slot);
         let held = record.map_or(passed.as_slice(), |record| &record.slots);
         let callback_scope = self.callback_scope(admit);
-        let mut first = None;
-        for (at, target) in admit
-            .plan
-            .targets
-            .iter()
-            .enumerate()
-            .skip(usize::from(from))
-        {
+        let mut first_refusal = None;
+        let targets = admit.plan.targets.iter().enumerate();
+        for (at, target) in targets.skip(usize::from(from)) {
             let Ok(at) = u16::try_from(at) else { break };
             let mut wanted = record::slots_for(&admit.plan, at);
             wanted.retain(|slot| callback_scope.as_ref() != Some(&slot.scope));
@@ -79,27 +74,27 @@ impl CallStep<'_> {
             let full = full.map(|(slot, limit)| slot_limited(slot, limit));
             // A call that a trunk forwards counts in its windows, too.
             let attempts = record.map_or(&[][..], |record| &record.attempts);
-            let forwards = || {
+            let forwarder_window = || {
                 record::uncounted(&admit.plan, attempts, target)
                     .find_map(|name| self.full_window(&Scope::Trunk(name.clone()), grants))
             };
-            let carrier = || {
+            let gateway_window = || {
                 if planted("gateway-rate-ignored") {
                     return None;
                 }
                 self.full_window(&self.counted_gateway(at, target, ongoing)?, grants)
             };
-            match full.or_else(forwards).or_else(carrier) {
+            match full.or_else(forwarder_window).or_else(gateway_window) {
                 _ if is_exempt(admit) => return Ok(at),
                 None => return Ok(at),
                 Some(limited) => {
-                    first.get_or_insert(limited);
+                    first_refusal.get_or_insert(limited);
                 }
             }
         }
         // A plan always has a target (`trunk`), and an attempt names one of its plan (`call`). A caller that violates
         // this gets a limit of 0.
-        Err(first.unwrap_or_else(|| Limited {
+        Err(first_refusal.unwrap_or_else(|| Limited {
             kind: LimitedBy::Concurrent,
             scope: admit.party.name().clone(),
             limit: 0,
@@ -114,13 +109,8 @@ impl CallStep<'_> {
         if admit.facts.psap_callback.is_none() || !self.state.version().admits_callbacks() {
             return None;
         }
-        let scope = Scope::Trunk(
-            self.state
-                .resources
-                .number(&admit.plan.called)?
-                .trunk
-                .clone()?,
-        );
+        let number = self.state.resources.number(&admit.plan.called)?;
+        let scope = Scope::Trunk(number.trunk.clone()?);
         let is_other_callback = |call: &CallId| {
             *call != self.call
                 && self
@@ -140,13 +130,10 @@ impl CallStep<'_> {
     /// The window of a trunk or gateway that has no room for another call.
     fn full_window(&self, scope: &Scope, grants: Grants) -> Option<Limited> {
         let limits = self.state.resources.rate_limits(scope)?;
-        let never = Windows::default();
+        let unused = Windows::default();
         let lent = self.lent(scope, grants);
-        let exceeded = self.state.windows.get(scope).unwrap_or(&never).exceeded(
-            self.state.window_time(),
-            limits,
-            lent,
-        )?;
+        let windows = self.state.windows.get(scope).unwrap_or(&unused);
+        let exceeded = windows.exceeded(self.state.window_time(), limits, lent)?;
         Some(Limited {
             kind: exceeded.kind,
             scope: scope.name().clone(),
@@ -191,7 +178,7 @@ impl CallStep<'_> {
             .ahead(scope, rank, &self.state.resources)
     }
 
-    /// Money for the first minute of a call.
+    /// Reserves the money for the first minute of a call.
     pub(super) fn reserve_first_minute(&mut self, admit: &Admit) -> Result<(), Limited> {
         let Some((trunk, _)) = admit.billed_on() else {
             return Ok(());
@@ -209,7 +196,7 @@ impl CallStep<'_> {
             .reserve(self.call, trunk, call, None, &self.state.resources)
     }
 
-    /// The first target from `free` on whose payer has money, which is set aside; `free` has room under all limits.
+    /// The first target from `free` on whose payer has money, which is reserved; `free` has room under all limits.
     pub(super) fn first_funded(
         &mut self,
         admit: &Admit,
@@ -228,7 +215,7 @@ impl CallStep<'_> {
         }
     }
 
-    /// Money for the first minute of a leg that a trunk forwards the call on, in place of that for the leg before.
+    /// Reserves the money for the first minute of a forwarded leg, in place of the reservation for the previous leg.
     fn reserve_for_forwarding(
         &mut self,
         admit: &Admit,
@@ -251,12 +238,8 @@ impl CallStep<'_> {
             return Ok(());
         }
         // The former tenant is billed for this leg, as for one of a deleted trunk.
-        if self
-            .state
-            .owners()
-            .handed_over(self.call)
-            .contains(&by.trunk)
-        {
+        let handed_over = self.state.owners().handed_over(self.call);
+        if handed_over.contains(&by.trunk) {
             return Ok(());
         }
         let in_flow =
@@ -271,7 +254,7 @@ impl CallStep<'_> {
         )
     }
 
-    /// Only an emergency call or its callback takes a scope above its limit. A channel that was `passed` on may be above it.
+    /// Asserts that only an emergency call or its callback takes a scope above its limit. A channel that was `passed` on may be above it.
     pub(super) fn check_limits(&self, record: &CallRecord, passed: Option<Scope>) {
         if planted("limit-passed-by-one") {
             return;

@@ -13,13 +13,13 @@ use record::{
 use trunk::{Direction, Forwarded, Name, Rated, Slot};
 
 use super::placed_channel::PlacedChannel;
-use super::shards::{Ledger, Quotas, borrower};
+use super::shards::{Ledger, borrower};
 use super::{Delta, State};
 use limits::Grants;
 
 pub(super) use limits::slot_limited;
 
-/// One command of one call, on its way through the state.
+/// The context in which one command of one call is applied.
 pub(super) struct CallStep<'a> {
     pub(super) state: &'a mut State,
     pub(super) deltas: &'a mut Vec<Delta>,
@@ -29,7 +29,7 @@ pub(super) struct CallStep<'a> {
 }
 
 impl CallStep<'_> {
-    /// Decides it.
+    /// Applies the command, unless its proposer no longer holds the home in this epoch.
     pub(super) fn run(&mut self, epoch: Epoch, command: &CallCommand) -> record::Outcome {
         let mut holds = self.state.holds(self.node, self.home, epoch);
         if planted("epoch-unchecked") {
@@ -135,11 +135,7 @@ impl CallStep<'_> {
         let record = Arc::new(record);
         self.deltas.push(Delta::Call(record.clone()));
         self.state.calls.insert(record);
-        Quotas {
-            state: self.state,
-            deltas: self.deltas,
-        }
-        .grant_quota_for(self.node, admit);
+        self.quotas().grant_quota_for(self.node, admit);
         record::Outcome::Target(target)
     }
 
@@ -164,11 +160,10 @@ impl CallStep<'_> {
 
     fn refuse(&mut self, refuse: &Refuse) -> record::Outcome {
         if self.state.known(&refuse.key).is_none() {
-            // Used or not, it is refused; but it proves nothing a second time.
-            let _ = refuse
-                .proof
-                .as_ref()
-                .is_none_or(|proof| self.state.use_nonce(proof));
+            // The call is refused either way, but its nonce must not be usable again.
+            if let Some(proof) = &refuse.proof {
+                self.state.use_nonce(proof);
+            }
             self.state.commit_cdr(
                 Arc::new(Cdr::refused(self.call, refuse, self.node)),
                 None,
@@ -183,13 +178,8 @@ impl CallStep<'_> {
     }
 
     fn change(&mut self, change: &Change) -> record::Outcome {
-        let Some(record) = self
-            .state
-            .calls
-            .records()
-            .get(&self.call)
-            .filter(|record| record.home == self.home)
-        else {
+        let record = self.state.call(self.call);
+        let Some(record) = record.filter(|record| record.home == self.home) else {
             return record::Outcome::Stale;
         };
         match change {
@@ -318,8 +308,8 @@ impl CallStep<'_> {
             granted = None;
         }
         if let Some(granted) = granted {
-            self.state
-                .count(&record.uncounted(granted).cloned().collect::<Vec<_>>());
+            let uncounted: Vec<Name> = record.uncounted(granted).cloned().collect();
+            self.state.count(&uncounted);
             if !admit.emergency
                 && self
                     .counted_gateway(target, granted, Some((record, attempt)))
@@ -330,7 +320,7 @@ impl CallStep<'_> {
         }
         // One atomic step: no other call can take the slot in between, and none is held twice.
         let wanted = record::slots_for(&admit.plan, target);
-        let mut given: Vec<Slot> = record
+        let mut released: Vec<Slot> = record
             .slots
             .iter()
             .filter(|slot| !wanted.contains(slot))
@@ -341,9 +331,9 @@ impl CallStep<'_> {
             .filter(|slot| !record.slots.contains(slot))
             .collect();
         if planted("slot-leaked-by-failover") {
-            given.clear();
+            released.clear();
         }
-        self.state.slots.release(self.call, &given);
+        self.state.slots.release(self.call, &released);
         self.state.slots.take(self.call, &taken);
         self.update(change, Some(target));
         record::Outcome::Target(target)
@@ -351,11 +341,8 @@ impl CallStep<'_> {
 
     fn update(&mut self, change: &Change, granted: Option<u16>) {
         let now = self.state.time;
-        if let Some(record) = self
-            .state
-            .calls
-            .update(self.call, |record| record.apply(change, granted, now))
-        {
+        let calls = &mut self.state.calls;
+        if let Some(record) = calls.update(self.call, |record| record.apply(change, granted, now)) {
             self.deltas.push(Delta::Call(record.clone()));
         }
     }
@@ -368,7 +355,7 @@ impl CallStep<'_> {
             cdr.trunk = record.called_trunks().next().cloned();
         }
         let Admit { plan, caller, .. } = &*record.admit;
-        let own = record.attempts.last().and_then(|attempt| {
+        let replaced_caller = record.attempts.last().and_then(|attempt| {
             self.state.resources.replaced_caller(
                 &plan.called,
                 &attempt.party,
@@ -376,10 +363,10 @@ impl CallStep<'_> {
                 caller,
             )
         });
-        if let Some(own) = own
+        if let Some(replaced_caller) = replaced_caller
             && !cdr.facts.is_withheld()
         {
-            cdr.facts.presented = Some(own.number);
+            cdr.facts.presented = Some(replaced_caller.number);
         }
         self.state.calls.remove(self.call);
         self.note_emergency_call(&record.admit);

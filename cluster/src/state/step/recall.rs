@@ -9,7 +9,7 @@ use crate::model::shard::tokens_for;
 use crate::state::shards::Quotas;
 
 impl CallStep<'_> {
-    /// Recalls from shards what a command needs. Gives whether it had better wait for that.
+    /// Recalls from shards what a command needs. Returns whether the command should wait for its return.
     pub(in crate::state) fn recall_quota(&mut self, epoch: Epoch, command: &CallCommand) -> bool {
         if !self.state.holds(self.node, self.home, epoch) {
             return false;
@@ -18,23 +18,23 @@ impl CallStep<'_> {
             CallCommand::Admit(admit)
                 if !admit.emergency && self.state.known(&admit.key).is_none() =>
             {
-                let waits = admit
+                let awaits_nonce = admit
                     .proof
                     .is_some_and(|proof| self.quotas().recall_nonce(&proof));
                 let Ok(target) = self.decide(admit, Grants::Ignore) else {
-                    return waits;
+                    return awaits_nonce;
                 };
                 let chosen = admit.plan.targets.get(usize::from(target));
                 let forwarders = forwarders(admit, target);
                 let slots = record::slots_for(&admit.plan, target);
                 let tokens = tokens_for(&slots, admit.plan.windows.iter().chain(&forwarders));
-                let waits =
-                    waits | chosen.is_some_and(|chosen| self.recall_money_for(admit, chosen));
+                let forwarder_is_short =
+                    chosen.is_some_and(|chosen| self.recall_money_for(admit, chosen));
                 let call = admit.facts.rated(admit.plan.direction, admit.started_at);
                 let is_short = admit
                     .billed_on()
                     .is_some_and(|(trunk, _)| self.quotas().recall_money(trunk, call));
-                self.quotas().make_room(&tokens) || is_short || waits
+                self.quotas().make_room(&tokens) || is_short || forwarder_is_short || awaits_nonce
             }
             CallCommand::Refuse(refuse) => refuse
                 .proof
@@ -85,7 +85,7 @@ impl CallStep<'_> {
             .is_some_and(|by| self.quotas().recall_money(&by.trunk, rated(admit, by)))
     }
 
-    fn quotas(&mut self) -> Quotas<'_> {
+    pub(super) fn quotas(&mut self) -> Quotas<'_> {
         Quotas {
             state: self.state,
             deltas: self.deltas,
