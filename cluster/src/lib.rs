@@ -36,7 +36,7 @@ pub use model::access::{AccessOrder, Deed, Edit, Principal, Right, Role, Token};
 pub use model::balance::{Balance, BalanceOrder, Payment};
 pub use model::billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, Journal, TenantAlert};
 pub use model::calendar::CalendarReport;
-pub use model::certificate::{CertificateNote, SharedCertificate, Wanted};
+pub use model::certificate::{CertificateExpired, CertificateNote, SharedCertificate, Wanted};
 pub use model::connections::{Connection, ConnectionUpdate};
 pub use model::health::{Down, Turn, Turned, Watched};
 pub use model::home::{FloatingHome, HomeKind};

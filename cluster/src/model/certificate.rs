@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use machine::WallTime;
 use serde::{Deserialize, Serialize};
+use thiserror::Error;
 
 /// The certificate that the node files request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,9 +64,9 @@ impl SharedCertificate {
         let earliest = if self.asked == *wanted {
             self.not_before
         } else {
-            later(self.asked_at, MOMENT)
+            later(self.asked_at, RETRY_MIN)
         };
-        let was_set_back = later(now, MOMENT) < self.asked_at;
+        let was_set_back = later(now, RETRY_MIN) < self.asked_at;
         now >= earliest || was_set_back
     }
 
@@ -87,7 +88,9 @@ impl SharedCertificate {
             self.asked = wanted.clone();
         }
         // 5, 10, 20 minutes and so on. Let's Encrypt takes five failures an hour for each name.
-        let pause = PAUSE.saturating_mul(1 << self.tries.min(10)).min(PAUSE_MAX);
+        let pause = BACKOFF
+            .saturating_mul(1 << self.tries.min(10))
+            .min(BACKOFF_MAX);
         self.tries = self.tries.saturating_add(1);
         self.asked_at = now;
         self.not_before = later(now, pause);
@@ -95,19 +98,19 @@ impl SharedCertificate {
 
     /// Ends the backoff once the cause of the last failure is fixed. `false` if there is nothing to shorten.
     pub fn hurry(&mut self, now: WallTime) -> bool {
-        let may =
-            self.error.is_some() && now < self.not_before && now >= later(self.asked_at, MOMENT);
-        if may {
+        let can_skip =
+            self.error.is_some() && now < self.not_before && now >= later(self.asked_at, RETRY_MIN);
+        if can_skip {
             self.not_before = now;
         }
-        may
+        can_skip
     }
 
     /// Records a failed order. `pause` is the retry delay that the CA requested, if any.
     pub fn fail(&mut self, now: WallTime, why: String, pause: Option<Duration>) {
         self.not_before = self
             .not_before
-            .max(later(now, pause.unwrap_or_default().min(PAUSE_MAX * 14)));
+            .max(later(now, pause.unwrap_or_default().min(BACKOFF_MAX * 14)));
         self.error = Some((why, now));
     }
 
@@ -121,12 +124,9 @@ impl SharedCertificate {
         chain: String,
         key: Vec<u8>,
         ends: WallTime,
-    ) -> Result<(), String> {
+    ) -> Result<(), CertificateExpired> {
         if ends <= now {
-            return Err(format!(
-                "the certificate expired at {}: check this node's clock",
-                ends.to_rfc3339()
-            ));
+            return Err(CertificateExpired { ends });
         }
         self.chain = chain;
         self.key = key;
@@ -139,6 +139,13 @@ impl SharedCertificate {
         self.suggested = None;
         Ok(())
     }
+}
+
+/// The CA has issued a certificate that has already expired by this node's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error("the certificate expired at {}: check this node's clock", .ends.to_rfc3339())]
+pub struct CertificateExpired {
+    ends: WallTime,
 }
 
 /// A compare-and-swap update of the shared certificate.
@@ -155,9 +162,9 @@ fn later(at: WallTime, by: Duration) -> WallTime {
 }
 
 const HOUR_MS: i64 = 3_600_000;
-const MOMENT: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_secs(300);
-const PAUSE_MAX: Duration = Duration::from_secs(43_200);
+const RETRY_MIN: Duration = Duration::from_secs(10);
+const BACKOFF: Duration = Duration::from_secs(300);
+const BACKOFF_MAX: Duration = Duration::from_secs(43_200);
 
 #[cfg(test)]
 mod tests {
@@ -267,7 +274,7 @@ mod tests {
         let mut shared = issued();
         let ended = shared.take(WallTime(DAY), "other".to_owned(), vec![2], WallTime(DAY));
         assert_eq!(
-            ended,
+            ended.map_err(|error| error.to_string()),
             Err(
                 "the certificate expired at 1970-01-02T00:00:00.000Z: check this node's clock"
                     .to_owned()
