@@ -16,12 +16,12 @@ use crate::state::State;
 /// Amounts by the key of a tenant, and currency.
 type Amounts = BTreeMap<(String, String), u64>;
 
-/// What the watch remembers between two looks.
+/// The state that is kept between two checks.
 #[derive(Default)]
 pub struct BillingWatch {
     /// The version of the resources whose holdings the state has, and the day for which that was checked.
     recorded: Option<(u64, i64)>,
-    /// A day, and the mean of the dearest hours of the seven days before it.
+    /// A day, and the mean of the most expensive hours of the seven days before it.
     usual: Option<(i64, Amounts)>,
 }
 
@@ -48,12 +48,15 @@ impl BillingWatch {
             }
         }
         let unpriced = cluster.read(|state| state.unpriced_calls().clone());
-        let over = unpriced
+        let cleared = unpriced
             .values()
             .filter(|call| call.is_over(&resources, now));
-        let over: Vec<_> = over.take(ORDER_MAX).map(|call| (**call).clone()).collect();
-        if !over.is_empty() {
-            propose(BillingOrder::ClearUnpriced(now, over));
+        let cleared: Vec<_> = cleared
+            .take(ORDER_MAX)
+            .map(|call| (**call).clone())
+            .collect();
+        if !cleared.is_empty() {
+            propose(BillingOrder::ClearUnpriced(now, cleared));
         }
         let mut alerts = changes(
             cluster,
@@ -84,7 +87,9 @@ impl BillingWatch {
         {
             return Ok(unusual);
         }
-        let since = WallTime((now.0.div_euclid(HOUR_MS / 4) - 3) * (HOUR_MS / 4));
+        // The current quarter of an hour and the three before it.
+        let quarter_ms = HOUR_MS / 4;
+        let since = WallTime((now.0.div_euclid(quarter_ms) - 3) * quarter_ms);
         for (key, amount) in peak_amounts(cluster, since, None, None)? {
             let id = TenantId::parse(&key.0).filter(|id| resources.has_tenant(id));
             let Some(tenant) = id.and_then(|id| resources.tenants.get(id.name())) else {
@@ -93,14 +98,10 @@ impl BillingWatch {
             if tenant.spending_alert.is_none_or(|floor| amount <= floor.0) {
                 continue;
             }
-            let usual = self
-                .usual(cluster, now.0.div_euclid(DAY_MS))?
-                .get(&key)
-                .copied()
-                .unwrap_or(0);
-            if let Some(threshold) = tenant
-                .spending_threshold(Money(usual))
-                .filter(|threshold| amount > threshold.0)
+            let usual = self.usual(cluster, now.0.div_euclid(DAY_MS))?;
+            let usual = Money(usual.get(&key).copied().unwrap_or(0));
+            if let Some(threshold) = tenant.spending_threshold(usual)
+                && amount > threshold.0
             {
                 let amount = Sum(i64::try_from(amount).unwrap_or(i64::MAX));
                 unusual.insert(
@@ -175,17 +176,15 @@ fn low_balances(cluster: &Cluster, resources: &Resources) -> BTreeMap<Name, Exce
         });
         let (money, currency) = known.unwrap_or_default();
         let left = money.0.saturating_add_unsigned(credit.0);
-        let is_low = i128::from(left) < i128::from(threshold.0);
-        is_low.then(|| {
-            (
-                tenant.name.clone(),
-                Excess {
-                    amount: Sum(left),
-                    threshold,
-                    currency,
-                },
-            )
-        })
+        if i128::from(left) >= i128::from(threshold.0) {
+            return None;
+        }
+        let excess = Excess {
+            amount: Sum(left),
+            threshold,
+            currency,
+        };
+        Some((tenant.name.clone(), excess))
     };
     resources
         .tenants
@@ -207,7 +206,7 @@ fn changes(
         .filter(|(_, raised_kind)| *raised_kind == kind)
         .map(|(tenant, _)| tenant)
         .collect();
-    let over = raised
+    let cleared = raised
         .iter()
         .filter(|tenant| !due.contains_key(**tenant))
         .map(|tenant| (*tenant, None));
@@ -215,7 +214,8 @@ fn changes(
         .iter()
         .filter(|(tenant, _)| !raised.contains(tenant))
         .map(|(tenant, excess)| (tenant, Some(excess.clone())));
-    over.chain(new)
+    cleared
+        .chain(new)
         .map(|(tenant, excess)| TenantAlert {
             tenant: tenant.clone(),
             kind,
@@ -261,6 +261,6 @@ fn is_date_committed(cluster: &Cluster, now: WallTime) -> bool {
 
 const HOUR_MS: i64 = 3_600_000;
 const USUAL_DAYS: i64 = 7;
-/// The most tenants in one command, and the most commands of one look.
+/// The most tenants in one command, and the most commands of one check.
 const ORDER_MAX: usize = 50;
 const ORDERS_MAX: usize = 40;

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use super::frame::{Splitter, priority, purpose, tag};
-use super::identity::{is_named, named};
+use super::identity::{names_node, node_of};
 use super::refusal::Refusal;
 use super::table::{Lanes, Table, lane_of};
 
@@ -79,7 +79,7 @@ async fn handshake(
         .downcast::<Vec<CertificateDer<'static>>>()
         .ok()?;
     let own = identity.first()?;
-    let named = named(own).filter(|node| is_named(own, *node));
+    let named = node_of(own).filter(|node| names_node(own, *node));
     match named.filter(|node| table.is_peer(*node, from)) {
         Some(node) => Some((node, connection)),
         None => {
@@ -159,7 +159,7 @@ async fn write(connection: Connection, purpose: Purpose, lanes: Arc<Lanes>) -> O
     }
 }
 
-/// Reads a stream: its purpose, then its frames. Gives a reason where the peer breaks the protocol.
+/// Reads a stream: its purpose, then its frames. Returns a refusal if the peer violates the protocol.
 async fn read(table: Arc<Table>, who: (u64, u64), mut stream: RecvStream) -> Option<Refusal> {
     let first = stream.read_chunk(1, true).await.ok()?;
     let Some(purpose) = first
@@ -169,7 +169,7 @@ async fn read(table: Arc<Table>, who: (u64, u64), mut stream: RecvStream) -> Opt
         return Some(Refusal::Protocol);
     };
     let mut splitter = Splitter::default();
-    // A standing stream does not end by itself.
+    // A stream lasts as long as its connection, so its end is a protocol violation.
     while let Some(chunk) = stream.read_chunk(READ_BYTES_MAX, true).await.ok()? {
         match table.deliver(who, purpose, &mut splitter, &chunk.bytes) {
             Ok(true) => {}

@@ -112,7 +112,7 @@ impl Identity {
             }
             Identity::Certificates(files) => read(files)?,
         };
-        if !chain.first().is_some_and(|own| is_named(own, node)) {
+        if !chain.first().is_some_and(|own| names_node(own, node)) {
             return Err(IdentityError::NamesAnother(NodeName(node)));
         }
         let mut roots = RootCertStore::empty();
@@ -211,7 +211,7 @@ fn tls(
         .with_client_auth_cert(chain, key)?;
     server.alpn_protocols = vec![ALPN.to_vec()];
     client.alpn_protocols = vec![ALPN.to_vec()];
-    // Every connection proves both sides anew.
+    // No session resumption: every connection authenticates both sides again.
     server.send_tls13_tickets = 0;
     client.resumption = Resumption::disabled();
     let no_cipher = |_| rustls::Error::General("no cipher for QUIC's first packets".to_owned());
@@ -220,8 +220,8 @@ fn tls(
     Ok((server, client))
 }
 
-/// Whether a certificate, which the authority vouches for, names this node.
-pub(super) fn is_named(certificate: &CertificateDer<'_>, node: u64) -> bool {
+/// Whether a verified certificate names this node.
+pub(super) fn names_node(certificate: &CertificateDer<'_>, node: u64) -> bool {
     let Ok(parsed) = ParsedCertificate::try_from(certificate) else {
         return false;
     };
@@ -231,8 +231,8 @@ pub(super) fn is_named(certificate: &CertificateDer<'_>, node: u64) -> bool {
     rustls::client::verify_server_name(&parsed, &name).is_ok()
 }
 
-/// The node that a certificate, which the authority vouches for, names; one only.
-pub(super) fn named(certificate: &CertificateDer<'_>) -> Option<u64> {
+/// The node that a verified certificate names. `None` if it names none, or several.
+pub(super) fn node_of(certificate: &CertificateDer<'_>) -> Option<u64> {
     let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
     let mut names = parsed
         .valid_dns_names()
@@ -271,9 +271,9 @@ mod tests {
     fn a_certificate_of_the_key_names_its_node_and_no_other() {
         let key = ClusterKey::parse(b"a").unwrap();
         let (chain, ..) = issue(&key, 12).unwrap();
-        assert!(is_named(&chain[0], 12));
+        assert!(names_node(&chain[0], 12));
         for other in [1, 2, 120, 0] {
-            assert!(!is_named(&chain[0], other), "{other}");
+            assert!(!names_node(&chain[0], other), "{other}");
         }
     }
 

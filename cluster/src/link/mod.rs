@@ -52,17 +52,17 @@ pub struct LinkConfig {
     pub listen: SocketAddr,
     /// Its credentials.
     pub identity: Identity,
-    /// After how much silence a node is considered dead; a link gives up after twice that.
+    /// The failure detection timeout. A link's idle timeout is twice this.
     pub detect: Duration,
     /// Whether it waits to be admitted: while it has no peers, any node of the cluster may dial it.
     pub waits: bool,
 }
 
-/// Why links can't begin.
+/// Why the links can't be started.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum LinkError {
-    /// The address.
+    /// The listening address can't be bound.
     #[error(
         "[cluster] listen {at} can't be bound: {source}; is another process using it, is it an address of this host?"
     )]
@@ -225,7 +225,7 @@ fn transport(detect: Duration) -> TransportConfig {
     let idle = IdleTimeout::try_from(idle).expect("a minute fits into QUIC's milliseconds");
     transport
         .max_idle_timeout(Some(idle))
-        // Heartbeats make these superfluous, where there are any.
+        // Needed between followers, which exchange no heartbeats.
         .keep_alive_interval(Some((detect / 2).clamp(IDLE_MIN / 4, IDLE_MAX / 4)))
         .max_concurrent_bidi_streams(VarInt::from_u32(0))
         .max_concurrent_uni_streams(VarInt::from_u32(Purpose::ALL.len() as u32))
@@ -244,7 +244,7 @@ fn socket(listen: SocketAddr) -> io::Result<std::net::UdpSocket> {
         Type::DGRAM,
         Some(Protocol::UDP),
     )?;
-    // A system that gives less works all the same.
+    // Smaller buffers work too, so a failure is ignored.
     let _ = socket.set_recv_buffer_size(SOCKET_BYTES);
     let _ = socket.set_send_buffer_size(SOCKET_BYTES);
     socket.set_nonblocking(true)?;

@@ -46,7 +46,7 @@ struct Member {
     at: SocketAddr,
     link: Option<Link>,
     dialer: Option<AbortHandle>,
-    /// Why there is no link, and how often in a row that was why.
+    /// The last reason why there is no link, and the number of consecutive failures with that reason.
     refusal: Option<(Refusal, u32)>,
 }
 
@@ -57,7 +57,7 @@ pub(super) struct Link {
     pub(super) lanes: Arc<Lanes>,
     connection: Connection,
     /// Whether the higher id dialled it.
-    is_second: bool,
+    is_fallback: bool,
 }
 
 /// A lane per purpose, in the order of [`Purpose::ALL`].
@@ -134,13 +134,13 @@ impl Table {
         let is_same =
             |node: u64, at: SocketAddr| peers.iter().any(|peer| peer.node == node && peer.at == at);
         let has_moved = |node: u64| peers.iter().any(|peer| peer.node == node);
-        let gone: Vec<u64> = state
+        let stale: Vec<u64> = state
             .peers
             .iter()
             .filter(|(node, peer)| !is_same(**node, peer.at))
             .map(|(node, _)| *node)
             .collect();
-        for node in gone {
+        for node in stale {
             if let Some(unlisted) = state.peers.get_mut(&node)
                 && open
                 && unlisted.link.is_some()
@@ -190,7 +190,7 @@ impl Table {
         lock(&self.state).rejection(node)
     }
 
-    /// Whether a node that dials us and has proved to be of the cluster is taken for a peer.
+    /// Whether an authenticated node that dials us is accepted as a peer. An open table adds it.
     pub(super) fn is_peer(&self, node: u64, at: SocketAddr) -> bool {
         let mut state = lock(&self.state);
         if (state.waits || state.open) && node != self.node {
@@ -212,29 +212,27 @@ impl Table {
     pub(super) fn up(&self, node: u64, connection: Connection, dialled_by: u64) -> Option<Link> {
         let mut state = lock(&self.state);
         let serial = state.serial + 1;
-        let is_second = dialled_by > node.min(self.node);
+        let is_fallback = dialled_by > node.min(self.node);
         let before = state
             .peers
             .get(&node)
-            .and_then(|member| Some(member.link.as_ref()?.is_second));
-        if is_second && before.is_some() {
+            .and_then(|member| Some(member.link.as_ref()?.is_fallback));
+        if is_fallback && before.is_some() {
             return None;
         }
         // Simultaneous dials give two connections from one process. A duplicate node id is detected at its next dial.
-        state.disconnect(
-            node,
-            if before == Some(true) {
-                Refusal::Linked
-            } else {
-                Refusal::Twin
-            },
-        );
+        let refusal = if before == Some(true) {
+            Refusal::Linked
+        } else {
+            Refusal::Twin
+        };
+        state.disconnect(node, refusal);
         let member = state.peers.get_mut(&node)?;
         let link = Link {
             serial,
             lanes: Arc::default(),
             connection,
-            is_second,
+            is_fallback,
         };
         member.link = Some(link.clone());
         member.refusal = None;
@@ -245,7 +243,7 @@ impl Table {
         Some(link)
     }
 
-    /// A connection has ended, or none came about.
+    /// Records that a connection has ended, or that a dial has failed (`serial` is `None`).
     pub(super) fn down(&self, node: u64, serial: Option<u64>, refusal: Refusal) {
         let mut state = lock(&self.state);
         let Some(member) = state.peers.get_mut(&node) else {
@@ -304,7 +302,7 @@ impl Table {
         lane_of(&link.lanes, purpose).push(frame)
     }
 
-    /// Takes a piece of a stream. `Ok(false)`: its connection has been replaced.
+    /// Queues the frames in a piece of a stream. `Ok(false)`: its connection has been replaced.
     pub(super) fn deliver(
         &self,
         (from, serial): (u64, u64),
@@ -368,7 +366,7 @@ impl Table {
         Poll::Ready(())
     }
 
-    /// Ends every dialer.
+    /// Aborts every dialer.
     pub(super) fn abort(&self) {
         for member in lock(&self.state).peers.values() {
             if let Some(dialer) = &member.dialer {

@@ -21,7 +21,7 @@ pub use format::{Header, Position, Record, Scan, ScanError, Vote, scan};
 pub use fuzz::fuzz;
 pub use metrics::{SYNC_BOUNDS_US, SyncMetrics, SyncSample};
 pub use recover::LogError;
-pub(crate) use recover::{AS_LOST, perform, read_file};
+pub(crate) use recover::{LOST_DISK_ADVICE, perform, read_file};
 
 use format::{BLOCK, begin_group, header_block, push_entry, push_record, seal_group};
 
@@ -482,10 +482,12 @@ impl Shared {
     ) {
         let mut inner = self.lock();
         let result = match result {
-            Ok(()) if let Some(group) = inner.follows.take() => {
+            Ok(()) if inner.follows.is_some() => {
                 inner.health = LogHealth::Writing;
                 // The segment's header is durable. Its first group follows.
-                self.submit(group);
+                if let Some(group) = inner.follows.take() {
+                    self.submit(group);
+                }
                 return;
             }
             Ok(()) => {

@@ -12,7 +12,7 @@ use super::format::{BLOCK, GROUP_HEADER, Record, Scan, ScanError, begin_group, r
 use super::{Inner, Log, LogHealth, Next, Place, Segment, Shared, SyncMetrics};
 
 /// Operator instructions for a disk that can't be trusted.
-pub(crate) const AS_LOST: &str = "Treat this disk as lost. In a cluster: run `banyan node remove ID --force` at another \
+pub(crate) const LOST_DISK_ADVICE: &str = "Treat this disk as lost. In a cluster: run `banyan node remove ID --force` at another \
  node; give this node an empty data_dir, the next free id and no peers in its file; then \
  run `banyan node join`. On a single node: start with an empty data_dir, then run `banyan \
  restore FILE`";
@@ -30,7 +30,7 @@ pub enum LogError {
         error: io::Error,
     },
     /// A segment is damaged where no crash can have damaged it.
-    #[error("the log is damaged: {file}: {error}. {}", AS_LOST)]
+    #[error("the log is damaged: {file}: {error}. {}", LOST_DISK_ADVICE)]
     Damaged {
         /// Which file.
         file: String,
@@ -40,14 +40,14 @@ pub enum LogError {
     /// A segment does not follow the one before it.
     #[error(
         "the log is damaged: {file} does not follow the segment before it. {}",
-        AS_LOST
+        LOST_DISK_ADVICE
     )]
     Order {
         /// Which file.
         file: String,
     },
     /// Entries are missing between the snapshot and the log's first entry.
-    #[error("the log is damaged: entry {index} is missing. {}", AS_LOST)]
+    #[error("the log is damaged: entry {index} is missing. {}", LOST_DISK_ADVICE)]
     Gap {
         /// The first that is missing.
         index: u64,
@@ -96,7 +96,7 @@ impl Log {
         let numbers = segment_numbers(&*disk)?;
         let torn = replay(&*disk, &mut inner, &numbers)?;
         if let Some((file, at, len)) = torn {
-            // Nothing of a torn write may lie behind the groups to come.
+            // Zero the torn write, so that none of it remains after the next groups.
             let bytes = vec![0; len];
             perform(
                 &*disk,
@@ -197,7 +197,7 @@ fn segment_numbers(disk: &dyn Disk) -> Result<Vec<u64>, LogError> {
     Ok(numbers)
 }
 
-/// Reads all segments into `inner`; gives the place and length of a torn tail.
+/// Reads all segments into `inner`; returns the file, offset and length of a torn tail.
 fn replay(
     disk: &dyn Disk,
     inner: &mut Inner,

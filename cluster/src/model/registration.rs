@@ -108,12 +108,12 @@ impl Place {
     /// The target of OPTIONS probes. `None` if the account is reachable only over its own connection, whose state
     /// already shows whether it is up.
     pub fn asked_at(&self) -> Option<SipTarget> {
-        let leads = match self.transport {
+        let is_reachable = match self.transport {
             Transport::Udp => true,
             Transport::Tcp => !self.behind_nat,
             Transport::Tls => false,
         };
-        leads.then(|| SipTarget::at(self.host.clone(), self.port, self.transport))
+        is_reachable.then(|| SipTarget::at(self.host.clone(), self.port, self.transport))
     }
 }
 

@@ -76,13 +76,13 @@ impl Windows {
                 .len()
                 .checked_sub(limit.saturating_sub(lent) as usize)
                 .and_then(|at| self.minute.get(at));
-            let leaves = match oldest {
+            let frees_at = match oldest {
                 _ if limit <= lent => Some(now.0 + window_ms),
-                Some(oldest) => Some(oldest.0 + window_ms).filter(|leaves| *leaves > now.0),
+                Some(oldest) => Some(oldest.0 + window_ms).filter(|frees_at| *frees_at > now.0),
                 None => None,
             };
-            if let Some(leaves) = leaves {
-                let retry_after_s = (leaves - now.0).div_ceil(1000).clamp(1, 60) as u32;
+            if let Some(frees_at) = frees_at {
+                let retry_after_s = (frees_at - now.0).div_ceil(1000).clamp(1, 60) as u32;
                 return Some(Exceeded {
                     kind,
                     limit,

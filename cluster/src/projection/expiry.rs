@@ -71,7 +71,7 @@ impl<'a> Expiry<'a> {
                 ControlFlow::Continue(())
             },
         )?;
-        self.files.lock().old.split_at = Some(self.now);
+        self.files.lock().retention.split_at = Some(self.now);
         add_file(self.files, last_expired + 1, rest, false);
         Ok(true)
     }
@@ -83,13 +83,15 @@ impl<'a> Expiry<'a> {
             return inner.files_from(0).pop();
         }
         if inner
-            .old
+            .retention
             .split_at
             .is_some_and(|at| at.0.abs_diff(self.now.0) < SPLIT_EVERY_MS)
         {
             return None;
         }
-        inner.oldest().filter(|part| !inner.old.needs(part, safe))
+        inner
+            .oldest()
+            .filter(|part| !inner.retention.needs(part, safe))
     }
 
     /// The number of the last line of those that have expired at the start of a part, and the offset after it.
@@ -170,7 +172,7 @@ fn last_line(disk: &dyn Disk, part: &Part) -> io::Result<Option<Vec<u8>>> {
     reader::each_line(
         disk,
         name,
-        (reader::place(disk, name, *len, part.last)?, *len),
+        (reader::seek(disk, name, *len, part.last)?, *len),
         |line| {
             match whole_number(line) {
                 Some(number) if number > part.last => return ControlFlow::Break(()),

@@ -175,8 +175,8 @@ impl Gaps {
             next = number + 1;
         }
         if next <= span.to {
-            let none = numbers.is_empty();
-            let (lacking, denied) = if none {
+            // A peer that sent some lines may have more, so it is asked again for the rest.
+            let (lacking, denied) = if numbers.is_empty() {
                 (lacking, denied)
             } else {
                 (gap.lacking, gap.denied)
@@ -193,7 +193,7 @@ impl Gaps {
     }
 
     /// Requests the span again, because the response could not be stored.
-    pub(super) fn again(&mut self) {
+    pub(super) fn retry(&mut self) {
         self.asked = None;
     }
 }

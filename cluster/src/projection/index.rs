@@ -1,7 +1,7 @@
 //! Beside each full CDR file lies a smaller one, by which CDRs are found without reading all of them: where each number,
 //! Call-ID, trunk, tenant, gateway and status stands, and from when to when the calls ended. It can be made again at any time.
 //!
-//! Behind a head come keys, each a hash and where its places begin, in the order of the hashes; then the places: offsets in
+//! After a header come the keys, each a hash and where its offsets begin, in the order of the hashes; then the offsets in
 //! the CDR file, the last of a key with its top bit set. Numbers are little-endian.
 
 use std::borrow::Cow;
@@ -65,8 +65,8 @@ impl Index {
     }
 
     /// The ascending offsets of candidate lines; `None` if the whole file must be scanned.
-    pub(super) fn places(&self, disk: &dyn Disk, wanted: &Wanted) -> io::Result<Option<Vec<u32>>> {
-        places_of(wanted, |hash| self.look_up(disk, hash))
+    pub(super) fn offsets(&self, disk: &dyn Disk, wanted: &Wanted) -> io::Result<Option<Vec<u32>>> {
+        offsets_of(wanted, |hash| self.look_up(disk, hash))
     }
 
     fn look_up(&self, disk: &dyn Disk, hash: u32) -> io::Result<Vec<u32>> {
@@ -93,7 +93,7 @@ impl Index {
             } else {
                 let at = keys.binary_search_by_key(&hash, |(key, _)| *key).ok();
                 return match at.and_then(|at| keys.get(at)) {
-                    Some((_, begin)) => self.places_from(disk, u64::from(*begin)),
+                    Some((_, begin)) => self.offsets_from(disk, u64::from(*begin)),
                     None => Ok(Vec::new()),
                 };
             }
@@ -102,8 +102,8 @@ impl Index {
         Ok(Vec::new())
     }
 
-    fn places_from(&self, disk: &dyn Disk, mut begin: u64) -> io::Result<Vec<u32>> {
-        let mut places = Vec::new();
+    fn offsets_from(&self, disk: &dyn Disk, mut begin: u64) -> io::Result<Vec<u32>> {
+        let mut offsets = Vec::new();
         let mut count = FEW;
         loop {
             let at = HEAD as u64 + self.keys * 8 + begin * 4;
@@ -111,10 +111,10 @@ impl Index {
             if bytes.len() < 4 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            for place in words(&bytes) {
-                places.push(place & !LAST);
-                if place & LAST != 0 {
-                    return Ok(places);
+            for offset in words(&bytes) {
+                offsets.push(offset & !LAST);
+                if offset & LAST != 0 {
+                    return Ok(offsets);
                 }
             }
             begin += bytes.len() as u64 / 4;
@@ -124,19 +124,19 @@ impl Index {
 }
 
 /// The offsets of lines that may match all of the filter's keys. `look_up` returns the sorted offsets of one key.
-pub(super) fn places_of(
+pub(super) fn offsets_of(
     wanted: &Wanted,
     mut look_up: impl FnMut(u32) -> io::Result<Vec<u32>>,
 ) -> io::Result<Option<Vec<u32>>> {
     let mut found: Option<Vec<u32>> = None;
     for key in wanted.keys() {
-        let places = look_up(hash_of(key))?;
+        let offsets = look_up(hash_of(key))?;
         let both = match found {
             Some(before) => before
                 .into_iter()
-                .filter(|at| places.binary_search(at).is_ok())
+                .filter(|at| offsets.binary_search(at).is_ok())
                 .collect(),
-            None => places,
+            None => offsets,
         };
         if both.len() < FEW {
             return Ok(Some(both));
@@ -146,7 +146,7 @@ pub(super) fn places_of(
     Ok(found)
 }
 
-/// Adds the hashes by which a line is found, with where it begins; gives when its call ended.
+/// Adds the hashes by which a line is found, with where it begins; returns the end time of its call.
 pub(super) fn keys_of<'a>(
     series: Series,
     line: &'a [u8],
@@ -179,7 +179,7 @@ pub(super) fn build(disk: &dyn Disk, series: Series, file: &str, len: u64) -> io
     found.sort_unstable();
     found.dedup();
     let mut keys = Vec::new();
-    let mut places = Vec::with_capacity(found.len() * 4);
+    let mut offsets = Vec::with_capacity(found.len() * 4);
     let mut count = 0_u64;
     for (n, (hash, at)) in found.iter().enumerate() {
         if n == 0 || found.get(n - 1).is_some_and(|(before, _)| before != hash) {
@@ -188,18 +188,18 @@ pub(super) fn build(disk: &dyn Disk, series: Series, file: &str, len: u64) -> io
             count += 1;
         }
         let is_last = found.get(n + 1).is_none_or(|(next, _)| next != hash);
-        places.extend_from_slice(&(if is_last { at | LAST } else { *at }).to_le_bytes());
+        offsets.extend_from_slice(&(if is_last { at | LAST } else { *at }).to_le_bytes());
     }
     let (mut first, mut last) = ended.unwrap_or_default();
     first.resize(TIME, 0);
     last.resize(TIME, 0);
-    let size = HEAD + keys.len() + places.len();
+    let size = HEAD + keys.len() + offsets.len();
     let mut bytes = Vec::with_capacity(size);
     bytes.extend_from_slice(MAGIC);
     bytes.extend_from_slice(&len.to_le_bytes());
     bytes.extend_from_slice(&count.to_le_bytes());
     bytes.extend_from_slice(&(size as u64).to_le_bytes());
-    bytes.extend([first, last, keys, places].into_iter().flatten());
+    bytes.extend([first, last, keys, offsets].into_iter().flatten());
     Ok(bytes)
 }
 
@@ -238,16 +238,16 @@ fn pairs(bytes: &[u8]) -> impl Iterator<Item = (u32, u32)> {
     pairs.map(|pair| (pair as u32, (pair >> 32) as u32))
 }
 
-/// Another arrangement of the file has another number at its end.
+/// The last byte is the version of the layout.
 const MAGIC: &[u8; 8] = b"cdridx\n3";
 /// The length of a timestamp in a line.
 const TIME: usize = 24;
 const HEAD: usize = 32 + 2 * TIME;
 /// The number of keys read at once: twice the usual error of the position estimate.
 const KEYS: u64 = 1024;
-/// So few places need no second key: their lines are read.
+/// So few offsets need no second key: their lines are read.
 const FEW: usize = 64;
-/// The last place of a key.
+/// The last offset of a key.
 const LAST: u32 = 1 << 31;
-/// Places and their mark need 32 bits, and the index is made in memory.
+/// An offset and its mark need 32 bits, and the index is made in memory.
 pub(super) const COVERS_MAX: u64 = 1 << 30;

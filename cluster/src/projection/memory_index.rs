@@ -22,7 +22,7 @@ pub(super) struct MemoryIndex {
 
 impl MemoryIndex {
     /// The ascending offsets of candidate lines in a file of this length; `None` if the whole file must be scanned.
-    pub(super) fn places(
+    pub(super) fn offsets(
         &mut self,
         disk: &dyn Disk,
         (file, len): (&Arc<str>, u64),
@@ -39,15 +39,15 @@ impl MemoryIndex {
             };
         }
         self.extend_to(disk, wanted.series, len)?;
-        index::places_of(wanted, |hash| {
-            let mut places: Vec<u32> = self
+        index::offsets_of(wanted, |hash| {
+            let mut offsets: Vec<u32> = self
                 .found
                 .iter()
                 .filter(|(key, _)| *key == hash)
                 .map(|(_, at)| *at)
                 .collect();
-            places.dedup();
-            Ok(places)
+            offsets.dedup();
+            Ok(offsets)
         })
     }
 

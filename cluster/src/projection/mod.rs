@@ -86,7 +86,7 @@ struct Inner {
     /// Lines up to this number are on disk, those aside that this node never applied.
     durable: u64,
     gaps: Gaps,
-    old: retention::RetentionState,
+    retention: retention::RetentionState,
 }
 
 #[derive(Clone)]
@@ -160,7 +160,7 @@ impl Projection {
         inner
             .restore(&*disk, series, &listed)
             .map_err(|error| failed(".", error))?;
-        let spans = missing(&*disk, &inner.files, inner.old.removed() + 1);
+        let spans = missing(&*disk, &inner.files, inner.retention.removed() + 1);
         for (from, to) in spans.map_err(|error| failed(".", error))? {
             inner.gaps.open(from, to);
         }
@@ -362,7 +362,7 @@ impl Projection {
                 }
                 _ => ControlFlow::Continue(()),
             };
-            let read = reader::place(&*self.disk, name, *len, from)
+            let read = reader::seek(&*self.disk, name, *len, from)
                 .and_then(|at| reader::each_line(&*self.disk, name, (at, *len), take));
             match read {
                 Ok(()) => {}
@@ -434,7 +434,7 @@ impl Projection {
                 }
                 Err(error) => {
                     tracing::error!(%error, "{} of another node can't be written; trying again", projection.series.plural());
-                    inner.gaps.again();
+                    inner.gaps.retry();
                 }
             }
         };

@@ -33,7 +33,7 @@ pub(super) fn last_line(disk: &dyn Disk, file: &str, len: u64) -> io::Result<Opt
 }
 
 /// The offset of a line at most a few lines before the one with this number.
-pub(super) fn place(disk: &dyn Disk, file: &str, len: u64, number: u64) -> io::Result<u64> {
+pub(super) fn seek(disk: &dyn Disk, file: &str, len: u64, number: u64) -> io::Result<u64> {
     let mut low = 0;
     let mut high = len;
     while high.saturating_sub(low) > LINES {
@@ -49,14 +49,14 @@ pub(super) fn place(disk: &dyn Disk, file: &str, len: u64, number: u64) -> io::R
             .split_inclusive(|byte| *byte == b'\n')
             .next();
         match found.and_then(whole_number) {
-            Some(there) if there <= number => low = middle + begin as u64,
+            Some(found) if found <= number => low = middle + begin as u64,
             _ => high = middle,
         }
     }
     Ok(low)
 }
 
-/// Gives the whole lines between two places of a file, each with its end, until one is the last that is wanted. Reads
+/// Calls `take` for each whole line between two offsets, with its newline, until it breaks. Reads
 /// piece by piece, so that a long file needs no more memory than a short one.
 pub(super) fn each_line(
     disk: &dyn Disk,
@@ -93,7 +93,7 @@ pub(super) fn each_line(
     Ok(())
 }
 
-/// Several lines: what is read where one is looked for.
+/// The read size for finding one line: enough for several.
 const LINES: u64 = 16 << 10;
 /// The read size for scanning many lines.
 pub(super) const PIECE: usize = 128 << 10;

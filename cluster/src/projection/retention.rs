@@ -16,7 +16,7 @@ use super::{File, Inner, Part, Projection, Series};
 pub struct Retention {
     /// A CDR is removed when its call ended this long ago.
     pub age: Option<Duration>,
-    /// The oldest go while all together take more bytes.
+    /// The oldest files are removed while the total size exceeds this.
     pub bytes: Option<u64>,
 }
 
@@ -25,9 +25,9 @@ pub struct Retention {
 pub(super) struct RetentionState {
     /// CDRs up to this number were removed here.
     removed: u64,
-    /// Up to which one that is written down: otherwise they would be asked of others after the next start.
+    /// The value of `removed` that is on disk. Without it, a restarted node would request the removed CDRs from its peers.
     noted: u64,
-    /// Up to which one they have arrived wherever they are delivered to; nothing: they are not delivered.
+    /// Every sink has the CDRs up to this number. `None` if no delivery is awaited.
     delivered: Option<u64>,
     /// The file that an index is being made of.
     indexing: Option<u64>,
@@ -55,19 +55,19 @@ impl Inner {
         series: Series,
         listed: &[FileEntry],
     ) -> io::Result<()> {
-        let is_there = |name: &str| {
+        let exists = |name: &str| {
             listed
                 .binary_search_by(|entry| entry.name.as_str().cmp(name))
                 .is_ok()
         };
         let removed = series.removed_file();
-        if is_there(&removed) {
+        if exists(&removed) {
             let text = disk.read(&removed, 0, 20)?;
             let number = std::str::from_utf8(&text)
                 .ok()
                 .and_then(|text| text.parse().ok());
-            self.old.removed = number.unwrap_or(0);
-            self.old.noted = number.unwrap_or(0);
+            self.retention.removed = number.unwrap_or(0);
+            self.retention.noted = number.unwrap_or(0);
         }
         let newest = self.files.last_key_value().map(|(first, _)| *first);
         for (first, file) in self
@@ -76,7 +76,7 @@ impl Inner {
             .filter(|(first, _)| Some(**first) != newest)
         {
             let name = series.index_file(*first);
-            if is_there(&name) {
+            if exists(&name) {
                 file.index = Index::open(disk, name, file.len)?.map(Arc::new);
             }
         }
@@ -90,7 +90,7 @@ impl Inner {
             .into_iter()
             .next()
             .filter(|part| part.last < u64::MAX)?;
-        (self.gaps.complete_after(self.old.removed) >= part.last).then_some(part)
+        (self.gaps.complete_after(self.retention.removed) >= part.last).then_some(part)
     }
 
     fn bytes(&self) -> u64 {
@@ -108,7 +108,7 @@ impl Projection {
     /// Records that every sink has the CDRs up to this number; later ones are kept regardless of age. Until this is
     /// called, no CDR is retained for delivery.
     pub fn set_delivered(&self, seq: u64) {
-        self.lock().old.delivered = Some(seq);
+        self.lock().retention.delivered = Some(seq);
     }
 
     /// Makes the index of one full file that has none. Blocks while it reads the file. `false`: all have one.
@@ -125,17 +125,17 @@ impl Projection {
             let Some((first, file)) = lacking.map(|(first, file)| (*first, file.clone())) else {
                 return false;
             };
-            if inner.old.indexing.is_some() {
+            if inner.retention.indexing.is_some() {
                 return true;
             }
-            inner.old.indexing = Some(first);
+            inner.retention.indexing = Some(first);
             (first, file)
         };
         let bytes = match index::build(&*self.disk, self.series, &name, len) {
             Ok(bytes) => bytes,
             Err(error) => {
-                tracing::warn!(%error, file = %name, "the index of one {} file can't be made; trying again", self.series);
-                self.lock().old.indexing = None;
+                tracing::warn!(%error, file = %name, "can't build the index of one {} file; trying again", self.series);
+                self.lock().retention.indexing = None;
                 return true;
             }
         };
@@ -148,7 +148,7 @@ impl Projection {
         let done = move |result: io::Result<()>, _: Vec<u8>| {
             let made = result.and_then(|()| Index::open(&*projection.disk, file, len));
             let mut inner = projection.lock();
-            inner.old.indexing = None;
+            inner.retention.indexing = None;
             match made {
                 Ok(index) => {
                     if let Some(file) = inner.files.get_mut(&first) {
@@ -190,10 +190,10 @@ impl Projection {
         let (part, is_due) = {
             let inner = self.lock();
             let part = inner.oldest()?;
-            let is_needed = inner.old.needs(&part, safe);
+            let is_needed = inner.retention.needs(&part, safe);
             let is_large = retention.bytes.is_some_and(|most| inner.bytes() > most);
             // A removal that a restart interrupted is finished now.
-            let was_interrupted = part.last <= inner.old.removed;
+            let was_interrupted = part.last <= inner.retention.removed;
             if is_needed && !was_interrupted {
                 return None;
             }
@@ -204,7 +204,7 @@ impl Projection {
         }
         let mut inner = self.lock();
         inner.files.remove(&part.first);
-        inner.old.removed = inner.old.removed.max(part.last);
+        inner.retention.removed = inner.retention.removed.max(part.last);
         inner.gaps.close(part.last);
         drop(inner);
         self.note_removed();
@@ -223,16 +223,16 @@ impl Projection {
         Some(part.last)
     }
 
-    /// Writes down up to where files were removed, if that is not known yet.
+    /// Writes the number of the last removed line to disk, if it has changed.
     fn note_removed(self: &Arc<Self>) {
-        let RetentionState { removed, noted, .. } = self.lock().old;
+        let RetentionState { removed, noted, .. } = self.lock().retention;
         if removed == noted {
             return;
         }
         let projection = self.clone();
         let done = move |result: io::Result<()>, _: Vec<u8>| {
             if result.is_ok() {
-                projection.lock().old.noted = removed;
+                projection.lock().retention.noted = removed;
             }
         };
         let bytes = removed_text(removed).into_bytes();

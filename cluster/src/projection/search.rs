@@ -333,29 +333,29 @@ impl Projection {
             }
             _ => ControlFlow::Continue(()),
         };
-        let places = match index {
-            Some(index) => index.places(disk, wanted),
+        let offsets = match index {
+            Some(index) => index.offsets(disk, wanted),
             None => self
                 .memory_index
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .places(disk, (name, *len), wanted),
+                .offsets(disk, (name, *len), wanted),
         };
         // An index that can't be read costs time, and nothing else.
-        let places = places.ok().flatten();
+        let offsets = offsets.ok().flatten();
         let begin = match known {
             Some(at) => Ok(at),
             None if from <= part.first => Ok(0),
-            None => reader::place(disk, name, *len, from),
+            None => reader::seek(disk, name, *len, from),
         };
-        let read = begin.and_then(|begin| match places {
-            Some(places) => {
-                let behind = places.partition_point(|at| u64::from(*at) < begin);
+        let read = begin.and_then(|begin| match offsets {
+            Some(offsets) => {
+                let behind = offsets.partition_point(|at| u64::from(*at) < begin);
                 each_at(
                     disk,
                     name,
                     *len,
-                    places.get(behind..).unwrap_or_default(),
+                    offsets.get(behind..).unwrap_or_default(),
                     &mut give,
                 )
             }
@@ -385,18 +385,18 @@ fn each_at(
     disk: &dyn Disk,
     file: &str,
     len: u64,
-    places: &[u32],
+    offsets: &[u32],
     mut give: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
 ) -> io::Result<()> {
     let mut bytes = Vec::new();
     let mut begin = 0;
     // Far apart, little is read for each; close together, much for many.
-    let piece = if places.len() as u64 * NEAR as u64 > len {
+    let piece = if offsets.len() as u64 * NEAR as u64 > len {
         16 * NEAR
     } else {
         NEAR
     };
-    for at in places.iter().map(|at| u64::from(*at)) {
+    for at in offsets.iter().map(|at| u64::from(*at)) {
         let mut size = piece;
         loop {
             let skip = usize::try_from(at - begin).unwrap_or(usize::MAX);

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::exchange::Exchange;
 use super::types::TypeConfig;
 use crate::codec;
-use crate::log::{AS_LOST, perform, read_file};
+use crate::log::{LOST_DISK_ADVICE, perform, read_file};
 use crate::replica::{Install, Replicated};
 use crate::state::SnapshotError;
 
@@ -53,7 +53,7 @@ struct Place {
 
 /// Why the newest snapshot can't be used.
 #[derive(Debug, thiserror::Error)]
-#[error("{file} can't be read: {error}. {}", AS_LOST)]
+#[error("{file} can't be read: {error}. {}", LOST_DISK_ADVICE)]
 pub struct UnusableSnapshot {
     file: String,
     error: io::Error,

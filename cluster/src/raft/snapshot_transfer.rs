@@ -1,5 +1,5 @@
-//! Snapshots on their way to a node that is too far behind: in chunks, going on where the last attempt ended,
-//! installed whole.
+//! The transfer of a snapshot to a node that is too far behind. It is sent in chunks, resumes after a failure, and is
+//! installed once it is complete.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -29,7 +29,7 @@ pub(super) struct SnapshotTransfer {
     len: u64,
 }
 
-/// A part of a snapshot; empty, it only asks how much has come.
+/// A part of a snapshot. An empty one only asks how many bytes were received.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Chunk {
     transfer: SnapshotTransfer,
@@ -37,7 +37,7 @@ pub(super) struct Chunk {
     bytes: Bytes,
 }
 
-/// The snapshot has come whole: it is to be installed.
+/// All chunks were received, and the snapshot is to be installed.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Delivered {
     transfer: SnapshotTransfer,
@@ -70,18 +70,14 @@ pub(super) async fn send(
     };
     let mut at = 0;
     let mut bytes = Bytes::new();
-    // A receiver that finds the whole damaged begins again: once is enough for one attempt.
+    // The receiver starts again if the snapshot is damaged. One attempt allows for one such restart.
     for _ in 0..=2 * (len / CHUNK as u64 + 2) {
-        let Answer::Received(have) = ask(
-            Request::Chunk(Chunk {
-                transfer,
-                at,
-                bytes,
-            }),
-            CHUNK_WITHIN,
-        )
-        .await?
-        else {
+        let chunk = Request::Chunk(Chunk {
+            transfer,
+            at,
+            bytes,
+        });
+        let Answer::Received(have) = ask(chunk, CHUNK_WITHIN).await? else {
             return None;
         };
         exchange.note_snapshot_answer(to);
@@ -123,6 +119,13 @@ struct Incoming {
     have: u64,
 }
 
+impl Incoming {
+    /// Whether it is this transfer, and has received exactly `have` bytes.
+    fn is_at(&self, from: NodeId, transfer: SnapshotTransfer, have: u64) -> bool {
+        self.from == from && self.transfer == transfer && self.have == have
+    }
+}
+
 impl Inbox {
     pub(super) fn new(
         disk: Arc<dyn Disk>,
@@ -137,7 +140,7 @@ impl Inbox {
         }
     }
 
-    /// Takes a chunk; gives how much has come.
+    /// Writes a chunk, and responds with the number of bytes received.
     pub(super) async fn take(&self, from: NodeId, chunk: Chunk) -> Answer {
         let Chunk {
             transfer,
@@ -158,20 +161,20 @@ impl Inbox {
             tracing::warn!(%error, "can't write an incoming snapshot to disk");
             return Answer::Received(at);
         }
-        let mut now = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
-        match now
+        let mut current = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+        match current
             .as_mut()
-            .filter(|now| (now.from, now.transfer, now.have) == (from, transfer, at))
+            .filter(|current| current.is_at(from, transfer, at))
         {
-            Some(now) => {
-                now.have = have;
+            Some(current) => {
+                current.have = have;
                 Answer::Received(have)
             }
             None => Answer::Received(0),
         }
     }
 
-    /// The snapshot is whole: it is installed, unless it makes no sense.
+    /// Installs a complete snapshot. A damaged one is requested again.
     pub(super) async fn install(
         &self,
         from: NodeId,
@@ -196,8 +199,10 @@ impl Inbox {
         }));
         let unpacked = receiver.await.ok()?;
         // Another snapshot may have taken the file.
-        let now = *self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
-        now.filter(|now| (now.from, now.transfer, now.have) == (from, transfer, transfer.len))?;
+        let current = *self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+        if !current.is_some_and(|current| current.is_at(from, transfer, transfer.len)) {
+            return None;
+        }
         let install = match unpacked {
             Ok(install) => install,
             Err(error) => {
@@ -219,8 +224,8 @@ impl Inbox {
 
     /// The progress of a transfer. Any other transfer in progress is discarded.
     fn incoming(&self, from: NodeId, transfer: SnapshotTransfer) -> Incoming {
-        let mut now = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
-        match *now {
+        let mut current = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+        match *current {
             Some(incoming) if (incoming.from, incoming.transfer) == (from, transfer) => incoming,
             _ => {
                 let done = Box::new(|result: io::Result<()>, _| {
@@ -231,7 +236,7 @@ impl Inbox {
                 // The writes that follow wait behind it in their lane.
                 self.disk
                     .submit(Lane::Bulk, DiskOp::Remove { file: FILE.into() }, done);
-                *now.insert(Incoming {
+                *current.insert(Incoming {
                     from,
                     transfer,
                     have: 0,

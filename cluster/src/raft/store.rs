@@ -53,11 +53,10 @@ impl Store {
                 .log
                 .durable()
                 .min(self.log.committed().map_or(0, |at| at.index));
-            while recent.len() > most
-                && recent
-                    .pop_front_if(|entry| entry.index() < needed)
-                    .is_some()
-            {}
+            while recent.len() > most && recent.front().is_some_and(|entry| entry.index() < needed)
+            {
+                recent.pop_front();
+            }
         }
     }
 
@@ -105,7 +104,7 @@ impl RaftLogReader<TypeConfig> for Store {
             (inside.cloned().collect::<Vec<_>>(), from)
         };
         if first < from && end > first {
-            // Behind what memory holds: a restart, or a follower that lags.
+            // These entries are no longer in memory: this node has restarted, or a follower lags.
             let mut older = self.read_back(first, from.min(end) - 1)?;
             older.append(&mut entries);
             entries = older;
@@ -120,12 +119,15 @@ impl RaftLogReader<TypeConfig> for Store {
     ) -> Result<Vec<EntryOf<TypeConfig>>, io::Error> {
         let mut entries = self.try_get_log_entries(start..end).await?;
         let mut weight = 0;
-        let light = |entry: &EntryOf<TypeConfig>| {
-            let first = weight == 0;
+        let mut taken = 0;
+        for entry in &entries {
             weight += weigh(&entry.payload);
-            first || weight <= WEIGHT_MAX
-        };
-        let taken = entries.iter().map(light).take_while(|light| *light).count();
+            // The first entry is always sent, whatever it weighs.
+            if taken > 0 && weight > WEIGHT_MAX {
+                break;
+            }
+            taken += 1;
+        }
         entries.truncate(taken);
         Ok(entries)
     }
@@ -154,7 +156,7 @@ impl RaftLogStorage<TypeConfig> for Store {
         if planted("vote-forgotten") {
             return Ok(());
         }
-        let (done, durable) = waiting();
+        let (done, durable) = completion();
         self.log.save_vote(to_vote(vote), done);
         durable
             .await
@@ -209,7 +211,7 @@ impl RaftLogStorage<TypeConfig> for Store {
                 recent.pop_back();
             }
         }
-        let (done, durable) = waiting();
+        let (done, durable) = completion();
         self.log.truncate(from, done);
         durable
             .await
@@ -226,7 +228,7 @@ impl RaftLogStorage<TypeConfig> for Store {
                 recent.pop_front();
             }
         }
-        let (done, durable) = waiting();
+        let (done, durable) = completion();
         self.log.purge(to_position(&at), done);
         durable
             .await
@@ -234,7 +236,7 @@ impl RaftLogStorage<TypeConfig> for Store {
     }
 }
 
-fn waiting() -> (Done, oneshot::Receiver<io::Result<()>>) {
+fn completion() -> (Done, oneshot::Receiver<io::Result<()>>) {
     let (sender, receiver) = oneshot::channel();
     // The receiver may have been dropped.
     let done: Done = Box::new(move |result| {

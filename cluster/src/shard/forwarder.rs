@@ -35,11 +35,11 @@ struct Wait(Option<(u64, Instant)>);
 impl Wait {
     /// The time for which the next unread message has waited, if there is one.
     fn waited(&mut self, now: Instant, read: u64, written: u64) -> Option<Duration> {
-        self.0 = (read < written).then(|| {
-            self.0
-                .filter(|(before, _)| *before == read)
-                .unwrap_or((read, now))
-        });
+        self.0 = match self.0 {
+            _ if read >= written => None,
+            Some((before, since)) if before == read => Some((before, since)),
+            _ => Some((read, now)),
+        };
         self.0.map(|(_, since)| now.since(since))
     }
 }
@@ -48,11 +48,11 @@ impl Forwarder {
     /// Forwards the messages that are due: one batch in each direction at a time.
     pub(super) fn round(&mut self, now: Instant, main: &MainGroup, member: &Member) {
         let leads = member.outbox.group.leader().0 == Leader::Me;
-        let is_mine = |waited: Duration| {
+        let should_forward = |waited: Duration| {
             if planted("only-the-leader-carries") {
                 return leads;
             }
-            leads || waited >= STEP_IN
+            leads || waited >= FALLBACK_DELAY
         };
         let Some((read, forwarded)) = member.delivered() else {
             return;
@@ -67,7 +67,10 @@ impl Forwarder {
         });
         let is_full = written.saturating_sub(read) >= BATCH_MESSAGES_MAX as u64;
         let is_due = awaited > read || is_full || now >= self.events_due;
-        if self.events.waited(now, read, written).is_some_and(is_mine)
+        if self
+            .events
+            .waited(now, read, written)
+            .is_some_and(should_forward)
             && forwarded <= read
             && is_due
         {
@@ -81,7 +84,7 @@ impl Forwarder {
             let has_orders = self
                 .orders
                 .waited(now, orders_read, post.written())
-                .is_some_and(is_mine);
+                .is_some_and(should_forward);
             ((has_orders || owes_receipt) && self.ordered <= orders_read)
                 .then(|| post.batch(orders_read))
         });
@@ -111,14 +114,17 @@ pub(crate) fn concurrent_batches(replica: Arc<Replica>) -> impl Fn(&Batch) -> us
         Command::Shard(command) => matches!(**command, ShardCommand::Events(..)),
         _ => false,
     };
-    move |batch| match batch.commands.last().is_some_and(is_events) {
-        true => replica.read(|state| state.shards().iter().count()),
-        false => 1,
+    move |batch| {
+        if batch.commands.last().is_some_and(is_events) {
+            replica.read(|state| state.shards().iter().count())
+        } else {
+            1
+        }
     }
 }
 
 /// Well within T1 (RFC 3261 §17.1.1.1): every node knows of a call before its INVITE is repeated.
 const EVENTS_EVERY: Duration = Duration::from_millis(100);
 /// The delay after which a replica other than the leader forwards.
-const STEP_IN: Duration = Duration::from_millis(300);
+const FALLBACK_DELAY: Duration = Duration::from_millis(300);
 const RECEIPT_EVERY: Duration = Duration::from_secs(1);

@@ -33,7 +33,7 @@ impl Listeners {
         }))
     }
 
-    /// All calls go by way of this router.
+    /// Passes the outcomes of all calls through this router.
     pub(super) fn attach(&self, router: &Arc<Mutex<Router>>) {
         self.0.router.get_or_init(|| Arc::downgrade(router));
     }
@@ -44,12 +44,12 @@ impl Listeners {
         }
     }
 
-    /// There may be something to do about shards.
+    /// Wakes the tasks of the shards.
     pub(super) fn wake(&self) {
         self.0.wake.notify_waiters();
     }
 
-    /// Waits for the next such moment from now on.
+    /// Waits for the next [`Listeners::wake`].
     pub(super) fn woken(&self) -> Notified<'_> {
         self.0.wake.notified()
     }

@@ -14,35 +14,32 @@ use super::{ShardCommand, ShardId};
 use crate::command::DrainedUntil;
 use crate::state::{Node, Shard, State, overdue};
 
-/// The next command towards shards as they should be; nothing if they are.
+/// The next command that brings the shards closer to the plan; `None` if they match it.
 pub fn next_step(state: &State, now: ClusterTime) -> Option<ShardCommand> {
     let planner = Planner::new(state, now);
-    let first = |matches: &dyn Fn(ShardId, &Shard) -> bool| {
-        state
-            .shards()
-            .iter()
-            .find(|(id, shard)| matches(*id, shard))
-    };
-    // An empty one that is closing goes with the next command.
-    let close = first(&|id, shard| {
+    let shards = state.shards();
+    // A closing shard that is empty is removed by any further command, so it is closed again.
+    let should_close = |id: ShardId, shard: &Shard| {
         if shard.is_closing {
             shard.is_empty()
         } else {
             planner.is_unfit(id, shard)
         }
-    });
-    close
-        .map(|(id, _)| ShardCommand::Close(id))
-        .or_else(|| planner.found())
-        .or_else(|| {
-            Some(overdue(state, now))
-                .filter(|grants| !grants.is_empty())
-                .map(ShardCommand::Recall)
-        })
-        .or_else(|| {
-            first(&|_, shard| planner.is_unrecoverable(shard))
-                .map(|(id, _)| ShardCommand::WriteOff(id))
-        })
+    };
+    if let Some((id, _)) = shards.iter().find(|(id, shard)| should_close(*id, shard)) {
+        return Some(ShardCommand::Close(id));
+    }
+    if let Some(command) = planner.new_shard() {
+        return Some(command);
+    }
+    let grants = overdue(state, now);
+    if !grants.is_empty() {
+        return Some(ShardCommand::Recall(grants));
+    }
+    let (id, _) = shards
+        .iter()
+        .find(|(_, shard)| planner.is_unrecoverable(shard))?;
+    Some(ShardCommand::WriteOff(id))
 }
 
 struct Planner<'a> {
@@ -50,8 +47,8 @@ struct Planner<'a> {
     now: ClusterTime,
     /// The number of replicas per shard; 0 if there are too few nodes for two shards.
     size: usize,
-    /// The nodes that could keep a new one.
-    able: Vec<NodeId>,
+    /// The nodes that could be replicas of a new shard.
+    eligible: Vec<NodeId>,
     /// With fewer than three zones, one of them has a majority anyhow.
     has_zones: bool,
     /// Whether no node has just arrived: more may follow it, and it may not have reported its zone yet.
@@ -66,20 +63,17 @@ impl<'a> Planner<'a> {
             .map(|wish| usize::from(wish.size))
             .max()
             .filter(|size| wishes.len() >= size * 2);
-        let able = || {
+        let eligible = || {
             state.nodes().filter(|(id, node)| {
                 node.alive && node.drained.is_none() && wishes.contains_key(id)
             })
         };
-        let newest = able()
+        let newest = eligible()
             .map(|(_, node)| node.since)
             .chain(wishes.values().map(|wish| wish.since))
             .max();
-        let mut has_zones = able()
-            .map(|(_, node)| zone(node))
-            .collect::<BTreeSet<_>>()
-            .len()
-            >= 3;
+        let zones: BTreeSet<_> = eligible().map(|(_, node)| zone(node)).collect();
+        let mut has_zones = zones.len() >= 3;
         if planted("shard-in-one-zone") {
             has_zones = false;
         }
@@ -87,7 +81,7 @@ impl<'a> Planner<'a> {
             state,
             now,
             size: size.unwrap_or(0),
-            able: able().map(|(id, _)| id).collect(),
+            eligible: eligible().map(|(id, _)| id).collect(),
             has_zones,
             is_settled: newest.is_none_or(|at| now.since(at) >= SETTLED),
         }
@@ -98,17 +92,17 @@ impl<'a> Planner<'a> {
             if planted("shard-stays-short") {
                 return true;
             }
-            let is_there = |node: &Node| node.alive || self.now.since(node.since) < GONE;
+            let is_present = |node: &Node| node.alive || self.now.since(node.since) < GONE;
             self.state.shards().wishes.contains_key(id)
                 && self.state.node(*id).is_some_and(|node| {
-                    is_there(node) && node.drained != Some(DrainedUntil::Resume)
+                    is_present(node) && node.drained != Some(DrainedUntil::Resume)
                 })
         };
         let is_crowded = || {
             if !self.is_settled {
                 return None;
             }
-            let best = self.pick(*self.able.first()?)?;
+            let best = self.pick(*self.eligible.first()?)?;
             Some(self.crowding(&best) < self.crowding(&shard.replicas))
         };
         shard.replicas.len() != self.size
@@ -126,14 +120,14 @@ impl<'a> Planner<'a> {
     }
 
     /// A shard for a node that has none, with others that have none, or one that is not full.
-    fn found(&self) -> Option<ShardCommand> {
-        let without = self
-            .able
+    fn new_shard(&self) -> Option<ShardCommand> {
+        let unassigned = self
+            .eligible
             .iter()
             .copied()
             .filter(|id| self.is_settled && self.shard_users(*id) == 0);
         let mut replicas =
-            self.pick(without.min_by_key(|id| Reverse(self.waiting_beside(*id)))?)?;
+            self.pick(unassigned.min_by_key(|id| Reverse(self.unassigned_in_zone(*id)))?)?;
         replicas.sort_unstable();
         let users = replicas
             .iter()
@@ -163,16 +157,16 @@ impl<'a> Planner<'a> {
                     self.shard_users(*id),
                     in_region,
                     keeps.count(),
-                    Reverse(self.waiting_beside(*id)),
+                    Reverse(self.unassigned_in_zone(*id)),
                 )
             };
-            chosen.push(
-                self.able
-                    .iter()
-                    .copied()
-                    .filter(|other| !chosen.contains(other))
-                    .min_by_key(rank)?,
-            );
+            let others = self
+                .eligible
+                .iter()
+                .copied()
+                .filter(|other| !chosen.contains(other));
+            let next = others.min_by_key(rank)?;
+            chosen.push(next);
         }
         (self.size > 0).then_some(chosen)
     }
@@ -198,8 +192,8 @@ impl<'a> Planner<'a> {
     }
 
     /// The number of nodes in its zone that have no shard.
-    fn waiting_beside(&self, node: NodeId) -> usize {
-        self.able
+    fn unassigned_in_zone(&self, node: NodeId) -> usize {
+        self.eligible
             .iter()
             .filter(|other| self.neighbours(node, &[**other]) > 0 && self.shard_users(**other) == 0)
             .count()

@@ -35,7 +35,7 @@ pub(super) struct Bindings {
     /// The sum of one digest for each.
     digest: u64,
     /// The bindings that are probed with OPTIONS at each target; derived from `bound`.
-    by_probe_target: OrdMap<SipTarget, OrdSet<Key>>,
+    asked: OrdMap<SipTarget, OrdSet<Key>>,
     /// The expiry of each binding; derived from `bound`.
     ends: OrdSet<(ClusterTime, Key)>,
     /// Their source addresses; derived from `bound`.
@@ -118,7 +118,7 @@ impl Bindings {
 
     /// The bindings that are probed at this target, each with its trunk.
     pub(super) fn at(&self, target: &SipTarget) -> impl Iterator<Item = (&Name, &Arc<Binding>)> {
-        let keys = self.by_probe_target.get(target).into_iter().flatten();
+        let keys = self.asked.get(target).into_iter().flatten();
         keys.filter_map(|key| Some((&key.0.0, self.bound.get(key)?)))
     }
 
@@ -171,10 +171,7 @@ impl Bindings {
                 .map_or(binding.expires, |soonest| soonest.min(binding.expires)),
         );
         if let Some(target) = binding.place.asked_at() {
-            self.by_probe_target
-                .entry(target)
-                .or_default()
-                .insert(key.clone());
+            self.asked.entry(target).or_default().insert(key.clone());
         }
         for at in sources(&binding.place) {
             self.sources.add(at, &key.0.0);
@@ -205,11 +202,11 @@ impl Bindings {
             return;
         };
         let is_last = self
-            .by_probe_target
+            .asked
             .get_mut(&target)
             .is_some_and(|keys| keys.remove(key).is_some() && keys.is_empty());
         if is_last {
-            self.by_probe_target.remove(&target);
+            self.asked.remove(&target);
         }
     }
 

@@ -51,7 +51,7 @@ fn put(cluster: &mut TestCluster, register: bool) {
 }
 
 /// The homes of both accounts, and their holders.
-fn seats(cluster: &TestCluster) -> Vec<(HomeId, u64)> {
+fn assigned_homes(cluster: &TestCluster) -> Vec<(HomeId, u64)> {
     let gateway = cluster.state.resources().gateways[&name("carrier")].clone();
     let seats = cluster.state.seats(&gateway);
     let held = |home: HomeId| (home, cluster.state.home(home).unwrap().holder.unwrap().0);
@@ -62,7 +62,10 @@ fn seats(cluster: &TestCluster) -> Vec<(HomeId, u64)> {
 }
 
 fn nodes(cluster: &TestCluster) -> Vec<u64> {
-    seats(cluster).into_iter().map(|(_, node)| node).collect()
+    assigned_homes(cluster)
+        .into_iter()
+        .map(|(_, node)| node)
+        .collect()
 }
 
 fn update(cluster: &TestCluster, account: u8, home: HomeId, step: RegistrationStep) -> Command {
@@ -94,7 +97,7 @@ fn bound() -> RegistrationStep {
 
 /// Both claimed where they should be, and bound.
 fn settle(cluster: &mut TestCluster) {
-    for ((home, node), account) in seats(cluster).into_iter().zip(1u8..) {
+    for ((home, node), account) in assigned_homes(cluster).into_iter().zip(1u8..) {
         for step in [claim(account, home), bound()] {
             let command = update(cluster, account, home, step);
             assert_eq!(cluster.propose(node, command), Outcome::Done);
@@ -108,7 +111,7 @@ const STALE: Outcome = Outcome::Refused(Refused::Stale);
 fn an_older_version_refuses_outbound_registrations() {
     let mut cluster = TestCluster::new(2);
     put(&mut cluster, true);
-    let (home, node) = seats(&cluster)[0];
+    let (home, node) = assigned_homes(&cluster)[0];
     let command = update(&cluster, 1, home, claim(1, home));
     assert!(!cluster.state.version().enrols());
     assert_eq!(cluster.propose(node, command.clone()), STALE);
@@ -151,7 +154,7 @@ fn a_second_node_takes_one_of_two_and_a_drained_one_gives_its_own() {
     let spread = nodes(&cluster);
     assert_eq!(spread, [1, 2]);
     // The first stays with its claim; the second is claimed still, until its node lets go of it.
-    let (home, node) = seats(&cluster)[1];
+    let (home, node) = assigned_homes(&cluster)[1];
     let takes = update(&cluster, 2, home, claim(2, home));
     assert_eq!(cluster.propose(node, takes.clone()), STALE);
     let (old, _, _) = cluster.home("n1");
@@ -176,7 +179,7 @@ fn a_second_node_takes_one_of_two_and_a_drained_one_gives_its_own() {
 fn a_claim_is_its_nodes_alone_and_ends_with_its_epoch() {
     let mut cluster = test_cluster(3, 0);
     settle(&mut cluster);
-    let (home, node) = seats(&cluster)[0];
+    let (home, node) = assigned_homes(&cluster)[0];
     let other = (1..=3).find(|id| !nodes(&cluster).contains(id)).unwrap();
     let (elsewhere, ..) = cluster.home(&format!("n{other}"));
     for step in [claim(1, elsewhere), bound(), RegistrationStep::Release] {
@@ -186,7 +189,7 @@ fn a_claim_is_its_nodes_alone_and_ends_with_its_epoch() {
     let late = update(&cluster, 1, home, bound());
     cluster.evict(node);
     assert_eq!(cluster.propose(node, late), STALE, "its epoch is over");
-    let (next, taker) = seats(&cluster)[0];
+    let (next, taker) = assigned_homes(&cluster)[0];
     assert_eq!(taker, other);
     let command = update(&cluster, 1, next, bound());
     assert_eq!(cluster.propose(taker, command), STALE, "it was not claimed");
@@ -208,9 +211,9 @@ fn a_home_that_moves_takes_its_registration_along() {
     let (home, ..) = cluster.home("f1");
     let index = nodes(&cluster).iter().position(|node| *node == 1).unwrap();
     let account = u8::try_from(index).unwrap() + 1;
-    assert_eq!(seats(&cluster)[index].0, home);
+    assert_eq!(assigned_homes(&cluster)[index].0, home);
     cluster.evict(1);
-    assert_eq!(seats(&cluster)[index], (home, 2));
+    assert_eq!(assigned_homes(&cluster)[index], (home, 2));
     let command = update(&cluster, account, home, claim(account, home));
     assert_eq!(cluster.propose(2, command), Outcome::Done);
     // The carrier's binding still points there, so no former Contact has to be removed.
@@ -225,7 +228,7 @@ fn a_home_that_moves_takes_its_registration_along() {
 #[test]
 fn a_claim_requires_the_account_and_the_assigned_home() {
     let mut cluster = test_cluster(3, 0);
-    let (home, node) = seats(&cluster)[0];
+    let (home, node) = assigned_homes(&cluster)[0];
     let wrong = RegistrationStep::Claim {
         username: "two".to_owned(),
         contact: "sip:x".to_owned(),
@@ -267,7 +270,7 @@ fn led(route: &str) -> RegistrationStep {
 }
 
 /// Which of our accounts leads to the carrier from a home, and by which Route.
-fn way(state: &State, home: HomeId) -> Option<(&str, &str)> {
+fn route(state: &State, home: HomeId) -> Option<(&str, &str)> {
     let (registration, way) = state.way(
         &name("carrier"),
         &SipTarget::parse("sip:192.0.2.1").unwrap(),
@@ -280,7 +283,7 @@ fn way(state: &State, home: HomeId) -> Option<(&str, &str)> {
 fn calls_use_the_route_of_a_registration_until_it_expires() {
     let mut cluster = test_cluster(2, 0);
     settle(&mut cluster);
-    let [(first, one), (second, two)] = seats(&cluster)[..] else {
+    let [(first, one), (second, two)] = assigned_homes(&cluster)[..] else {
         panic!("two accounts")
     };
     let propose = |cluster: &mut TestCluster, node, account, home, step| {
@@ -291,13 +294,13 @@ fn calls_use_the_route_of_a_registration_until_it_expires() {
     assert_eq!(propose(&mut cluster, one, 1, first, led("r1")), STALE);
     assert!(!cluster.state.version().leads());
     assert_eq!(cluster.propose(1, Command::RaiseVersion(13)), Outcome::Done);
-    assert!(cluster.state.version().leads() && way(&cluster.state, first).is_none());
+    assert!(cluster.state.version().leads() && route(&cluster.state, first).is_none());
     assert_eq!(
         propose(&mut cluster, one, 1, first, led("r1")),
         Outcome::Done
     );
     assert_eq!(
-        way(&cluster.state, second),
+        route(&cluster.state, second),
         Some(("one", "r1")),
         "better than none"
     );
@@ -306,7 +309,7 @@ fn calls_use_the_route_of_a_registration_until_it_expires() {
         Outcome::Done
     );
     assert_eq!(
-        (way(&cluster.state, first), way(&cluster.state, second)),
+        (route(&cluster.state, first), route(&cluster.state, second)),
         (Some(("one", "r1")), Some(("two", "r2")))
     );
     let elsewhere = SipTarget::parse("sip:192.0.2.2").unwrap();
@@ -325,7 +328,7 @@ fn calls_use_the_route_of_a_registration_until_it_expires() {
         .flatten()
         .collect();
     let (_, read) = State::from_snapshot(&bytes).unwrap();
-    assert!(read.is_consistent() && way(&read, first) == way(&cluster.state, first));
+    assert!(read.is_consistent() && route(&read, first) == route(&cluster.state, first));
     assert_eq!(
         (read.digest(), read.full_digest()),
         (cluster.state.digest(), cluster.state.full_digest())
@@ -341,12 +344,12 @@ fn calls_use_the_route_of_a_registration_until_it_expires() {
         propose(&mut cluster, two, 2, second, failed(408)),
         Outcome::Done
     );
-    assert_eq!(way(&cluster.state, second), Some(("two", "r2")));
+    assert_eq!(route(&cluster.state, second), Some(("two", "r2")));
     assert_eq!(
         propose(&mut cluster, two, 2, second, failed(403)),
         Outcome::Done
     );
-    assert_eq!(way(&cluster.state, second), Some(("one", "r1")));
+    assert_eq!(route(&cluster.state, second), Some(("one", "r1")));
 
     // A dead node's successor uses the same route before it has registered, and none after the binding expires.
     assert_eq!(cluster.evict(one), Outcome::Done);
@@ -354,10 +357,10 @@ fn calls_use_the_route_of_a_registration_until_it_expires() {
         propose(&mut cluster, two, 1, second, claim(1, second)),
         Outcome::Done
     );
-    assert_eq!(way(&cluster.state, second), Some(("one", "r1")));
+    assert_eq!(route(&cluster.state, second), Some(("one", "r1")));
     cluster.pass(61_000);
     assert_eq!(cluster.propose(two, Command::Tick), Outcome::Done);
-    assert_eq!(way(&cluster.state, second), None);
+    assert_eq!(route(&cluster.state, second), None);
 }
 
 /// The snapshot of a cluster that registers nowhere is what it was before there were registrations.

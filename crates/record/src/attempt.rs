@@ -108,19 +108,19 @@ impl Challenged {
         (self.answers >> 4) as u32 + 1
     }
 
-    /// The same nonce goes into another INVITE.
+    /// Counts another INVITE with the same nonce.
     pub fn use_again(&mut self) {
         self.answers = self.answers.saturating_add(0x10);
     }
 
-    /// Continues the counters of `had`, an answered challenge whose nonce was reported stale.
-    pub fn after(mut self, had: &Challenged) -> Challenged {
-        let uses = if self.nonce == had.nonce {
-            (had.answers & 0xf0).saturating_add(0x10)
+    /// Continues the counters of `previous`, an answered challenge whose nonce was reported stale.
+    pub fn after(mut self, previous: &Challenged) -> Challenged {
+        let uses = if self.nonce == previous.nonce {
+            (previous.answers & 0xf0).saturating_add(0x10)
         } else {
             0
         };
-        self.answers = uses | (had.answers() + 1);
+        self.answers = uses | (previous.answers() + 1);
         self
     }
 }

@@ -19,12 +19,12 @@ pub struct Flow {
 }
 
 impl Flow {
-    /// Whether this is the flow that a record has for an IVR.
+    /// Whether this is the placeholder that a record has as the flow of an IVR.
     pub fn is_of_application(&self) -> bool {
         self.remote.ip().is_unspecified()
     }
 
-    /// That flow, for a caller with this one. Its port is that of the discard service (RFC 863).
+    /// That placeholder, for a caller with this flow. Its port is that of the discard service (RFC 863).
     pub fn of_application(self) -> Flow {
         let nowhere: IpAddr = if self.local.is_ipv4() {
             Ipv4Addr::UNSPECIFIED.into()
@@ -38,7 +38,7 @@ impl Flow {
         }
     }
 
-    /// As a connection's number: whichever the peer has opened to us from its address.
+    /// A value of `connection`: any connection that the peer has opened to us from its address.
     pub const CAME: u64 = u64::MAX;
 
     /// The remote address of a leg between two calls of the cluster. No packet can come from it.

@@ -131,15 +131,14 @@ pub fn full(text: String, side: Side, answers: &Answers) -> Refusal {
 pub const FULL_RETRY_AFTER_S: u32 = 10;
 
 /// A rate window is full. That of a gateway is not the caller's fault, and must not stop its calls to other carriers.
-fn window(
-    Limited {
+fn window(limited: &Limited) -> Refusal {
+    let Limited {
         kind,
         scope,
         limit,
         egress,
         retry_after_s,
-    }: &Limited,
-) -> Refusal {
+    } = limited;
     let key = kind.word();
     let span = key.trim_start_matches("per_");
     let is_short = matches!(kind, LimitedBy::Second | LimitedBy::Minute);

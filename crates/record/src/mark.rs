@@ -21,7 +21,7 @@ pub struct Mark {
 /// The counter that a mark bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Count {
-    /// Half-rounds of the sequence number of this source, towards the peer.
+    /// Half cycles of the sequence number of this SSRC, towards the peer.
     Sent(u32),
     /// The same, from the peer.
     Heard(u32),
@@ -30,7 +30,7 @@ pub enum Count {
 }
 
 impl Mark {
-    /// Notes it among others of its call.
+    /// Adds it to a call's marks, replacing a lower one of the same counter.
     pub fn note(self, marks: &mut Vec<Mark>) {
         let same = |mark: &Mark| {
             (mark.side, mark.stream, mark.count) == (self.side, self.stream, self.count)
@@ -44,5 +44,5 @@ impl Mark {
     }
 }
 
-/// A peer that changes its source more often has the oldest forgotten.
+/// If a peer changes its SSRC more often than this, the oldest marks are dropped.
 const MARKS_MAX: usize = 64;

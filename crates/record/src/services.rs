@@ -79,11 +79,8 @@ impl ServiceRecord {
 
     /// The tenant whose recorders are those of this party.
     pub fn tenant_of(&self, party: &Name) -> Option<&Name> {
-        self.parties
-            .iter()
-            .find(|(name, _)| name == party)?
-            .1
-            .as_ref()
+        let (_, tenant) = self.parties.iter().find(|(name, _)| name == party)?;
+        tenant.as_ref()
     }
 
     /// The number and the tenant of each file and recorder.
@@ -126,11 +123,9 @@ pub struct RecordedFile {
 impl RecordedFile {
     /// The tenant that it is recorded for.
     pub fn tenant(&self) -> Option<Name> {
-        Some(
-            TenantId::parse(self.name.split('/').nth(1)?)?
-                .name()
-                .clone(),
-        )
+        // The name is `DATE/TENANT/CALL.EXTENSION`; see `recording_name`.
+        let key = self.name.split('/').nth(1)?;
+        Some(TenantId::parse(key)?.name().clone())
     }
 }
 

@@ -113,7 +113,7 @@ impl Rollups {
     /// those of which the `linked` peers have no rollup. Without any peer, all.
     pub(crate) fn give_up_missing(&self, has_peers: bool, linked: &[u64]) {
         let known = if has_peers {
-            self.files.lock().old.removed()
+            self.files.lock().retention.removed()
         } else {
             self.files.durable()
         };

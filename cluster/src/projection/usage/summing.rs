@@ -77,7 +77,7 @@ impl Rollups {
                 }
                 ControlFlow::Continue(())
             };
-            let read = reader::place(&*self.files.disk, name, *len, after + 1)
+            let read = reader::seek(&*self.files.disk, name, *len, after + 1)
                 .and_then(|at| reader::each_line(&*self.files.disk, name, (at, *len), give));
             match read {
                 Ok(()) => {}
