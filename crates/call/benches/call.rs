@@ -5,19 +5,19 @@
 use criterion::{Criterion, criterion_group, criterion_main};
 use trunk::settings::MediaMode;
 
-#[path = "../tests/course/mod.rs"]
-mod course;
 #[path = "../tests/suite/ladder/mod.rs"]
 mod ladder;
+#[path = "../tests/script/mod.rs"]
+mod script;
 
 fn whole_call(criterion: &mut Criterion) {
     for (name, mode) in [
         ("direct", MediaMode::Direct),
         ("anchored", MediaMode::Anchored),
     ] {
-        let course = course::Course::new(mode);
+        let script = script::Script::new(mode);
         criterion.bench_function(&format!("a whole call, {name} media"), |b| {
-            b.iter(|| course.play())
+            b.iter(|| script.play())
         });
     }
 }

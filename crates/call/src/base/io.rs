@@ -103,7 +103,7 @@ pub enum Input {
     Control(Box<Control>),
     /// The answer to `Output::Ask` for an attempt: the body of a 2xx, if there was one.
     Routed(u16, Option<Vec<u8>>),
-    /// The caller waits in a queue, and its turn has come.
+    /// The caller is first in its queue, and a channel is free.
     Turn,
     /// An event of the file or the stream with this number.
     Attachment(u16, AttachmentEvent),

@@ -8,7 +8,7 @@ use trunk::{Name, Party, ServiceUrl, TargetSpec};
 
 use crate::wire::reject::LocalResponse;
 
-/// One order. It is repeated until the call's record shows it, and carried out once.
+/// One order. The API repeats it until the call's record shows it, and the call executes it once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Control {
     /// Identifies it among the call's orders. Of those that differ only in their [`record::Fingerprint`], the first counts.

@@ -116,7 +116,7 @@ impl Call {
                 cx.note_admission(&admit);
                 if cx
                     .source(Side::Ingress, flow)
-                    .names_a_hidden_address(&invite.view())
+                    .has_unreachable_address(&invite.view())
                 {
                     cx.note(CdrEvent::PrivateAddressFromCaller);
                 }

@@ -548,7 +548,7 @@ impl Call {
         dialogs.connect(cx, caller, Some(callee), agreed.delayed);
         media.join(agreed, flow);
         media.note_record_aware(Side::Egress, ok);
-        if cx.source(Side::Egress, flow).names_a_hidden_address(ok) {
+        if cx.source(Side::Egress, flow).has_unreachable_address(ok) {
             cx.note(CdrEvent::PrivateAddressFromCallee);
         }
         record_answer_tag(cx, ok);

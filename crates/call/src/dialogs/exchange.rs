@@ -30,7 +30,7 @@ pub(crate) struct Incoming {
     pub key: u64,
 }
 
-/// A final answer to a request inside a dialog.
+/// A final response to a request inside a dialog.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Reply<'a> {
     pub status: u16,
@@ -153,7 +153,7 @@ pub(crate) struct ReceivedRequest {
     /// Whether the response bypasses the dialog: the dialog rejected the request itself, or the response's effect was
     /// committed before it is sent.
     pub(super) decided: bool,
-    /// The final answer.
+    /// The final response.
     pub(super) last: Option<(u16, Bytes)>,
     /// The Refer-To of a REFER, translated for the other leg.
     pub(super) refer_to: Option<Bytes>,

@@ -16,7 +16,7 @@ use crate::dialogs::exchange::{Kind, ReceivedRequest, Reply, SentRequest};
 use crate::dialogs::failure_response::FailureResponse;
 use crate::wire::address::push_quoted;
 use crate::wire::client_request::push_name;
-use crate::wire::description::{description, finish, takes_parts};
+use crate::wire::description::{accepts_multipart, description, finish};
 use crate::wire::header_filter::{HeaderFilter, allows_header, header_lines};
 use crate::wire::reject::LocalResponse;
 use crate::wire::{header_rules, route};
@@ -37,7 +37,7 @@ impl CallProfile {
         out.into()
     }
 
-    /// A final answer to the caller that makes no dialog.
+    /// A final response to the caller that makes no dialog.
     pub fn final_response(
         &self,
         invite: &Message<'_>,
@@ -152,7 +152,7 @@ impl CallProfile {
         self.push_capabilities(writer.buffer(), Side::Ingress);
         writer.buffer().extend_from_slice(extra);
         self.push_bridged(writer.buffer(), response, Side::Ingress);
-        finish(&mut writer, response, body, takes_parts(request));
+        finish(&mut writer, response, body, accepts_multipart(request));
         self.with_rules(Side::Ingress, out).into()
     }
 
@@ -221,7 +221,7 @@ impl CallProfile {
         self.with_rules(Side::Ingress, out).into()
     }
 
-    /// A provisional answer as the caller wants it.
+    /// The status of a provisional response, after the quirks of the caller.
     fn provisional_status<'r>(
         &self,
         status: u16,

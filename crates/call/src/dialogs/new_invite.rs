@@ -167,11 +167,11 @@ impl<'a> NewInvite<'a> {
     fn user<'u>(
         &'u self,
         setting: Option<&'u str>,
-        place: NumberIn,
+        field: NumberIn,
         number: Option<&'u str>,
     ) -> Option<Cow<'u, str>> {
         let user = match setting {
-            None | Some("{caller}") => self.callee?.outbound.number(place, number?),
+            None | Some("{caller}") => self.callee?.outbound.number(field, number?),
             Some("{account}") => self.account()?.into(),
             Some(fixed) => fixed.into(),
         };

@@ -25,7 +25,7 @@ use crate::media::Media;
 #[derive(Debug, Default)]
 pub(crate) struct Rehoming {
     cause: Cause,
-    /// For each side, until when it is asked again; absent where nothing is left to do.
+    /// For each side, until when its re-INVITE is retried; absent where nothing is left to do.
     until: Sides<Option<Instant>>,
 }
 

@@ -60,7 +60,7 @@ impl Dialogs {
         self.exchanges.pump(cx);
     }
 
-    /// Answers a request without a body.
+    /// Sends a final response without a body.
     pub fn respond_with(&mut self, cx: &mut CallContext, index: usize, status: u16) {
         self.respond(cx, index, &Reply::of(status));
     }

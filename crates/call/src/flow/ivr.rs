@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_is_asked_three_times() {
+    fn a_caller_is_prompted_three_times() {
         let mut ivr = menu("again");
         for _ in 0..2 {
             ivr.handle(IvrEvent::Played);
@@ -479,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_goes_on_at_the_same_step() {
+    fn a_successor_resumes_the_same_step() {
         let mut ivr = menu("fallout");
         ivr.handle(IvrEvent::Played);
         ivr.handle(IvrEvent::Digit('2'));

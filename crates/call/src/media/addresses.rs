@@ -18,7 +18,7 @@ use crate::wire::sdp_lines::c_address;
 #[derive(Debug, Default)]
 pub(super) struct Fallback {
     ports: Vec<u16>,
-    place: MediaInterface,
+    interface: MediaInterface,
     /// Whether the relay and new SDP have them.
     is_in_use: bool,
     /// Until when they are in use although the peer has not accepted them.
@@ -41,8 +41,8 @@ impl Media {
             .filter(|fallback| fallback.is_in_use)
             .zip(profile.context().fallback.as_ref())
         {
-            Some((fallback, own)) => own.media_addresses(fallback.place),
-            None => profile.context().media_addresses(*self.places.of(side)),
+            Some((fallback, own)) => own.media_addresses(fallback.interface),
+            None => profile.context().media_addresses(*self.interfaces.of(side)),
         }
     }
 
@@ -86,9 +86,15 @@ impl Media {
         )
     }
 
-    /// A new leg has a side, along this flow and with this SDP.
-    pub(super) fn place(&mut self, profile: &CallProfile, side: Side, flow: Flow, theirs: &[u8]) {
-        *self.places.of_mut(side) = profile.context().media_interface(flow, c_address(theirs));
+    /// Chooses the interface for the new leg of a side, by its flow and its SDP.
+    pub(super) fn choose_interface(
+        &mut self,
+        profile: &CallProfile,
+        side: Side,
+        flow: Flow,
+        theirs: &[u8],
+    ) {
+        *self.interfaces.of_mut(side) = profile.context().media_interface(flow, c_address(theirs));
         if let Some(fallbacks) = &mut self.fallbacks {
             *fallbacks.of_mut(side) = None;
         }
@@ -100,7 +106,7 @@ impl Media {
         if context.interfaces.len() > 1
             && let Some(offered) = c_address(offer).filter(|address| !address.is_unspecified())
         {
-            *self.places.of_mut(side) = context.with_family(*self.places.of(side), offered);
+            *self.interfaces.of_mut(side) = context.with_family(*self.interfaces.of(side), offered);
         }
     }
 
@@ -146,13 +152,13 @@ impl Media {
             return Some(self.ours(side));
         }
         let own = profile.context().fallback.as_ref()?;
-        let place = own.media_interface(flow, c_address(&self.theirs(side)));
+        let interface = own.media_interface(flow, c_address(&self.theirs(side)));
         let (before, _) = self.addresses(profile, side);
-        if own.media_addresses(place).0.is_ipv4() != before.is_ipv4() {
+        if own.media_addresses(interface).0.is_ipv4() != before.is_ipv4() {
             return None;
         }
         let fallback = self.fallback_mut(side)?;
-        fallback.place = place;
+        fallback.interface = interface;
         fallback.is_in_use = true;
         let offer = self.moved(profile, side);
         self.fallback_mut(side)?.is_in_use = false;

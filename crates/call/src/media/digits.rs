@@ -308,7 +308,9 @@ pub(crate) fn to_convert(
 /// The digit in an INFO, as telephones write it, and for how many milliseconds it was pressed: `Signal=5` and `Duration=160`, or
 /// the digit alone.
 pub(crate) fn digit_in(request: &Message<'_>) -> Option<(char, u16)> {
-    request.method().filter(|method| *method == Method::Info)?;
+    if request.method() != Some(Method::Info) {
+        return None;
+    }
     let body = std::str::from_utf8(request.body()).ok()?;
     let value = |name: &str| {
         body.lines().find_map(|line| {

@@ -45,7 +45,7 @@ pub(crate) struct Media {
     ports: Option<Ports>,
     relay: Relay,
     /// The interface of each side's ports.
-    places: Sides<MediaInterface>,
+    interfaces: Sides<MediaInterface>,
     /// Ports at the node's own address, while or since the home's address was on its way.
     fallbacks: Option<Box<Sides<Option<Fallback>>>>,
     /// The current SDP at both ends of the bridge, from the answer on.
@@ -154,7 +154,7 @@ impl Media {
         let is_emergency = admit.emergency;
         Media {
             ports: admit.ports.clone(),
-            places: Sides {
+            interfaces: Sides {
                 ingress,
                 egress: ingress,
             },
@@ -199,7 +199,7 @@ impl Media {
         let leg = |side| confirm.leg(side);
         let is_in_flow = record.is_in_flow();
         media.asks_offer = confirm.delayed_offer;
-        media.places = Sides::from_fn(|side| {
+        media.interfaces = Sides::from_fn(|side| {
             profile
                 .context()
                 .media_interface(leg(side).flow, c_address(&leg(side).remote_sdp))
@@ -394,13 +394,13 @@ impl Media {
             return work(self);
         };
         let version = self.versions.egress;
-        let place = self.places.egress;
+        let interface = self.interfaces.egress;
         let under_tls = std::mem::take(&mut self.under_tls.egress);
         let is_recoding = std::mem::take(&mut self.is_recoding);
         let result = work(self);
         self.offers = Some(offers);
         self.versions.egress = version;
-        self.places.egress = place;
+        self.interfaces.egress = interface;
         self.under_tls.egress = under_tls;
         self.is_recoding = is_recoding;
         result
@@ -431,7 +431,7 @@ impl Media {
             // The callee has refused another offer of this session (RFC 3264 §8).
             self.versions.egress = earlier.into();
         }
-        self.places.egress = profile.context().media_interface(flow, None);
+        self.interfaces.egress = profile.context().media_interface(flow, None);
         let offer = self.invited();
         self.asks_offer = offer.is_empty();
         self.under_tls.egress = flow.is_confidential();

@@ -19,7 +19,7 @@ use crate::media::{Media, Relay, latch, names};
 use crate::wire::description::description;
 use crate::wire::ports::STREAMS_MAX;
 use crate::wire::sdp_lines::c_address;
-use crate::wire::sdp_lines::lines_of_media;
+use crate::wire::sdp_lines::media_line_count;
 
 impl Media {
     /// Configures the relay for the two ends of a bridge, by their signalling flows. The application has none.
@@ -344,7 +344,7 @@ impl Media {
         let is_initial = message.is_request() && message.to_tag().ok().flatten().is_none();
         let body = description(message)?;
         // Most SDP adds no stream and need not be parsed.
-        if is_initial || lines_of_media(body) <= known {
+        if is_initial || media_line_count(body) <= known {
             return None;
         }
         let session = Session::parse(body).ok()?;
@@ -495,8 +495,8 @@ fn side_config(
 fn is_received_at(profile: &CallProfile, record: &CallRecord, ports: &Ports) -> bool {
     let is_advertised = |leg: &LegState, ports| {
         let context = profile.context();
-        let place = context.media_interface(leg.flow, c_address(&leg.remote_sdp));
-        names(&leg.local_sdp, context.media_addresses(place).1, ports)
+        let interface = context.media_interface(leg.flow, c_address(&leg.remote_sdp));
+        names(&leg.local_sdp, context.media_addresses(interface).1, ports)
     };
     !profile.is_from_another_home(record)
         || matches!(&record.phase, Phase::Answered { confirm, .. }

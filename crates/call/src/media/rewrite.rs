@@ -13,7 +13,7 @@ use crate::media::security::{SdpRole, is_secured_as};
 use crate::media::transcoding::is_listed;
 use crate::wire::allowed::{Allowed, Choice};
 use crate::wire::reject::{self, LocalResponse};
-use crate::wire::sdp_lines::{has_fax, lines_of_media};
+use crate::wire::sdp_lines::{has_fax, media_line_count};
 
 impl Media {
     /// Rewrites the far side's SDP for `to`: our ports, the far side's codecs. An offer is cut to what both parties
@@ -258,10 +258,12 @@ impl Media {
         theirs: &Session<'_>,
         role: SdpRole<'_>,
     ) -> Option<Bytes> {
-        self.ports.as_ref()?;
+        if !self.is_anchored() {
+            return None;
+        }
         match role {
             SdpRole::Answer(offer) => {
-                if theirs.media().len() <= lines_of_media(offer) {
+                if theirs.media().len() <= media_line_count(offer) {
                     return None; // Most answers have no extra lines, which shows without parsing the offer.
                 }
                 let offered = Session::parse(offer).ok()?.media().len();

@@ -204,7 +204,7 @@ impl Media {
             ..Media::default()
         };
         *media.under_tls.of_mut(side) = may_secure;
-        media.place(profile, side, flow, &[]);
+        media.choose_interface(profile, side, flow, &[]);
         media
     }
 
@@ -215,7 +215,7 @@ impl Media {
         (side, flow): (Side, Flow),
         described: Described,
     ) {
-        self.place(profile, side, flow, &described.theirs);
+        self.choose_interface(profile, side, flow, &described.theirs);
         *self.versions.of_mut(side) = o_version(&described.ours);
         *self.origins.of_mut(side) = o_address(&described.ours);
         *self.under_tls.of_mut(side) = flow.is_confidential();

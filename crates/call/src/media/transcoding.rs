@@ -306,7 +306,7 @@ fn answered(
     // Most answers begin with a codec of the offer. That is seen without parsing it.
     let first = answer.codec()?;
     if is_listed(filter, first.name)
-        && static_name(first).is_some_and(|word| lists_payload(offer, word))
+        && static_format(first).is_some_and(|text| lists_payload(offer, text))
     {
         return None;
     }
@@ -334,16 +334,16 @@ fn answered(
 }
 
 /// The payload type of a G.711 or G.722 codec as text, if it is the static one.
-fn static_name(codec: Codec<'_>) -> Option<&'static [u8]> {
-    let words: [(u8, &[u8]); 3] = [(0, b"0"), (8, b"8"), (9, b"9")];
-    words
+fn static_format(codec: Codec<'_>) -> Option<&'static [u8]> {
+    let formats: [(u8, &[u8]); 3] = [(0, b"0"), (8, b"8"), (9, b"9")];
+    formats
         .into_iter()
         .find(|(payload, _)| *payload == codec.payload)
-        .map(|(_, word)| word)
+        .map(|(_, text)| text)
 }
 
 /// Whether the first audio line of an SDP has this format.
-fn lists_payload(body: &[u8], word: &[u8]) -> bool {
+fn lists_payload(body: &[u8], text: &[u8]) -> bool {
     let line = body
         .split(|byte| *byte == b'\n')
         .find(|line| line.starts_with(b"m=audio "))
@@ -351,7 +351,7 @@ fn lists_payload(body: &[u8], word: &[u8]) -> bool {
     line.trim_ascii()
         .split(|byte| *byte == b' ')
         .skip(3)
-        .any(|listed| listed == word)
+        .any(|listed| listed == text)
 }
 
 /// Whether `answer` has only codecs of `offer`, and begins with one that both parties allow.

@@ -8,7 +8,7 @@ use sdp::Origin;
 use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::media::Media;
-use crate::wire::sdp_lines::{o_version, under_version, with_origin_of};
+use crate::wire::sdp_lines::{o_version, with_origin_of, with_version};
 
 /// More SDP versions than any callee sends while it rings.
 const UNKNOWN_VERSIONS: u64 = 64;
@@ -46,7 +46,7 @@ impl Media {
         }
         let last = self.versions.of_mut(to);
         *last = o_version(&before).max(*last).saturating_add(1);
-        under_version(&body, *last)
+        with_version(&body, *last)
     }
 
     /// Returns to the SDP that a side had before an offer which it has refused. Its version rises all the same.
@@ -54,7 +54,7 @@ impl Media {
         let refused = o_version(&self.ours(side));
         let last = self.versions.of_mut(side);
         *last = refused.max(*last).saturating_add(1);
-        let earlier = under_version(earlier, *last);
+        let earlier = with_version(earlier, *last);
         self.sent(side, earlier);
     }
 
@@ -67,7 +67,7 @@ impl Media {
     /// answered call continues from that version.
     pub(super) fn numbered(&self, ours: Bytes) -> Bytes {
         if self.versions.egress > o_version(&ours) {
-            under_version(&ours, self.versions.egress)
+            with_version(&ours, self.versions.egress)
         } else {
             ours
         }
@@ -103,7 +103,7 @@ mod tests {
     fn only_the_version_of_a_description_changes() {
         let body = Bytes::from_static(b"v=0\r\no=- 7 1 IN IP4 192.0.2.1\r\ns=-\r\nt=0 0\r\n");
         let other: &[u8] = b"v=0\r\no=- 7 65 IN IP4 192.0.2.1\r\ns=-\r\nt=0 0\r\n";
-        assert_eq!(under_version(&body, 65), other);
+        assert_eq!(with_version(&body, 65), other);
         assert_eq!((o_version(&body), o_version(other)), (1, 65));
     }
 }

@@ -54,7 +54,7 @@ impl Offer<'_> {
         version: u32,
         offer: Option<&[u8]>,
     ) -> String {
-        let places =
+        let sources =
             Side::BOTH.map(|side| self.media.fork_port(profile, (side, self.stream), flow));
         let address = |at: std::net::SocketAddr| {
             format!(
@@ -63,7 +63,7 @@ impl Offer<'_> {
                 at.ip()
             )
         };
-        let [(_, first), _] = places;
+        let [(_, first), _] = sources;
         // The origin stays when the call moves (RFC 3264 §8).
         let id = profile.id().0 & 0x7FFF_FFFF_FFFF;
         let mut sdp = format!(
@@ -81,7 +81,7 @@ impl Offer<'_> {
             .collect();
         let wanted = offer.map_or([true; 2], received_tracks);
         for (((_, at), is_wanted), (label, track)) in
-            places.into_iter().zip(wanted).zip((1..).zip(Side::BOTH))
+            sources.into_iter().zip(wanted).zip((1..).zip(Side::BOTH))
         {
             let is_paused = self.record.is_paused_for(self.record.tenant_of(&leg.party));
             let direction = if is_wanted && !is_paused {

@@ -237,7 +237,7 @@ fn examine(
     let timers = if assertion.is_none() { settings } else { None };
     check_session(message, timers)?;
     let streams = streams(message, arrival, &plan, context)?;
-    facts.warnings.extend(region::keep_to(
+    facts.warnings.extend(region::enforce(
         context,
         &arrival.party,
         &mut plan,

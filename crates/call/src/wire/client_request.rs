@@ -502,7 +502,7 @@ mod tests {
 
     /// RFC 3261 §11.1: sent to the target itself, from no particular user, listing what we accept.
     #[test]
-    fn an_options_asks_the_target_itself() {
+    fn an_options_is_addressed_to_the_target_itself() {
         let at = |text: &str| text.parse().expect("an address");
         let local = at("192.0.2.9:5060");
         let remote = at("192.0.2.1:5080");

@@ -44,7 +44,7 @@ pub(crate) fn finish(writer: &mut Writer<'_>, like: &Message<'_>, ours: &[u8], p
 }
 
 /// Whether the sender of a request accepts multipart bodies: it lists them in Accept or sends one (RFC 5621 §3.1).
-pub(crate) fn takes_parts(request: &Message<'_>) -> bool {
+pub(crate) fn accepts_multipart(request: &Message<'_>) -> bool {
     let is_multipart = |value: &[u8]| {
         value
             .get(..10)

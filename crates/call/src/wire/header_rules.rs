@@ -42,7 +42,9 @@ fn apply(
     message: &Message<'_>,
     placeholders: Placeholders<'_>,
 ) -> Option<Vec<u8>> {
-    rules.first()?;
+    if rules.is_empty() {
+        return None;
+    }
     let kind = kind(message)?;
     let applies = |rule: &&HeaderRule| {
         rule.direction == direction
@@ -185,8 +187,10 @@ impl<'a> Fields<'a> {
 impl<'a> Line<'a> {
     /// A line of a rule, unless it is empty or larger than `room`.
     fn new(rule: &'a HeaderRule, value: String, room: &mut usize) -> Option<Line<'a>> {
-        let value = Some(value.replace(char::is_control, " ").trim().to_owned())
-            .filter(|value| !value.is_empty())?;
+        let value = value.replace(char::is_control, " ").trim().to_owned();
+        if value.is_empty() {
+            return None;
+        }
         *room = room.checked_sub(rule.header.len() + value.len() + 4)?;
         Some(Line {
             name: Cow::Borrowed(&rule.header),

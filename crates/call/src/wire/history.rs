@@ -18,7 +18,7 @@ pub(crate) struct Entry {
     display: Option<String>,
     /// The host of a forwarder that is no telephone number.
     host: Option<String>,
-    /// Diversion's parameters other than `reason`, each behind its semicolon.
+    /// Diversion's parameters other than `reason`, each with its leading semicolon.
     parameters: String,
     /// Whether the number was written in another form than its canonical one.
     is_converted: bool,
@@ -57,6 +57,7 @@ impl<'a> Sender<'a> {
 /// The forwarders that a message of a party names, oldest first. Diversion counts if it has both fields.
 pub(crate) fn read(message: &Message<'_>, from: Sender<'_>) -> Vec<Entry> {
     let all = |name: Name| {
+        // A field that the sender may not send is not read.
         let limit = if allows_header(from.settings, name.as_str()) {
             READ_MAX
         } else {
@@ -92,12 +93,14 @@ fn entry(address: &NameAddr<'_>, reason: &str, private: bool, from: Sender<'_>) 
     } else {
         UNKNOWN.to_owned()
     };
-    let forward = Some(Forward {
+    if number.is_empty() {
+        return None;
+    }
+    let forward = Forward {
         number,
         reason,
         private,
-    })
-    .filter(|forward| !forward.number.is_empty())?;
+    };
     Some(Entry {
         display,
         host,

@@ -182,51 +182,47 @@ impl Context {
             .interfaces
             .get(index)
             .is_some_and(|interface| interface.is_local(peer(interface)));
-        let place = MediaInterface {
+        let media = MediaInterface {
             interface: u8::try_from(index).unwrap_or(0),
             is_local,
         };
         signalled
             .filter(|address| !address.is_unspecified())
-            .map_or(place, |address| self.with_family(place, address))
+            .map_or(media, |address| self.with_family(media, address))
     }
 
     /// That media address if it has a peer's family; else another that has, of the same `[[interface]]` if possible.
-    pub(crate) fn with_family(&self, place: MediaInterface, peer: IpAddr) -> MediaInterface {
+    pub(crate) fn with_family(&self, media: MediaInterface, peer: IpAddr) -> MediaInterface {
         let name = self
             .interfaces
-            .get(usize::from(place.interface))
+            .get(usize::from(media.interface))
             .map(|interface| &interface.name);
         let fitting = (0..=u8::MAX)
             .zip(&self.interfaces)
             .filter(|(_, interface)| interface.media.is_ipv4() == peer.is_ipv4());
         match fitting.min_by_key(|(index, interface)| {
-            (*index != place.interface, Some(&interface.name) != name)
+            (*index != media.interface, Some(&interface.name) != name)
         }) {
-            Some((interface, fitted)) if interface != place.interface => MediaInterface {
+            Some((interface, fitted)) if interface != media.interface => MediaInterface {
                 interface,
                 is_local: fitted.is_local(peer),
             },
-            _ => place,
+            _ => media,
         }
     }
 
     /// The address that a leg's RTP sockets are bound to, and the one in its SDP.
-    pub(crate) fn media_addresses(&self, place: MediaInterface) -> (IpAddr, IpAddr) {
-        let unspecified = IpAddr::from([0; 4]);
-        self.interfaces.get(usize::from(place.interface)).map_or(
-            (unspecified, unspecified),
-            |interface| {
-                (
-                    interface.media,
-                    if place.is_local {
-                        interface.media
-                    } else {
-                        interface.public_media()
-                    },
-                )
-            },
-        )
+    pub(crate) fn media_addresses(&self, media: MediaInterface) -> (IpAddr, IpAddr) {
+        let Some(interface) = self.interfaces.get(usize::from(media.interface)) else {
+            let unspecified = IpAddr::from([0; 4]);
+            return (unspecified, unspecified);
+        };
+        let advertised = if media.is_local {
+            interface.media
+        } else {
+            interface.public_media()
+        };
+        (interface.media, advertised)
     }
 
     /// Whether the relay has an address of a peer's family.

@@ -78,10 +78,10 @@ impl PeerSource {
     pub fn answer(self, request: &Message<'_>) -> Flow {
         request
             .top_via()
-            .map_or(self.flow, |via| self.answer_to(&via))
+            .map_or(self.flow, |via| self.response_by_via(&via))
     }
 
-    fn answer_to(self, via: &Via<'_>) -> Flow {
+    fn response_by_via(self, via: &Via<'_>) -> Flow {
         let hidden = || {
             via.host_address()
                 .is_some_and(|signalled| self.is_behind_nat(signalled))
@@ -134,13 +134,13 @@ impl PeerSource {
         let source = self.flow.remote.ip().to_canonical();
         match self.nat {
             Nat::Always => true,
-            Nat::Never => Realm::of(signalled) == Realm::Nowhere,
+            Nat::Never => Realm::of(signalled) == Realm::Unspecified,
             Nat::Auto => signalled != source && !Realm::of(source).reaches(Realm::of(signalled)),
         }
     }
 
     /// Whether a message has an address in its Contact or SDP that is unreachable from the network of its source.
-    pub(crate) fn names_a_hidden_address(self, message: &Message<'_>) -> bool {
+    pub(crate) fn has_unreachable_address(self, message: &Message<'_>) -> bool {
         let contact = || message.contact().ok()??.parse_uri().ok()?.socket_address(0);
         let signalled = [
             contact().map(|at| at.ip()),
@@ -154,7 +154,7 @@ impl PeerSource {
         let mut signalled = signalled
             .into_iter()
             .flatten()
-            .filter(|signalled| Realm::of(*signalled) != Realm::Nowhere);
+            .filter(|signalled| Realm::of(*signalled) != Realm::Unspecified);
         !self.flow.is_internal() && signalled.any(|signalled| by_itself.is_behind_nat(signalled))
     }
 
@@ -243,52 +243,52 @@ pub(crate) fn transport_of(uri: &Uri<'_>) -> Option<Transport> {
     if uri.scheme == Scheme::Sips {
         return Some(Transport::Tls); // RFC 3261 §19.1: whatever it runs over, it is under TLS.
     }
-    let word = uri.param(b"transport")?;
+    let parameter = uri.param(b"transport")?;
     let all = [Transport::Udp, Transport::Tcp, Transport::Tls];
     all.into_iter()
-        .find(|transport| word.eq_ignore_ascii_case(transport.word().as_bytes()))
+        .find(|transport| parameter.eq_ignore_ascii_case(transport.word().as_bytes()))
 }
 
 /// Networks that can reach each other only through NAT (RFC 6890).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Realm {
-    World,
+    Public,
     /// One of the private networks, by its first octets.
     Private(u8),
     Loopback,
     /// An address that identifies no host.
-    Nowhere,
+    Unspecified,
 }
 
 impl Realm {
     fn of(address: IpAddr) -> Realm {
         match address {
             IpAddr::V4(v4) => Realm::of_v4(v4),
-            IpAddr::V6(v6) if v6.is_unspecified() || v6.is_multicast() => Realm::Nowhere,
+            IpAddr::V6(v6) if v6.is_unspecified() || v6.is_multicast() => Realm::Unspecified,
             IpAddr::V6(Ipv6Addr::LOCALHOST) => Realm::Loopback,
             IpAddr::V6(v6) if v6.is_unique_local() => Realm::Private(0xFC),
             IpAddr::V6(v6) if v6.is_unicast_link_local() => Realm::Private(0xFE),
-            IpAddr::V6(_) => Realm::World,
+            IpAddr::V6(_) => Realm::Public,
         }
     }
 
     fn of_v4(address: Ipv4Addr) -> Realm {
         match address.octets() {
-            [0, ..] | [224..=255, ..] => Realm::Nowhere,
+            [0, ..] | [224..=255, ..] => Realm::Unspecified,
             [127, ..] => Realm::Loopback,
             [first @ 10, ..] | [first @ 172, 16..32, ..] | [first @ 192, 168, ..] => {
                 Realm::Private(first)
             }
             // Carrier-grade NAT (RFC 6598) and link-local addresses.
             [first @ 100, 64..128, ..] | [first @ 169, 254, ..] => Realm::Private(first),
-            _ => Realm::World,
+            _ => Realm::Public,
         }
     }
 
     /// Whether a peer whose packets come from this realm can have an address in `there`.
     fn reaches(self, there: Realm) -> bool {
-        there != Realm::Nowhere
-            && (self == there || (there == Realm::World && self != Realm::Loopback))
+        there != Realm::Unspecified
+            && (self == there || (there == Realm::Public && self != Realm::Loopback))
     }
 }
 
@@ -319,7 +319,7 @@ pub(crate) fn routes<'a>(settings: Option<&Settings>, target: &'a Target) -> Cow
 }
 
 /// The hop of a ringing callee. The transport is the target's, or the dialog's where DNS chose it (RFC 3263 §4.1).
-pub(crate) fn rings_at(
+pub(crate) fn ringing_hop(
     resources: &Resources,
     dialog: &DialogState,
     target: &Target,
@@ -478,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_whose_connection_is_gone_goes_to_the_port_of_its_via() {
+    fn a_response_without_a_connection_goes_to_the_port_of_its_via() {
         // RFC 3261 §18.2.2.
         assert_eq!(
             dialled("SIP/2.0 200 OK", TO, Transport::Tcp),

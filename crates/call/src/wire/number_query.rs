@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_count_wherever_they_stand_in_the_contact() {
+    fn parameters_are_read_anywhere_in_the_contact() {
         let ported = || {
             Some(Listing::Ported(RoutingNumber::Full(
                 "+12025440000".to_owned(),

@@ -1,4 +1,4 @@
-//! A 3xx: its Contacts, as policy wants to see them (RFC 3261 §8.1.3.4).
+//! Reads the Contacts of a 3xx for the redirect policy (RFC 3261 §8.1.3.4).
 
 use std::str;
 
@@ -23,7 +23,7 @@ fn read(contact: &NameAddr<'_>, is_proxied: bool) -> Option<Offered> {
     // `maddr` overrides the host as the destination (RFC 3261 §19.1.1, RFC 3263 §4).
     let maddr = uri.param(b"maddr").map(decode);
     let destination = str::from_utf8(maddr.as_deref().unwrap_or(uri.host)).ok()?;
-    // A proxy may ignore `maddr`, and must still send the request to the host that is judged.
+    // A proxy may ignore `maddr`, and must still send the request to the host that is checked.
     let host = if is_proxied {
         destination
     } else {
@@ -49,7 +49,7 @@ fn read(contact: &NameAddr<'_>, is_proxied: bool) -> Option<Offered> {
     let mut keeps_maddr = maddr.is_some() && !is_proxied;
     for param in str::from_utf8(uri.params).ok()?.split(';').skip(1) {
         let name = decode(param.split('=').next().unwrap_or_default().as_bytes());
-        // Only the first `maddr` is judged.
+        // Only the first `maddr` is checked.
         let is_dropped = name.eq_ignore_ascii_case(b"maddr") && !std::mem::take(&mut keeps_maddr);
         if !is_dropped && !name.eq_ignore_ascii_case(b"method") {
             text.push(';');
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_request_uri_names_no_other_destination_than_the_judged_one() {
+    fn the_request_uri_names_only_the_checked_destination() {
         let line = "Contact: <sip:1@192.0.2.9;maddr=192.0.2.1;maddr=192.0.2.2>\r\n";
         assert_eq!(contacts(line)[0].uri, "sip:1@192.0.2.9;maddr=192.0.2.1");
         assert_eq!(contacts_through(line, true)[0].uri, "sip:1@192.0.2.1");

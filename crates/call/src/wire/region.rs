@@ -8,7 +8,7 @@ use crate::wire::reject::{self, LocalResponse};
 /// Removes the targets that this home cannot call. Refuses the call if none is left or the caller is outside its
 /// region, but never an emergency call (I-27). A node that does not enforce regions only returns warnings for the
 /// record.
-pub(crate) fn keep_to(
+pub(crate) fn enforce(
     context: &Context,
     caller: &Party,
     plan: &mut Plan,
@@ -24,23 +24,25 @@ pub(crate) fn keep_to(
             .filter_map(|party| context.outside_region(party, is_anchored))
             .collect());
     }
-    let mut why = context.outside_region(caller, is_anchored);
-    if why.is_none() {
-        plan.targets.retain(|target| {
-            // An IVR answers locally; nothing is sent to its trunk.
-            let outside = match target.flow() {
-                Some(_) => None,
-                None => context.outside_region(&target.party, is_anchored),
-            };
-            let stays = outside.is_none();
-            why = why.take().or(outside);
-            stays
-        });
-        if !plan.targets.is_empty() {
-            why = None;
-        }
+    if let Some(why) = context.outside_region(caller, is_anchored) {
+        return Err(reject::outside_region(why));
     }
-    why.map_or(Ok(Vec::new()), |why| Err(reject::outside_region(why)))
+    let mut first_reason = None;
+    plan.targets.retain(|target| {
+        // An IVR answers locally; nothing is sent to its trunk.
+        if target.flow().is_some() {
+            return true;
+        }
+        let Some(why) = context.outside_region(&target.party, is_anchored) else {
+            return true;
+        };
+        first_reason.get_or_insert(why);
+        false
+    });
+    match first_reason {
+        Some(why) if plan.targets.is_empty() => Err(reject::outside_region(why)),
+        _ => Ok(Vec::new()),
+    }
 }
 
 /// The trunks whose regions decide which home serves a new call: the caller, and the owner of the called number. None
@@ -72,6 +74,6 @@ pub fn planned(
     };
     let plan = context.resources.plan_with(caller, called, routing);
     let mut plan = plan.map_err(|reject| reject::policy(&reject))?;
-    keep_to(context, caller, &mut plan, true)?;
+    enforce(context, caller, &mut plan, true)?;
     Ok(plan)
 }

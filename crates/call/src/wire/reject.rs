@@ -120,7 +120,7 @@ pub fn policy(reject: &Reject) -> LocalResponse {
         Reject::Overload { retry_after_s } | Reject::NoQuorum { retry_after_s } => {
             LocalResponse::new(503, text).retry_after((*retry_after_s).clamp(2, 10))
         }
-        // A new kind of refusal without an answer of its own is still a refusal.
+        // A new kind of refusal without a response of its own is still a refusal.
         _ => LocalResponse::new(403, text),
     }
 }
@@ -135,7 +135,7 @@ pub fn limited(limited: &Limited, resources: &Resources, plan: &Plan) -> LocalRe
     limit::refusal(limited, resources, plan).into()
 }
 
-/// The answer to a caller whose last target failed so: `status` is what the attempt counts as.
+/// The response to a caller whose last attempt failed with `status`, or with its equivalent.
 pub fn unreached(status: u16) -> LocalResponse {
     match status {
         408 => LocalResponse::new(408, "no target answered").cause(18),
@@ -148,7 +148,7 @@ pub fn unreached(status: u16) -> LocalResponse {
     }
 }
 
-/// The answer to a caller whose digest was used before (RFC 7616 §3.3: `stale`).
+/// The response to a caller whose digest was used before (RFC 7616 §3.3: `stale`).
 pub fn replayed(challenge: Vec<u8>) -> LocalResponse {
     LocalResponse {
         challenge,
@@ -156,7 +156,7 @@ pub fn replayed(challenge: Vec<u8>) -> LocalResponse {
     }
 }
 
-/// The answer to a caller whose callee asks for credentials that this node has not, or does not take them. Its challenge
+/// The response to a caller whose callee asks for credentials that this node lacks, or rejects them. Its challenge
 /// would make the caller believe that its own password is wrong.
 pub fn challenged(who: &str, has_account: bool) -> LocalResponse {
     let text = if has_account {
@@ -233,15 +233,15 @@ pub fn malformed(text: impl Into<String>) -> LocalResponse {
     LocalResponse::new(400, text)
 }
 
-/// The session timer that the caller wants, or has not, is not served.
+/// The caller's session timer is too short, or is required and missing.
 pub fn session(reject: &dialog::Reject) -> LocalResponse {
-    let mut answer = LocalResponse::new(reject.status(), format!("timers.session: {reject}"));
+    let mut response = LocalResponse::new(reject.status(), format!("timers.session: {reject}"));
     match reject {
-        dialog::Reject::IntervalTooSmall { min_se_s } => answer.min_se_s = Some(*min_se_s),
-        dialog::Reject::TimerRequired => answer.needs_timer = true,
+        dialog::Reject::IntervalTooSmall { min_se_s } => response.min_se_s = Some(*min_se_s),
+        dialog::Reject::TimerRequired => response.needs_timer = true,
         _ => {} // The others carry nothing.
     }
-    answer
+    response
 }
 
 /// The node's budget for G.722 and Opus is used up.
@@ -266,14 +266,14 @@ pub fn no_ports() -> LocalResponse {
         .cause(34)
 }
 
-/// The commit that the caller waits for did not come. `draw` spreads the callers that come again.
+/// The commit that the caller waits for did not come. `draw` spreads the callers' retries.
 pub fn no_quorum(draw: u64) -> LocalResponse {
     // 2 to 10 seconds.
     let retry_after_s = 2 + u32::try_from(draw % 9).unwrap_or_default();
     policy(&Reject::NoQuorum { retry_after_s })
 }
 
-/// The INVITE is larger than what a quorum keeps.
+/// The INVITE is too large to be stored.
 pub fn too_large() -> LocalResponse {
     LocalResponse::new(513, "the INVITE is larger than 8192 bytes")
 }

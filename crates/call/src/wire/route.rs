@@ -32,13 +32,13 @@ pub fn request(message: &Message<'_>) -> Option<CallId> {
 
 /// Whether a request carries the From tag of one of our outgoing INVITEs, which cannot be forged.
 pub fn is_from_a_callee(secret: &Secret, message: &Message<'_>) -> bool {
-    let Some(shown) = message.to_tag().ok().flatten() else {
+    let Some(to_tag) = message.to_tag().ok().flatten() else {
         return false;
     };
-    let Some((call, Side::Egress)) = call_of_tag(shown) else {
+    let Some((call, Side::Egress)) = call_of_tag(to_tag) else {
         return false;
     };
-    (0..ATTEMPTS_KNOWN).any(|attempt| *shown == egress_tag(secret, call, attempt))
+    (0..ATTEMPTS_KNOWN).any(|attempt| *to_tag == egress_tag(secret, call, attempt))
 }
 
 /// The call and the leg of one of our tags.
@@ -68,8 +68,8 @@ pub fn invite_key(secret: &Secret, message: &Message<'_>) -> Option<InviteKey> {
     Some(InviteKey { dialog, branch })
 }
 
-/// A message's key among all of a node's (RFC 3261 §17.1.3, §17.2.3): for answers kept after their call. An ACK is
-/// not its INVITE: an answer to it would be acknowledged, and answered, without end.
+/// A message's key among all of a node's (RFC 3261 §17.1.3, §17.2.3): for responses that are cached after their call.
+/// An ACK has another key than its INVITE: a response to it would cause another ACK, without end.
 pub fn transaction_key(secret: &Secret, message: &Message<'_>) -> Option<u64> {
     let via = message.top_via().ok()?;
     let (number, method) = message.cseq().ok()?;

@@ -6,29 +6,20 @@ use bytes::Bytes;
 
 /// The version in the `o=` line of our own SDP.
 pub(crate) fn o_version(body: &[u8]) -> u64 {
-    let version = || {
-        std::str::from_utf8(origin(body)?.split(|byte| *byte == b' ').nth(2)?)
-            .ok()?
-            .parse()
-            .ok()
-    };
-    version().unwrap_or(0)
+    let field = origin(body).and_then(|line| line.split(|byte| *byte == b' ').nth(2));
+    let text = field.and_then(|field| std::str::from_utf8(field).ok());
+    text.and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
 /// Our own SDP with another `o=` version.
-pub(crate) fn under_version(body: &Bytes, version: u64) -> Bytes {
-    let is_third = |(number, _): &(usize, &[u8])| *number == 2;
+pub(crate) fn with_version(body: &Bytes, version: u64) -> Bytes {
     let version = version.to_string();
     let renumbered = |line: &[u8]| {
-        let fields = line.split(|byte| *byte == b' ').enumerate();
-        let fields = fields.map(|field| {
-            if is_third(&field) {
-                version.as_bytes()
-            } else {
-                field.1
-            }
-        });
-        fields.collect::<Vec<_>>().join(&b' ')
+        let mut fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
+        if let Some(field) = fields.get_mut(2) {
+            *field = version.as_bytes();
+        }
+        fields.join(&b' ')
     };
     let lines = body.split(|byte| *byte == b'\n');
     let lines = lines.map(|line| {
@@ -43,11 +34,8 @@ pub(crate) fn under_version(body: &Bytes, version: u64) -> Bytes {
 
 /// The address in the `o=` line of our own SDP.
 pub(crate) fn o_address(body: &[u8]) -> Option<IpAddr> {
-    std::str::from_utf8(origin(body)?.rsplit(|byte| *byte == b' ').next()?)
-        .ok()?
-        .trim_end()
-        .parse()
-        .ok()
+    let field = origin(body)?.rsplit(|byte| *byte == b' ').next()?;
+    parse_address(field)
 }
 
 /// The `o=` line of our own SDP.
@@ -61,11 +49,11 @@ pub(crate) fn c_address(body: &[u8]) -> Option<IpAddr> {
     let line = body
         .split(|byte| *byte == b'\n')
         .find_map(|line| line.strip_prefix(b"c=IN IP"))?;
-    std::str::from_utf8(line.get(2..)?)
-        .ok()?
-        .trim_end()
-        .parse()
-        .ok()
+    parse_address(line.get(2..)?)
+}
+
+fn parse_address(field: &[u8]) -> Option<IpAddr> {
+    std::str::from_utf8(field).ok()?.trim_end().parse().ok()
 }
 
 /// Whether an SDP has a T.38 fax stream.
@@ -75,7 +63,7 @@ pub(crate) fn has_fax(body: &[u8]) -> bool {
 }
 
 /// The number of `m=` lines.
-pub(crate) fn lines_of_media(body: &[u8]) -> usize {
+pub(crate) fn media_line_count(body: &[u8]) -> usize {
     body.split(|byte| *byte == b'\n')
         .filter(|line| line.starts_with(b"m="))
         .count()

@@ -7,8 +7,8 @@ use std::cell::Cell;
 
 use trunk::settings::MediaMode;
 
-#[path = "../course/mod.rs"]
-mod course;
+#[path = "../script/mod.rs"]
+mod script;
 
 struct Counting;
 
@@ -52,9 +52,9 @@ fn measured<T>(work: impl FnOnce() -> T) -> (T, usize, isize) {
 #[test]
 fn a_whole_call_allocates_seldom() {
     for mode in [MediaMode::Direct, MediaMode::Anchored] {
-        let course = course::Course::new(mode);
-        course.play(); // The script's own messages are shared from here on.
-        let (sent, count, held) = measured(|| course.play());
+        let script = script::Script::new(mode);
+        script.play(); // The script's own messages are shared from here on.
+        let (sent, count, held) = measured(|| script.play());
         assert_eq!(sent, 7, "100, INVITE, 180, 200, ACK, BYE, 200");
         println!("{mode:?}: {count} allocations");
         assert!(count <= ALLOCATIONS_MAX, "{mode:?}: {count} allocations");
@@ -65,8 +65,8 @@ fn a_whole_call_allocates_seldom() {
 #[test]
 fn a_call_that_is_up_is_small() {
     for mode in [MediaMode::Direct, MediaMode::Anchored] {
-        let course = course::Course::new(mode);
-        let (call, _, held) = measured(|| Box::new(course.hold()));
+        let script = script::Script::new(mode);
+        let (call, _, held) = measured(|| Box::new(script.hold()));
         println!(
             "{mode:?}: {} bytes inline, {held} in all",
             size_of_val(&*call)

@@ -16,15 +16,19 @@ fn fr38_direct_audio_shows_each_side_the_other_and_carries_nothing() {
     let mut direct = World::with(&invite(OFFER, ""), |trunk, _| {
         trunk.settings.media.mode = MediaMode::Direct
     });
-    let asked = egress_invite(&mut direct);
-    assert!(asked.body().contains("c=IN IP4 192.0.2.1") && asked.body().contains("m=audio 4000"));
+    let callee_invite = egress_invite(&mut direct);
+    assert!(
+        callee_invite.body().contains("c=IN IP4 192.0.2.1")
+            && callee_invite.body().contains("m=audio 4000")
+    );
     assert!(direct.relay.is_empty());
     let mut anchored = World::with(&invite(OFFER, ""), |trunk, _| {
         trunk.settings.media.mode = MediaMode::Anchored
     });
-    let asked = egress_invite(&mut anchored);
+    let callee_invite = egress_invite(&mut anchored);
     assert!(
-        asked.body().contains("c=IN IP4 203.0.113.1") && asked.body().contains("m=audio 20000")
+        callee_invite.body().contains("c=IN IP4 203.0.113.1")
+            && callee_invite.body().contains("m=audio 20000")
     );
     assert!(!anchored.relay.is_empty());
 }
@@ -58,7 +62,7 @@ fn fr25_a_tag_that_is_cut_is_flagged_and_the_call_goes_on() {
 
 #[test]
 fn fr17_a_toll_free_caller_id_without_a_number_to_bill_is_flagged() {
-    let shown = |number: &str, lines: &str, charge_info| {
+    let presented = |number: &str, lines: &str, charge_info| {
         let lines = format!("P-Asserted-Identity: <sip:{number}@192.0.2.1>\r\n{lines}");
         warnings(&lines, |trunk| {
             trunk.caller_ids = vec![number.to_owned(), "+12025550100".to_owned()];
@@ -66,11 +70,14 @@ fn fr17_a_toll_free_caller_id_without_a_number_to_bill_is_flagged() {
         })
     };
     let flagged = ["identity.charge_info: a toll-free caller ID without P-Charge-Info"];
-    assert_eq!(shown("+18335550100", "", true), flagged);
-    assert_eq!(shown("+18335550100", "", false), Vec::<String>::new());
-    assert_eq!(shown("+12025550100", "", true), Vec::<String>::new());
+    assert_eq!(presented("+18335550100", "", true), flagged);
+    assert_eq!(presented("+18335550100", "", false), Vec::<String>::new());
+    assert_eq!(presented("+12025550100", "", true), Vec::<String>::new());
     let billed = "P-Charge-Info: <sip:+12025550100@192.0.2.1>\r\n";
-    assert_eq!(shown("+18335550100", billed, true), Vec::<String>::new());
+    assert_eq!(
+        presented("+18335550100", billed, true),
+        Vec::<String>::new()
+    );
 }
 
 /// Source document 001: "Allows setting alternate billing number from the displayed Caller-ID Number." Twins: a call that names
@@ -97,7 +104,7 @@ fn fr16_p_charge_info_sets_the_billing_number_and_not_the_caller_id() {
             trunk.caller_ids = vec!["+18335550100".to_owned(), "+12025550100".to_owned()];
             trunk.settings.identity.charge_info = true;
         });
-        let (asked, ok) = connected(&mut w);
+        let (callee_invite, ok) = connected(&mut w);
         w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
         w.commit_all();
         let mut cdr = w.cdrs[0].clone();
@@ -115,10 +122,15 @@ fn fr16_p_charge_info_sets_the_billing_number_and_not_the_caller_id() {
             Some(trunk::Money(10_000)),
             "one minute"
         );
-        let shown = [asked.get("From"), asked.get("P-Asserted-Identity")];
+        let presented = [
+            callee_invite.get("From"),
+            callee_invite.get("P-Asserted-Identity"),
+        ];
         assert!(
-            shown.iter().all(|sent| sent.contains("<sip:+18335550100@")),
-            "{shown:?}"
+            presented
+                .iter()
+                .all(|sent| sent.contains("<sip:+18335550100@")),
+            "{presented:?}"
         );
         assert_eq!(cdr.facts.presented.as_deref(), Some("+18335550100"));
         cdr.billing_number().unwrap().to_owned()
@@ -256,7 +268,7 @@ fn fr12_the_caller_id_comes_from_pai_then_rpid_then_from() {
             .map(str::to_owned)
             .to_vec();
     };
-    let shown = |accept: Vec<IdentityHeader>| {
+    let presented = |accept: Vec<IdentityHeader>| {
         let mut w = World::with(&invite(OFFER, extra), |trunk, _| {
             own(trunk);
             trunk.settings.identity.accept = accept.clone();
@@ -268,9 +280,9 @@ fn fr12_the_caller_id_comes_from_pai_then_rpid_then_from() {
         IdentityHeader::Rpid,
         IdentityHeader::From,
     ];
-    assert!(shown(all.clone()).contains("+31201234568"));
-    assert!(shown(all[1..].to_vec()).contains("+31201234569"));
-    assert!(shown(all[2..].to_vec()).contains("+31201234567"));
+    assert!(presented(all.clone()).contains("+31201234568"));
+    assert!(presented(all[1..].to_vec()).contains("+31201234569"));
+    assert!(presented(all[2..].to_vec()).contains("+31201234567"));
 }
 
 #[test]
@@ -319,16 +331,16 @@ fn a_call_over_the_limit_gets_the_status_that_the_limits_owner_set() {
 }
 
 #[test]
-fn a_further_target_that_is_full_answers_as_its_owner_wants_too() {
+fn a_full_failover_target_gives_its_configured_status() {
     let refused = |own: bool| {
         let mut w = World::with(&invite(OFFER, ""), |_, gateway| {
             gateway.settings.answers.concurrent = own.then_some(480);
         });
-        let asked = egress_invite(&mut w);
+        let callee_invite = egress_invite(&mut w);
         w.free = vec![false; 8];
         w.receive(
             CALLEE,
-            &response(&asked, "503 Service Unavailable", "b1", "", ""),
+            &response(&callee_invite, "503 Service Unavailable", "b1", "", ""),
         );
         w.commit_all();
         w.take("ACK");
@@ -384,7 +396,7 @@ fn a_number_is_one_value_for_the_carrier_and_in_the_record() {
 }
 
 #[test]
-fn what_cannot_be_called_is_refused_by_name_and_leaves_a_short_record() {
+fn an_unroutable_call_is_refused_with_a_reason_and_a_short_record() {
     let refused = |user: &str| {
         let uri = format!("sip:{user}203.0.113.1");
         let mut w = World::with(

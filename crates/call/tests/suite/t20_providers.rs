@@ -16,7 +16,7 @@ fn plain(trunk: &mut Trunk) {
 }
 
 /// The INVITE to the second callee, the fallback for the first.
-fn stand_in(w: &mut World) -> Sent {
+fn second_invite(w: &mut World) -> Sent {
     w.expect(SECOND, "INVITE sip:queue@198.51.100.2:5060")
 }
 
@@ -39,7 +39,7 @@ fn fl2_a_call_that_the_service_cannot_take_goes_to_the_queue_unnoticed() {
             w.commit();
             w.expect(CALLEE, "ACK");
         }
-        let second = stand_in(&mut w);
+        let second = second_invite(&mut w);
         assert!(
             second.get("From").contains("+31201234567"),
             "FL3: {}",
@@ -103,7 +103,7 @@ fn fl23_the_record_of_a_hairpin_names_both_legs() {
     let mut w = World::to_desk(&invite(OFFER, ""), |desk| {
         desk.name = trunk::Name::new("pbx").unwrap()
     });
-    let (asked, ok) = connected(&mut w);
+    let (callee_invite, ok) = connected(&mut w);
     w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
     w.commit_all();
     let [cdr] = &w.cdrs[..] else {
@@ -111,7 +111,7 @@ fn fl23_the_record_of_a_hairpin_names_both_legs() {
     };
     assert_eq!(
         (cdr.call_id_a.as_str(), cdr.call_id_b.as_deref()),
-        ("call-a", Some(&*asked.get("Call-ID")))
+        ("call-a", Some(&*callee_invite.get("Call-ID")))
     );
     assert_eq!(cdr.trunk.as_deref(), Some("pbx"));
 }
@@ -169,15 +169,18 @@ fn fl19_fr3_the_user_of_the_request_uri_is_called() {
 #[test]
 fn fr10_kw20_digits_travel_as_telephone_events_and_not_as_info() {
     let mut w = World::with(&invite(OFFER, ""), |trunk, _| plain(trunk));
-    let asked = invited(&mut w);
+    let callee_invite = invited(&mut w);
     assert!(
-        asked
+        callee_invite
             .body()
             .contains("101\r\na=rtpmap:101 telephone-event/8000"),
         "{}",
-        asked.text
+        callee_invite.text
     );
-    w.receive(CALLEE, &response(&asked, "200 OK", "b1", CONTACT, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&callee_invite, "200 OK", "b1", CONTACT, ANSWER),
+    );
     w.commit_all();
     w.expect(CALLEE, "ACK");
     let ok = w.expect(CALLER, "SIP/2.0 200");
@@ -205,14 +208,17 @@ fn fr18_diversions_are_passed_on_and_recorded_in_their_order() {
         ("", vec![]),
     ] {
         let mut w = World::with(&invite(OFFER, lines), |_, _| {});
-        let asked = invited(&mut w);
-        let passed: String = asked
+        let callee_invite = invited(&mut w);
+        let passed: String = callee_invite
             .text
             .split_inclusive("\r\n")
             .filter(|line| line.starts_with("Diversion:"))
             .collect();
         assert_eq!(passed, lines);
-        w.receive(CALLEE, &response(&asked, "486 Busy Here", "b1", "", ""));
+        w.receive(
+            CALLEE,
+            &response(&callee_invite, "486 Busy Here", "b1", "", ""),
+        );
         w.commit_all();
         assert_eq!(w.cdrs[0].facts.diversion, recorded);
     }
@@ -226,9 +232,12 @@ fn fr23_fr24_the_tags_of_caller_and_callee_are_in_the_record() {
             trunk.settings.headers.tag = header.map(str::to_owned);
             gateway.settings.headers.tag = header.map(str::to_owned);
         });
-        let asked = ringing(&mut w);
+        let callee_invite = ringing(&mut w);
         let lines = format!("{CONTACT}X-Tag: agent-9\r\n");
-        w.receive(CALLEE, &response(&asked, "200 OK", "b1", &lines, ANSWER));
+        w.receive(
+            CALLEE,
+            &response(&callee_invite, "200 OK", "b1", &lines, ANSWER),
+        );
         w.commit_all();
         w.expect(CALLEE, "ACK");
         let ok = w.expect(CALLER, "SIP/2.0 200");
@@ -254,8 +263,11 @@ fn fr23_fr24_the_tags_of_caller_and_callee_are_in_the_record() {
 fn fr33_a_method_that_is_not_served_gets_405_inside_of_a_call() {
     let allow = "INVITE, ACK, CANCEL, BYE, OPTIONS";
     let mut w = World::with(&invite(OFFER, ""), |trunk, _| plain(trunk));
-    let asked = invited(&mut w);
-    w.receive(CALLEE, &response(&asked, "180 Ringing", "b1", CONTACT, ""));
+    let callee_invite = invited(&mut w);
+    w.receive(
+        CALLEE,
+        &response(&callee_invite, "180 Ringing", "b1", CONTACT, ""),
+    );
     let early = w.expect(CALLER, "SIP/2.0 180");
     w.commit_all();
     let refuse = |w: &mut World, dialog: &Sent, cseq: &mut u32| {
@@ -288,7 +300,10 @@ fn fr33_a_method_that_is_not_served_gets_405_inside_of_a_call() {
     };
     let mut cseq = 2;
     refuse(&mut w, &early, &mut cseq);
-    w.receive(CALLEE, &response(&asked, "200 OK", "b1", CONTACT, ANSWER));
+    w.receive(
+        CALLEE,
+        &response(&callee_invite, "200 OK", "b1", CONTACT, ANSWER),
+    );
     w.commit_all();
     w.expect(CALLEE, "ACK");
     let ok = w.expect(CALLER, "SIP/2.0 200");
@@ -307,10 +322,16 @@ fn fr34_unknown_option_tags_in_supported_are_ignored() {
                 plain(trunk);
             }
         });
-        let asked = invited(&mut w);
+        let callee_invite = invited(&mut w);
         w.receive(
             CALLEE,
-            &response(&asked, "183 Session Progress", "b1", &reliable, ANSWER),
+            &response(
+                &callee_invite,
+                "183 Session Progress",
+                "b1",
+                &reliable,
+                ANSWER,
+            ),
         );
         w.commit_all();
         w.expect(CALLEE, "PRACK");
@@ -321,26 +342,30 @@ fn fr34_unknown_option_tags_in_supported_are_ignored() {
 /// FR36: a 6xx ends the search, and the Retry-After of a 503 is reported for its host.
 #[test]
 fn fr36_a_6xx_ends_the_search_and_retry_after_is_relayed() {
-    for (status, goes_on) in [
+    for (status, assert_continues) in [
         ("604 Does Not Exist Anywhere", false),
         ("500 Server Internal Error", true),
     ] {
         let mut w = World::with(&invite(OFFER, ""), |_, _| {});
-        let asked = invited(&mut w);
-        w.receive(CALLEE, &response(&asked, status, "b1", "", ""));
+        let callee_invite = invited(&mut w);
+        w.receive(CALLEE, &response(&callee_invite, status, "b1", "", ""));
         w.commit_all();
         w.expect(CALLEE, "ACK");
         w.expect(
-            if goes_on { SECOND } else { CALLER },
-            if goes_on { "INVITE" } else { "SIP/2.0 604" },
+            if assert_continues { SECOND } else { CALLER },
+            if assert_continues {
+                "INVITE"
+            } else {
+                "SIP/2.0 604"
+            },
         );
     }
     for (lines, rests) in [("Retry-After: 30\r\n", true), ("", false)] {
         let mut w = World::with(&invite(OFFER, ""), |_, _| {});
-        let asked = invited(&mut w);
+        let callee_invite = invited(&mut w);
         w.receive(
             CALLEE,
-            &response(&asked, "503 Service Unavailable", "b1", lines, ""),
+            &response(&callee_invite, "503 Service Unavailable", "b1", lines, ""),
         );
         assert_eq!(
             w.events
@@ -377,7 +402,7 @@ fn ex5_call_leg_and_trunk_are_named_to_the_customer_and_keep_their_names() {
     w.commit();
     w.expect(CALLEE, "ACK");
     assert_eq!(
-        observed(&stand_in(&mut w)),
+        observed(&second_invite(&mut w)),
         ["0000010000000001", "0000010000000001-1", "desk"]
     );
 }
@@ -396,11 +421,11 @@ fn fl13_ex13_kw19_codecs_are_offered_in_the_order_of_the_trunk() {
                 desk.settings.media.codecs = codecs.iter().copied().map(str::to_owned).collect();
                 desk.settings.media.mode = mode;
             });
-            let asked = invited(&mut w);
+            let callee_invite = invited(&mut w);
             assert!(
-                asked.body().contains(&format!("{expected}\r\n")),
+                callee_invite.body().contains(&format!("{expected}\r\n")),
                 "{}",
-                asked.text
+                callee_invite.text
             );
         }
     }
@@ -413,8 +438,8 @@ fn ex23_ex24_a_peers_longer_lists_are_tolerated_and_ours_stay_as_they_are() {
                  Allow: INVITE, ACK, CANCEL, OPTIONS, BYE, REFER, SUBSCRIBE, NOTIFY, INFO, PUBLISH, MESSAGE\r\n";
     let ours = |lines: &str| {
         let mut w = World::to_desk(&invite(OFFER, lines), plain);
-        let asked = invited(&mut w);
-        (asked.get("Supported"), asked.get("Allow"))
+        let callee_invite = invited(&mut w);
+        (callee_invite.get("Supported"), callee_invite.get("Allow"))
     };
     assert_eq!(
         ours(lines),
@@ -439,10 +464,10 @@ fn kw32_a_quirk_changes_its_own_trunk_and_no_other() {
         (vec![], "", "SIP/2.0 183 Session Progress"),
     ] {
         let mut w = World::with(&invite(OFFER, ""), |trunk, _| trunk.quirks = quirks.clone());
-        let asked = invited(&mut w);
+        let callee_invite = invited(&mut w);
         w.receive(
             CALLEE,
-            &response(&asked, "183 Session Progress", "b1", CONTACT, body),
+            &response(&callee_invite, "183 Session Progress", "b1", CONTACT, body),
         );
         assert_eq!(w.expect(CALLER, "SIP/2.0 18").start(), expected);
     }
@@ -539,7 +564,7 @@ fn ps16_a_silent_redirect_server_leads_to_the_failover_target() {
     w.after(Duration::from_secs(5));
     w.take("INVITE sip:+31301111111");
     w.commit();
-    stand_in(&mut w);
+    second_invite(&mut w);
     // It redirects after all, and is too late.
     w.receive(
         CALLEE,

@@ -95,7 +95,7 @@ fn a_gateway_that_asks_for_credentials_gets_them_after_they_are_on_record() {
 
 /// RFC 3261 §8.1.3.5, §22.2: the same call goes on, one CSeq higher. §13.2.2.4, §22.1: its ACK has the INVITE's credentials.
 #[test]
-fn an_invite_with_credentials_goes_on_in_the_call_of_the_first() {
+fn an_invite_with_credentials_keeps_the_call_id() {
     let mut w = challenged_world();
     let first = invited(&mut w);
     w.receive(
@@ -193,7 +193,7 @@ fn a_retry_is_the_same_call_and_another_target_another() {
 
 /// The credentials of a request, as RFC 7616 §3.4.1 has them for the nonce and the realm of `CHALLENGE`; gives its `nc`.
 #[track_caller]
-fn proven(request: &Sent, method: &str, nonce: &str) -> String {
+fn authenticated(request: &Sent, method: &str, nonce: &str) -> String {
     let line = request.get("Proxy-Authorization");
     let uri = field(&line, "uri");
     let nc = field(&line, "nc");
@@ -218,7 +218,7 @@ fn proven(request: &Sent, method: &str, nonce: &str) -> String {
 }
 
 /// The call is up, after a challenge of its INVITE.
-fn proven_call(w: &mut World) -> (Sent, Sent) {
+fn authenticated_call(w: &mut World) -> (Sent, Sent) {
     let first = invited(w);
     w.receive(
         CALLEE,
@@ -253,7 +253,7 @@ fn proven_call(w: &mut World) -> (Sent, Sent) {
 fn every_request_of_a_dialog_is_sent_again_with_credentials() {
     for taken_over in [false, true] {
         let mut w = challenged_world();
-        let (invite, ok) = proven_call(&mut w);
+        let (invite, ok) = authenticated_call(&mut w);
         if taken_over {
             w.take_over();
             w.commit_all();
@@ -269,7 +269,7 @@ fn every_request_of_a_dialog_is_sent_again_with_credentials() {
         let held = OFFER.replace("1 1 IN", "1 2 IN") + "a=sendonly\r\n";
         w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &held));
         let hold = w.expect_reinvite(CALLER, CALLEE);
-        let count = proven(&hold, "INVITE", "n1");
+        let count = authenticated(&hold, "INVITE", "n1");
         assert!(count.as_str() > "00000001", "{count}");
         let fresh = CHALLENGE.replace("n1", "n2");
         w.receive(
@@ -278,7 +278,7 @@ fn every_request_of_a_dialog_is_sent_again_with_credentials() {
         );
         w.expect(CALLEE, "ACK");
         let again = w.expect(CALLEE, "INVITE");
-        assert_eq!(proven(&again, "INVITE", "n2"), "00000001");
+        assert_eq!(authenticated(&again, "INVITE", "n2"), "00000001");
         assert_eq!(again.body(), hold.body());
         let answer = ANSWER.replace("1 1 IN", "1 2 IN") + "a=recvonly\r\n";
         w.receive(CALLEE, &response(&again, "200 OK", "", CONTACT, &answer));
@@ -292,7 +292,7 @@ fn every_request_of_a_dialog_is_sent_again_with_credentials() {
         w.receive(CALLER, &from_caller(&ok, "ACK", 2, ""));
         w.receive(CALLER, &from_caller(&ok, "BYE", 3, ""));
         let bye = w.expect(CALLEE, "BYE");
-        assert_eq!(proven(&bye, "BYE", "n2"), "00000002");
+        assert_eq!(authenticated(&bye, "BYE", "n2"), "00000002");
         let stale = CHALLENGE
             .replace("n1", "n2")
             .replace("algorithm", "stale=true, algorithm");
@@ -302,7 +302,7 @@ fn every_request_of_a_dialog_is_sent_again_with_credentials() {
         );
         let again = w.expect(CALLEE, "BYE");
         assert_eq!(
-            proven(&again, "BYE", "n2"),
+            authenticated(&again, "BYE", "n2"),
             "00000003",
             "the very same nonce counts on"
         );
@@ -335,7 +335,7 @@ fn a_bye_that_is_challenged_first_goes_out_again() {
         &response(&bye, "407 Proxy Authentication Required", "", CHALLENGE, ""),
     );
     let again = w.expect(CALLEE, "BYE");
-    assert_eq!(proven(&again, "BYE", "n1"), "00000001");
+    assert_eq!(authenticated(&again, "BYE", "n1"), "00000001");
     // The same again is a wrong password.
     w.receive(
         CALLEE,
@@ -425,7 +425,7 @@ fn a_callees_challenge_is_a_refusal_with_a_reason_for_the_caller() {
 
 /// The same again is a wrong password: no third INVITE. Only a nonce that was too old is answered once more, and again.
 #[test]
-fn a_gateway_that_refuses_the_credentials_is_not_asked_again() {
+fn rejected_credentials_are_not_sent_again() {
     for (stale, answers) in [(false, 1), (true, 5)] {
         let mut w = challenged_world();
         let mut invite = invited(&mut w);

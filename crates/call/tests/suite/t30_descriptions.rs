@@ -53,8 +53,8 @@ fn an_answer_in_an_18x_counts_though_the_200_has_none() {
     ] {
         for dies in [false, true] {
             let mut w = calling(OFFER, lines);
-            let asked = invited(&mut w);
-            let early = progress(&mut w, &asked, how, ANSWER);
+            let invite = invited(&mut w);
+            let early = progress(&mut w, &invite, how, ANSWER);
             assert!(
                 early.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"),
                 "{}",
@@ -67,7 +67,7 @@ fn an_answer_in_an_18x_counts_though_the_200_has_none() {
             if dies {
                 w.take_over();
             }
-            let ok = answered_silently(&mut w, &asked);
+            let ok = answered_silently(&mut w, &invite);
             let expected = if in_the_200 || dies {
                 early.body()
             } else {
@@ -87,8 +87,8 @@ fn an_answer_in_an_18x_counts_though_the_200_has_none() {
 #[test]
 fn a_late_offer_in_a_reliable_18x_is_answered_by_the_callers_prack() {
     let mut w = calling("", "Supported: 100rel\r\n");
-    let asked = invited(&mut w);
-    let offer = response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER);
+    let invite = invited(&mut w);
+    let offer = response(&invite, "183 Session Progress", "b1", RELIABLE, ANSWER);
     w.receive(CALLEE, &offer);
     w.commit_all();
     let early = w.expect(CALLER, "SIP/2.0 183");
@@ -111,7 +111,7 @@ fn a_late_offer_in_a_reliable_18x_is_answered_by_the_callers_prack() {
     );
     w.expect(CALLER, "SIP/2.0 200");
     w.receive(CALLEE, &response(&answer, "200 OK", "", "", ""));
-    let ok = answered_silently(&mut w, &asked);
+    let ok = answered_silently(&mut w, &invite);
     assert_eq!(ok.body(), "");
     assert_eq!(remotes(&w), both_ways("198.51.100.1:6000"));
 }
@@ -120,10 +120,10 @@ fn a_late_offer_in_a_reliable_18x_is_answered_by_the_callers_prack() {
 #[test]
 fn a_late_offer_in_a_reliable_18x_is_answered_here_where_the_caller_has_no_prack() {
     let mut w = calling("", "");
-    let asked = invited(&mut w);
+    let invite = invited(&mut w);
     w.receive(
         CALLEE,
-        &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER),
+        &response(&invite, "183 Session Progress", "b1", RELIABLE, ANSWER),
     );
     w.commit_all();
     assert!(
@@ -132,7 +132,7 @@ fn a_late_offer_in_a_reliable_18x_is_answered_here_where_the_caller_has_no_prack
             .contains("m=audio 20000 RTP/AVP 8\r\n")
     );
     w.expect(CALLER, "SIP/2.0 183");
-    let ok = answered_silently(&mut w, &asked);
+    let ok = answered_silently(&mut w, &invite);
     assert!(
         ok.body().contains("m=audio 10000 RTP/AVP 8 101\r\n"),
         "{}",
@@ -147,7 +147,7 @@ fn a_late_offer_in_a_reliable_18x_is_answered_here_where_the_caller_has_no_prack
 
 /// RFC 3264 §8: changed SDP has a higher version, even after two takeovers.
 #[test]
-fn what_the_callee_got_in_a_prack_keeps_its_version_over_two_takeovers() {
+fn sdp_sent_in_a_prack_keeps_its_version_over_two_takeovers() {
     let mut w = calling("", "Supported: 100rel\r\n");
     let asked = invited(&mut w);
     w.receive(
@@ -198,11 +198,11 @@ fn version(sent: &Sent) -> u64 {
 /// The caller has the callee's answer reliably, and acknowledged it.
 fn ringing_reliably(allow: &str) -> (World, Sent, Sent) {
     let mut w = calling(OFFER, &format!("Supported: 100rel\r\n{allow}"));
-    let asked = invited(&mut w);
-    let early = progress(&mut w, &asked, RELIABLE, ANSWER);
+    let invite = invited(&mut w);
+    let early = progress(&mut w, &invite, RELIABLE, ANSWER);
     w.receive(CALLER, &prack(&early, 2, ""));
     w.expect(CALLER, "SIP/2.0 200");
-    (w, asked, early)
+    (w, invite, early)
 }
 
 /// RFC 3311 §5: UPDATE changes the session while it rings.
@@ -271,13 +271,13 @@ fn an_offer_in_an_early_update_is_answered_here_where_the_far_side_takes_none() 
 fn a_new_offer_in_a_prack_gets_its_answer_in_the_200() {
     for takes_update in [true, false] {
         let mut w = calling(OFFER, "Supported: 100rel\r\n");
-        let asked = invited(&mut w);
+        let invite = invited(&mut w);
         let allow = if takes_update {
             ""
         } else {
             "Allow: INVITE, PRACK\r\n"
         };
-        let early = progress(&mut w, &asked, &format!("{RELIABLE}{allow}"), ANSWER);
+        let early = progress(&mut w, &invite, &format!("{RELIABLE}{allow}"), ANSWER);
         w.receive(CALLER, &prack(&early, 2, &OFFER.replace("4000", "4400")));
         // The callee's answer may come before that of its UPDATE.
         if takes_update {
@@ -291,7 +291,7 @@ fn a_new_offer_in_a_prack_gets_its_answer_in_the_200() {
                 .body()
                 .contains("m=audio 10000 RTP/AVP 8 101\r\n")
         );
-        answered_silently(&mut w, &asked);
+        answered_silently(&mut w, &invite);
         assert_eq!(
             remotes(&w),
             [
@@ -307,8 +307,8 @@ fn a_new_offer_in_a_prack_gets_its_answer_in_the_200() {
 #[test]
 fn a_caller_that_requires_100rel_gets_every_18x_reliably() {
     let mut w = calling(OFFER, "Require: 100rel\r\n");
-    let asked = invited(&mut w);
-    w.receive(CALLEE, &response(&asked, "180 Ringing", "b1", CONTACT, ""));
+    let invite = invited(&mut w);
+    w.receive(CALLEE, &response(&invite, "180 Ringing", "b1", CONTACT, ""));
     w.expect_silence();
     w.commit_all();
     let ringing = w.expect(CALLER, "SIP/2.0 180");
@@ -321,7 +321,7 @@ fn a_caller_that_requires_100rel_gets_every_18x_reliably() {
     );
     w.receive(
         CALLEE,
-        &response(&asked, "183 Session Progress", "b1", CONTACT, ANSWER),
+        &response(&invite, "183 Session Progress", "b1", CONTACT, ANSWER),
     );
     w.commit_all();
     w.expect_silence();
@@ -339,7 +339,7 @@ fn a_caller_that_requires_100rel_gets_every_18x_reliably() {
 
 /// RFC 5621 §3.1: SDP in a multipart body is treated like any other SDP.
 #[test]
-fn a_description_among_other_parts_is_anchored_where_it_stands() {
+fn sdp_in_a_multipart_body_is_anchored_in_place() {
     let parts = |sdp: &str| {
         format!(
             "--edge\r\nContent-Type: application/sdp\r\n\r\n{sdp}\r\n--edge\r\nContent-Type: application/isup\r\n\r\n\
@@ -353,15 +353,26 @@ fn a_description_among_other_parts_is_anchored_where_it_stands() {
         )
     };
     let mut w = World::with(&mixed(invite(&parts(OFFER), "")), |_, _| {});
-    let asked = invited(&mut w);
-    assert_eq!(asked.get("Content-Type"), "multipart/mixed;boundary=edge");
-    assert!(
-        asked.body().contains("c=IN IP4 203.0.113.1\r\n") && asked.body().contains("m=audio 20000")
+    let callee_invite = invited(&mut w);
+    assert_eq!(
+        callee_invite.get("Content-Type"),
+        "multipart/mixed;boundary=edge"
     );
     assert!(
-        asked.body().ends_with("\u{1}\u{2}\r\n--edge--\r\n") && !asked.body().contains("192.0.2.1")
+        callee_invite.body().contains("c=IN IP4 203.0.113.1\r\n")
+            && callee_invite.body().contains("m=audio 20000")
     );
-    let answer = mixed(response(&asked, "200 OK", "b1", CONTACT, &parts(ANSWER)));
+    assert!(
+        callee_invite.body().ends_with("\u{1}\u{2}\r\n--edge--\r\n")
+            && !callee_invite.body().contains("192.0.2.1")
+    );
+    let answer = mixed(response(
+        &callee_invite,
+        "200 OK",
+        "b1",
+        CONTACT,
+        &parts(ANSWER),
+    ));
     w.receive(CALLEE, &answer);
     w.commit_all();
     w.expect(CALLEE, "ACK");
@@ -374,10 +385,16 @@ fn a_description_among_other_parts_is_anchored_where_it_stands() {
     assert_eq!(remotes(&w), both_ways("198.51.100.1:6000"));
     // A peer that neither sent a multipart body nor lists it in Accept gets only the SDP.
     let mut w = calling(OFFER, "");
-    let asked = invited(&mut w);
+    let callee_invite = invited(&mut w);
     w.receive(
         CALLEE,
-        &mixed(response(&asked, "200 OK", "b1", CONTACT, &parts(ANSWER))),
+        &mixed(response(
+            &callee_invite,
+            "200 OK",
+            "b1",
+            CONTACT,
+            &parts(ANSWER),
+        )),
     );
     w.commit_all();
     w.expect(CALLEE, "ACK");
@@ -428,23 +445,26 @@ fn an_unrelayable_stream_is_rejected_alone() {
         let mut w = World::with(&invite(&offer(&more), ""), |trunk, _| {
             trunk.settings.media.codecs = vec!["PCMA".into()];
         });
-        let asked = invited(&mut w);
+        let callee_invite = invited(&mut w);
         assert!(
-            asked
+            callee_invite
                 .body()
                 .contains(&format!("{line}\r\nm=audio 20002 RTP/AVP 8 101\r\n")),
             "{}",
-            asked.text
+            callee_invite.text
         );
         // Some leave out what is refused already.
         for refusal in [format!("{line}\r\n"), String::new()] {
             let mut w = World::with(&invite(&offer(&more), ""), |_, _| {});
-            let asked = invited(&mut w);
+            let callee_invite = invited(&mut w);
             let answer = ANSWER.replace("m=audio 6000", &format!("{refusal}m=audio 6000"));
             if line.contains("18") {
                 continue; // Nobody forbids that codec here.
             }
-            w.receive(CALLEE, &response(&asked, "200 OK", "b1", CONTACT, &answer));
+            w.receive(
+                CALLEE,
+                &response(&callee_invite, "200 OK", "b1", CONTACT, &answer),
+            );
             w.commit_all();
             w.expect(CALLEE, "ACK");
             let ok = w.expect(CALLER, "SIP/2.0 200").body();
@@ -644,7 +664,7 @@ fn an_offer_that_cant_be_understood_is_refused_by_its_line() {
 
 /// The trunk's setting applies in both call directions.
 #[test]
-fn silence_is_reported_as_the_trunk_of_the_call_wants() {
+fn silence_reports_follow_the_trunks_setting() {
     use std::time::Duration;
     for (trunk_s, gateway_s, expected) in [(7, 3, Some(7)), (0, 3, None)] {
         let mut w = World::with(&invite(OFFER, ""), |trunk, gateway| {

@@ -39,15 +39,18 @@ fn up(offer: &str, answer: &str, [caller, callee]: [Dtmf; 2]) -> (World, Sent, S
         trunk.settings.access.methods.push("INFO".into());
         gateway.settings.access.methods.push("INFO".into());
     });
-    let asked = invited(&mut w);
-    w.receive(CALLEE, &response(&asked, "200 OK", "b1", CONTACT, answer));
+    let callee_invite = invited(&mut w);
+    w.receive(
+        CALLEE,
+        &response(&callee_invite, "200 OK", "b1", CONTACT, answer),
+    );
     w.commit_all();
     w.expect(CALLEE, "ACK");
     let ok = w.expect(CALLER, "SIP/2.0 200");
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
     w.commit_all();
     w.expect_silence();
-    (w, asked, ok)
+    (w, callee_invite, ok)
 }
 
 fn converted(w: &World) -> Option<Digits> {
@@ -145,10 +148,10 @@ fn ex27_tone_detection_follows_the_trunks_settings() {
             trunk.settings.media.dtmf_relaxed = is_relaxed;
             gateway.settings.media.dtmf_relaxed = !is_relaxed;
         });
-        let asked = ringing(&mut w);
+        let callee_invite = ringing(&mut w);
         w.receive(
             CALLEE,
-            &response(&asked, "200 OK", "b1", CONTACT, &with_events()),
+            &response(&callee_invite, "200 OK", "b1", CONTACT, &with_events()),
         );
         w.commit_all();
         let ingress = DigitsAs::Tones {
@@ -235,7 +238,7 @@ fn events_take_a_number_that_is_free_and_each_side_keeps_its_own() {
 
 /// The callee's SDP is unchanged, but the caller's offer is new.
 #[test]
-fn a_new_answer_names_what_the_new_offer_has() {
+fn a_new_answer_follows_the_new_offer() {
     let (mut w, _, ok) = up(OFFER, &with_events(), [Dtmf::Rfc4733; 2]);
     for (cseq, offer, has) in [(2, plain(OFFER), false), (3, OFFER.to_owned(), true)] {
         let offer = offer
@@ -276,7 +279,7 @@ fn info(ok: &Sent, cseq: u32, body: &str) -> String {
 }
 
 #[test]
-fn a_digit_by_info_becomes_what_the_far_side_takes() {
+fn a_digit_by_info_is_converted_to_the_far_sides_mode() {
     let (mut w, asked, ok) = up(&plain(OFFER), &with_events(), [Dtmf::Info, Dtmf::Rfc4733]);
     assert!(asked.body().contains(EVENTS), "{}", asked.text);
     assert_eq!(
@@ -302,7 +305,7 @@ fn a_digit_by_info_becomes_what_the_far_side_takes() {
 }
 
 #[test]
-fn a_digit_for_a_side_that_takes_info_is_sent_so_one_after_the_other() {
+fn digits_by_info_are_sent_one_at_a_time() {
     let (mut w, asked, _) = up(OFFER, ANSWER, [Dtmf::Rfc4733, Dtmf::Info]);
     assert!(!asked.body().contains("telephone-event"), "{}", asked.text);
     assert_eq!(

@@ -206,7 +206,7 @@ fn ex29_a_caller_is_played_the_menu_sends_a_digit_and_is_connected() {
 }
 
 #[test]
-fn a_successor_goes_on_with_the_prompt_where_it_was() {
+fn a_successor_resumes_the_prompt_at_its_position() {
     let mut w = menu();
     let ok = answered(&mut w);
     w.after(Duration::from_secs(7));
@@ -402,7 +402,7 @@ fn adopted(w: &mut World) {
 }
 
 #[test]
-fn a_flow_goes_on_in_another_home_once_the_caller_knows_it() {
+fn a_flow_resumes_in_another_home_after_the_reinvite() {
     let mut w = menu();
     answered(&mut w);
     w.after(Duration::from_secs(4));

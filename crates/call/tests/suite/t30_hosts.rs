@@ -122,7 +122,7 @@ fn fr30_a_successor_skips_the_same_hosts_and_keeps_the_ringing_one() {
 
 /// RFC 3261 §17.1.1.3: a host retransmits its refusal until it gets an ACK, even if its name no longer resolves.
 #[test]
-fn a_successor_that_finds_no_host_still_acknowledges_the_refusal_of_the_one_that_was_asked() {
+fn a_successor_that_finds_no_host_still_acknowledges_the_earlier_hosts_refusal() {
     let mut w = world();
     located(&mut w, &[CALLEE]);
     let first = w.expect(CALLEE, "INVITE");

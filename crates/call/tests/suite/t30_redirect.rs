@@ -86,8 +86,8 @@ fn ps22_a_takeover_follows_the_redirect_exactly_once() {
     );
     // The node dies after receiving the 302, before committing it.
     w.take_over_after(0);
-    let asked = w.expect(CALLEE, "INVITE");
-    assert_eq!(asked.text, first.text, "the server knows this request");
+    let invite = w.expect(CALLEE, "INVITE");
+    assert_eq!(invite.text, first.text, "the server knows this request");
     w.receive(
         CALLEE,
         &moved(&first, "<sip:1@198.51.100.9>, <sip:2@198.51.100.8>;q=0.5"),
@@ -141,7 +141,7 @@ fn ps22_a_redirect_that_is_repeated_to_a_successor_is_acknowledged() {
 
 /// RFC 3261 §8.1.3.4: what two servers name is one target. Without the second server it would be called in its turn, too.
 #[test]
-fn ps13_a_contact_that_waits_for_its_turn_is_not_called_twice() {
+fn ps13_a_contact_already_in_the_target_set_is_not_called_twice() {
     for sent_on_again in [true, false] {
         let mut w = World::with(&invite(OFFER, ""), |_, gateway| {
             let redirect = &mut gateway.settings.redirect;
@@ -177,7 +177,7 @@ fn ps13_a_contact_that_waits_for_its_turn_is_not_called_twice() {
 
 /// PS4, threat 11: a trusted name that leads to a denied address is not followed there; its other address is called.
 #[test]
-fn ps4_the_addresses_of_a_trusted_name_are_looked_at_too() {
+fn ps4_the_addresses_of_a_trusted_name_are_checked_too() {
     for (found, called) in [("10.1.2.3:5060", None), (PBX, Some(PBX))] {
         let mut w = world();
         let first = invited(&mut w);
@@ -297,7 +297,7 @@ fn ps15_embedded_header_fields_are_honoured_or_dropped() {
 /// FL3: a call that is handed back shows its caller's number, unless the trunk wants its own shown.
 #[test]
 fn fl3_a_call_that_is_handed_back_shows_the_original_caller_or_the_trunks_own_number() {
-    for (caller_id, shown) in [
+    for (caller_id, presented) in [
         (HandBack::Original, "+31201234567"),
         (HandBack::Own, "+31207777777"),
     ] {
@@ -319,7 +319,7 @@ fn fl3_a_call_that_is_handed_back_shows_the_original_caller_or_the_trunks_own_nu
         w.expect(CALLEE, "ACK");
         let again = w.expect(CALLEE, "INVITE sip:+31302222222@198.51.100.1");
         assert!(
-            again.get("From").contains(&format!("sip:{shown}@")),
+            again.get("From").contains(&format!("sip:{presented}@")),
             "{}",
             again.text
         );

@@ -195,7 +195,7 @@ fn a_caller_that_never_sends_prack_gets_504_and_the_callee_is_cancelled() {
 fn a_bye_of_the_callee_reaches_the_caller_only_after_its_ack() {
     // RFC 3261 §15: "MUST NOT send a BYE on a confirmed dialog until it has received an ACK".
     let mut w = World::new();
-    let (invite, ok) = picked_up(&mut w);
+    let (invite, ok) = unacknowledged(&mut w);
     w.receive(CALLEE, &from_callee(&invite, "b1", "BYE", 1, ""));
     w.expect_silence();
     w.commit_all();
@@ -211,9 +211,9 @@ fn a_bye_of_the_callee_reaches_the_caller_only_after_its_ack() {
 }
 
 #[test]
-fn a_caller_that_hangs_up_before_its_ack_is_not_asked_for_it() {
+fn a_bye_before_the_ack_ends_the_retransmission_of_the_200() {
     let mut w = World::new();
-    let (_, ok) = picked_up(&mut w);
+    let (_, ok) = unacknowledged(&mut w);
     w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
     let bye = w.expect(CALLEE, "BYE");
     w.receive(CALLEE, &response(&bye, "200 OK", "", "", ""));
@@ -501,7 +501,7 @@ fn fr20_a_caller_whose_session_interval_is_too_small_gets_422_at_once() {
 }
 
 #[test]
-fn an_info_is_sent_on_with_what_policy_lets_through_and_so_is_its_answer() {
+fn an_info_and_its_response_are_relayed_through_the_header_filter() {
     // RFC 6086: Info-Package defines the meaning of the body.
     let mut w = World::with(&invite(OFFER, ""), |trunk, gateway| {
         trunk.settings.access.methods.push("INFO".into());
@@ -538,8 +538,11 @@ fn an_answer_that_does_not_fit_the_offer_is_rejected_if_media_is_anchored() {
         let mut w = World::with(&invite(OFFER, ""), |trunk, _| {
             trunk.settings.media.mode = mode
         });
-        let asked = ringing(&mut w);
-        w.receive(CALLEE, &response(&asked, "200 OK", "b1", CONTACT, answer));
+        let callee_invite = ringing(&mut w);
+        w.receive(
+            CALLEE,
+            &response(&callee_invite, "200 OK", "b1", CONTACT, answer),
+        );
         w.expect_silence();
         w.commit_all();
         let status = w.cdrs.first().map(|cdr| cdr.sip_status);

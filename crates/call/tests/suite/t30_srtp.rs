@@ -147,7 +147,7 @@ fn ex11_one_leg_is_secured_and_the_other_in_clear() {
 }
 
 #[test]
-fn what_is_required_and_not_offered_is_refused_and_what_is_off_is_not_taken() {
+fn an_offer_that_contradicts_the_srtp_policy_is_refused() {
     let unusable = SECURED.replace(
         "a=crypto:5 AES_CM_128_HMAC_SHA1_32",
         "a=crypto:5 AES_192_CM_HMAC_SHA1_80",
@@ -174,7 +174,7 @@ fn what_is_required_and_not_offered_is_refused_and_what_is_off_is_not_taken() {
 }
 
 #[test]
-fn keys_do_not_travel_in_clear() {
+fn keys_are_sent_only_over_tls() {
     for (offer, caller, callee, expected) in [
         (OFFER, Srtp::Optional, Srtp::Optional, "SIP/2.0 100"),
         (OFFER, Srtp::Required, Srtp::Optional, "SIP/2.0 488"),
@@ -195,7 +195,7 @@ fn keys_do_not_travel_in_clear() {
 }
 
 #[test]
-fn a_callee_that_takes_no_keys_is_asked_in_clear_where_that_will_do() {
+fn a_callee_that_refuses_optional_srtp_is_offered_plain_rtp() {
     for policy in [Srtp::Optional, Srtp::Required] {
         let mut w = under_tls(OFFER, Srtp::Off, policy);
         let invite = invited(&mut w);
@@ -246,7 +246,7 @@ fn refuse_further_codecs(w: &mut World, keys_min: usize) {
 }
 
 #[test]
-fn an_answer_in_clear_will_do_where_security_is_optional() {
+fn a_plain_rtp_answer_is_accepted_if_srtp_is_optional() {
     let mut w = under_tls(OFFER, Srtp::Off, Srtp::Optional);
     let invite = invited(&mut w);
     answer(&mut w, &invite, ANSWER);

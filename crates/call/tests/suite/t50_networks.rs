@@ -143,7 +143,7 @@ fn a_successor_sends_media_to_the_port_that_was_learned() {
 }
 
 #[test]
-fn an_update_right_behind_the_answer_waits_for_the_commit_and_the_callers_ack() {
+fn an_update_right_after_the_answer_waits_for_the_commit_and_the_callers_ack() {
     let mut w = World::new();
     let invite = ringing(&mut w);
     w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));

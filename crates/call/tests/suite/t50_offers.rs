@@ -8,8 +8,8 @@ const RELIABLE: &str = "Contact: <sip:bo@198.51.100.1:5060>\r\nRequire: 100rel\r
 /// The callee has an INVITE of this caller.
 fn calling(offer: &str, lines: &str) -> (World, Sent) {
     let mut w = World::with(&invite(offer, lines), |_, _| {});
-    let asked = invited(&mut w);
-    (w, asked)
+    let callee_invite = invited(&mut w);
+    (w, callee_invite)
 }
 
 /// The caller makes no offer, and the callee has received its INVITE. Returns the 183 with the callee's offer.
@@ -27,7 +27,7 @@ fn settled(w: &mut World) {
 
 /// The caller's answer reaches the callee in the PRACK of its 183, and the call is answered with two-way audio.
 #[track_caller]
-fn goes_on(w: &mut World, asked: &Sent, early: &Sent) {
+fn assert_continues(w: &mut World, asked: &Sent, early: &Sent) {
     w.receive(CALLER, &prack(early, 2, OFFER));
     w.expect_silence();
     w.commit_all();
@@ -91,7 +91,7 @@ fn a_successor_relays_an_18x_offer_that_was_not_relayed() {
         );
         w.receive(CALLEE, &offer);
         w.expect_silence();
-        goes_on(&mut w, &asked, &early);
+        assert_continues(&mut w, &asked, &early);
         assert_two_way_audio(&w);
     }
 }
@@ -115,7 +115,7 @@ fn an_answer_to_an_18x_of_the_dead_node_is_taken_by_the_successor() {
                 (early.get("RSeq"), early.get("To"))
             );
         }
-        goes_on(&mut w, &asked, &early);
+        assert_continues(&mut w, &asked, &early);
         assert_two_way_audio(&w);
     }
 }

@@ -207,7 +207,7 @@ fn a_successor_ends_an_answer_that_was_not_acknowledged_for_as_long_as_a_caller_
     // RFC 3261 §13.3.1.4. The twin: a second earlier the 200 is repeated.
     let restored_after = |d: Duration| {
         let mut w = World::new();
-        picked_up(&mut w);
+        unacknowledged(&mut w);
         w.now += d;
         w.time = w.time + d;
         w.take_over();

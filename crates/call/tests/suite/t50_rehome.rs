@@ -303,7 +303,7 @@ fn a_peer_that_asks_for_time_gets_it_and_one_that_refuses_is_left_alone() {
 }
 
 #[test]
-fn a_peer_that_knows_the_dialog_no_more_ends_the_call() {
+fn a_peer_that_has_lost_the_dialog_ends_the_call() {
     for status in ["481 Call/Transaction Does Not Exist", "408 Request Timeout"] {
         let mut w = World::new();
         let (_, _, near, far) = adopted(&mut w);
@@ -445,9 +445,9 @@ fn a_held_call_is_moved_as_a_held_one() {
 }
 
 #[test]
-fn a_caller_whose_ack_is_lost_is_asked_by_re_invite() {
+fn a_caller_whose_ack_is_lost_gets_a_reinvite() {
     let mut w = World::new();
-    picked_up(&mut w);
+    unacknowledged(&mut w);
     w.adopt_at(ELSEWHERE);
     // The callee's ACK may have died too.
     assert_eq!(w.expect(CALLEE, "ACK").get("CSeq"), "1 ACK");
@@ -486,7 +486,7 @@ fn a_caller_whose_ack_is_lost_is_asked_by_re_invite() {
 
     // One whose ACK comes is asked at once.
     let mut w = World::new();
-    picked_up(&mut w);
+    unacknowledged(&mut w);
     w.adopt_at(ELSEWHERE);
     w.commit_all();
     w.expect(CALLEE, "ACK");
@@ -500,7 +500,7 @@ fn a_caller_whose_ack_is_lost_is_asked_by_re_invite() {
 fn a_third_home_uses_an_unused_sdp_version() {
     // RFC 3264 §8: the caller received the second home's 200, and then that node died too.
     let mut w = World::new();
-    picked_up(&mut w);
+    unacknowledged(&mut w);
     for (address, version) in [(ELSEWHERE, " 2 IN"), ("203.0.113.3:5060", " 3 IN")] {
         w.adopt_at(address);
         w.commit_all();
@@ -637,7 +637,7 @@ fn a_late_2xx_to_the_lost_home_gets_ack_and_bye() {
 }
 
 #[test]
-fn what_comes_by_the_lost_home_is_answered_with_the_new_one() {
+fn a_request_to_the_lost_home_is_answered_with_the_new_address() {
     let mut w = World::new();
     let (_, ok, near, far) = adopted(&mut w);
     // The caller's own request was in flight: glare, then its turn.
@@ -792,7 +792,7 @@ fn a_home_without_an_address_for_a_peer_ends_the_call_with_a_reason() {
 }
 
 #[test]
-fn a_peer_that_takes_no_connection_is_asked_again_in_a_moment() {
+fn a_reinvite_is_retried_after_a_refused_connection() {
     let mut w = World::new();
     connected(&mut w);
     over(&mut w, |flow| flow.transport = trunk::Transport::Tcp);

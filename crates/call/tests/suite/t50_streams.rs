@@ -32,7 +32,7 @@ fn taken_over(transport: Transport) -> World {
 }
 
 #[test]
-fn a_peer_over_a_stream_is_asked_whether_it_is_still_there() {
+fn a_peer_over_a_stream_is_probed() {
     let mut w = taken_over(Transport::Tcp);
     let near = w.expect(CALLER, "OPTIONS");
     let far = w.expect(CALLEE, "OPTIONS");
@@ -63,7 +63,7 @@ fn a_peer_over_a_stream_is_asked_whether_it_is_still_there() {
 }
 
 #[test]
-fn a_peer_over_udp_is_not_asked_since_it_repeats_its_bye() {
+fn a_peer_over_udp_is_not_probed_since_it_retransmits_its_bye() {
     let mut w = taken_over(Transport::Udp);
     w.after(Duration::from_secs(40));
     w.expect_silence();
@@ -85,7 +85,7 @@ fn a_peer_whose_bye_died_with_the_node_ends_the_call() {
 }
 
 #[test]
-fn a_peer_that_can_not_be_asked_keeps_its_call() {
+fn a_peer_that_cannot_be_probed_keeps_its_call() {
     let mut w = taken_over(Transport::Tcp);
     w.take("OPTIONS");
     w.after(Duration::from_secs(40));
@@ -131,7 +131,7 @@ fn answered_over_tcp(w: &mut World) -> (String, Sent) {
     let addresses = [Transport::Udp, Transport::Tcp]
         .map(|transport| (transport, OURS.parse().unwrap()))
         .to_vec();
-    let (invite, ok) = picked_up(w);
+    let (invite, ok) = unacknowledged(w);
     w.context = Arc::new(Context {
         addresses,
         ..Context::clone(&w.context)

@@ -71,7 +71,11 @@ fn a_cancel_recorded_before_the_death_is_carried_out_after_it() {
 }
 
 fn up(w: &mut World, acked: bool) -> (Sent, Sent) {
-    if acked { connected(w) } else { picked_up(w) }
+    if acked {
+        connected(w)
+    } else {
+        unacknowledged(w)
+    }
 }
 
 #[test]

@@ -57,8 +57,11 @@ fn the_next_callee_of_an_adopted_call_is_described_under_a_higher_version() {
             gateway.settings.delivery.after_progress = AfterProgress::Continue;
         });
         w.free = vec![true, true];
-        let asked = invited(&mut w);
-        assert_eq!(version(&responds(&mut w, &asked, EARLY, "b1", ANSWER)), 1);
+        let callee_invite = invited(&mut w);
+        assert_eq!(
+            version(&responds(&mut w, &callee_invite, EARLY, "b1", ANSWER)),
+            1
+        );
         w.after(Duration::from_millis(700));
         w.adopt_after(recorded, ELSEWHERE);
         w.expect(CALLEE, "CANCEL");
@@ -78,11 +81,11 @@ fn the_next_callee_of_an_adopted_call_is_described_under_a_higher_version() {
 #[test]
 fn the_one_answer_on_record_is_repeated_as_it_was() {
     let mut w = World::new();
-    let asked = ringing(&mut w);
-    let early = responds(&mut w, &asked, EARLY, "b1", ANSWER);
+    let invite = ringing(&mut w);
+    let early = responds(&mut w, &invite, EARLY, "b1", ANSWER);
     w.commit_all();
     dies(&mut w);
-    let ok = responds(&mut w, &asked, "200 OK", "b1", ANSWER);
+    let ok = responds(&mut w, &invite, "200 OK", "b1", ANSWER);
     assert_eq!((version(&ok), ok.body()), (1, early.body()));
 }
 
@@ -90,33 +93,33 @@ fn the_one_answer_on_record_is_repeated_as_it_was() {
 fn another_answer_has_a_higher_version_whether_the_first_is_on_record_or_not() {
     for (recorded, tag) in [(false, "b1"), (true, "b1"), (false, "b2"), (true, "b2")] {
         let mut w = World::new();
-        let asked = invited(&mut w);
-        assert_eq!(version(&responds(&mut w, &asked, EARLY, "b1", ANSWER)), 1);
+        let invite = invited(&mut w);
+        assert_eq!(version(&responds(&mut w, &invite, EARLY, "b1", ANSWER)), 1);
         if recorded {
             w.commit_all();
         }
         dies(&mut w);
         assert_eq!(
-            version(&responds(&mut w, &asked, "200 OK", tag, &other())),
+            version(&responds(&mut w, &invite, "200 OK", tag, &other())),
             301
         );
     }
 }
 
 #[test]
-fn a_second_description_on_record_does_not_pass_for_the_first() {
+fn a_second_committed_description_is_not_mistaken_for_the_first() {
     for (tag, last, codec) in [
         ("b1", other(), 0),
         ("b2", other(), 0),
         ("b1", ANSWER.to_owned(), 8),
     ] {
         let mut w = World::new();
-        let asked = invited(&mut w);
-        responds(&mut w, &asked, EARLY, "b1", ANSWER);
-        assert_eq!(version(&responds(&mut w, &asked, EARLY, tag, &other())), 2);
+        let invite = invited(&mut w);
+        responds(&mut w, &invite, EARLY, "b1", ANSWER);
+        assert_eq!(version(&responds(&mut w, &invite, EARLY, tag, &other())), 2);
         w.commit_all();
         dies(&mut w);
-        let ok = responds(&mut w, &asked, "200 OK", tag, &last);
+        let ok = responds(&mut w, &invite, "200 OK", tag, &last);
         assert_eq!(version(&ok), 301);
         assert!(
             ok.body()
@@ -128,13 +131,16 @@ fn a_second_description_on_record_does_not_pass_for_the_first() {
 }
 
 #[test]
-fn each_successor_goes_on_above_the_one_before() {
+fn each_successor_uses_higher_versions_than_the_last() {
     let mut w = World::new();
-    let asked = ringing(&mut w);
+    let invite = ringing(&mut w);
     dies(&mut w);
-    assert_eq!(version(&responds(&mut w, &asked, EARLY, "b1", ANSWER)), 301);
+    assert_eq!(
+        version(&responds(&mut w, &invite, EARLY, "b1", ANSWER)),
+        301
+    );
     dies(&mut w);
-    let ok = responds(&mut w, &asked, "200 OK", "b1", &other());
+    let ok = responds(&mut w, &invite, "200 OK", "b1", &other());
     assert_eq!(version(&ok), 601);
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
     w.commit_all();

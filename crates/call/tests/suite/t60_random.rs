@@ -1,4 +1,4 @@
-//! Random courses: peers that keep the rules, a network that loses, repeats and reorders, commits that come late,
+//! Random sequences: peers that keep the rules, a network that loses, repeats and reorders, commits that come late,
 //! and successors that know the record alone (docs/internals/invariants.md: I-8 to I-16, I-28, I-41), in the same home or in another.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -347,13 +347,13 @@ impl Sim {
         let key = route::transaction_key(&self.w.context.secret, &message.view());
         let kept = self
             .w
-            .remains
+            .cached_responses
             .iter()
-            .find(|remains| Some(remains.key) == key);
+            .find(|cached_responses| Some(cached_responses.key) == key);
         let in_dialog =
             message.view().to_tag().ok().flatten().is_some() && message.view().is_request();
         let bytes = match kept {
-            Some(remains) => remains.bytes.clone(),
+            Some(cached_responses) => cached_responses.bytes.clone(),
             None if in_dialog && !text.starts_with("ACK") => {
                 let mut out = Vec::new();
                 sip::response_to(
@@ -553,10 +553,12 @@ impl Sim {
     fn caller_acts(&mut self, which: u8) {
         let text = match (self.caller.phase, which % 6) {
             (Phase::Ringing, 0 | 1) => self.caller.cancel(),
-            (Phase::Up, 0) => self.caller.ask("BYE", ""),
-            (Phase::Up, 1 | 2) if self.may_reinvite() => self.caller.ask("INVITE", "changed"),
-            (Phase::Up, 3) => self.caller.ask("UPDATE", ""),
-            (Phase::Up, 4) => self.caller.ask("OPTIONS", ""),
+            (Phase::Up, 0) => self.caller.send_request("BYE", ""),
+            (Phase::Up, 1 | 2) if self.may_reinvite() => {
+                self.caller.send_request("INVITE", "changed")
+            }
+            (Phase::Up, 3) => self.caller.send_request("UPDATE", ""),
+            (Phase::Up, 4) => self.caller.send_request("OPTIONS", ""),
             _ => None,
         };
         self.send_from(CALLER, text);
@@ -580,9 +582,9 @@ impl Sim {
             .get(tag)
             .is_none_or(|fork| !fork.pending.is_empty());
         let text = match which % 5 {
-            0 => callee.ask(tag, "BYE", false),
-            1 | 2 if !busy => callee.ask(tag, "INVITE", true),
-            3 if !busy => callee.ask(tag, "UPDATE", false),
+            0 => callee.send_request(tag, "BYE", false),
+            1 | 2 if !busy => callee.send_request(tag, "INVITE", true),
+            3 if !busy => callee.send_request(tag, "UPDATE", false),
             _ => None,
         };
         let from = callee.address();
@@ -599,7 +601,7 @@ impl Sim {
         };
         let tag = TAGS.into_iter().find(|tag| **tag == winner);
         let from = callee.address();
-        let bye = tag.and_then(|tag| callee.ask(tag, "BYE", false));
+        let bye = tag.and_then(|tag| callee.send_request(tag, "BYE", false));
         let asked = bye.is_some();
         self.send_from(&from, bye);
         asked
@@ -721,7 +723,7 @@ fn first_line(text: &str) -> &str {
 
 /// The destination of a peer's message: a response follows its Via, a request its URI.
 fn destination(text: &str) -> SocketAddr {
-    let words = if text.starts_with("SIP/2.0") {
+    let destination_text = if text.starts_with("SIP/2.0") {
         line_of(text, "Via").split([' ', ';']).nth(2)
     } else {
         first_line(text)
@@ -729,7 +731,9 @@ fn destination(text: &str) -> SocketAddr {
             .nth(1)
             .and_then(|uri| uri.rsplit(['@']).next())
     };
-    let host = words.unwrap_or_default().trim_start_matches("sip:");
+    let host = destination_text
+        .unwrap_or_default()
+        .trim_start_matches("sip:");
     host.parse()
         .or_else(|_| format!("{host}:5060").parse())
         .expect("an address")
@@ -741,7 +745,7 @@ fn line_of<'a>(text: &'a str, name: &str) -> &'a str {
         .unwrap_or_default()
 }
 
-/// Plays a course, lets the call settle, and has the caller or the callee hang up.
+/// Plays a sequence, lets the call settle, and has the caller or the callee hang up.
 fn play(sim: &mut Sim, steps: &[Step]) {
     for step in steps.iter() {
         sim.step(*step);
@@ -750,7 +754,7 @@ fn play(sim: &mut Sim, steps: &[Step]) {
     sim.check_settled();
     if !sim.w.ended && sim.caller.phase == Phase::Up {
         if steps.len().is_multiple_of(2) || !sim.winner_hangs_up() {
-            let bye = sim.caller.ask("BYE", "");
+            let bye = sim.caller.send_request("BYE", "");
             sim.send_from(CALLER, bye);
         }
         sim.settle();
@@ -760,7 +764,7 @@ fn play(sim: &mut Sim, steps: &[Step]) {
 }
 
 /// The number of random runs; `COURSES` overrides it.
-fn courses() -> u32 {
+fn sequences() -> u32 {
     std::env::var("COURSES")
         .ok()
         .and_then(|n| n.parse().ok())
@@ -778,10 +782,10 @@ fn random_events_with_changes_of_home_keep_the_invariants_and_the_call_settles()
     run(31, Sim::connected);
 }
 
-/// Runs courses of these kinds of steps, from such a beginning.
+/// Runs sequences of these kinds of steps, from such a beginning.
 fn run(kinds: u8, begin: fn() -> Sim) {
     let config = Config {
-        cases: courses(),
+        cases: sequences(),
         failure_persistence: None,
         max_shrink_iters: 3000,
         ..Config::default()
@@ -802,7 +806,7 @@ fn run(kinds: u8, begin: fn() -> Sim) {
 }
 
 #[test]
-fn the_courses_reach_every_kind_of_change() {
+fn the_sequences_reach_every_kind_of_change() {
     // Faults must bite: what is never reached is never tested.
     let config = Config {
         failure_persistence: None,
@@ -815,9 +819,9 @@ fn the_courses_reach_every_kind_of_change() {
     let mut takeovers = 0;
     let mut refused_early = 0;
     let mut rehomed = 0;
-    for course in 0..150 {
-        let tree = steps.new_tree(&mut runner).expect("a course");
-        let mut sim = if course % 3 == 0 {
+    for sequence in 0..150 {
+        let tree = steps.new_tree(&mut runner).expect("a sequence");
+        let mut sim = if sequence % 3 == 0 {
             Sim::connected()
         } else {
             Sim::new()
@@ -841,7 +845,7 @@ fn the_courses_reach_every_kind_of_change() {
         "Rehome",
     ];
     for change in all {
-        assert!(seen.contains(change), "no course commits {change}");
+        assert!(seen.contains(change), "no sequence commits {change}");
     }
     assert!(
         rehomed > 10,

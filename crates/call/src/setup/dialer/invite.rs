@@ -21,7 +21,7 @@ use crate::media::transcoding::is_listed;
 use crate::setup::dialer::host_failover::HostFailover;
 use crate::setup::dialer::{Dialer, DialerEvent, screening};
 use crate::wire::context::settings;
-use crate::wire::next_hop::{current_address, rings_at};
+use crate::wire::next_hop::{current_address, ringing_hop};
 use crate::wire::reject;
 
 impl Dialer {
@@ -66,7 +66,7 @@ impl Dialer {
             address,
         });
         // A ringing callee's name may resolve differently by now.
-        if let Some(hop) = fixed.or_else(|| rings_at(cx.resources(), early_dialog?, chosen)) {
+        if let Some(hop) = fixed.or_else(|| ringing_hop(cx.resources(), early_dialog?, chosen)) {
             return self.hosts_known(
                 cx,
                 media,

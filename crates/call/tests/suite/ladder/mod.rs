@@ -92,7 +92,7 @@ pub struct World {
     /// When the relay received the last packet.
     pub last_packet: Option<Instant>,
     /// The cached responses that it left when it ended.
-    pub remains: Vec<call::CachedResponse>,
+    pub cached_responses: Vec<call::CachedResponse>,
     /// The names of the changes that were committed, in order.
     pub committed: Vec<&'static str>,
     /// The relay never reports what it measured.
@@ -273,7 +273,7 @@ impl World {
             endings: 0,
             is_counting: false,
             last_packet: None,
-            remains: Vec::new(),
+            cached_responses: Vec::new(),
             committed: Vec::new(),
             unmeasured: false,
             has_more_ports: true,
@@ -352,10 +352,10 @@ impl World {
                     self.call
                         .handle(self.now, self.wall, Input::LastPacket(self.last_packet))
                 }
-                Output::Ended(remains) => {
+                Output::Ended(cached_responses) => {
                     self.ended = true;
                     self.endings += 1;
-                    self.remains = remains;
+                    self.cached_responses = cached_responses;
                 }
                 Output::Relay(call::RelayChange::Set(index, entry)) => {
                     self.entry = Some(env::RelayEntry::clone(&entry));

@@ -19,7 +19,7 @@ pub fn ringing(w: &mut World) -> Sent {
 }
 
 /// The callee answered, and the caller has not acknowledged. Gives the INVITE and the caller's 200.
-pub fn picked_up(w: &mut World) -> (Sent, Sent) {
+pub fn unacknowledged(w: &mut World) -> (Sent, Sent) {
     let invite = ringing(w);
     w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
     w.commit_all();
@@ -30,7 +30,7 @@ pub fn picked_up(w: &mut World) -> (Sent, Sent) {
 
 /// The call is up. Gives the INVITE and the caller's 200.
 pub fn connected(w: &mut World) -> (Sent, Sent) {
-    let (invite, ok) = picked_up(w);
+    let (invite, ok) = unacknowledged(w);
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
     w.commit_all();
     w.expect_silence();

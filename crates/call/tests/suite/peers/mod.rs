@@ -62,7 +62,7 @@ impl Caller {
 
     /// Receives a message from the call and returns the replies.
     pub fn receive(&mut self, message: &Sent) -> Vec<String> {
-        aim(&mut self.target, message);
+        update_target(&mut self.target, message);
         if message.start().starts_with("SIP/2.0") {
             self.receive_response(message)
         } else {
@@ -110,11 +110,14 @@ impl Caller {
             200..300 => {
                 self.pending.retain(|p| p.cseq != 1);
                 self.dialog = Some(message.clone());
-                let mut out = vec![aimed(&from_caller(message, "ACK", 1, ""), &self.target)];
+                let mut out = vec![with_target(
+                    &from_caller(message, "ACK", 1, ""),
+                    &self.target,
+                )];
                 if self.phase != Phase::Done && self.phase != Phase::Up {
                     self.phase = Phase::Up;
                     if self.cancelled {
-                        out.extend(self.ask("BYE", "")); // RFC 3261 §9.1: the CANCEL came too late.
+                        out.extend(self.send_request("BYE", "")); // RFC 3261 §9.1: the CANCEL came too late.
                     }
                 }
                 out
@@ -133,10 +136,10 @@ impl Caller {
     fn ack(&self, cseq: u32, status: u16, message: &Sent) -> String {
         let ack = from_caller(message, "ACK", cseq, "");
         match (status, cseq) {
-            (..300, _) => aimed(&ack, &self.target),
+            (..300, _) => with_target(&ack, &self.target),
             // Of a refusal: it goes where its INVITE went.
             (_, 1) => ack.replace("z9hG4bKACK1", "z9hG4bKa1"),
-            (_, n) => aimed(&ack, &self.target)
+            (_, n) => with_target(&ack, &self.target)
                 .replace(&format!("z9hG4bKACK{n}"), &format!("z9hG4bKINVITE{n}")),
         }
     }
@@ -184,7 +187,7 @@ impl Caller {
     }
 
     /// Sends a request inside the dialog.
-    pub fn ask(&mut self, method: &'static str, body: &str) -> Option<String> {
+    pub fn send_request(&mut self, method: &'static str, body: &str) -> Option<String> {
         let ok = self.dialog.clone()?;
         let body = if body == "changed" {
             self.description(OFFER, "o=a 1 1")
@@ -193,7 +196,7 @@ impl Caller {
         };
         let cseq = self.next_cseq;
         self.next_cseq += 1;
-        let text = aimed(&from_caller(&ok, method, cseq, &body), &self.target);
+        let text = with_target(&from_caller(&ok, method, cseq, &body), &self.target);
         self.pending.push(Pending {
             text: text.clone(),
             method,
@@ -231,7 +234,7 @@ impl Caller {
 }
 
 /// Updates the remote target from a message's Contact.
-fn aim(target: &mut String, message: &Sent) {
+fn update_target(target: &mut String, message: &Sent) {
     let contact = message.get("Contact");
     if let Some(at) = contact
         .strip_prefix("<sip:")
@@ -242,7 +245,7 @@ fn aim(target: &mut String, message: &Sent) {
 }
 
 /// A request to where the peer thinks that we are.
-fn aimed(request: &str, target: &str) -> String {
+fn with_target(request: &str, target: &str) -> String {
     request.replacen(OURS, target, 1)
 }
 
@@ -313,7 +316,7 @@ const CONTACT: &str = "Contact: <sip:bo@198.51.100.1:5060>\r\n";
 impl Callee {
     pub fn new(invite: Sent) -> Callee {
         let mut target = OURS.to_owned();
-        aim(&mut target, &invite);
+        update_target(&mut target, &invite);
         Callee {
             invite,
             target,
@@ -393,7 +396,7 @@ impl Callee {
 
     /// Receives a message from the call and returns the replies.
     pub fn receive(&mut self, message: &Sent) -> Vec<String> {
-        aim(&mut self.target, message);
+        update_target(&mut self.target, message);
         if message.start().starts_with("SIP/2.0") {
             return self.receive_response(message);
         }
@@ -501,7 +504,7 @@ impl Callee {
             .retain(|p| !(p.cseq == cseq && p.method == method));
         match method.as_str() {
             "INVITE" => {
-                let ack = aimed(&request(&self.invite, name, "ACK", cseq, ""), &self.target);
+                let ack = with_target(&request(&self.invite, name, "ACK", cseq, ""), &self.target);
                 let branch = format!("z9hG4bK{name}ACK{cseq}");
                 vec![if status < 300 {
                     ack
@@ -518,7 +521,7 @@ impl Callee {
     }
 
     /// Sends a request inside a dialog that is up.
-    pub fn ask(
+    pub fn send_request(
         &mut self,
         tag: &'static str,
         method: &'static str,
@@ -536,7 +539,7 @@ impl Callee {
         };
         let cseq = fork.next_cseq;
         fork.next_cseq += 1;
-        let text = aimed(
+        let text = with_target(
             &request(&self.invite, tag, method, cseq, &body),
             &self.target,
         );
@@ -587,7 +590,7 @@ impl Callee {
                 fork.phase = ForkPhase::Up;
                 fork.abandoned = true;
             }
-            out.extend(self.ask(tag, "BYE", false));
+            out.extend(self.send_request(tag, "BYE", false));
         }
         out
     }

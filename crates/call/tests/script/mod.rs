@@ -22,7 +22,7 @@ enum Step {
 }
 
 /// A call from its INVITE to its end.
-pub struct Course {
+pub struct Script {
     context: Arc<Context>,
     invite: OwnedMessage,
     steps: Vec<Step>,
@@ -46,9 +46,9 @@ impl TakePorts for TwoPorts {
     }
 }
 
-impl Course {
+impl Script {
     /// INVITE, 100, 180, 200, ACK, BYE, 200 on both legs; media on our ports or not.
-    pub fn new(mode: MediaMode) -> Course {
+    pub fn new(mode: MediaMode) -> Script {
         let text = ladder::invite(ladder::OFFER, "Supported: timer\r\n");
         let mut w = World::with(&text, |trunk, gateway| {
             trunk.settings.media.mode = mode;
@@ -85,8 +85,8 @@ impl Course {
         receive(&mut w, CALLER, from_caller(&ok, "BYE", 2, ""));
         let bye = w.take("BYE").pop().expect("the callee's BYE");
         receive(&mut w, CALLEE, response(&bye, "200 OK", "", "", ""));
-        assert!(w.ended, "the course is whole");
-        Course {
+        assert!(w.ended, "the script ends the call");
+        Script {
             context: w.context.clone(),
             invite: parse(&text),
             steps,

@@ -27,7 +27,7 @@ fn answered(nat: Nat, lines: &str) -> (World, Sent) {
 }
 
 /// Returns the destination of the ACK and the BYE of such a call, and the BYE.
-fn asked(nat: Nat, lines: &str) -> (String, Sent) {
+fn request_destination(nat: Nat, lines: &str) -> (String, Sent) {
     let (mut w, ok) = answered(nat, lines);
     let ack = w.take("ACK").remove(0);
     w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
@@ -39,26 +39,26 @@ fn asked(nat: Nat, lines: &str) -> (String, Sent) {
 #[test]
 fn ex22_a_request_in_a_dialog_goes_to_the_contact_wherever_the_answer_came_from() {
     assert_eq!(
-        asked(Nat::Auto, "Contact: <sip:gw@198.51.100.9:5070>\r\n").0,
+        request_destination(Nat::Auto, "Contact: <sip:gw@198.51.100.9:5070>\r\n").0,
         GATEWAY
     );
     // §19.1.2: a URI without a port means 5060. Another port of the same host is another place, too.
     assert_eq!(
-        asked(Nat::Auto, "Contact: <sip:gw@198.51.100.9>\r\n").0,
+        request_destination(Nat::Auto, "Contact: <sip:gw@198.51.100.9>\r\n").0,
         "198.51.100.9:5060"
     );
     assert_eq!(
-        asked(Nat::Auto, "Contact: <sip:gw@198.51.100.1:5099>\r\n").0,
+        request_destination(Nat::Auto, "Contact: <sip:gw@198.51.100.1:5099>\r\n").0,
         "198.51.100.1:5099"
     );
     // Without a Contact the target is the INVITE's own.
-    assert_eq!(asked(Nat::Auto, "").0, CALLEE);
+    assert_eq!(request_destination(Nat::Auto, "").0, CALLEE);
 }
 
 #[test]
 fn a_loose_route_is_the_next_hop_and_a_strict_one_stands_in_the_request_uri() {
     let contact = "Contact: <sip:gw@198.51.100.9:5070>\r\n";
-    let (to, bye) = asked(
+    let (to, bye) = request_destination(
         Nat::Auto,
         &format!("{contact}Record-Route: <sip:198.51.100.8;lr>\r\n"),
     );
@@ -67,7 +67,7 @@ fn a_loose_route_is_the_next_hop_and_a_strict_one_stands_in_the_request_uri() {
         (PROXY, "BYE sip:gw@198.51.100.9:5070 SIP/2.0")
     );
     assert_eq!(bye.get("Route"), "<sip:198.51.100.8;lr>");
-    let (to, bye) = asked(
+    let (to, bye) = request_destination(
         Nat::Auto,
         &format!("{contact}Record-Route: <sip:198.51.100.8>\r\n"),
     );
@@ -91,17 +91,21 @@ fn requests_to_a_peer_behind_nat_go_to_its_source_address() {
         "0.0.0.0",
     ] {
         let contact = format!("Contact: <sip:gw@{hidden}>\r\n");
-        assert_eq!(asked(Nat::Auto, &contact).0, CALLEE, "{hidden}");
+        assert_eq!(
+            request_destination(Nat::Auto, &contact).0,
+            CALLEE,
+            "{hidden}"
+        );
     }
     let private = "Contact: <sip:gw@10.0.0.5:5070>\r\n";
     assert_eq!(
-        asked(Nat::Never, private).0,
+        request_destination(Nat::Never, private).0,
         "10.0.0.5:5070",
         "its settings say that it is believed"
     );
     let public = "Contact: <sip:gw@198.51.100.9:5070>\r\n";
     assert_eq!(
-        asked(Nat::Always, public).0,
+        request_destination(Nat::Always, public).0,
         CALLEE,
         "its settings say that it is not"
     );
@@ -188,7 +192,7 @@ fn a_request_is_accepted_from_the_contacts_address_and_not_from_others() {
 }
 
 /// The destination of the 100 and the final response to an INVITE with this Via, sent from a different port.
-fn answers(via: &str, nat: Nat) -> String {
+fn response_destination(via: &str, nat: Nat) -> String {
     let invite = invite(OFFER, "").replace("SIP/2.0/UDP 192.0.2.1:5060", via);
     let mut w = World::from(SENDER, &invite, |trunk| trunk.settings.media.nat = nat);
     w.commit();
@@ -207,27 +211,39 @@ const SENDER: &str = "192.0.2.1:40123";
 fn ex21_a_response_follows_the_via() {
     // RFC 3261 §18.2.2: the source's address, and the port of sent-by, or 5060.
     assert_eq!(
-        answers("SIP/2.0/UDP 192.0.2.1:5070", Nat::Auto),
+        response_destination("SIP/2.0/UDP 192.0.2.1:5070", Nat::Auto),
         "192.0.2.1:5070"
     );
-    assert_eq!(answers("SIP/2.0/UDP 192.0.2.1", Nat::Auto), CALLER);
-    assert_eq!(answers("SIP/2.0/UDP pbx.example", Nat::Auto), CALLER);
     assert_eq!(
-        answers("SIP/2.0/UDP 203.0.113.99:5070", Nat::Auto),
+        response_destination("SIP/2.0/UDP 192.0.2.1", Nat::Auto),
+        CALLER
+    );
+    assert_eq!(
+        response_destination("SIP/2.0/UDP pbx.example", Nat::Auto),
+        CALLER
+    );
+    assert_eq!(
+        response_destination("SIP/2.0/UDP 203.0.113.99:5070", Nat::Auto),
         "192.0.2.1:5070"
     );
     // RFC 3581 §4: the source port, where it is asked for.
     assert_eq!(
-        answers("SIP/2.0/UDP 192.0.2.1:5070;rport", Nat::Auto),
+        response_destination("SIP/2.0/UDP 192.0.2.1:5070;rport", Nat::Auto),
         SENDER
     );
     // Behind NAT, the port in the Via is unreachable.
-    assert_eq!(answers("SIP/2.0/UDP 10.0.0.5:5070", Nat::Auto), SENDER);
     assert_eq!(
-        answers("SIP/2.0/UDP 10.0.0.5:5070", Nat::Never),
+        response_destination("SIP/2.0/UDP 10.0.0.5:5070", Nat::Auto),
+        SENDER
+    );
+    assert_eq!(
+        response_destination("SIP/2.0/UDP 10.0.0.5:5070", Nat::Never),
         "192.0.2.1:5070"
     );
-    assert_eq!(answers("SIP/2.0/UDP 192.0.2.1:5070", Nat::Always), SENDER);
+    assert_eq!(
+        response_destination("SIP/2.0/UDP 192.0.2.1:5070", Nat::Always),
+        SENDER
+    );
 }
 
 #[test]
