@@ -1,4 +1,4 @@
-//! The dialog machine: its making (RFC 3261 §12.1), its timers, its end.
+//! The dialog state machine: creation (RFC 3261 §12.1), timers and termination.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::offer::{Invite, Meaning, Offer, OfferMethod};
 use crate::state::{Peer, Provisionals, uri_of};
 use crate::{
     DialogState, LocalCseq, MIN_SE_S, NeedsReservation, PeerError, Refresher, Reject, Role,
-    Session, SessionHeaders, SessionPolicy, SessionRequest, facts,
+    Session, SessionHeaders, SessionPolicy, SessionRequest, fields,
 };
 
 /// Settings that come from configuration and are therefore not part of the saved state.
@@ -133,7 +133,7 @@ pub struct Dialog {
     /// The session timer for our 2xx to the peer's request.
     pub(crate) session_offered: Option<Session>,
     /// The session timer that our request asked for.
-    pub(crate) session_asked: Option<SessionRequest>,
+    pub(crate) session_requested: Option<SessionRequest>,
     /// Whether a 422 was already followed in this dialog.
     pub(crate) min_se_followed: bool,
     /// When the session ends unless refreshed.
@@ -156,25 +156,25 @@ impl Dialog {
         settings: Settings,
     ) -> Result<Dialog, Reject> {
         let (cseq, _) = invite.cseq().map_err(PeerError::from)?;
-        let from = facts::party(invite, Name::From)?;
-        let to = facts::party(invite, Name::To)?;
-        let target = facts::contact(invite)?;
+        let from = fields::party(invite, Name::From)?;
+        let to = fields::party(invite, Name::To)?;
+        let target = fields::contact(invite)?;
         let headers = SessionHeaders::of(invite)?;
         let session = settings.session.answer(&headers)?;
         let mut peer = Peer::default();
-        facts::update_capabilities(&mut peer, invite);
+        fields::update_capabilities(&mut peer, invite);
         let state = DialogState {
             role: Role::Uas,
             confirmed: false,
             secure: invite.uri().is_some_and(is_sips),
-            call_id: facts::call_id(invite)?.into(),
+            call_id: fields::call_id(invite)?.into(),
             local_tag: local_tag.into(),
             remote_tag: from.tag,
             local: to.address,
             // Some callers give no Contact; their From is the best guess, and better than no call.
-            remote_target: target.unwrap_or_else(|| facts::request_uri(uri_of(&from.address))),
+            remote_target: target.unwrap_or_else(|| fields::request_uri(uri_of(&from.address))),
             remote: from.address,
-            route_set: facts::record_route(invite)?.into_boxed_slice(),
+            route_set: fields::record_route(invite)?.into_boxed_slice(),
             cseq: LocalCseq::starting_at(first_cseq),
             remote_cseq: Some(cseq),
             invite_cseq: cseq,
@@ -206,7 +206,7 @@ impl Dialog {
         response: &Message<'_>,
         settings: Settings,
     ) -> Result<Dialog, PeerError> {
-        let to = facts::party(response, Name::To)?;
+        let to = fields::party(response, Name::To)?;
         if to.tag.is_empty() && response.status().is_none_or(|status| status < 200) {
             return Err(PeerError::NoToTag);
         }
@@ -219,8 +219,8 @@ impl Dialog {
             remote_tag: to.tag,
             local: invite.local.into(),
             remote: invite.remote.into(),
-            remote_target: facts::contact(response)?.unwrap_or_else(|| invite.request_uri.into()),
-            route_set: facts::record_route(response)?.into_iter().rev().collect(),
+            remote_target: fields::contact(response)?.unwrap_or_else(|| invite.request_uri.into()),
+            route_set: fields::record_route(response)?.into_iter().rev().collect(),
             cseq: invite.numbers,
             remote_cseq: None,
             invite_cseq: invite.cseq,
@@ -228,11 +228,11 @@ impl Dialog {
             invite_exchanged: false,
             provisional: Provisionals::default(),
             session: None,
-            min_se_s: invite.session.map_or(MIN_SE_S, |s| s.min_se_s),
+            min_se_s: invite.session.map_or(MIN_SE_S, |session| session.min_se_s),
             peer: Peer::default(),
         };
         let mut dialog = Dialog::with_state(state, settings);
-        dialog.session_asked = invite.session;
+        dialog.session_requested = invite.session;
         Ok(dialog)
     }
 
@@ -311,7 +311,7 @@ impl Dialog {
             unacknowledged: None,
             target_offered: None,
             session_offered: None,
-            session_asked: None,
+            session_requested: None,
             min_se_followed: false,
             session_ends: None,
             ended: false,
@@ -358,7 +358,7 @@ impl Dialog {
 
     /// Updates the peer's capabilities from a message.
     pub(crate) fn learn_capabilities(&mut self, message: &Message<'_>) {
-        facts::update_capabilities(&mut self.state.peer, message);
+        fields::update_capabilities(&mut self.state.peer, message);
         if message.get(Name::Allow).is_some() {
             self.no_update = !self.state.peer.update;
         }
@@ -463,7 +463,7 @@ impl Dialog {
     pub fn write_session_request(&self, out: &mut Vec<u8>) {
         if let Some(request) = self.session_request() {
             // §7.4: the refresher stays the same, expressed relative to this transaction.
-            request.write(out, self.state.session.map(|s| s.param(true)));
+            request.write(out, self.state.session.map(|session| session.param(true)));
         }
     }
 
@@ -489,7 +489,7 @@ impl Dialog {
         request.interval_s = self
             .state
             .session
-            .map_or(request.interval_s, |s| s.interval_s)
+            .map_or(request.interval_s, |session| session.interval_s)
             .max(request.min_se_s);
         Some(request)
     }
@@ -501,7 +501,7 @@ impl Dialog {
         self.timers.clear(Timer::Expiry);
         // A 2xx may cross a BYE: it is acknowledged, but the session is over.
         let session = if self.ended { None } else { session };
-        self.session_ends = session.map(|s| now + s.interval());
+        self.session_ends = session.map(|session| now + session.interval());
         if let Some(session) = session {
             if session.refresher == Refresher::Us {
                 self.timers
@@ -712,7 +712,7 @@ mod tests {
         let mut second = first.sibling("b2");
         second.responded(at(0), sip::Method::Invite, 200, true);
         assert_eq!(
-            ask(&mut second, "ACK", 7, "", false),
+            peer_request(&mut second, "ACK", 7, "", false),
             Ok(Received::Ack { awaited: true })
         );
         assert_eq!(
@@ -721,7 +721,7 @@ mod tests {
         );
         assert!(!first.state().confirmed);
         assert_eq!(
-            ask(&mut first, "PRACK", 8, "RAck: 1 7 INVITE\r\n", false),
+            peer_request(&mut first, "PRACK", 8, "RAck: 1 7 INVITE\r\n", false),
             Err(Reject::NoSuchProvisional)
         );
     }
@@ -794,7 +794,7 @@ mod tests {
             let extra = "Supported: timer\r\nSession-Expires: 90;refresher=uac\r\n";
             let cseq = 10 + u32::try_from(second).expect("small");
             assert_eq!(
-                ask(&mut dialog, "UPDATE", cseq, extra, false),
+                peer_request(&mut dialog, "UPDATE", cseq, extra, false),
                 Ok(Received::Update { repeated: false })
             );
             dialog.responded(at(second), sip::Method::Update, 200, false);

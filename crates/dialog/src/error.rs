@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-/// A request in a dialog that must be refused; each case has one answer.
+/// A request in a dialog that must be refused; each case has one status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Reject {
@@ -48,7 +48,7 @@ pub enum Reject {
 }
 
 impl Reject {
-    /// The status code of the answer.
+    /// The status code of the response.
     pub fn status(&self) -> u16 {
         match self {
             Reject::OutOfOrder { .. }

@@ -40,7 +40,7 @@ pub(crate) fn uas(extra: &str) -> Dialog {
     let mut dialog = uas_early(extra, Settings::default());
     dialog.responded(at(0), sip::Method::Invite, 200, true);
     assert_eq!(
-        ask(&mut dialog, "ACK", 7, "", false),
+        peer_request(&mut dialog, "ACK", 7, "", false),
         Ok(Received::Ack { awaited: true })
     );
     dialog
@@ -98,7 +98,7 @@ pub(crate) fn uac(extra: &str) -> Dialog {
 }
 
 /// The peer sends a request in the dialog.
-pub(crate) fn ask(
+pub(crate) fn peer_request(
     dialog: &mut Dialog,
     method: &str,
     cseq: u32,

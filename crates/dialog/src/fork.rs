@@ -3,7 +3,7 @@
 use machine::Instant;
 use sip::{Message, Name};
 
-use crate::{Answered, Dialog, InviteSent, Meaning, PeerError, Settings, facts};
+use crate::{Answered, Dialog, InviteSent, Meaning, PeerError, Settings, fields};
 
 /// The dialogs of one INVITE of ours, in the order in which they appeared.
 #[derive(Clone, Debug, Default)]
@@ -30,7 +30,7 @@ pub struct Forked {
 impl Forks {
     /// The forks that a predecessor recorded.
     pub fn restore(dialogs: Vec<Dialog>) -> Forks {
-        let winner = dialogs.iter().position(|d| d.state().confirmed);
+        let winner = dialogs.iter().position(|dialog| dialog.state().confirmed);
         Forks { dialogs, winner }
     }
 
@@ -43,11 +43,11 @@ impl Forks {
         has_sdp: bool,
         settings: Settings,
     ) -> Result<Forked, PeerError> {
-        let tag = facts::tag(response, Name::To);
+        let tag = fields::tag(response, Name::To);
         let known = self
             .dialogs
             .iter()
-            .position(|d| d.state().remote_tag.as_bytes() == tag);
+            .position(|dialog| dialog.state().remote_tag.as_bytes() == tag);
         let index = match known {
             Some(index) => index,
             None if self.dialogs.len() >= FORKS_MAX => return Err(PeerError::Unexpected),
@@ -88,7 +88,7 @@ impl Forks {
         self.winner.and_then(|index| self.dialogs.get(index))
     }
 
-    /// Takes the dialog that answered first out of the others, which it leaves behind.
+    /// Removes and returns the dialog that answered first.
     pub fn take_winner(&mut self) -> Option<Dialog> {
         let index = self.winner.take()?;
         Some(self.dialogs.remove(index))
@@ -242,9 +242,9 @@ mod tests {
         let mut forks = Forks::default();
         receive_response(&mut forks, 183, "x", "Require: 100rel\r\nRSeq: 4\r\n").expect("a fork");
         receive_response(&mut forks, 180, "y", "").expect("a fork");
-        let restored = forks
-            .iter_mut()
-            .map(|d| Dialog::restore(at(2), d.state().clone(), Settings::default(), None));
+        let restored = forks.iter_mut().map(|dialog| {
+            Dialog::restore(at(2), dialog.state().clone(), Settings::default(), None)
+        });
         let mut forks = Forks::restore(restored.collect());
         // x responded reliably and y did not; the restored forks are identified from their state alone.
         let may_offer =

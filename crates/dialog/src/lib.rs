@@ -24,12 +24,12 @@
 //! assert_eq!(dialog.state().next_hop(), b"sip:alice@192.0.2.1");
 //! ```
 
-#[cfg(test)]
-mod course;
 mod cseq;
 mod dialog;
 mod error;
-mod facts;
+#[cfg(test)]
+mod event_sequences;
+mod fields;
 #[cfg(test)]
 mod fixture;
 mod fork;

@@ -64,19 +64,19 @@ impl Offer {
     /// The exchange that this kind of request carried is over: answered, or failed with the session as it was
     /// (RFC 3261 §14.1).
     pub(crate) fn settled(&mut self, method: OfferMethod) {
-        if self.0.is_some_and(|p| p.method == method) {
+        if self.0.is_some_and(|pending| pending.method == method) {
             self.0 = None;
         }
     }
 
     /// Whether our offer waits for the peer's answer.
     pub(crate) fn ours(&self) -> bool {
-        self.0.is_some_and(|p| p.ours)
+        self.0.is_some_and(|pending| pending.ours)
     }
 
     /// Whether the peer's offer waits for our answer.
     pub(crate) fn theirs(&self) -> bool {
-        self.0.is_some_and(|p| !p.ours)
+        self.0.is_some_and(|pending| !pending.ours)
     }
 
     /// Whether any offer is pending.

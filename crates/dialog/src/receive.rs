@@ -5,7 +5,7 @@ use machine::museum::planted;
 use sip::{Message, Method, Name, RAck};
 
 use crate::dialog::Timer;
-use crate::facts;
+use crate::fields;
 use crate::offer::{Invite, OfferMethod};
 use crate::{Dialog, PeerError, Reject, SessionHeaders};
 
@@ -48,8 +48,8 @@ impl Dialog {
         message
             .get(Name::CallId)
             .is_some_and(|id| id == self.state.call_id.as_bytes())
-            && facts::tag(message, local) == self.state.local_tag.as_bytes()
-            && facts::tag(message, remote) == self.state.remote_tag.as_bytes()
+            && fields::tag(message, local) == self.state.local_tag.as_bytes()
+            && fields::tag(message, remote) == self.state.remote_tag.as_bytes()
     }
 
     /// Takes a request of the peer. `has_sdp`: it carries a session description; `random` draws a Retry-After.
@@ -78,7 +78,7 @@ impl Dialog {
         match method {
             // ACK and CANCEL carry the number of their INVITE and stand outside the order (§12.2.1.1).
             Method::Ack => return Ok(self.receive_ack(cseq, has_sdp)),
-            Method::Cancel if self.theirs.is_some_and(|i| i.cseq == cseq) => {
+            Method::Cancel if self.theirs.is_some_and(|invite| invite.cseq == cseq) => {
                 return Ok(Received::Cancel);
             }
             Method::Cancel => return Err(Reject::NoSuchDialog),
@@ -186,7 +186,7 @@ impl Dialog {
     /// Notes the target and session refresh in a request; both take effect with our 2xx (RFC 6141 §4.3).
     fn refresh_from(&mut self, request: &Message<'_>) -> Result<(), Reject> {
         let headers = SessionHeaders::of(request)?;
-        let target = facts::contact(request)?;
+        let target = fields::contact(request)?;
         // Session timers are not renegotiated in an early dialog.
         let session = if self.state.confirmed {
             self.settings.session.answer(&headers)?
@@ -232,12 +232,12 @@ impl Dialog {
         Ok(Received::Prack)
     }
 
-    /// Our answer to the peer's request is decided: the state is what must be recorded before it is sent.
+    /// Our response to the peer's request is decided: the state is what must be recorded before it is sent.
     /// `has_sdp`: it carries a session description. Reliable provisional responses go through
     /// [`send_provisional`](Dialog::send_provisional) instead.
     pub fn responded(&mut self, now: Instant, method: Method<'_>, status: u16, has_sdp: bool) {
         match (method, status) {
-            // A provisional promises nothing: its description is a preview of the answer (§13.2.1).
+            // An unreliable provisional response changes nothing: its SDP is a preview of the answer (§13.2.1).
             (_, ..200) => {}
             (Method::Invite, 200..300) => {
                 if let Some(mut invite) = self.theirs.take() {
@@ -336,8 +336,11 @@ mod tests {
     fn a_lower_cseq_gets_500_with_retry_after() {
         // RFC 3261 §12.2.2.
         let mut dialog = uas("");
-        assert_eq!(ask(&mut dialog, "INFO", 9, "", false), Ok(Received::Other));
-        let refused = ask(&mut dialog, "INFO", 8, "", false);
+        assert_eq!(
+            peer_request(&mut dialog, "INFO", 9, "", false),
+            Ok(Received::Other)
+        );
+        let refused = peer_request(&mut dialog, "INFO", 8, "", false);
         assert_eq!(
             refused,
             Err(Reject::OutOfOrder {
@@ -348,7 +351,7 @@ mod tests {
         assert_eq!((reject.status(), reject.retry_after_s()), (500, Some(3)));
         // CSeq may increase by more than one.
         assert_eq!(
-            ask(&mut dialog, "INFO", 900, "", false),
+            peer_request(&mut dialog, "INFO", 900, "", false),
             Ok(Received::Other)
         );
         assert_eq!(dialog.state().remote_cseq, Some(900));
@@ -375,14 +378,14 @@ mod tests {
         // At a successor: the predecessor took the request and died before its answer (I-13).
         let mut dialog = uas("");
         assert_eq!(
-            ask(&mut dialog, "UPDATE", 8, "", false),
+            peer_request(&mut dialog, "UPDATE", 8, "", false),
             Ok(Received::Update { repeated: false })
         );
         dialog.responded(at(1), Method::Update, 200, false);
         let mut successor =
             Dialog::restore(at(2), dialog.state().clone(), Settings::default(), None);
         assert_eq!(
-            ask(&mut successor, "UPDATE", 8, "", false),
+            peer_request(&mut successor, "UPDATE", 8, "", false),
             Ok(Received::Update { repeated: true })
         );
     }
@@ -410,14 +413,14 @@ mod tests {
     }
 
     #[test]
-    fn a_second_invite_before_the_final_answer_gets_500() {
+    fn a_second_invite_before_the_final_response_gets_500() {
         // RFC 3261 §14.2.
         let mut dialog = uas("");
         assert_eq!(
-            ask(&mut dialog, "INVITE", 8, "", true),
+            peer_request(&mut dialog, "INVITE", 8, "", true),
             Ok(Received::Invite { repeated: false })
         );
-        let refused = ask(&mut dialog, "INVITE", 9, "", true);
+        let refused = peer_request(&mut dialog, "INVITE", 9, "", true);
         assert_eq!(
             refused,
             Err(Reject::InvitePending {
@@ -427,11 +430,11 @@ mod tests {
         assert_eq!(refused.map_err(|r| r.status()), Err(500));
         dialog.responded(at(1), Method::Invite, 200, true);
         assert_eq!(
-            ask(&mut dialog, "ACK", 8, "", false),
+            peer_request(&mut dialog, "ACK", 8, "", false),
             Ok(Received::Ack { awaited: true })
         );
         assert_eq!(
-            ask(&mut dialog, "INVITE", 10, "", true),
+            peer_request(&mut dialog, "INVITE", 10, "", true),
             Ok(Received::Invite { repeated: false })
         );
     }
@@ -442,7 +445,7 @@ mod tests {
         for offered in [true, false] {
             let mut dialog = uas("");
             dialog.sent_request(Method::Invite, 1, offered);
-            let refused = ask(&mut dialog, "INVITE", 8, "", true);
+            let refused = peer_request(&mut dialog, "INVITE", 8, "", true);
             assert_eq!(refused, Err(Reject::Glare));
             assert_eq!(refused.map_err(|r| r.status()), Err(491));
             assert_eq!(
@@ -458,14 +461,17 @@ mod tests {
         // RFC 3311 §5.2.
         let mut ours = uas("");
         ours.sent_request(Method::Update, 1, true);
-        assert_eq!(ask(&mut ours, "UPDATE", 8, "", true), Err(Reject::Glare));
         assert_eq!(
-            ask(&mut ours, "UPDATE", 9, "", false),
+            peer_request(&mut ours, "UPDATE", 8, "", true),
+            Err(Reject::Glare)
+        );
+        assert_eq!(
+            peer_request(&mut ours, "UPDATE", 9, "", false),
             Ok(Received::Update { repeated: false })
         );
         // The first INVITE's offer is not answered yet.
         let mut theirs = uas_early("", Settings::default());
-        let refused = ask(&mut theirs, "UPDATE", 8, "", true);
+        let refused = peer_request(&mut theirs, "UPDATE", 8, "", true);
         assert_eq!(
             refused,
             Err(Reject::OfferPending {
@@ -476,18 +482,18 @@ mod tests {
         // Two UPDATEs at once: the second waits whatever it carries.
         let mut twice = uas("");
         assert_eq!(
-            ask(&mut twice, "UPDATE", 8, "", true),
+            peer_request(&mut twice, "UPDATE", 8, "", true),
             Ok(Received::Update { repeated: false })
         );
         assert_eq!(
-            ask(&mut twice, "UPDATE", 9, "", false),
+            peer_request(&mut twice, "UPDATE", 9, "", false),
             Err(Reject::OfferPending {
                 retry_after_s: SLOW
             })
         );
         twice.responded(at(1), Method::Update, 200, true);
         assert_eq!(
-            ask(&mut twice, "UPDATE", 10, "", true),
+            peer_request(&mut twice, "UPDATE", 10, "", true),
             Ok(Received::Update { repeated: false })
         );
     }
@@ -497,14 +503,17 @@ mod tests {
         // RFC 6337 §4.2, §4.3: no new offer while one is pending.
         let mut ours = uas("");
         ours.sent_request(Method::Update, 1, true);
-        assert_eq!(ask(&mut ours, "INVITE", 8, "", true), Err(Reject::Glare));
+        assert_eq!(
+            peer_request(&mut ours, "INVITE", 8, "", true),
+            Err(Reject::Glare)
+        );
         let mut theirs = uas("");
         assert_eq!(
-            ask(&mut theirs, "UPDATE", 8, "", true),
+            peer_request(&mut theirs, "UPDATE", 8, "", true),
             Ok(Received::Update { repeated: false })
         );
         assert_eq!(
-            ask(&mut theirs, "INVITE", 9, "", true),
+            peer_request(&mut theirs, "INVITE", 9, "", true),
             Err(Reject::OfferPending {
                 retry_after_s: SLOW
             })
@@ -516,13 +525,13 @@ mod tests {
         // RFC 3261 §14.1: as if it had not been made.
         let mut dialog = uas("");
         assert_eq!(
-            ask(&mut dialog, "UPDATE", 8, "", true),
+            peer_request(&mut dialog, "UPDATE", 8, "", true),
             Ok(Received::Update { repeated: false })
         );
         dialog.responded(at(1), Method::Update, 488, false);
         assert_eq!(dialog.may_send(Method::Invite, true), Ok(()));
         assert_eq!(
-            ask(&mut dialog, "INVITE", 9, "", true),
+            peer_request(&mut dialog, "INVITE", 9, "", true),
             Ok(Received::Invite { repeated: false })
         );
         dialog.responded(at(2), Method::Invite, 488, false);
@@ -536,19 +545,19 @@ mod tests {
         let moved = "Contact: <sip:alice@198.51.100.7>\r\n";
         for (method, code) in [(Method::Invite, "INVITE"), (Method::Update, "UPDATE")] {
             let mut dialog = uas("");
-            ask(&mut dialog, code, 8, moved, true).expect("in order");
+            peer_request(&mut dialog, code, 8, moved, true).expect("in order");
             dialog.responded(at(1), method, 100, false);
             assert_eq!(&*dialog.state().remote_target, "sip:alice@192.0.2.1:5070");
             dialog.responded(at(1), method, 488, false);
             assert_eq!(&*dialog.state().remote_target, "sip:alice@192.0.2.1:5070");
-            ask(&mut dialog, code, 9, moved, true).expect("in order");
+            peer_request(&mut dialog, code, 9, moved, true).expect("in order");
             dialog.responded(at(1), method, 200, true);
             assert_eq!(&*dialog.state().remote_target, "sip:alice@198.51.100.7");
         }
         // INFO is no target refresh request.
         let mut dialog = uas("");
         assert_eq!(
-            ask(&mut dialog, "INFO", 8, moved, false),
+            peer_request(&mut dialog, "INFO", 8, moved, false),
             Ok(Received::Other)
         );
         dialog.responded(at(1), Method::Info, 200, false);
@@ -560,13 +569,16 @@ mod tests {
         // RFC 3261 §15.1.2; I-16.
         let mut dialog = uas("Supported: timer\r\nSession-Expires: 90\r\n");
         dialog.sent_request(Method::Bye, 1, false);
-        assert_eq!(ask(&mut dialog, "BYE", 8, "", false), Ok(Received::Bye));
         assert_eq!(
-            ask(&mut dialog, "INVITE", 9, "", true),
+            peer_request(&mut dialog, "BYE", 8, "", false),
+            Ok(Received::Bye)
+        );
+        assert_eq!(
+            peer_request(&mut dialog, "INVITE", 9, "", true),
             Err(Reject::NoSuchDialog)
         );
         assert_eq!(
-            ask(&mut dialog, "INFO", 10, "", false),
+            peer_request(&mut dialog, "INFO", 10, "", false),
             Err(Reject::NoSuchDialog)
         );
         assert!(dialog.is_ended() && dialog.poll_timeout().is_none());
@@ -576,9 +588,12 @@ mod tests {
     fn an_ack_is_awaited_once_and_is_exempt_from_cseq_order() {
         // RFC 3261 §12.2.1.1: ACK carries its INVITE's number; I-14.
         let mut dialog = uas("");
-        assert_eq!(ask(&mut dialog, "INFO", 8, "", false), Ok(Received::Other));
         assert_eq!(
-            ask(&mut dialog, "ACK", 7, "", false),
+            peer_request(&mut dialog, "INFO", 8, "", false),
+            Ok(Received::Other)
+        );
+        assert_eq!(
+            peer_request(&mut dialog, "ACK", 7, "", false),
             Ok(Received::Ack { awaited: false })
         );
         let mut successor =
@@ -589,11 +604,11 @@ mod tests {
             Err(crate::NotNow::AckAwaited)
         );
         assert_eq!(
-            ask(&mut successor, "ACK", 7, "", false),
+            peer_request(&mut successor, "ACK", 7, "", false),
             Ok(Received::Ack { awaited: true })
         );
         assert_eq!(
-            ask(&mut successor, "ACK", 7, "", false),
+            peer_request(&mut successor, "ACK", 7, "", false),
             Ok(Received::Ack { awaited: false })
         );
     }
@@ -603,12 +618,12 @@ mod tests {
         // RFC 3261 §9.2.
         let mut dialog = uas("");
         assert_eq!(
-            ask(&mut dialog, "CANCEL", 7, "", false),
+            peer_request(&mut dialog, "CANCEL", 7, "", false),
             Err(Reject::NoSuchDialog)
         );
-        ask(&mut dialog, "INVITE", 8, "", true).expect("in order");
+        peer_request(&mut dialog, "INVITE", 8, "", true).expect("in order");
         assert_eq!(
-            ask(&mut dialog, "CANCEL", 8, "", false),
+            peer_request(&mut dialog, "CANCEL", 8, "", false),
             Ok(Received::Cancel)
         );
     }
@@ -617,15 +632,18 @@ mod tests {
     fn a_delayed_offer_is_made_by_our_2xx_and_answered_by_the_ack() {
         // RFC 3261 §13.2.1.
         let mut dialog = uas("");
-        ask(&mut dialog, "INVITE", 8, "", false).expect("in order");
+        peer_request(&mut dialog, "INVITE", 8, "", false).expect("in order");
         dialog.responded(at(1), Method::Invite, 200, true);
         assert_eq!(
             dialog.may_send(Method::Update, true),
             Err(crate::NotNow::OfferPending)
         );
-        assert_eq!(ask(&mut dialog, "UPDATE", 9, "", true), Err(Reject::Glare));
         assert_eq!(
-            ask(&mut dialog, "ACK", 8, "", true),
+            peer_request(&mut dialog, "UPDATE", 9, "", true),
+            Err(Reject::Glare)
+        );
+        assert_eq!(
+            peer_request(&mut dialog, "ACK", 8, "", true),
             Ok(Received::Ack { awaited: true })
         );
         assert_eq!(dialog.may_send(Method::Update, true), Ok(()));
@@ -654,7 +672,7 @@ mod tests {
             "Supported: timer, 100rel\r\nSession-Expires: 600\r\n",
             Settings::default(),
         );
-        ask(&mut dialog, "UPDATE", 8, "", false).expect("in order");
+        peer_request(&mut dialog, "UPDATE", 8, "", false).expect("in order");
         let mut out = Vec::new();
         dialog.write_session_answer(&mut out);
         assert_eq!(out, b"");
@@ -678,13 +696,13 @@ mod tests {
         let before = dialog.state().session;
         let small = "Supported: timer\r\nSession-Expires: 50\r\nContact: <sip:x@y>\r\n";
         assert_eq!(
-            ask(&mut dialog, "INVITE", 8, small, true),
+            peer_request(&mut dialog, "INVITE", 8, small, true),
             Err(Reject::IntervalTooSmall { min_se_s: 90 })
         );
         assert_eq!(dialog.state().session, before);
         assert_eq!(&*dialog.state().remote_target, "sip:alice@192.0.2.1:5070");
         assert_eq!(
-            ask(&mut dialog, "INVITE", 9, "", true),
+            peer_request(&mut dialog, "INVITE", 9, "", true),
             Ok(Received::Invite { repeated: false })
         );
     }

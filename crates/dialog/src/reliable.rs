@@ -86,7 +86,10 @@ impl Dialog {
     /// Whether a 2xx may be sent now: not while a reliable provisional that carries a session description has no
     /// PRACK (RFC 3262 §3).
     pub fn may_answer(&self) -> bool {
-        !self.unacknowledged.as_ref().is_some_and(|u| u.has_sdp)
+        !self
+            .unacknowledged
+            .as_ref()
+            .is_some_and(|response| response.has_sdp)
     }
 
     /// Writes the RAck of the PRACK for the peer's last response in order, with its CRLF; `cseq` is the INVITE's.
@@ -181,7 +184,7 @@ mod tests {
         dialog.next_rseq(41).expect("the first");
         dialog.send_provisional(at(0), message(), true);
         for (cseq, rack) in [(8, "43 7 INVITE"), (9, "42 8 INVITE"), (10, "42 7 UPDATE")] {
-            let refused = ask(
+            let refused = peer_request(
                 &mut dialog,
                 "PRACK",
                 cseq,
@@ -193,7 +196,7 @@ mod tests {
         }
         assert!(!dialog.may_answer(), "an offer or answer is unacknowledged");
         assert_eq!(
-            ask(&mut dialog, "PRACK", 11, "RAck: 42 7 INVITE\r\n", false),
+            peer_request(&mut dialog, "PRACK", 11, "RAck: 42 7 INVITE\r\n", false),
             Ok(Received::Prack)
         );
         assert_eq!(dialog.poll_timeout(), None);
@@ -209,7 +212,7 @@ mod tests {
         assert!(dialog.may_answer(), "it carries no session description");
         assert_eq!(dialog.next_rseq(41), Err(NotNow::PrackAwaited));
         assert_eq!(
-            ask(&mut dialog, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false),
+            peer_request(&mut dialog, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false),
             Ok(Received::Prack)
         );
         assert_eq!(dialog.next_rseq(999), Ok(43));
@@ -236,7 +239,7 @@ mod tests {
         assert_eq!(successor.poll_output(), Some(Output::Send(message())));
         assert_eq!(successor.next_rseq(0), Err(NotNow::PrackAwaited));
         assert_eq!(
-            ask(&mut successor, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false),
+            peer_request(&mut successor, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false),
             Ok(Received::Prack)
         );
         assert_eq!(successor.next_rseq(0), Ok(43));
@@ -252,7 +255,7 @@ mod tests {
         dialog.poll_output();
         assert_eq!(run(&mut dialog, at(90)), []);
         assert_eq!(
-            ask(&mut dialog, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false),
+            peer_request(&mut dialog, "PRACK", 8, "RAck: 42 7 INVITE\r\n", false),
             Ok(Received::Prack)
         );
     }
@@ -281,7 +284,7 @@ mod tests {
         dialog.next_rseq(0).expect("the first");
         dialog.send_provisional(at(0), message(), true);
         assert_eq!(
-            ask(&mut dialog, "PRACK", 8, "RAck: 1 7 INVITE\r\n", true),
+            peer_request(&mut dialog, "PRACK", 8, "RAck: 1 7 INVITE\r\n", true),
             Ok(Received::Prack)
         );
         assert_eq!(

@@ -7,7 +7,7 @@ use machine::museum::planted;
 use sip::{Message, Method};
 
 use crate::dialog::Timer;
-use crate::facts;
+use crate::fields;
 use crate::offer::{Invite, OfferMethod};
 use crate::{Dialog, NotNow, PeerError, Refresher, ReliableOrder, Role, SessionHeaders};
 
@@ -81,14 +81,14 @@ impl Dialog {
                     exchanged: false,
                 });
                 self.state.provisional.received = 0; // Each INVITE has an RSeq space of its own (RFC 3262 §3).
-                self.session_asked = self.session_request();
+                self.session_requested = self.session_request();
                 if has_sdp {
                     self.offer.made(true, OfferMethod::Invite);
                 }
             }
             Method::Update => {
                 self.update_ours = Some(cseq);
-                self.session_asked = self.session_request();
+                self.session_requested = self.session_request();
                 if has_sdp {
                     self.offer.made(true, OfferMethod::Update);
                 }
@@ -147,7 +147,7 @@ impl Dialog {
                 Ok(Answered::Success)
             }
             (_, 200..300) => Ok(Answered::Success),
-            (Method::Invite, _) if self.ours.is_some_and(|i| i.cseq == cseq) => {
+            (Method::Invite, _) if self.ours.is_some_and(|invite| invite.cseq == cseq) => {
                 self.ours = None;
                 self.offer.settled(OfferMethod::Invite);
                 if !self.state.confirmed {
@@ -160,15 +160,19 @@ impl Dialog {
                 self.update_ours = None;
                 self.offer.settled(OfferMethod::Update);
                 // 405, 501: UPDATE is unsupported, despite Allow; refresh by INVITE from now on.
-                self.no_update |= matches!(status, 405 | 501);
-                self.state.peer.update &= !self.no_update;
+                if matches!(status, 405 | 501) {
+                    self.no_update = true;
+                }
+                if self.no_update {
+                    self.state.peer.update = false;
+                }
                 self.refused(now, response, status, random)
             }
             (Method::Prack, _) => {
                 self.offer.settled(OfferMethod::Prack);
-                Ok(verdict(status))
+                Ok(classify_failure(status))
             }
-            _ => Ok(verdict(status)),
+            _ => Ok(classify_failure(status)),
         }
     }
 
@@ -188,11 +192,11 @@ impl Dialog {
         }
         self.refresh_again(now);
         self.assert_invariants();
-        verdict(status)
+        classify_failure(status)
     }
 
     fn provisional(&mut self, response: &Message<'_>, cseq: u32, has_sdp: bool) -> Answered {
-        if self.ours.is_none_or(|i| i.cseq != cseq) {
+        if self.ours.is_none_or(|invite| invite.cseq != cseq) {
             return Answered::Provisional { reliable: None }; // Late, after the final response.
         }
         let reliable = self.order_of(response);
@@ -213,7 +217,7 @@ impl Dialog {
         cseq: u32,
         has_sdp: bool,
     ) -> Result<Answered, PeerError> {
-        let Some(mut invite) = self.ours.filter(|i| i.cseq == cseq) else {
+        let Some(mut invite) = self.ours.filter(|invite| invite.cseq == cseq) else {
             return Ok(Answered::Repeated);
         };
         let mut is_first = !self.state.confirmed;
@@ -222,7 +226,7 @@ impl Dialog {
         }
         if is_first {
             // RFC 3261 §13.2.2.4: the 2xx replaces the route set of the early dialog.
-            self.state.route_set = facts::record_route(response)?.into_iter().rev().collect();
+            self.state.route_set = fields::record_route(response)?.into_iter().rev().collect();
         }
         self.ours = None;
         if has_sdp {
@@ -238,13 +242,13 @@ impl Dialog {
     /// A 2xx to a target and session refresh request of ours.
     fn refreshed(&mut self, now: Instant, response: &Message<'_>) -> Result<(), PeerError> {
         // A Contact that can't be read leaves the target as it was: the call is answered all the same.
-        if let Ok(Some(target)) = facts::contact(response) {
+        if let Ok(Some(target)) = fields::contact(response) {
             self.state.remote_target = target;
         }
         if self.state.confirmed {
-            let asked = self.session_asked.take();
+            let requested = self.session_requested.take();
             let headers = SessionHeaders::of(response).unwrap_or_default();
-            let session = self.settings.session.adopt(asked, &headers);
+            let session = self.settings.session.adopt(requested, &headers);
             self.start_session(now, session);
         }
         Ok(())
@@ -269,8 +273,9 @@ impl Dialog {
                 return Ok(Answered::Glare { retry_after });
             }
             422 if !self.min_se_followed => {
-                let asked = SessionHeaders::of(response).unwrap_or_default().min_se_s;
-                if let Some(min_se_s) = asked.filter(|m| *m > self.state.min_se_s) {
+                let requested = SessionHeaders::of(response).unwrap_or_default().min_se_s;
+                if let Some(min_se_s) = requested.filter(|min_se_s| *min_se_s > self.state.min_se_s)
+                {
                     self.min_se_followed = true;
                     self.state.min_se_s = min_se_s;
                     return Ok(Answered::IntervalTooSmall { min_se_s });
@@ -279,7 +284,7 @@ impl Dialog {
             _ => {}
         }
         self.refresh_again(now);
-        Ok(verdict(status))
+        Ok(classify_failure(status))
     }
 
     /// A refresh failed and the session still runs: try again halfway to its end (RFC 4028 §10 ends it there).
@@ -298,14 +303,14 @@ impl Dialog {
     fn refresh_is_due(&self) -> bool {
         self.state
             .session
-            .is_some_and(|s| s.refresher == Refresher::Us)
+            .is_some_and(|session| session.refresher == Refresher::Us)
             && self.timers.get(Timer::Expiry).is_some()
             && self.timers.get(Timer::Refresh).is_none()
     }
 }
 
 /// RFC 3261 §12.2.1.2.
-fn verdict(status: u16) -> Answered {
+fn classify_failure(status: u16) -> Answered {
     if matches!(status, 408 | 481) {
         Answered::Gone
     } else {
@@ -345,7 +350,7 @@ mod tests {
             answer(&mut dialog, at(1), 200, "INVITE", 11, ""),
             Ok(Answered::Success)
         );
-        ask(&mut dialog, "INVITE", 1, "", true).expect("in order");
+        peer_request(&mut dialog, "INVITE", 1, "", true).expect("in order");
         assert_eq!(
             dialog.may_send(Method::Invite, true),
             Err(NotNow::InvitePending)
@@ -357,7 +362,7 @@ mod tests {
             "until its ACK"
         );
         assert_eq!(
-            ask(&mut dialog, "ACK", 1, "", false),
+            peer_request(&mut dialog, "ACK", 1, "", false),
             Ok(Received::Ack { awaited: true })
         );
         assert_eq!(dialog.may_send(Method::Invite, true), Ok(()));
@@ -625,7 +630,10 @@ mod tests {
         for (status, extra) in [(200, TIMED), (491, "")] {
             let mut dialog = uac("");
             dialog.sent_request(Method::Invite, 11, true);
-            assert_eq!(ask(&mut dialog, "BYE", 1, "", false), Ok(Received::Bye));
+            assert_eq!(
+                peer_request(&mut dialog, "BYE", 1, "", false),
+                Ok(Received::Bye)
+            );
             assert!(answer(&mut dialog, at(1), status, "INVITE", 11, extra).is_ok());
             assert_eq!((dialog.poll_timeout(), dialog.session_ends()), (None, None));
         }

@@ -90,8 +90,8 @@ impl SessionHeaders {
     pub fn of(message: &Message<'_>) -> Result<SessionHeaders, PeerError> {
         let expires = message.session_expires()?;
         Ok(SessionHeaders {
-            session_expires_s: expires.map(|e| e.interval),
-            refresher: expires.and_then(|e| e.refresher),
+            session_expires_s: expires.map(|expires| expires.interval),
+            refresher: expires.and_then(|expires| expires.refresher),
             min_se_s: message.min_se()?,
             timer: message.has_token(Name::Supported, b"timer")
                 || message.has_token(Name::Require, b"timer"),
@@ -122,12 +122,12 @@ impl SessionPolicy {
             .max(min_se_s)
             .max(request.min_se_s.unwrap_or(0));
         let interval_s = match request.session_expires_s {
-            Some(asked) if asked < min_se_s && request.timer => {
+            Some(requested) if requested < min_se_s && request.timer => {
                 return Err(Reject::IntervalTooSmall { min_se_s });
             }
             // The interval is a proxy's, the caller could not understand a 422, and §4 forbids so short a one.
-            Some(asked) if asked < min_se_s => return Ok(None),
-            Some(asked) => asked.min(ours), // It may be lowered, never raised.
+            Some(requested) if requested < min_se_s => return Ok(None),
+            Some(requested) => requested.min(ours), // It may be lowered, never raised.
             None if request.timer => ours,
             None if self.mode == SessionMode::Required => return Err(Reject::TimerRequired),
             None => return Ok(None),
@@ -143,17 +143,17 @@ impl SessionPolicy {
         }))
     }
 
-    /// Reads the 2xx to a request of ours that asked for `asked` (RFC 4028 §7.2).
+    /// Reads the 2xx to a request of ours that asked for `requested` (RFC 4028 §7.2).
     pub fn adopt(
         &self,
-        asked: Option<SessionRequest>,
+        requested: Option<SessionRequest>,
         response: &SessionHeaders,
     ) -> Option<Session> {
-        let asked = asked?;
+        let requested = requested?;
         let Some(interval_s) = response.session_expires_s else {
             // The peer did not ask for a timer; §7.2 lets the caller refresh alone.
             let alone = Session {
-                interval_s: asked.interval_s,
+                interval_s: requested.interval_s,
                 refresher: Refresher::Us,
             };
             return (self.mode == SessionMode::Required).then_some(alone);
@@ -165,7 +165,7 @@ impl SessionPolicy {
         };
         // No answer may go below the Min-SE that we sent; one that does would have us refresh without end.
         Some(Session {
-            interval_s: interval_s.max(asked.min_se_s),
+            interval_s: interval_s.max(requested.min_se_s),
             refresher,
         })
     }
@@ -409,8 +409,12 @@ mod tests {
     fn the_caller_uses_the_session_timer_of_the_2xx() {
         // RFC 4028 §7.2.
         let policy = policy(SessionMode::Optional);
-        let asked = policy.request();
-        let adopt = |h| policy.adopt(asked, &h).map(|s| (s.interval_s, s.refresher));
+        let requested = policy.request();
+        let adopt = |h| {
+            policy
+                .adopt(requested, &h)
+                .map(|s| (s.interval_s, s.refresher))
+        };
         assert_eq!(adopt(headers(Some(600), UAC, None, false)), Some((600, US)));
         assert_eq!(
             adopt(headers(Some(600), UAS, None, false)),
@@ -452,19 +456,19 @@ mod tests {
     #[test]
     fn a_422_is_followed_once() {
         // RFC 4028 §7.3.
-        let asked = policy(SessionMode::Optional)
+        let requested = policy(SessionMode::Optional)
             .request()
             .expect("timers are on");
-        let again = asked.after_422(3600).expect("a first 422");
+        let again = requested.after_422(3600).expect("a first 422");
         assert_eq!((again.interval_s, again.min_se_s), (3600, 3600));
         assert_eq!(again.after_422(7200), None);
         assert_eq!(
-            asked.after_422(120),
+            requested.after_422(120),
             None,
             "it demands no more than we offered"
         );
         let mut kept = Vec::new();
-        asked
+        requested
             .after_422(600)
             .expect("a first 422")
             .write(&mut kept, None);

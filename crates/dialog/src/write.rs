@@ -99,11 +99,17 @@ pub fn write_cancel(out: &mut Vec<u8>, invite: &Message<'_>, extra: &[u8]) {
 /// Writes the ACK to a refusal of an INVITE that we sent (RFC 3261 §17.1.1.3): as the INVITE, with the response's To. The
 /// INVITE's credentials are the ACK's too (§22.1).
 pub fn write_refusal_ack(out: &mut Vec<u8>, invite: &Message<'_>, refusal: &Message<'_>) {
-    let mut shown = Vec::new();
-    Writer::lines(&mut shown)
+    let mut credentials = Vec::new();
+    Writer::lines(&mut credentials)
         .copy(invite, Name::Authorization)
         .copy(invite, Name::ProxyAuthorization);
-    write_for_invite(out, invite, Method::Ack, refusal.get(Name::To), &shown);
+    write_for_invite(
+        out,
+        invite,
+        Method::Ack,
+        refusal.get(Name::To),
+        &credentials,
+    );
 }
 
 /// A request that shares the INVITE's transaction.

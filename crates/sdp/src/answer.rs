@@ -5,9 +5,9 @@ use thiserror::Error;
 
 use crate::Codec;
 use crate::media::{Media, Transport};
+use crate::normalize::normalized;
 use crate::rewrite::refuse;
 use crate::session::Session;
-use crate::tidy::tidied;
 
 /// A mismatch between an answer and its offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -53,7 +53,7 @@ pub fn fitted(offer: &Session<'_>, answer: &Session<'_>) -> Result<Option<Vec<u8
         return Ok(None);
     }
     if answer.odd {
-        let tidy = tidied(answer.body());
+        let tidy = normalized(answer.body());
         let again = match Session::parse(&tidy) {
             Ok(session) if !session.odd => Some(fitted(offer, &session)?),
             _ => None,
@@ -86,7 +86,7 @@ pub fn continued(offer: &Session<'_>, before: &Session<'_>) -> Option<Vec<u8>> {
         .get(offer.media().len()..)
         .filter(|gone| !gone.is_empty())?;
     let mut out = if offer.odd {
-        tidied(offer.body())
+        normalized(offer.body())
     } else {
         offer.body().to_vec()
     };

@@ -33,10 +33,10 @@ mod crypto;
 mod direction;
 mod line;
 mod media;
+mod normalize;
 mod recode;
 mod rewrite;
 mod session;
-mod tidy;
 
 pub use answer::{AnswerError, continued, fitted};
 pub use codec::{Codec, CodecList};

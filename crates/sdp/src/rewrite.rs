@@ -13,8 +13,8 @@ use crate::crypto::Security;
 use crate::direction::Direction;
 use crate::line::{Line, Lines, number, words};
 use crate::media::{Media, MediaKind, Streams, Transport};
+use crate::normalize::normalized;
 use crate::session::Session;
-use crate::tidy::tidied;
 
 /// The `o=` line that we write. Its version rises by one with each changed description that we send in the
 /// same dialog, and never skips (RFC 3264 §8).
@@ -109,9 +109,9 @@ impl Session<'_> {
             is_odd = false;
         }
         if is_odd {
-            let tidy = tidied(self.body());
-            if let Some(tidy) = Session::parse(&tidy).ok().filter(|tidy| !tidy.odd) {
-                return tidy.rewritten(rewrite);
+            let normal = normalized(self.body());
+            if let Some(normal) = Session::parse(&normal).ok().filter(|normal| !normal.odd) {
+                return normal.rewritten(rewrite);
             }
         }
         let out = Vec::with_capacity(self.body().len() + 64);
@@ -422,7 +422,7 @@ impl Writer<'_, '_, '_> {
         {
             return;
         }
-        if self.slow_fax().is_some() && is_limit_of_fax(name) {
+        if self.slow_fax().is_some() && is_fax_limit(name) {
             if name.eq_ignore_ascii_case(RATE)
                 && let Some(rate) = value.and_then(number::<u32>)
                 && let Some(stream) = &mut self.media
@@ -438,7 +438,7 @@ impl Writer<'_, '_, '_> {
             return;
         }
         match (self.rewrite.anchor, name) {
-            (Some(_), name) if ends_at_the_relay(name, value) => {}
+            (Some(_), name) if is_transport_attribute(name, value) => {}
             (Some(anchor), b"rtcp") => self.rtcp(line, anchor),
             _ => self.out.extend_from_slice(line.raw),
         }
@@ -500,7 +500,7 @@ const SLOW_FAX: u32 = 9_600;
 const RATE: &[u8] = b"T38MaxBitRate";
 
 /// Whether this is one of the T.38 attributes that we replace for a limited fax.
-fn is_limit_of_fax(name: &[u8]) -> bool {
+fn is_fax_limit(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(RATE) || name.eq_ignore_ascii_case(b"T38FaxUdpEC")
 }
 
@@ -522,7 +522,7 @@ pub(crate) fn refuse(media: &Media<'_>, out: &mut Vec<u8>) {
 /// Whether an attribute describes a transport that ends at our relay: ICE (RFC 8839), RTP/RTCP multiplexing (RFC 5761),
 /// BUNDLE (RFC 9143), source filters (RFC 4570). Without them a peer falls back to what the relay supports: plain
 /// ports, with RTCP on the next one.
-fn ends_at_the_relay(name: &[u8], value: Option<&[u8]>) -> bool {
+fn is_transport_attribute(name: &[u8], value: Option<&[u8]>) -> bool {
     match name {
         b"candidate" | b"remote-candidates" | b"end-of-candidates" => true,
         b"rtcp-mux" | b"rtcp-mux-only" | b"source-filter" | b"bundle-only" => true,

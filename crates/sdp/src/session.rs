@@ -584,7 +584,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_relay_cannot_carry_is_said() {
+    fn unrelayable_streams_are_reported() {
         for (session, media, expected) in [
             (
                 "c=IN IP4 224.2.1.1/127\r\n",
@@ -673,7 +673,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_clear_is_taken_though_its_form_is_not_that_of_the_rfc() {
+    fn unambiguous_deviations_from_the_rfc_are_accepted() {
         let (c, m) = ("c=IN IP4 192.0.2.1\r\n", "m=audio 4000 RTP/AVP 8 101\r\n");
         for body in [
             format!(
@@ -739,7 +739,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_description_is_known_by_what_it_says() {
+    fn a_repeated_description_is_recognised_by_its_content() {
         let one = audio("c=IN IP4 192.0.2.1\r\n", "a=sendrecv\r\n");
         let repeats = |from: &str, to: &str| {
             let later = String::from_utf8(one.clone())
@@ -780,7 +780,7 @@ mod tests {
                 body.extend_from_slice(b"\r\n");
             }
             if let Ok(ours) = Session::parse(&body) {
-                let written = if ours.odd { crate::tidy::tidied(&body) } else { body.clone() };
+                let written = if ours.odd { crate::normalize::normalized(&body) } else { body.clone() };
                 let theirs = sdp_types::Session::parse(&written).expect("sdp-types reads what we write");
                 prop_assert_eq!(ours.media().len(), theirs.medias.len());
                 for (our, their) in ours.media().iter().zip(&theirs.medias) {

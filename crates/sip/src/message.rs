@@ -463,7 +463,7 @@ mod tests {
 
     /// The headers needed for a 400 survive a broken line, a broken length and a broken end.
     #[test]
-    fn a_broken_request_is_salvaged_for_its_answer() {
+    fn a_broken_request_is_salvaged_for_its_response() {
         let bytes =
             b"BYE sip:a@b SIP/2.0\r\nVia: SIP/2.0/UDP h\r\nnonsense\r\nCall-ID: 1\r\n two\r\nl: -1\r\n\r\nx";
         assert_eq!(

@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn no_part_can_break_out_of_its_line() {
+    fn no_header_part_can_inject_a_line_break() {
         let mut out = Vec::new();
         Writer::request(&mut out, Method::Other(b"A\r\nB: c"), b"sip:x\r\n\r\n")
             .header(Name::Subject, &[b"a\r\nEvil: yes", b"\n"])

@@ -258,7 +258,7 @@ mod tests {
     }
 
     /// A client that has sent its INVITE.
-    fn called(reliable: bool) -> InviteClient {
+    fn started(reliable: bool) -> InviteClient {
         let mut invite = client(reliable);
         assert_eq!(drain(&mut invite), [send("INVITE")]);
         invite
@@ -275,7 +275,7 @@ mod tests {
     #[test]
     fn timer_a_doubles_without_a_cap_and_timer_b_gives_up() {
         // RFC 3261 §17.1.1.2: 0, T1, 3·T1, 7·T1, …, then B at 64·T1.
-        let mut invite = called(false);
+        let mut invite = started(false);
         let ladder = run(&mut invite, 60_000);
         assert_eq!(send_times(&ladder), [500, 1500, 3500, 7500, 15_500, 31_500]);
         let end = [
@@ -288,7 +288,7 @@ mod tests {
     #[test]
     fn over_tcp_nothing_is_repeated_and_timer_b_gives_up() {
         // RFC 3261 §17.1.1.2: A only over unreliable transports, B over all.
-        let mut invite = called(true);
+        let mut invite = started(true);
         let end = [
             (32_000, Output::TimedOut(Timer::B)),
             (32_000, Output::Terminated),
@@ -299,7 +299,7 @@ mod tests {
     #[test]
     fn a_provisional_stops_timers_a_and_b() {
         // RFC 3261 §17.1.1.2, Proceeding: the owner limits the ringing time.
-        let mut invite = called(false);
+        let mut invite = started(false);
         assert_eq!(handle(&mut invite, 100, response(100)), [deliver(100)]);
         assert_eq!(handle(&mut invite, 200, response(180)), [deliver(180)]);
         assert_eq!(invite.poll_timeout(), None);
@@ -309,7 +309,7 @@ mod tests {
     #[test]
     fn a_failure_response_is_delivered_once_and_acknowledged_on_request() {
         // RFC 3261 §17.1.1.2 would send ACK at once; nothing is acknowledged before it is recorded.
-        let mut invite = called(false);
+        let mut invite = started(false);
         assert_eq!(handle(&mut invite, 1000, response(486)), [deliver(486)]);
         assert_eq!(handle(&mut invite, 1500, response(486)), []);
         assert_eq!(
@@ -325,7 +325,7 @@ mod tests {
     #[test]
     fn timer_d_absorbs_refusals_for_32_s() {
         // RFC 3261 §17.1.1.2: D at least 32 s over UDP.
-        let mut invite = called(false);
+        let mut invite = started(false);
         handle(&mut invite, 1000, response(486));
         handle(&mut invite, 1600, ClientInput::Acknowledge(bytes("ACK")));
         assert_eq!(run(&mut invite, 60_000), [(33_000, Output::Terminated)]);
@@ -345,7 +345,7 @@ mod tests {
 
     #[test]
     fn timer_d_is_zero_over_tcp_once_the_ack_is_given() {
-        let mut invite = called(true);
+        let mut invite = started(true);
         assert_eq!(handle(&mut invite, 1000, response(486)), [deliver(486)]);
         let end = [send("ACK"), Output::Terminated];
         assert_eq!(
@@ -358,7 +358,7 @@ mod tests {
     fn every_2xx_is_delivered_copies_and_forks_until_timer_m() {
         // RFC 6026 §7.2: Accepted for 64·T1, over every transport.
         for reliable in [false, true] {
-            let mut invite = called(reliable);
+            let mut invite = started(reliable);
             assert_eq!(handle(&mut invite, 1000, response(200)), [deliver(200)]);
             assert_eq!(handle(&mut invite, 1500, response(200)), [deliver(200)]);
             assert_eq!(handle(&mut invite, 1600, response(202)), [deliver(202)]);
@@ -376,7 +376,7 @@ mod tests {
     #[test]
     fn a_cancel_waits_for_a_provisional() {
         // RFC 3261 §9.1: CANCEL must not be sent before a provisional response.
-        let mut invite = called(false);
+        let mut invite = started(false);
         assert_eq!(handle(&mut invite, 100, ClientInput::Cancel), []);
         assert_eq!(run(&mut invite, 600), [(500, send("INVITE"))]);
         assert_eq!(
@@ -389,7 +389,7 @@ mod tests {
     #[test]
     fn a_cancel_goes_out_once_while_ringing_and_gives_up_after_64_t1() {
         // RFC 3261 §9.1: without a final response in 64·T1 the INVITE counts as cancelled.
-        let mut invite = called(false);
+        let mut invite = started(false);
         handle(&mut invite, 100, response(180));
         assert_eq!(
             handle(&mut invite, 200, ClientInput::Cancel),
@@ -407,7 +407,7 @@ mod tests {
     #[test]
     fn a_2xx_that_crosses_the_cancel_wins() {
         // RFC 3261 §9.1: CANCEL has no effect on an INVITE that was answered.
-        let mut invite = called(false);
+        let mut invite = started(false);
         handle(&mut invite, 100, response(180));
         handle(&mut invite, 200, ClientInput::Cancel);
         assert_eq!(handle(&mut invite, 210, response(200)), [deliver(200)]);
@@ -420,13 +420,13 @@ mod tests {
         // RFC 3261 §17.1.4.
         let end = [Output::TransportFailed, Output::Terminated];
         assert_eq!(
-            handle(&mut called(false), 1, ClientInput::TransportError),
+            handle(&mut started(false), 1, ClientInput::TransportError),
             end
         );
-        let mut refused = called(false);
+        let mut refused = started(false);
         handle(&mut refused, 1, response(503));
         assert_eq!(handle(&mut refused, 2, ClientInput::TransportError), end);
-        let mut accepted = called(false);
+        let mut accepted = started(false);
         handle(&mut accepted, 1, response(200));
         assert_eq!(handle(&mut accepted, 2, ClientInput::TransportError), []);
     }

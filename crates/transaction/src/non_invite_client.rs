@@ -169,7 +169,7 @@ mod tests {
     }
 
     /// A client that has sent its request.
-    fn asked(reliable: bool) -> NonInviteClient {
+    fn started(reliable: bool) -> NonInviteClient {
         let mut request = client(reliable);
         assert_eq!(drain(&mut request), [send("BYE")]);
         request
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn timer_e_doubles_to_t2_and_timer_f_gives_up() {
         // RFC 3261 §17.1.2.2: T1, 2·T1, … up to T2 apart; F at 64·T1.
-        let mut request = asked(false);
+        let mut request = started(false);
         let ladder = run(&mut request, 60_000);
         let sends = [
             500, 1500, 3500, 7500, 11_500, 15_500, 19_500, 23_500, 27_500, 31_500,
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn over_tcp_nothing_is_repeated_and_timer_f_gives_up() {
-        let mut request = asked(true);
+        let mut request = started(true);
         let end = [
             (32_000, Output::TimedOut(Timer::F)),
             (32_000, Output::Terminated),
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn after_a_provisional_timer_e_repeats_every_t2_and_timer_f_stays() {
         // RFC 3261 §17.1.2.2, Proceeding: E is reset to T2 when it fires.
-        let mut request = asked(false);
+        let mut request = started(false);
         assert_eq!(handle(&mut request, 100, response(100)), [deliver(100)]);
         let ladder = run(&mut request, 60_000);
         assert_eq!(
@@ -225,7 +225,7 @@ mod tests {
     #[test]
     fn a_final_is_delivered_once_and_timer_k_absorbs_its_copies_for_t4() {
         // RFC 3261 §17.1.2.2: K is T4 over UDP.
-        let mut request = asked(false);
+        let mut request = started(false);
         assert_eq!(handle(&mut request, 1000, response(200)), [deliver(200)]);
         assert_eq!(handle(&mut request, 1500, response(200)), []);
         assert_eq!(run(&mut request, 60_000), [(6000, Output::Terminated)]);
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn timer_k_is_zero_over_tcp() {
-        let mut request = asked(true);
+        let mut request = started(true);
         assert_eq!(
             handle(&mut request, 1000, response(481)),
             [deliver(481), Output::Terminated]
@@ -241,14 +241,14 @@ mod tests {
     }
 
     #[test]
-    fn a_transport_error_ends_it_unless_the_answer_is_there() {
+    fn a_transport_error_ends_it_unless_the_response_has_arrived() {
         // RFC 3261 §17.1.4.
         let end = [Output::TransportFailed, Output::Terminated];
         assert_eq!(
-            handle(&mut asked(false), 1, ClientInput::TransportError),
+            handle(&mut started(false), 1, ClientInput::TransportError),
             end
         );
-        let mut answered = asked(false);
+        let mut answered = started(false);
         handle(&mut answered, 1, response(200));
         assert_eq!(handle(&mut answered, 2, ClientInput::TransportError), []);
     }

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn before_any_answer_a_retransmission_is_absorbed() {
+    fn before_any_response_a_retransmission_is_absorbed() {
         // RFC 3261 §17.2.2, Trying.
         let mut request = server(false);
         assert_eq!(handle(&mut request, 500, ServerInput::Retransmission), []);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn timer_j_keeps_the_answer_for_64_t1() {
+    fn timer_j_keeps_the_response_for_64_t1() {
         // RFC 3261 §17.2.2: J is 64·T1 over UDP.
         let mut request = server(false);
         handle(&mut request, 1000, respond(200, "200"));

@@ -65,16 +65,16 @@ pub(crate) fn contact(message: &Message<'_>) -> Result<Option<Arc<str>>, PeerErr
     }
     let read = message
         .contact()?
-        .filter(|c| c.uri.contains(&b':'))
+        .filter(|contact| contact.uri.contains(&b':'))
         .ok_or(PeerError::Contact)?;
     Ok(Some(request_uri(text(read.uri, Name::Contact)?)))
 }
 
 /// Strips the parts that a Request-URI may not contain (RFC 3261 §19.1.1, table 1).
 pub(crate) fn request_uri(uri: &str) -> Arc<str> {
-    let sip = uri
-        .get(..4)
-        .is_some_and(|s| s.eq_ignore_ascii_case("sip:") || s.eq_ignore_ascii_case("sips"));
+    let sip = uri.get(..4).is_some_and(|scheme| {
+        scheme.eq_ignore_ascii_case("sip:") || scheme.eq_ignore_ascii_case("sips")
+    });
     // A user part may hold `?` and `;` (RFC 3261 §25.1), so only what follows it is looked at.
     let after_user = uri.find('@').map_or(0, |at| at + 1);
     let (user, host) = uri.split_at(after_user);

@@ -5,7 +5,7 @@ use crate::media::Media;
 use crate::session::{MANDATORY, is_readable, may_repeat, media_rank, session_rank};
 
 /// Sorts the lines of a parsed body, adds missing mandatory ones, and omits unreadable ones.
-pub(crate) fn tidied(body: &[u8]) -> Vec<u8> {
+pub(crate) fn normalized(body: &[u8]) -> Vec<u8> {
     let mut lines: Vec<(Place, Line<'_>)> = Vec::new();
     let mut stream = 0;
     for line in Lines::of(body).map_while(Result::ok).filter(is_readable) {
@@ -84,7 +84,10 @@ mod tests {
         let session =
             Session::parse(body.as_bytes()).unwrap_or_else(|e| unreachable!("{e}: {body}"));
         assert!(session.odd, "{body}");
-        assert_eq!(String::from_utf8_lossy(&tidied(body.as_bytes())), expected);
+        assert_eq!(
+            String::from_utf8_lossy(&normalized(body.as_bytes())),
+            expected
+        );
         assert!(!Session::parse(expected.as_bytes()).expect("tidy").odd);
         assert!(
             sdp_types::Session::parse(expected.as_bytes()).is_ok(),

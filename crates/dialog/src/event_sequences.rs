@@ -9,7 +9,7 @@ use crate::{Dialog, Output, Received, Settings};
 
 #[derive(Clone, Debug)]
 enum Step {
-    Ask {
+    PeerRequest {
         method: &'static str,
         cseq: u32,
         extra: &'static str,
@@ -24,7 +24,7 @@ enum Step {
         method: &'static str,
         has_sdp: bool,
     },
-    Answer {
+    PeerResponse {
         status: u16,
         extra: &'static str,
     },
@@ -39,7 +39,7 @@ enum Step {
     Wait {
         seconds: u64,
     },
-    Die {
+    TakeOver {
         left_s: Option<u64>,
     },
 }
@@ -67,17 +67,17 @@ fn any_step() -> impl Strategy<Value = Step> {
     };
     prop_oneof![
         4 => (method(), 0u32..40, extra(), any::<bool>())
-            .prop_map(|(method, cseq, extra, has_sdp)| Step::Ask { method, cseq, extra, has_sdp }),
+            .prop_map(|(method, cseq, extra, has_sdp)| Step::PeerRequest { method, cseq, extra, has_sdp }),
         3 => (method(), status(), any::<bool>())
             .prop_map(|(method, status, has_sdp)| Step::Respond { method, status, has_sdp }),
         3 => (method(), any::<bool>()).prop_map(|(method, has_sdp)| Step::Send { method, has_sdp }),
-        3 => (status(), extra()).prop_map(|(status, extra)| Step::Answer { status, extra }),
+        3 => (status(), extra()).prop_map(|(status, extra)| Step::PeerResponse { status, extra }),
         1 => (any::<u64>(), any::<bool>())
             .prop_map(|(random, has_sdp)| Step::Provisional { random, has_sdp }),
         1 => proptest::sample::select(vec![408u16, 503]).prop_map(|status| Step::Fail { status }),
         1 => Just(Step::GiveUpAck),
         2 => (0u64..2000).prop_map(|seconds| Step::Wait { seconds }),
-        1 => proptest::option::of(0u64..4000).prop_map(|left_s| Step::Die { left_s }),
+        1 => proptest::option::of(0u64..4000).prop_map(|left_s| Step::TakeOver { left_s }),
     ]
 }
 
@@ -93,13 +93,15 @@ impl Scenario {
     fn step(&mut self, step: &Step) {
         let before = self.dialog.state().remote_cseq;
         match *step {
-            Step::Ask {
+            Step::PeerRequest {
                 method,
                 cseq,
                 extra,
                 has_sdp,
             } => {
-                if let Ok(Received::Bye) = ask(&mut self.dialog, method, cseq, extra, has_sdp) {
+                if let Ok(Received::Bye) =
+                    peer_request(&mut self.dialog, method, cseq, extra, has_sdp)
+                {
                     assert!(self.dialog.is_ended());
                 }
             }
@@ -116,7 +118,7 @@ impl Scenario {
                 );
             }
             Step::Send { method, has_sdp } => self.send(method, has_sdp),
-            Step::Answer { status, extra } => {
+            Step::PeerResponse { status, extra } => {
                 let (method, cseq) = self.last_sent;
                 let _ = answer(&mut self.dialog, self.now, status, method, cseq, extra);
             }
@@ -139,7 +141,7 @@ impl Scenario {
                 run(&mut self.dialog, until);
                 self.now = until;
             }
-            Step::Die { left_s } => {
+            Step::TakeOver { left_s } => {
                 let left = left_s.map(std::time::Duration::from_secs);
                 let ended = self.dialog.is_ended();
                 let state = self.dialog.state().clone();
