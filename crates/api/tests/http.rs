@@ -10,14 +10,14 @@ mod flows;
 mod handover;
 #[path = "http/lists.rs"]
 mod lists;
+#[path = "http/login.rs"]
+mod login;
 #[path = "http/numbers.rs"]
 mod numbers;
 #[path = "http/omitted.rs"]
 mod omitted;
 #[path = "http/pages.rs"]
 mod pages;
-#[path = "http/people.rs"]
-mod people;
 #[path = "http/shares.rs"]
 mod shares;
 #[path = "http/tenants.rs"]
@@ -43,7 +43,7 @@ use tokio::net::{TcpStream, UdpSocket};
 use trunk::locate::RecordKind;
 use trunk::{Question, Records, Transport};
 
-struct Bench {
+struct TestApi {
     at: SocketAddr,
     /// The node's SIP address.
     sip: SocketAddr,
@@ -71,21 +71,21 @@ impl Resolve for Zone {
     }
 }
 
-struct Answer {
+struct Response {
     status: u16,
     head: String,
     body: String,
 }
 
-impl Answer {
+impl Response {
     fn json(&self) -> Value {
         serde_json::from_str(&self.body).expect("JSON")
     }
 }
 
-impl Bench {
-    async fn start(token: Option<&'static str>, per_minute: u32) -> Bench {
-        Bench::with(
+impl TestApi {
+    async fn start(token: Option<&'static str>, per_minute: u32) -> TestApi {
+        TestApi::with(
             token,
             per_minute,
             tempfile::tempdir().expect("a temporary directory"),
@@ -97,7 +97,7 @@ impl Bench {
         token: Option<&'static str>,
         per_minute: u32,
         directory: tempfile::TempDir,
-    ) -> Bench {
+    ) -> TestApi {
         let clock = Arc::new(SystemClock::start());
         let disk = FileDisk::open(directory.path()).expect("the directory is ours");
         let relay = SocketRelay::start(1, clock.clone()).expect("a thread");
@@ -133,7 +133,7 @@ impl Bench {
         let server = bound
             .serve(Arc::new(OnceLock::from(node.clone())))
             .expect("a thread");
-        Bench {
+        TestApi {
             at: server.local(),
             sip,
             token,
@@ -143,7 +143,7 @@ impl Bench {
         }
     }
 
-    async fn ask(&self, method: &str, path: &str, kind: &str, body: &str) -> Answer {
+    async fn request(&self, method: &str, path: &str, kind: &str, body: &str) -> Response {
         let token = self
             .token
             .map(|token| format!("Authorization: Bearer {token}\r\n"))
@@ -157,11 +157,11 @@ impl Bench {
         .await
     }
 
-    async fn get(&self, path: &str) -> Answer {
-        self.ask("GET", path, "text/plain", "").await
+    async fn get(&self, path: &str) -> Response {
+        self.request("GET", path, "text/plain", "").await
     }
 
-    async fn raw(&self, request: &str) -> Answer {
+    async fn raw(&self, request: &str) -> Response {
         let mut stream = TcpStream::connect(self.at).await.expect("it listens");
         stream.write_all(request.as_bytes()).await.expect("sent");
         let mut text = String::new();
@@ -181,7 +181,7 @@ impl Bench {
         } else {
             body.to_owned()
         };
-        Answer { status, head, body }
+        Response { status, head, body }
     }
 }
 
@@ -204,47 +204,44 @@ const FILE: &str = "[[tenant]]\nname = \"house\"\n\n[[trunk]]\nname = \"office\"
                     [[number]]\ne164 = \"+31201234567\"\ntrunk = \"office\"\n";
 
 #[tokio::test]
-async fn a_file_is_applied_whole_shown_and_taken_away_in_order() {
-    let bench = Bench::start(None, 0).await;
-    let rehearsal = bench
-        .ask("POST", "/v1/apply?dry_run=true", "application/toml", FILE)
+async fn a_file_is_applied_atomically_listed_and_deleted_in_order() {
+    let api = TestApi::start(None, 0).await;
+    let rehearsal = api
+        .request("POST", "/v1/apply?dry_run=true", "application/toml", FILE)
         .await;
     assert_eq!(rehearsal.json()["results"][1]["change"], "created");
     assert_eq!(
-        bench.get("/v1/trunks").await.json(),
+        api.get("/v1/trunks").await.json(),
         json!({"items": [], "next": null})
     );
 
-    let applied = bench
-        .ask("POST", "/v1/apply", "application/toml", FILE)
+    let applied = api
+        .request("POST", "/v1/apply", "application/toml", FILE)
         .await;
     let results = applied.json()["results"].clone();
     assert_eq!(
         results[0],
         json!({"kind": "tenant", "name": "house", "change": "created"})
     );
-    let again = bench
-        .ask("POST", "/v1/apply", "application/toml", FILE)
+    let again = api
+        .request("POST", "/v1/apply", "application/toml", FILE)
         .await
         .json();
     assert_eq!(again["results"][0]["change"], "unchanged");
+    assert_eq!(api.get("/v1/trunks/office").await.json()["tenant"], "house");
     assert_eq!(
-        bench.get("/v1/trunks/office").await.json()["tenant"],
-        "house"
-    );
-    assert_eq!(
-        bench.get("/v1/trunks/office?describe=true").await.json()["in_use"]["calls"],
+        api.get("/v1/trunks/office?describe=true").await.json()["in_use"]["calls"],
         0
     );
-    let toml = bench.get("/v1/numbers?format=toml").await.json()["toml"].clone();
+    let toml = api.get("/v1/numbers?format=toml").await.json()["toml"].clone();
     assert!(
         toml.as_str()
             .is_some_and(|text| text.contains("[[number]]"))
     );
 
     // Deleting a referenced resource is refused, and the error names the referrer.
-    let refused = bench
-        .ask("DELETE", "/v1/trunks/office", "text/plain", "")
+    let refused = api
+        .request("DELETE", "/v1/trunks/office", "text/plain", "")
         .await;
     assert_eq!(refused.status, 409);
     assert!(
@@ -258,20 +255,20 @@ async fn a_file_is_applied_whole_shown_and_taken_away_in_order() {
         "/v1/tenants/house",
     ] {
         assert_eq!(
-            bench.ask("DELETE", path, "text/plain", "").await.status,
+            api.request("DELETE", path, "text/plain", "").await.status,
             200,
             "{path}"
         );
     }
-    assert_eq!(bench.get("/v1/trunks/office").await.status, 404);
+    assert_eq!(api.get("/v1/trunks/office").await.status, 404);
 }
 
 #[tokio::test]
 async fn one_resource_is_put_by_its_name() {
-    let bench = Bench::start(None, 0).await;
+    let api = TestApi::start(None, 0).await;
     let body = json!({"name": "house", "domain": "house.example"}).to_string();
-    let put = bench
-        .ask("PUT", "/v1/tenants/house", "application/json", &body)
+    let put = api
+        .request("PUT", "/v1/tenants/house", "application/json", &body)
         .await;
     assert_eq!(
         put.json()["results"][0]["change"],
@@ -279,8 +276,8 @@ async fn one_resource_is_put_by_its_name() {
         "{}",
         put.body
     );
-    let other = bench
-        .ask("PUT", "/v1/tenants/barn", "application/json", &body)
+    let other = api
+        .request("PUT", "/v1/tenants/barn", "application/json", &body)
         .await;
     assert_eq!(other.status, 400);
 }
@@ -288,23 +285,22 @@ async fn one_resource_is_put_by_its_name() {
 /// FR15: the rule of a trunk counts that was applied before, too.
 #[tokio::test]
 async fn fr15_a_name_is_refused_for_a_toll_free_number_of_a_trunk_that_is_there() {
-    let bench = Bench::start(None, 0).await;
+    let api = TestApi::start(None, 0).await;
     for (profile, status) in [("flowroute", 422), ("generic", 200)] {
         let trunk = format!("[[trunk]]\nname = \"office\"\nprofile = \"{profile}\"\n");
         assert_eq!(
-            bench
-                .ask("POST", "/v1/apply", "application/toml", &trunk)
+            api.request("POST", "/v1/apply", "application/toml", &trunk)
                 .await
                 .status,
             200
         );
         let number = "[[number]]\ne164 = \"+18885550100\"\ntrunk = \"office\"\ncnam = \"ACME\"\n";
-        let answer = bench
-            .ask("POST", "/v1/apply", "application/toml", number)
+        let response = api
+            .request("POST", "/v1/apply", "application/toml", number)
             .await;
-        assert_eq!(answer.status, status, "{}", answer.body);
+        assert_eq!(response.status, status, "{}", response.body);
         assert_eq!(
-            answer
+            response
                 .body
                 .contains("no name can be stored for a toll-free number"),
             status == 422
@@ -324,8 +320,8 @@ async fn place_call(from: &UdpSocket, to: SocketAddr, number: &str) -> Option<u1
     from.send_to(invite.as_bytes(), to).await.expect("sent");
     let own = format!("Call-ID: {name}\r\n");
     let is_final = |text: &str| text.starts_with("SIP/2.0 ") && !text.starts_with("SIP/2.0 100");
-    let answer = receive(from, |text| is_final(text) && text.contains(&own)).await?;
-    answer[8..11].parse().ok()
+    let response = receive(from, |text| is_final(text) && text.contains(&own)).await?;
+    response[8..11].parse().ok()
 }
 
 static CALLS: AtomicU32 = AtomicU32::new(0);
@@ -358,18 +354,21 @@ async fn answer_options(socket: UdpSocket) {
                 .any(|name| line.starts_with(name))
         };
         let lines: Vec<&str> = request.lines().filter(kept).collect();
-        let answer = format!(
+        let response = format!(
             "SIP/2.0 200 OK\r\n{}\r\nContent-Length: 0\r\n\r\n",
             lines.join("\r\n")
         );
-        socket.send_to(answer.as_bytes(), from).await.expect("sent");
+        socket
+            .send_to(response.as_bytes(), from)
+            .await
+            .expect("sent");
     }
 }
 
 /// The findings of a check, each with its result.
-fn findings(answer: &Value, check: &str) -> Vec<(String, String)> {
+fn findings(response: &Value, check: &str) -> Vec<(String, String)> {
     let text = |finding: &Value, name: &str| finding[name].as_str().unwrap_or_default().to_owned();
-    let all = answer["findings"]
+    let all = response["findings"]
         .as_array()
         .expect("a list")
         .iter()
@@ -390,7 +389,7 @@ async fn fl6_ex35_fr39_fl27_the_doctor_reports_the_faults_of_a_trunk() {
     let records =
         answered(1, "well", "", 140) + &answered(2, "ill", "\"private-address-from-callee\"", 0);
     std::fs::write(directory.path().join("cdrs-000000000001.jsonl"), records).expect("written");
-    let bench = Bench::with(None, 0, directory).await;
+    let api = TestApi::with(None, 0, directory).await;
     let queue = UdpSocket::bind("127.0.0.2:0").await.expect("loopback");
     let port = queue.local_addr().expect("bound").port();
     tokio::spawn(answer_options(queue));
@@ -416,15 +415,15 @@ async fn fl6_ex35_fr39_fl27_the_doctor_reports_the_faults_of_a_trunk() {
     ) + &trunk("front", "\"number:+31207000002\"", "")
         + "[[number]]\ne164 = \"+31207000002\"\ntrunk = \"ill\"\n"
         + "[[number]]\ne164 = \"+31207000001\"\ntrunk = \"well\"\n";
-    let applied = bench
-        .ask("POST", "/v1/apply", "application/toml", &file)
+    let applied = api
+        .request("POST", "/v1/apply", "application/toml", &file)
         .await;
     assert_eq!(applied.status, 200, "{}", applied.body);
 
-    let well = bench.get("/v1/doctor/well").await.json();
+    let well = api.get("/v1/doctor/well").await.json();
     assert_eq!(well["well"], true, "{well}");
-    let one = |answer: &Value, check: &str, result: &str, fragment: &str| {
-        let found = findings(answer, check);
+    let one = |response: &Value, check: &str, result: &str, fragment: &str| {
+        let found = findings(response, check);
         assert!(
             found
                 .iter()
@@ -447,8 +446,8 @@ async fn fl6_ex35_fr39_fl27_the_doctor_reports_the_faults_of_a_trunk() {
 
     // A stranger with one of its numbers.
     let stranger = UdpSocket::bind("127.0.0.7:0").await.expect("loopback");
-    assert_eq!(place_call(&stranger, bench.sip, "+4930123456").await, None);
-    let ill = bench.get("/v1/doctor/ill").await.json();
+    assert_eq!(place_call(&stranger, api.sip, "+4930123456").await, None);
+    let ill = api.get("/v1/doctor/ill").await.json();
     assert_eq!(ill["well"], false);
     one(
         &ill,
@@ -470,7 +469,7 @@ async fn fl6_ex35_fr39_fl27_the_doctor_reports_the_faults_of_a_trunk() {
         "failed",
         "the callee named a private address",
     );
-    let front = bench.get("/v1/doctor/front").await.json();
+    let front = api.get("/v1/doctor/front").await.json();
     one(
         &front,
         "options",
@@ -479,19 +478,19 @@ async fn fl6_ex35_fr39_fl27_the_doctor_reports_the_faults_of_a_trunk() {
     );
     // FR39.
     one(
-        &bench.get("/v1/doctor/direct").await.json(),
+        &api.get("/v1/doctor/direct").await.json(),
         "firewall",
         "todo",
         "RTP (UDP) from any address",
     );
-    assert_eq!(bench.get("/v1/doctor/nobody").await.status, 404);
+    assert_eq!(api.get("/v1/doctor/nobody").await.status, 404);
 }
 
 #[tokio::test]
-async fn mistakes_are_problem_documents_with_their_places() {
-    let bench = Bench::start(None, 0).await;
-    let wrong = bench
-        .ask(
+async fn mistakes_are_problem_documents_with_their_locations() {
+    let api = TestApi::start(None, 0).await;
+    let wrong = api
+        .request(
             "POST",
             "/v1/apply",
             "application/toml",
@@ -510,32 +509,29 @@ async fn mistakes_are_problem_documents_with_their_places() {
     // A name that nothing has: nothing is applied.
     let dangling = "[[number]]\ne164 = \"+31201234567\"\ntrunk = \"nobody\"\n";
     assert_eq!(
-        bench
-            .ask("POST", "/v1/apply", "application/toml", dangling)
+        api.request("POST", "/v1/apply", "application/toml", dangling)
             .await
             .status,
         422
     );
-    assert_eq!(bench.get("/v1/numbers").await.json()["items"], json!([]));
+    assert_eq!(api.get("/v1/numbers").await.json()["items"], json!([]));
     for (path, status) in [
         ("/nothing", 404),
         ("/v1/sheep", 404),
         ("/v1/cdrs?since=yesterday", 400),
     ] {
-        let answer = bench.get(path).await;
-        assert_eq!(answer.status, status, "{path}");
-        assert_eq!(answer.json()["status"], status);
+        let response = api.get(path).await;
+        assert_eq!(response.status, status, "{path}");
+        assert_eq!(response.json()["status"], status);
     }
     assert_eq!(
-        bench
-            .ask("PATCH", "/v1/calls", "text/plain", "")
+        api.request("PATCH", "/v1/calls", "text/plain", "")
             .await
             .status,
         405
     );
     assert_eq!(
-        bench
-            .ask("DELETE", "/v1/calls/0000010000000001", "text/plain", "")
+        api.request("DELETE", "/v1/calls/0000010000000001", "text/plain", "")
             .await
             .status,
         404
@@ -544,24 +540,24 @@ async fn mistakes_are_problem_documents_with_their_places() {
 
 #[tokio::test]
 async fn live_state_is_served() {
-    let bench = Bench::start(None, 0).await;
-    assert_eq!(bench.get("/livez").await.status, 200);
-    assert_eq!(bench.get("/readyz").await.status, 200);
+    let api = TestApi::start(None, 0).await;
+    assert_eq!(api.get("/livez").await.status, 200);
+    assert_eq!(api.get("/readyz").await.status, 200);
     assert_eq!(
-        bench.get("/v1/cdrs").await.json(),
+        api.get("/v1/cdrs").await.json(),
         json!({"items": [], "next": null})
     );
     assert_eq!(
-        bench.get("/v1/calls").await.json(),
+        api.get("/v1/calls").await.json(),
         json!({"items": [], "next": null, "count": 0})
     );
-    let wrong = bench.get("/v1/calls?trnk=x").await;
+    let wrong = api.get("/v1/calls?trnk=x").await;
     assert!(
         wrong.status == 400 && wrong.body.contains("did you mean `trunk`?"),
         "{}",
         wrong.body
     );
-    let overview = bench.get("/v1/overview").await.json();
+    let overview = api.get("/v1/overview").await.json();
     assert_eq!(
         overview["calls"],
         json!({"answered": 0, "ringing": 0, "placed": 0})
@@ -570,18 +566,18 @@ async fn live_state_is_served() {
         (&overview["status"]["quorum"], &overview["alerts"]),
         (&json!(true), &json!([]))
     );
-    let nodes = bench.get("/v1/nodes").await.json();
+    let nodes = api.get("/v1/nodes").await.json();
     assert_eq!(
         (&nodes["items"][0]["name"], &nodes["items"][0]["state"]),
         (&json!("a"), &json!("ready"))
     );
-    assert_eq!(bench.get("/v1/nodes/a").await.json()["id"], 1);
-    assert_eq!(bench.get("/v1/homes/a").await.json()["holder"], 1);
+    assert_eq!(api.get("/v1/nodes/a").await.json()["id"], 1);
+    assert_eq!(api.get("/v1/homes/a").await.json()["holder"], 1);
     assert_eq!(
-        bench.get("/v1/profiles/generic").await.json()["name"],
+        api.get("/v1/profiles/generic").await.json()["name"],
         "generic"
     );
-    let metrics = bench.get("/metrics").await.body;
+    let metrics = api.get("/metrics").await.body;
     for name in [
         "banyan_calls ",
         "banyan_log_syncs_total ",
@@ -589,9 +585,9 @@ async fn live_state_is_served() {
     ] {
         assert!(metrics.contains(name), "{name}");
     }
-    let document = bench.get("/openapi.json").await.json();
+    let document = api.get("/openapi.json").await.json();
     assert!(document["paths"]["/v1/apply"]["post"].is_object());
-    let page = bench.get("/").await;
+    let page = api.get("/").await;
     assert!(page.body.contains("dashboard.js") && page.head.contains("content-security-policy"));
     assert!(
         !page.body.contains("<script>"),
@@ -616,10 +612,10 @@ fn recorded(count: u64) -> tempfile::TempDir {
 }
 
 #[tokio::test]
-async fn call_detail_records_are_read_on_page_by_page_each_once() {
-    let bench = Bench::with(None, 0, recorded(3_000)).await;
-    let seqs = |answer: &Value| -> Vec<u64> {
-        answer["items"]
+async fn paging_through_cdrs_returns_each_once() {
+    let api = TestApi::with(None, 0, recorded(3_000)).await;
+    let seqs = |response: &Value| -> Vec<u64> {
+        response["items"]
             .as_array()
             .expect("a list")
             .iter()
@@ -630,7 +626,7 @@ async fn call_detail_records_are_read_on_page_by_page_each_once() {
     let mut after = Some(0);
     let mut pages = 0;
     while let Some(seq) = after {
-        let page = bench
+        let page = api
             .get(&format!("/v1/cdrs?after={seq}&limit=700"))
             .await
             .json();
@@ -640,17 +636,17 @@ async fn call_detail_records_are_read_on_page_by_page_each_once() {
     }
     assert_eq!((seen, pages), ((1..=3_000).collect(), 5));
     assert_eq!(
-        bench.get("/v1/cdrs?after=3000").await.json(),
+        api.get("/v1/cdrs?after=3000").await.json(),
         json!({"items": [], "next": null})
     );
     // The newest, as ever.
-    let newest = bench.get("/v1/cdrs?limit=2").await.json();
+    let newest = api.get("/v1/cdrs?limit=2").await.json();
     assert_eq!(
         (seqs(&newest), &newest["next"]),
         (vec![2_999, 3_000], &Value::Null)
     );
     assert_eq!(
-        seqs(&bench.get("/v1/cdrs").await.json()),
+        seqs(&api.get("/v1/cdrs").await.json()),
         (2_001..=3_000).collect::<Vec<_>>()
     );
     for (query, expected) in [
@@ -665,16 +661,13 @@ async fn call_detail_records_are_read_on_page_by_page_each_once() {
         ("status=4xx", vec![]),
     ] {
         assert_eq!(
-            seqs(&bench.get(&format!("/v1/cdrs?{query}")).await.json()),
+            seqs(&api.get(&format!("/v1/cdrs?{query}")).await.json()),
             expected,
             "{query}"
         );
     }
-    assert_eq!(
-        bench.get("/v1/cdrs/0000000000000009").await.json()["seq"],
-        9
-    );
-    let refused = bench.get("/v1/cdrs?form=2026-11-21").await;
+    assert_eq!(api.get("/v1/cdrs/0000000000000009").await.json()["seq"], 9);
+    let refused = api.get("/v1/cdrs?form=2026-11-21").await;
     assert_eq!(refused.status, 400);
     assert!(
         refused.json()["detail"]
@@ -684,12 +677,12 @@ async fn call_detail_records_are_read_on_page_by_page_each_once() {
 }
 
 #[tokio::test]
-async fn with_a_token_nothing_is_open_but_the_probes_and_the_page_that_asks_for_it() {
-    let bench = Bench::start(Some("secret"), 100).await;
-    assert_eq!(bench.get("/v1/trunks").await.status, 200);
-    let stranger = Bench {
+async fn only_the_probes_and_the_console_need_no_token() {
+    let api = TestApi::start(Some("secret"), 100).await;
+    assert_eq!(api.get("/v1/trunks").await.status, 200);
+    let stranger = TestApi {
         token: Some("guess"),
-        ..bench
+        ..api
     };
     for path in [
         "/v1/trunks",
@@ -707,21 +700,21 @@ async fn with_a_token_nothing_is_open_but_the_probes_and_the_page_that_asks_for_
 
 #[tokio::test]
 async fn ex34_beyond_its_rate_a_token_waits() {
-    let bench = Bench::start(Some("secret"), 3).await;
+    let api = TestApi::start(Some("secret"), 3).await;
     for left in [2, 1, 0] {
-        let answer = bench.get("/v1/calls").await;
-        assert_eq!(answer.status, 200);
+        let response = api.get("/v1/calls").await;
+        assert_eq!(response.status, 200);
         assert!(
-            answer
+            response
                 .head
                 .contains(&format!("x-ratelimit-remaining: {left}")),
             "{}",
-            answer.head
+            response.head
         );
     }
-    let answer = bench.get("/v1/calls").await;
-    assert_eq!(answer.status, 429);
-    assert!(answer.head.contains("retry-after: "));
+    let response = api.get("/v1/calls").await;
+    assert_eq!(response.status, 429);
+    assert!(response.head.contains("retry-after: "));
 }
 
 #[tokio::test]
@@ -741,13 +734,13 @@ async fn beyond_loopback_a_token_is_demanded_at_the_start() {
 }
 
 #[tokio::test]
-async fn silent_connections_make_room_for_a_request_the_oldest_first() {
-    let bench = Bench::start(None, 1_000).await;
+async fn the_oldest_idle_connection_is_closed_for_a_new_request() {
+    let api = TestApi::start(None, 1_000).await;
     let mut silent = Vec::new();
     for _ in 0..600 {
-        silent.push(TcpStream::connect(bench.at).await.expect("it listens"));
+        silent.push(TcpStream::connect(api.at).await.expect("it listens"));
     }
-    assert_eq!(bench.get("/livez").await.status, 200);
+    assert_eq!(api.get("/livez").await.status, 200);
     // 512 at most are open, so the first 88 were closed; the time limit for idle ones is 20 s.
     let closed = tokio::time::timeout(Duration::from_secs(5), silent[0].read(&mut [0])).await;
     assert_eq!(closed.expect("it was closed").ok(), Some(0));
@@ -775,15 +768,15 @@ mod timed {
     /// EX32: trunk, number, address, target. Each step opens its own direction and no other.
     #[tokio::test]
     async fn ex32_a_trunk_is_provisioned_step_by_step_and_each_direction_works_from_its_own() {
-        let bench = Bench::start(None, 0).await;
+        let api = TestApi::start(None, 0).await;
         let bind = async |at| UdpSocket::bind((at, 0)).await.expect("loopback");
         let pbx = bind("127.0.0.2").await;
         let carrier = bind("127.0.0.3").await;
         let put = async |path: &str, body: Value| {
-            let answer = bench
-                .ask("PUT", path, "application/json", &body.to_string())
+            let response = api
+                .request("PUT", path, "application/json", &body.to_string())
                 .await;
-            assert_eq!(answer.status, 200, "{}", answer.body);
+            assert_eq!(response.status, 200, "{}", response.body);
         };
         let at = |socket: &UdpSocket| format!("sip:{}", socket.local_addr().expect("bound"));
         let gateway = json!({
@@ -793,14 +786,14 @@ mod timed {
         let own = "+31201234567";
         let is_invite = |text: &str| text.starts_with("INVITE ");
         let outbound = async || {
-            let refused = place_call(&pbx, bench.sip, "+4930123456").await;
+            let refused = place_call(&pbx, api.sip, "+4930123456").await;
             (refused, receive(&carrier, is_invite).await.is_some())
         };
 
         let mut trunk = json!({"name": "their_trunk", "media": {"mode": "direct"}, "probe": {"interval": "0s"}});
         put("/v1/trunks/their_trunk", trunk.clone()).await;
         assert_eq!(
-            place_call(&carrier, bench.sip, own).await,
+            place_call(&carrier, api.sip, own).await,
             Some(404),
             "nobody has the number"
         );
@@ -810,7 +803,7 @@ mod timed {
         )
         .await;
         assert_eq!(
-            place_call(&carrier, bench.sip, own).await,
+            place_call(&carrier, api.sip, own).await,
             Some(480),
             "it leads nowhere"
         );
@@ -823,11 +816,11 @@ mod timed {
         trunk["access"] = json!({"networks": ["127.0.0.2/32"]});
         put("/v1/trunks/their_trunk", trunk.clone()).await;
         assert_eq!(outbound().await, (None, true));
-        assert_eq!(place_call(&carrier, bench.sip, own).await, Some(480));
+        assert_eq!(place_call(&carrier, api.sip, own).await, Some(480));
 
         trunk["delivery"] = json!({"targets": [at(&pbx)]});
         put("/v1/trunks/their_trunk", trunk).await;
-        assert_eq!(place_call(&carrier, bench.sip, own).await, None, "it rings");
+        assert_eq!(place_call(&carrier, api.sip, own).await, None, "it rings");
         let rings = receive(&pbx, is_invite).await;
         assert!(rings.is_some_and(|text| text.starts_with("INVITE sip:+31201234567@127.0.0.2")));
     }

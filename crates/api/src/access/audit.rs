@@ -53,18 +53,18 @@ pub(crate) struct ChangeList {
 
 impl Client {
     /// Records one change in the audit log.
-    pub(crate) async fn note(
+    pub(crate) async fn audit(
         &self,
         node: &NodeHandle,
         what: &str,
         kind: &str,
         name: &str,
-        of: Option<&Name>,
+        tenant: Option<&Name>,
     ) {
         self.audit_all(
             node,
             what,
-            &[(kind.to_owned(), name.to_owned(), of.cloned())],
+            &[(kind.to_owned(), name.to_owned(), tenant.cloned())],
         )
         .await;
     }
@@ -134,10 +134,10 @@ impl Client {
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
-    Query(wanted): Query<ChangeQuery>,
+    Query(query): Query<ChangeQuery>,
 ) -> Result<Json<ChangeList>, Problem> {
-    let after = wanted.after;
-    let limit = wanted.limit.unwrap_or(DEFAULT).min(LIMIT_MAX);
+    let after = query.after;
+    let limit = query.limit.unwrap_or(LIMIT_DEFAULT).min(LIMIT_MAX);
     let cluster = node.cluster().clone();
     let owner = client
         .tenant
@@ -171,13 +171,17 @@ pub(crate) async fn changed_keys(
     let each = move || {
         changes
             .iter()
-            .map(|(old, new)| old.as_ref().map(|old| keys(old, new)).unwrap_or_default())
+            .map(|(old, new)| {
+                old.as_ref()
+                    .map(|old| differing_keys(old, new))
+                    .unwrap_or_default()
+            })
             .collect()
     };
     blocking::off_thread(each).await.unwrap_or_default()
 }
 
-fn keys(old: &Resource, new: &Resource) -> Vec<String> {
+fn differing_keys(old: &Resource, new: &Resource) -> Vec<String> {
     let differences = config::diff(Some(old), new);
     let more = differences
         .len()
@@ -241,6 +245,6 @@ const LIMIT_MAX: usize = 10_000;
 /// The most keys that an entry lists.
 const KEYS_MAX: usize = 20;
 /// The default `limit`.
-const DEFAULT: usize = 100;
+const LIMIT_DEFAULT: usize = 100;
 /// The maximum number of changes of one request that get their own audit entry.
 const AUDITED_MAX: usize = 50;

@@ -15,12 +15,12 @@ use machine::Instant;
 use node::NodeHandle;
 use sha2::{Digest, Sha256};
 
-use crate::access::{Client, Credential, Reach};
-use crate::people::{cookie, sessions};
+use crate::access::{AccessScope, Client, Credential};
+use crate::login::{cookie, sessions};
 use crate::problem::Problem;
 
-/// The rule for all paths but the probes'.
-pub(crate) struct Guard {
+/// Authenticates and rate-limits the requests to all routes but the probes.
+pub(crate) struct Authenticator {
     token: Option<String>,
     per_minute: u32,
     clock: Arc<dyn Clock>,
@@ -36,24 +36,28 @@ struct Window {
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A user may make so many times the requests of a token: each open tab of the console polls.
+/// A user gets this multiple of the rate limit of a token: each open tab of the console polls.
 const USER_FACTOR: u32 = 5;
 
 /// The prefix of our tokens' secrets.
 pub(crate) const TOKEN_PREFIX: &str = "banyan_";
-/// The caller name for the token that the node file configures.
-const FILE: &str = "http.token_file";
-/// The caller name for a local request that needs no token.
-const LOCAL: &str = "local";
+/// The client name for the token that the node file configures.
+const FILE_TOKEN_NAME: &str = "http.token_file";
+/// The client name for a local request that needs no token.
+const LOCAL_CLIENT_NAME: &str = "local";
 
 /// The hash under which a token's secret is stored.
 pub(crate) fn digest(secret: &[u8]) -> [u8; 32] {
     Sha256::digest(secret).into()
 }
 
-impl Guard {
-    pub(crate) fn new(token: Option<String>, per_minute: u32, clock: Arc<dyn Clock>) -> Guard {
-        Guard {
+impl Authenticator {
+    pub(crate) fn new(
+        token: Option<String>,
+        per_minute: u32,
+        clock: Arc<dyn Clock>,
+    ) -> Authenticator {
+        Authenticator {
             token,
             per_minute,
             clock,
@@ -61,7 +65,7 @@ impl Guard {
         }
     }
 
-    /// Authenticates a request. Returns the caller and, if it is rate-limited, its quota for this minute.
+    /// Authenticates a request. Returns the client and, if it is rate-limited, its quota for this minute.
     fn check(
         &self,
         request: &Request,
@@ -84,19 +88,22 @@ impl Guard {
             let client = sessions::client_of(node, secret, from)?;
             cookie::check_csrf(request.method(), headers, secret)?;
             // No token has a space in its name.
-            let quota = self.take_of(
+            let quota = self.count_request_with_limit(
                 &format!("user {}", client.who),
                 self.per_minute.saturating_mul(USER_FACTOR),
             );
             return Ok((client, Some(quota)));
         }
         if let (Some(given), Some(token)) = (given, &self.token)
-            && is_same(given, token.as_bytes())
+            && constant_time_eq(given, token.as_bytes())
         {
-            return Ok((client(FILE, Credential::File), Some(self.take(FILE))));
+            return Ok((
+                client(FILE_TOKEN_NAME, Credential::File),
+                Some(self.count_request(FILE_TOKEN_NAME)),
+            ));
         }
         let digest = given.map(digest);
-        let (known, are_there_any) = node.cluster().read(|state| {
+        let (known, has_tokens) = node.cluster().read(|state| {
             let known = digest.and_then(|digest| state.token_with_secret(&digest).cloned());
             (known, state.tokens().len() > 0)
         });
@@ -108,7 +115,7 @@ impl Guard {
                     end.to_rfc3339()
                 )));
             }
-            let quota = self.take(&token.name);
+            let quota = self.count_request(&token.name);
             let Token {
                 name,
                 role,
@@ -125,7 +132,7 @@ impl Guard {
         }
         // A revoked token must never gain rights, even if it was the last token.
         let is_ours = given.is_some_and(|given| given.starts_with(TOKEN_PREFIX.as_bytes()));
-        if self.token.is_some() || is_ours || (given.is_some() && are_there_any) {
+        if self.token.is_some() || is_ours || (given.is_some() && has_tokens) {
             return Err(Problem::unauthorized(match given {
                 None => "send Authorization: Bearer TOKEN",
                 Some(_) => "unknown or revoked token: create a new one (`banyan token create`)",
@@ -133,7 +140,7 @@ impl Guard {
         }
         // Without a token we listen on loopback only. A web page must not reach the API through a local browser.
         if is_local(headers) {
-            Ok((client(LOCAL, Credential::Local), None))
+            Ok((client(LOCAL_CLIENT_NAME, Credential::Local), None))
         } else {
             Err(Problem::forbidden(
                 "without a token, Host must be an IP address or localhost, and Origin must match it",
@@ -141,12 +148,12 @@ impl Guard {
         }
     }
 
-    /// One request of a token's quota for the minute.
-    fn take(&self, who: &str) -> Quota {
-        self.take_of(who, self.per_minute)
+    /// Counts a request against a token's quota for this minute.
+    fn count_request(&self, who: &str) -> Quota {
+        self.count_request_with_limit(who, self.per_minute)
     }
 
-    fn take_of(&self, who: &str, limit: u32) -> Quota {
+    fn count_request_with_limit(&self, who: &str, limit: u32) -> Quota {
         let now = self.clock.now();
         let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
         windows.retain(|_, window| now.since(window.since) < MINUTE);
@@ -155,12 +162,12 @@ impl Guard {
             count: 0,
         });
         window.count = window.count.saturating_add(1);
-        let left = limit.saturating_sub(window.count);
+        let remaining = limit.saturating_sub(window.count);
         let reset = MINUTE.saturating_sub(now.since(window.since));
         Quota {
             is_over: window.count > limit,
             limit,
-            left,
+            remaining,
             reset_s: reset.as_secs() + 1,
         }
     }
@@ -177,42 +184,51 @@ fn bearer(value: &[u8]) -> Option<&[u8]> {
 struct Quota {
     is_over: bool,
     limit: u32,
-    left: u32,
+    remaining: u32,
     reset_s: u64,
 }
 
 /// The state of the middleware before one route.
 #[derive(Clone)]
-pub(crate) struct Gate {
-    pub(crate) guard: Arc<Guard>,
+pub(crate) struct AuthState {
+    pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) node: NodeHandle,
-    pub(crate) needs: (Role, Reach),
+    pub(crate) needs: (Role, AccessScope),
 }
 
 /// Admits or rejects a request.
-pub(crate) async fn guard(State(gate): State<Gate>, mut request: Request, next: Next) -> Response {
-    let Gate { guard, node, needs } = gate;
+pub(crate) async fn authenticate(
+    State(auth): State<AuthState>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let AuthState {
+        authenticator,
+        node,
+        needs,
+    } = auth;
     let from = request
         .extensions()
         .get::<ConnectInfo<SocketAddr>>()
         .map(|peer| peer.0.ip());
-    let (client, quota) = match guard.check(&request, from, &node) {
+    let (client, quota) = match authenticator.check(&request, from, &node) {
         Ok(known) => known,
         Err(problem) => return problem.into_response(),
     };
-    let allowed = client.may(needs);
+    let allowed = client.authorize(needs);
     request.extensions_mut().insert(client);
-    let over = quota.as_ref().filter(|quota| quota.is_over);
-    let mut response = match over.map_or(allowed, |quota| {
-        Err(Problem::too_many(quota.limit, quota.reset_s))
-    }) {
+    let admitted = match &quota {
+        Some(quota) if quota.is_over => Err(Problem::rate_limited(quota.limit, quota.reset_s)),
+        _ => allowed,
+    };
+    let mut response = match admitted {
         Err(problem) => problem.into_response(),
         Ok(()) => next.run(request).await,
     };
     let Some(quota) = quota else { return response };
     let headers = response.headers_mut();
     headers.insert("x-ratelimit-limit", quota.limit.into());
-    headers.insert("x-ratelimit-remaining", quota.left.into());
+    headers.insert("x-ratelimit-remaining", quota.remaining.into());
     headers.insert("x-ratelimit-reset", quota.reset_s.into());
     if quota.is_over {
         headers.insert(header::RETRY_AFTER, quota.reset_s.into());
@@ -221,7 +237,7 @@ pub(crate) async fn guard(State(gate): State<Gate>, mut request: Request, next: 
 }
 
 /// Compares in constant time.
-pub(crate) fn is_same(given: &[u8], token: &[u8]) -> bool {
+pub(crate) fn constant_time_eq(given: &[u8], token: &[u8]) -> bool {
     let mut difference = u8::from(given.len() != token.len());
     for (index, byte) in token.iter().enumerate() {
         difference |= byte ^ given.get(index).copied().unwrap_or(!byte);
@@ -239,10 +255,10 @@ fn is_local(headers: &HeaderMap) -> bool {
     let Some(host) = text(header::HOST) else {
         return true;
     };
-    let name = host
-        .rsplit_once(':')
-        .filter(|(_, port)| port.parse::<u16>().is_ok())
-        .map_or(host, |(n, _)| n);
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if port.parse::<u16>().is_ok() => name,
+        _ => host,
+    };
     let bare = name.trim_start_matches('[').trim_end_matches(']');
     let is_address = bare.parse::<IpAddr>().is_ok() || host.parse::<SocketAddr>().is_ok();
     let is_ours = |origin: &str| {
@@ -280,9 +296,9 @@ mod tests {
 
     #[test]
     fn a_partial_token_does_not_match() {
-        assert!(is_same(b"secret", b"secret"));
+        assert!(constant_time_eq(b"secret", b"secret"));
         for wrong in [&b""[..], b"secre", b"secrets", b"Secret"] {
-            assert!(!is_same(wrong, b"secret"));
+            assert!(!constant_time_eq(wrong, b"secret"));
         }
     }
 
@@ -317,10 +333,20 @@ mod tests {
 
     #[test]
     fn the_quota_of_a_minute_runs_out() {
-        let guard = Guard::new(Some("t".to_owned()), 2, Arc::new(Frozen));
-        assert_eq!((guard.take("a").left, guard.take("a").is_over), (1, false));
-        let third = guard.take("a");
-        assert!(third.is_over && third.left == 0 && third.reset_s == 61);
-        assert_eq!(guard.take("b").left, 1, "each token has its own");
+        let authenticator = Authenticator::new(Some("t".to_owned()), 2, Arc::new(Frozen));
+        assert_eq!(
+            (
+                authenticator.count_request("a").remaining,
+                authenticator.count_request("a").is_over
+            ),
+            (1, false)
+        );
+        let third = authenticator.count_request("a");
+        assert!(third.is_over && third.remaining == 0 && third.reset_s == 61);
+        assert_eq!(
+            authenticator.count_request("b").remaining,
+            1,
+            "each token has its own"
+        );
     }
 }

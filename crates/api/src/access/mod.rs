@@ -16,7 +16,7 @@ use crate::problem::Problem;
 
 /// The scope of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reach {
+pub(crate) enum AccessScope {
     /// The caller's own objects: a tenant's token reads and changes only the tenant's.
     Own,
     /// The whole cluster.
@@ -26,7 +26,7 @@ pub(crate) enum Reach {
 /// The authenticated client of a request.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
-    /// The name of its token, or what stands in its place.
+    /// The name of its token, or of its user.
     pub(crate) who: String,
     pub(crate) from: Option<IpAddr>,
     pub(crate) role: Role,
@@ -49,12 +49,11 @@ pub(crate) enum Credential {
 }
 
 impl Client {
-    /// # Errors
-    /// Its token does not allow it.
-    pub(crate) fn may(&self, (role, reach): (Role, Reach)) -> Result<(), Problem> {
+    /// Checks that it has the role and the scope that a route needs.
+    pub(crate) fn authorize(&self, (role, scope): (Role, AccessScope)) -> Result<(), Problem> {
         let Client { who, role: own, .. } = self;
         let is_user = matches!(self.credential, Credential::Session(_));
-        if is_user && (*own < role || (self.tenant.is_some() && reach == Reach::Cluster)) {
+        if is_user && (*own < role || (self.tenant.is_some() && scope == AccessScope::Cluster)) {
             let needed = if *own < role {
                 format!("the role {}", role.word())
             } else {
@@ -72,7 +71,7 @@ impl Client {
             )));
         }
         match &self.tenant {
-            Some(tenant) if reach == Reach::Cluster => Err(Problem::forbidden(format!(
+            Some(tenant) if scope == AccessScope::Cluster => Err(Problem::forbidden(format!(
                 "the token {who} is limited to the tenant {tenant}, and this concerns the whole cluster: use a token \
                  that has no tenant"
             ))),
@@ -96,17 +95,17 @@ impl Client {
     }
 
     /// Whether it may see objects of this tenant, or objects without a tenant.
-    pub(crate) fn sees(&self, tenant: Option<&Name>) -> bool {
+    pub(crate) fn can_see(&self, tenant: Option<&Name>) -> bool {
         self.tenant.is_none() || self.tenant.as_ref() == tenant
     }
 
-    /// Whether it is shown this resource.
-    pub(crate) fn sees_resource(&self, resource: &Resource, all: &Resources) -> bool {
-        self.sees(owner(resource, all))
+    /// Whether it may see this resource.
+    pub(crate) fn can_see_resource(&self, resource: &Resource, all: &Resources) -> bool {
+        self.can_see(owner(resource, all))
     }
 
-    /// A resource as it is shown it: to a tenant, without the provider's note.
-    pub(crate) fn shown(&self, mut resource: Resource) -> Resource {
+    /// Removes the provider's note from a resource, if the client is a tenant.
+    pub(crate) fn redact(&self, mut resource: Resource) -> Resource {
         if self.tenant.is_some()
             && let Some(note) = resource.note_mut()
         {
@@ -117,7 +116,11 @@ impl Client {
 
     /// The resources to store for a set that it sends: a tenant's keep the provider's notes. The address of a service is restricted if a
     /// tenant has added it, whoever sends it again.
-    pub(crate) fn stored(&self, mut set: Vec<Resource>, all: &Resources) -> Vec<Resource> {
+    pub(crate) fn prepare_to_store(
+        &self,
+        mut set: Vec<Resource>,
+        all: &Resources,
+    ) -> Vec<Resource> {
         for new in &mut set {
             if trunk::ServiceAddress::all_of(new).is_empty() {
                 continue;
@@ -148,14 +151,14 @@ impl Client {
         set
     }
 
-    /// Whether it is shown a trunk of this name.
-    pub(crate) fn sees_trunk(&self, name: &str, all: &Resources) -> bool {
-        self.sees(all.trunks.get(name).and_then(|trunk| trunk.tenant.as_ref()))
+    /// Whether it may see a trunk of this name.
+    pub(crate) fn can_see_trunk(&self, name: &str, all: &Resources) -> bool {
+        self.can_see(all.trunks.get(name).and_then(|trunk| trunk.tenant.as_ref()))
     }
 
-    /// Whether it is shown a gateway of this name.
-    pub(crate) fn sees_gateway(&self, name: &str, all: &Resources) -> bool {
-        self.sees(
+    /// Whether it may see a gateway of this name.
+    pub(crate) fn can_see_gateway(&self, name: &str, all: &Resources) -> bool {
+        self.can_see(
             all.gateways
                 .get(name)
                 .and_then(|gateway| gateway.tenant.as_ref()),
@@ -164,7 +167,7 @@ impl Client {
 
     /// The reason why it may not replace `old` with `new`, if any. A tenant may change how its own resources work, but
     /// not their permissions or prices.
-    pub(crate) fn refused(
+    pub(crate) fn refusal_of_change(
         &self,
         old: Option<&Resource>,
         new: &Resource,
@@ -172,7 +175,7 @@ impl Client {
     ) -> Option<String> {
         let tenant = self.tenant.as_ref()?;
         let what = format!("{} {}", new.kind(), new.name());
-        let Some(old) = old.filter(|old| self.sees_resource(old, all)) else {
+        let Some(old) = old.filter(|old| self.can_see_resource(old, all)) else {
             return Some(format!(
                 "{what}: the tenant {tenant} has none of this name, and only a token without a tenant can add one"
             ));
@@ -209,9 +212,9 @@ impl Client {
                 .iter()
                 .any(|reference| reference.kind == kind && reference.name.as_str() == name)
         };
-        let is_seen = |kind, name: &str| {
+        let is_visible = |kind, name: &str| {
             all.get(kind, name)
-                .is_some_and(|resource| self.sees_resource(&resource, all))
+                .is_some_and(|resource| self.can_see_resource(&resource, all))
         };
         let was_given = |kind, name: &str| {
             old.removed_by_tenant()
@@ -221,8 +224,9 @@ impl Client {
                     .get(kind, name)
                     .is_some_and(|named| owner(&named, all).is_none())
         };
-        let may_name =
-            |kind, name: &str| is_known(kind, name) || is_seen(kind, name) || was_given(kind, name);
+        let may_name = |kind, name: &str| {
+            is_known(kind, name) || is_visible(kind, name) || was_given(kind, name)
+        };
         let named = new.references();
         let foreign = named
             .iter()

@@ -176,7 +176,7 @@ impl RightsChange {
                 .map_err(|why| Problem::not_found(why.to_string()))?;
             let verb = if is_granted { "granted" } else { "withdrew" };
             client
-                .note(node, &format!("{verb} {}", key(right)), kind, name, tenant)
+                .audit(node, &format!("{verb} {}", key(right)), kind, name, tenant)
                 .await;
         }
         Ok(())

@@ -16,7 +16,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .named("get_token", "one token"),
         Route::patch("/v1/tokens/{name}", Cluster(Admin), tokens::change)
             .named("change_token", "sets a token's rights"),
-        Route::delete("/v1/tokens/{name}", Cluster(Admin), tokens::withdraw)
+        Route::delete("/v1/tokens/{name}", Cluster(Admin), tokens::revoke)
             .named("revoke_token", "revokes a token"),
         Route::get("/v1/audit", Own(Admin), audit::list)
             .named("list_changes", "who changed what through the API"),

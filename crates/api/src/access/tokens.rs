@@ -115,7 +115,7 @@ pub(crate) async fn by_name(
 pub(crate) async fn create(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
-    JsonBody(wanted): JsonBody<NewToken>,
+    JsonBody(body): JsonBody<NewToken>,
 ) -> Result<Json<MadeToken>, Problem> {
     if !node.cluster().read(|state| state.version().has_tokens()) {
         return Err(Problem::upgrade_needed(
@@ -123,13 +123,13 @@ pub(crate) async fn create(
         ));
     }
     let secret = generate_secret(&node);
-    let token = read(&wanted, node.wall(), digest(secret.as_bytes()))?;
+    let token = read(&body, node.wall(), digest(secret.as_bytes()))?;
     let rights = RightsChange::check(
         &node,
         &client,
         None,
-        wanted.play_recordings,
-        wanted.delete_recordings,
+        body.play_recordings,
+        body.delete_recordings,
     )
     .await?;
     match await_commit(node.cluster().grant(token.clone())).await? {
@@ -141,7 +141,7 @@ pub(crate) async fn create(
         None => return Err(fenced()),
     }
     client
-        .note(
+        .audit(
             &node,
             "created",
             "token",
@@ -190,7 +190,7 @@ pub(crate) async fn change(
 }
 
 /// DELETE /v1/tokens/{name}.
-pub(crate) async fn withdraw(
+pub(crate) async fn revoke(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Path(name): Path<String>,
@@ -202,7 +202,7 @@ pub(crate) async fn withdraw(
         None => return Err(fenced()),
     }
     client
-        .note(
+        .audit(
             &node,
             "withdrawn",
             "token",
@@ -246,7 +246,7 @@ fn read(wanted: &NewToken, now: WallTime, digest: [u8; 32]) -> Result<Token, Pro
     let name = |field, text: &str| {
         Name::new(text.trim()).map_err(|error| Problem::field(field, error.to_string()))
     };
-    let role = role(&wanted.role)?;
+    let role = parse_role(&wanted.role)?;
     let ends_at = wanted
         .expires
         .as_deref()
@@ -276,7 +276,7 @@ fn read(wanted: &NewToken, now: WallTime, digest: [u8; 32]) -> Result<Token, Pro
     })
 }
 
-pub(crate) fn role(text: &str) -> Result<Role, Problem> {
+pub(crate) fn parse_role(text: &str) -> Result<Role, Problem> {
     Role::from_word(&text.trim().to_ascii_lowercase()).ok_or_else(|| {
         let words: Vec<&str> = Role::ALL.iter().map(|role| role.word()).collect();
         Problem::field(

@@ -18,8 +18,6 @@ use crate::commit::{await_commit, fenced};
 use crate::http::{JsonBody, Paging, Query};
 use crate::problem::Problem;
 
-type Answer = Result<Json<BalanceRow>, Problem>;
-
 /// A payment, as it is written.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -83,27 +81,27 @@ pub(crate) struct BalanceQuery {
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
-    Query(wanted): Query<BalanceQuery>,
+    Query(query): Query<BalanceQuery>,
 ) -> Result<Json<BalanceList>, Problem> {
-    let named: Option<BTreeSet<&str>> = wanted
+    let named: Option<BTreeSet<&str>> = query
         .tenants
         .as_ref()
         .map(|list| list.split(',').map(str::trim).collect());
     let resources = node.cluster().read(|state| state.resources().clone());
-    let seen = resources
+    let visible = resources
         .tenants
         .keys()
-        .filter(|name| client.sees(Some(name)));
-    let seen = seen.filter(|name| {
+        .filter(|name| client.can_see(Some(name)));
+    let visible = visible.filter(|name| {
         named
             .as_ref()
             .is_none_or(|names| names.contains(name.as_str()))
     });
     let paging = Paging {
-        after: wanted.after.clone(),
-        limit: wanted.limit,
+        after: query.after.clone(),
+        limit: query.limit,
     };
-    let (names, next) = paging.select(seen.map(|name| (name.to_string(), name)))?;
+    let (names, next) = paging.select(visible.map(|name| (name.to_string(), name)))?;
     Ok(Json(BalanceList {
         items: names
             .into_iter()
@@ -118,9 +116,9 @@ pub(crate) async fn get(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Path(tenant): Path<String>,
-) -> Answer {
-    let is_seen = client.tenant.as_deref().is_none_or(|own| own == tenant);
-    let found = is_seen.then(|| of(&node, &tenant)).flatten();
+) -> Result<Json<BalanceRow>, Problem> {
+    let is_visible = client.tenant.as_deref().is_none_or(|own| own == tenant);
+    let found = is_visible.then(|| of(&node, &tenant)).flatten();
     found
         .map(Json)
         .ok_or_else(|| Problem::not_found(format!("no tenant is called {tenant}")))
@@ -132,8 +130,8 @@ pub(crate) async fn pay(
     Extension(client): Extension<Client>,
     Path(tenant): Path<String>,
     JsonBody(paid): JsonBody<Paid>,
-) -> Answer {
-    let name = Name::new(&tenant).map_err(|error| Problem::bad(error.to_string()))?;
+) -> Result<Json<BalanceRow>, Problem> {
+    let name = Name::new(&tenant).map_err(|error| Problem::bad_request(error.to_string()))?;
     let (currency, payment) = read(&paid, &node)?;
     if !node.cluster().read(|state| state.version().has_balances()) {
         return Err(Problem::upgrade_needed(
@@ -144,13 +142,14 @@ pub(crate) async fn pay(
     match await_commit(node.cluster().pay(name.clone(), currency, payment.clone())).await? {
         Some(Ok(())) => {
             // Of a repeated payment the balance keeps the first, which has another time.
-            if node.cluster().read(|state| {
+            let is_new = node.cluster().read(|state| {
                 state
                     .balance(&name)
                     .is_some_and(|balance| balance.payments.contains(&payment))
-            }) {
+            });
+            if is_new {
                 client
-                    .note(&node, &what, "tenant", &tenant, Some(&name))
+                    .audit(&node, &what, "tenant", &tenant, Some(&name))
                     .await;
             }
             get(State(node), Extension(client), Path(tenant)).await
@@ -197,13 +196,13 @@ fn read(paid: &Paid, node: &NodeHandle) -> Result<(String, Payment), Problem> {
         Payment {
             id: id.to_owned(),
             amount,
-            at: distinct(node.wall()),
+            at: unique_time(node.wall()),
         },
     ))
 }
 
 /// The time, or a little later if a payment on this node already has it.
-fn distinct(now: WallTime) -> WallTime {
+fn unique_time(now: WallTime) -> WallTime {
     static LAST: AtomicI64 = AtomicI64::new(0);
     // A clock that was set back is followed.
     let next = |last: i64| {
@@ -234,7 +233,7 @@ pub(crate) fn of(node: &NodeHandle, tenant: &str) -> Option<BalanceRow> {
             state.balance(name).cloned().unwrap_or_default(),
         ))
     })?;
-    let last = balance.payments.iter().rev().take(SHOWN);
+    let last = balance.payments.iter().rev().take(PAYMENTS_LISTED);
     let last = last.map(|payment| PaymentRow {
         id: payment.id.clone(),
         amount: payment.amount.to_string(),
@@ -243,9 +242,7 @@ pub(crate) fn of(node: &NodeHandle, tenant: &str) -> Option<BalanceRow> {
     Some(BalanceRow {
         tenant: tenant.to_owned(),
         tenant_id: id.to_string(),
-        currency: Some(&balance.currency)
-            .filter(|currency| !currency.is_empty())
-            .cloned(),
+        currency: (!balance.currency.is_empty()).then(|| balance.currency.clone()),
         balance: balance.money.to_string(),
         credit: credit.map(|credit| credit.to_string()),
         set_aside: balance.reserved.to_string(),
@@ -257,5 +254,5 @@ pub(crate) fn of(node: &NodeHandle, tenant: &str) -> Option<BalanceRow> {
 }
 
 const ID_MAX: usize = 64;
-/// So many payments are shown.
-const SHOWN: usize = 5;
+/// The number of recent payments in a response.
+const PAYMENTS_LISTED: usize = 5;

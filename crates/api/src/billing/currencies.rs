@@ -24,15 +24,15 @@ pub(crate) fn check(set: &[Resource], all: &Resources) -> Result<Vec<String>, Pr
             currencies.into_iter().collect::<Vec<_>>().join(" and ")
         );
         if is_known {
-            warnings.push(line)
+            warnings.push(line);
         } else {
-            errors.push(line)
+            errors.push(line);
         }
     }
     if errors.is_empty() {
         Ok(warnings)
     } else {
-        Err(Problem::file(errors))
+        Err(Problem::invalid_file(errors))
     }
 }
 

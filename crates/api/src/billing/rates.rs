@@ -60,7 +60,7 @@ pub(crate) async fn page(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Path(name): Path<String>,
-    Query(wanted): Query<RatesQuery>,
+    Query(query): Query<RatesQuery>,
 ) -> Result<Json<RatePage>, Problem> {
     let all = node.cluster().read(|state| state.resources().clone());
     let is_charged = || {
@@ -73,18 +73,18 @@ pub(crate) async fn page(
     }
     let tariff = find(&all, &name)?;
     let select = move || {
-        let search = Search::new(wanted.search.as_deref());
-        let limit = wanted.limit.unwrap_or(100).min(1_000);
+        let search = Search::new(query.search.as_deref());
+        let limit = query.limit.unwrap_or(100).min(1_000);
         let rest = (1..)
             .zip(tariff.rates.iter())
-            .skip(wanted.after.unwrap_or(0));
+            .skip(query.after.unwrap_or(0));
         let mut found: Vec<(usize, &Rate)> = rest
             .filter(|(_, rate)| search.matches(rate))
             .take(limit + 1)
             .collect();
-        let is_more = found.len() > limit;
+        let has_more = found.len() > limit;
         found.truncate(limit);
-        let next = if is_more {
+        let next = if has_more {
             found.last().map(|(at, _)| *at)
         } else {
             None
@@ -104,16 +104,17 @@ pub(crate) async fn page(
 
 enum Search {
     Digits(String),
-    Words(String),
+    Text(String),
 }
 
 impl Search {
     fn new(text: Option<&str>) -> Search {
         let text = text.unwrap_or_default().trim();
         let digits: String = text.chars().filter(|c| !" +-()".contains(*c)).collect();
-        match digits.bytes().all(|b| b.is_ascii_digit()) {
-            true => Search::Digits(digits.strip_prefix("00").unwrap_or(&digits).to_owned()),
-            false => Search::Words(text.to_lowercase()),
+        if digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            Search::Digits(digits.strip_prefix("00").unwrap_or(&digits).to_owned())
+        } else {
+            Search::Text(text.to_lowercase())
         }
     }
 
@@ -123,7 +124,7 @@ impl Search {
             Search::Digits(digits) => {
                 prefix.starts_with(digits.as_str()) || digits.starts_with(prefix)
             }
-            Search::Words(words) => rate.destination.to_lowercase().contains(words),
+            Search::Text(text) => rate.destination.to_lowercase().contains(text),
         }
     }
 }
@@ -144,14 +145,14 @@ pub(crate) async fn amend(
     let copies = blocking::off_thread(move || import::memory_to_copy(&stored)).await?
         + KEYS_MEMORY_PER_BYTE * body.len();
     for _ in 0..TRIES {
-        let turn = upload
-            .turn_up_to(copies + MEMORY_PER_BYTE_MAX * body.len())
+        let permit = upload
+            .permit_up_to(copies + MEMORY_PER_BYTE_MAX * body.len())
             .await;
-        turn.reserve(copies).map_err(Problem::too_large)?;
+        permit.reserve(copies).map_err(Problem::too_large)?;
         let all = node.cluster().read(|state| state.resources().clone());
         let old = find(&all, &name)?;
         let mut set = body::read(
-            &turn,
+            &permit,
             Notation::Json,
             Some(Kind::Tariff),
             completed(&body, &old)?,
@@ -165,7 +166,7 @@ pub(crate) async fn amend(
                 tariff
             }
             _ => {
-                return Err(Problem::bad(format!(
+                return Err(Problem::bad_request(format!(
                     "the body must be keys of the tariff {name}"
                 )));
             }
@@ -190,12 +191,12 @@ pub(crate) async fn amend(
             rates: stored,
             ..given.clone()
         }));
-        let new = turn
+        let new = permit
             .run(move |_| vec![Resource::Tariff(amended(&old, given, remove))])
             .await?;
         let outcome = if dry_run {
             let node = node.clone();
-            turn.run(move |_| node.cluster().rehearse(new)).await?
+            permit.run(move |_| node.cluster().rehearse(new)).await?
         } else {
             match await_large_commit(&node, node.cluster().put_at(Some(all.version), new))
                 .await?
@@ -245,13 +246,11 @@ fn completed(body: &str, tariff: &Tariff) -> Result<String, Problem> {
         .unwrap_or_default()
         .to_owned();
     let mut comma = if given.is_empty() { "" } else { "," };
-    for (key, value) in config::tariff_summary(tariff.clone())
-        .as_object()
-        .into_iter()
-        .flatten()
-    {
+    let summary = config::tariff_summary(tariff.clone());
+    for (key, value) in summary.as_object().into_iter().flatten() {
         if key != "rate_count" && !given.contains_key(key) {
-            text += &format!("{}\"{key}\":{value}", std::mem::replace(&mut comma, ","));
+            text += &format!("{comma}\"{key}\":{value}");
+            comma = ",";
         }
     }
     Ok(text + "}")

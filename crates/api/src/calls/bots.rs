@@ -16,7 +16,7 @@ use trunk::{Name, Party};
 use utoipa::ToSchema;
 
 use crate::access::Client;
-use crate::access::auth::{self, is_same};
+use crate::access::auth::{self, constant_time_eq};
 use crate::calls::control::{POLL_INTERVAL, POLLS_MAX, POLLS_PER_RESEND};
 use crate::problem::Problem;
 use crate::view::VisibleCalls;
@@ -50,7 +50,7 @@ pub(crate) async fn stream_key(
         .cluster()
         .read(|state| state.resources().trunks.get(name.as_str()).cloned())
     {
-        Some(trunk) if client.sees(trunk.tenant.as_ref()) => Ok(Json(StreamKey {
+        Some(trunk) if client.can_see(trunk.tenant.as_ref()) => Ok(Json(StreamKey {
             key: node.stream_key(&trunk),
         })),
         _ => Err(Problem::not_found(format!(
@@ -60,26 +60,28 @@ pub(crate) async fn stream_key(
     }
 }
 
-/// Admits a request that has a valid stream key. One without a stream key is judged like any other request to the API.
-pub(crate) async fn guard(
-    State(gate): State<auth::Gate>,
+/// Admits a request that has a valid stream key. One without a stream key is authenticated like any other request to the API.
+pub(crate) async fn authenticate(
+    State(auth_state): State<auth::AuthState>,
     mut request: Request,
     next: Next,
 ) -> Response {
     let password = basic_password(request.headers()).unwrap_or_default();
     let Some(name) = Secret::trunk_in_stream_key(&password) else {
-        let response = auth::guard(State(gate), request, next).await;
+        let response = auth::authenticate(State(auth_state), request, next).await;
         if response.status() == StatusCode::UNAUTHORIZED && !password.is_empty() {
             return Problem::unauthorized(WRONG_KEY).into_response();
         }
         return response;
     };
-    let node = &gate.node;
+    let node = &auth_state.node;
     match node
         .cluster()
         .read(|state| state.resources().trunks.get(name).cloned())
     {
-        Some(trunk) if is_same(password.as_bytes(), node.stream_key(&trunk).as_bytes()) => {
+        Some(trunk)
+            if constant_time_eq(password.as_bytes(), node.stream_key(&trunk).as_bytes()) =>
+        {
             request
                 .extensions_mut()
                 .insert(KeyOwner(trunk.name.clone()));
@@ -98,7 +100,7 @@ pub(crate) async fn hang_up(
     body: Bytes,
 ) -> Result<Json<CompletedCall>, Problem> {
     if body.trim_ascii() != b"Status=completed" {
-        return Err(Problem::bad(
+        return Err(Problem::bad_request(
             "this route only ends a call: send the form Status=completed. To transfer it, use POST /v1/calls/{id}/transfer",
         ));
     }
@@ -127,7 +129,7 @@ pub(crate) async fn hang_up(
     // With a stream key this is the ordinary end of a call, which would flood the audit log.
     if let Some((client, visible)) = client.zip(visible) {
         client
-            .note(
+            .audit(
                 &node,
                 "ended",
                 "call",
@@ -153,7 +155,7 @@ async fn end_unless_taken_over(node: &NodeHandle, id: CallId) -> Result<(), Prob
         })
     };
     let first = holder();
-    for turn in 0..POLLS_MAX {
+    for poll in 0..POLLS_MAX {
         let current = holder();
         if current.is_none() {
             return Ok(());
@@ -163,7 +165,7 @@ async fn end_unless_taken_over(node: &NodeHandle, id: CallId) -> Result<(), Prob
                 "another node has taken the call over, and opens a new stream; to end the call, send the request again",
             ));
         }
-        if turn % POLLS_PER_RESEND == 0 {
+        if poll % POLLS_PER_RESEND == 0 {
             node.hang_up(id);
         }
         tokio::time::sleep(POLL_INTERVAL).await;

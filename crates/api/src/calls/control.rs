@@ -92,7 +92,7 @@ pub(crate) struct Ordered {
 }
 
 /// The parts of a request that every order needs. A tuple of extractors is an extractor.
-pub(crate) type Request = (
+pub(crate) type OrderRequest = (
     State<NodeHandle>,
     Extension<Client>,
     Path<String>,
@@ -100,7 +100,7 @@ pub(crate) type Request = (
 );
 
 pub(crate) async fn play(
-    request: Request,
+    request: OrderRequest,
     JsonBody(Play { prompt, leg }): JsonBody<Play>,
 ) -> Result<Json<Ordered>, Problem> {
     if !trunk::is_prompt_name(&prompt) || prompt.len() > 255 {
@@ -112,7 +112,7 @@ pub(crate) async fn play(
     let (node, client, id, _) = &request;
     let tenant = prompt_tenant(node, client, VisibleCalls::of(node, client).find(id)?);
     crate::resources::flows::check_prompt(node, tenant.as_ref(), &prompt).await?;
-    give(
+    submit(
         &request,
         Action::Play(leg.unwrap_or(Leg::Caller).into(), prompt),
     )
@@ -132,7 +132,7 @@ fn prompt_tenant(node: &NodeHandle, client: &Client, call: LiveCall<'_>) -> Opti
 }
 
 pub(crate) async fn digits(
-    request: Request,
+    request: OrderRequest,
     JsonBody(Digits { digits, leg }): JsonBody<Digits>,
 ) -> Result<Json<Ordered>, Problem> {
     let digits = digits.replace([' ', '-'], "").to_ascii_uppercase();
@@ -146,7 +146,7 @@ pub(crate) async fn digits(
             "`digits` has 1 to 32 of 0 to 9, *, # and A to D",
         ));
     }
-    give(
+    submit(
         &request,
         Action::Digits(leg.unwrap_or(Leg::Callee).into(), digits),
     )
@@ -154,7 +154,7 @@ pub(crate) async fn digits(
 }
 
 pub(crate) async fn recording(
-    request: Request,
+    request: OrderRequest,
     JsonBody(Recording { action, format }): JsonBody<Recording>,
 ) -> Result<Json<Ordered>, Problem> {
     let (node, client, id, _) = &request;
@@ -178,11 +178,11 @@ pub(crate) async fn recording(
             ));
         }
     };
-    give(&request, action).await
+    submit(&request, action).await
 }
 
 pub(crate) async fn stream(
-    request: Request,
+    request: OrderRequest,
     JsonBody(Stream { action, url, track }): JsonBody<Stream>,
 ) -> Result<Json<Ordered>, Problem> {
     let (node, client, ..) = &request;
@@ -192,7 +192,7 @@ pub(crate) async fn stream(
                 .map_err(|error| Problem::field("url", format!("url: {error}")))?;
             url.is_restricted = client.tenant.is_some();
             if url.is_restricted
-                && let Some(why) = reserved::private(node, url.host().as_ref())
+                && let Some(why) = reserved::refused_host(node, url.host().as_ref())
             {
                 return Err(Problem::forbidden(why));
             }
@@ -212,12 +212,12 @@ pub(crate) async fn stream(
             ));
         }
     };
-    give(&request, action).await
+    submit(&request, action).await
 }
 
-/// Gives an order to a call, and waits until its decision is committed.
-pub(crate) async fn give(
-    (node, client, id, idempotency): &Request,
+/// Submits an order to a call, and waits until its decision is committed.
+pub(crate) async fn submit(
+    (node, client, id, idempotency): &OrderRequest,
     action: Action,
 ) -> Result<Json<Ordered>, Problem> {
     let visible = VisibleCalls::of(node, client);
@@ -236,7 +236,7 @@ pub(crate) async fn give(
     };
     match order.action {
         Action::Pause(is_paused) => pause::order(node, call, &order, is_paused).await?,
-        _ => decide(node, call.id(), &order).await?,
+        _ => await_decision(node, call.id(), &order).await?,
     }
     let action = order.action.word();
     let what = if action == "transfer" {
@@ -245,7 +245,7 @@ pub(crate) async fn give(
         action
     };
     client
-        .note(node, what, "call", id, visible.acting_for(call).as_ref())
+        .audit(node, what, "call", id, visible.acting_for(call).as_ref())
         .await;
     Ok(Json(Ordered {
         id: id.to_string(),
@@ -275,7 +275,7 @@ fn outcome(decided: &DoneOrder, order: u64) -> Result<(), Problem> {
 
 /// The outcome of a transfer with the same Idempotency-Key, if a call has decided one.
 pub(crate) fn earlier_transfer(
-    (node, client, _, idempotency): &Request,
+    (node, client, _, idempotency): &OrderRequest,
     call: LiveCall<'_>,
 ) -> Option<Result<(), Problem>> {
     let LiveCall::Full(record) = call else {
@@ -288,12 +288,12 @@ pub(crate) fn earlier_transfer(
 }
 
 /// Repeats an order to one call until its decision is committed.
-pub(crate) async fn decide(
+pub(crate) async fn await_decision(
     node: &NodeHandle,
     call: CallId,
     order: &Control,
 ) -> Result<(), Problem> {
-    for turn in 0..POLLS_MAX {
+    for poll in 0..POLLS_MAX {
         let decided = node.cluster().read(|state| match state.live_call(call) {
             Some(LiveCall::Full(record)) => Ok(decision(record, order.id).cloned()),
             Some(LiveCall::Summary(_)) => Ok(None),
@@ -302,7 +302,7 @@ pub(crate) async fn decide(
         if let Some(decided) = decided {
             return outcome(&decided, order.id);
         }
-        if turn % POLLS_PER_RESEND == 0 {
+        if poll % POLLS_PER_RESEND == 0 {
             node.control(call, order);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -311,7 +311,7 @@ pub(crate) async fn decide(
 }
 
 /// Reads a target for a trunk's call. A number needs no `number:`.
-pub(crate) fn target(
+pub(crate) fn parse_target(
     node: &NodeHandle,
     client: &Client,
     trunk: &trunk::Trunk,
@@ -350,5 +350,5 @@ pub(super) const UNDECIDED: &str =
     "no decision within 8 s; send the request again with the same Idempotency-Key";
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) const POLLS_MAX: u32 = 400;
-/// The turns between two repetitions.
+/// The number of polls after which an order is sent again.
 pub(crate) const POLLS_PER_RESEND: u32 = 20;

@@ -87,9 +87,9 @@ pub(crate) struct HungUp {
 pub(crate) async fn calls(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
-    Query(wanted): Query<CallQuery>,
+    Query(query): Query<CallQuery>,
 ) -> Result<Json<CallList>, Problem> {
-    let after = wanted.after.as_deref().map(|text| {
+    let after = query.after.as_deref().map(|text| {
         let id = u64::from_str_radix(text, 16).map(CallId);
         id.map_err(|_| {
             Problem::parameter(
@@ -110,11 +110,11 @@ pub(crate) async fn calls(
                 .any(|shown| cluster::is_same_number(shown, number))
         };
         visible.has(*call)
-            && wanted.trunk.as_deref().is_none_or(is_of)
-            && wanted.number.as_deref().is_none_or(has)
+            && query.trunk.as_deref().is_none_or(is_of)
+            && query.number.as_deref().is_none_or(has)
     };
-    let limit = wanted.limit.unwrap_or(usize::MAX);
-    let count = match (view, &wanted.trunk, &wanted.number) {
+    let limit = query.limit.unwrap_or(usize::MAX);
+    let count = match (view, &query.trunk, &query.number) {
         (None, None, None) => node.cluster().read(|state| state.call_counts().all()),
         _ => live.iter().filter(is_wanted).count(),
     };
@@ -124,9 +124,9 @@ pub(crate) async fn calls(
         limit.saturating_add(usize::from(after.is_some())),
         is_wanted,
     );
-    let is_more = page.len() > limit;
+    let has_more = page.len() > limit;
     page.truncate(limit);
-    let next = if is_more {
+    let next = if has_more {
         page.last().map(|call| call.id().to_string())
     } else {
         None
@@ -181,7 +181,7 @@ pub(crate) async fn hang_up(
         return Err(unreachable());
     }
     client
-        .note(
+        .audit(
             &node,
             "ended",
             "call",
@@ -189,7 +189,7 @@ pub(crate) async fn hang_up(
             visible.acting_for(call).as_ref(),
         )
         .await;
-    for turn in 1..=POLLS_MAX {
+    for poll in 1..=POLLS_MAX {
         if node
             .cluster()
             .read(|state| state.live_call(call.id()).is_none())
@@ -199,7 +199,7 @@ pub(crate) async fn hang_up(
                 state: "ending",
             }));
         }
-        if turn % POLLS_PER_RESEND == 0 {
+        if poll % POLLS_PER_RESEND == 0 {
             node.hang_up(call.id());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -216,7 +216,7 @@ pub(crate) fn state_of(call: LiveCall<'_>) -> &'static str {
     }
 }
 
-/// The caller's number and the called one, as a tenant or the provider is shown them.
+/// The caller's number and the called one, as a tenant or the provider sees them.
 pub(crate) fn numbers<'a>(call: LiveCall<'a>, view: Option<&TenantView>) -> [&'a str; 2] {
     let [from, to] = call.numbers();
     let Some(view) = view else { return [from, to] };
@@ -253,7 +253,7 @@ fn recording(call: LiveCall<'_>, view: Option<&TenantView>) -> Option<&'static s
     })
 }
 
-/// A call as a tenant is shown it, or the provider.
+/// A call as a tenant sees it, or the provider.
 pub(crate) fn call(
     node: &NodeHandle,
     call: LiveCall<'_>,
@@ -264,7 +264,7 @@ pub(crate) fn call(
     let tenant = view
         .map(|view| view.id().clone())
         .or_else(|| owners.of_call(call));
-    let is_shown = |gateway: &str| view.is_none_or(|view| view.has_gateway(gateway));
+    let is_visible = |gateway: &str| view.is_none_or(|view| view.has_gateway(gateway));
     let (party, callee) = call.parties();
     let [from, to] = numbers(call, view).map(str::to_owned);
     let gateway = [Some(party), callee]
@@ -304,7 +304,7 @@ pub(crate) fn call(
         to,
         account,
         gateway: gateway
-            .filter(|name| is_shown(name))
+            .filter(|name| is_visible(name))
             .map(ToString::to_string),
         node: holder,
         home,
@@ -318,7 +318,7 @@ pub(crate) fn call(
                 trunk::Scope::Trunk(name) => {
                     view.is_none_or(|view| view.has_trunk(call.id(), name))
                 }
-                trunk::Scope::Gateway(name) => is_shown(name),
+                trunk::Scope::Gateway(name) => is_visible(name),
                 trunk::Scope::PaidLegs(_) => false,
             })
             .map(slot)

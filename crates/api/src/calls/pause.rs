@@ -7,10 +7,10 @@ use cluster::{LiveCall, LiveCalls};
 use node::NodeHandle;
 use trunk::Name;
 
-use crate::calls::control::{decide, decision};
+use crate::calls::control::{await_decision, decision};
 use crate::problem::Problem;
 
-/// Gives a pause or a resume to a call and to those that are linked to it, and waits until all have committed it.
+/// Submits a pause or a resume to a call and to those that are linked to it, and waits until all have committed it.
 pub(crate) async fn order(
     node: &NodeHandle,
     call: LiveCall<'_>,
@@ -26,7 +26,7 @@ pub(crate) async fn order(
     };
     if record_of(call).is_some_and(is_superseded) {
         // A repeated request must not reach the calls that were linked after a later order.
-        return decide(node, call.id(), order).await;
+        return await_decision(node, call.id(), order).await;
     }
     let mut tenants = BTreeSet::from([order.tenant.as_ref().or(call.tenant()).cloned()]);
     if order.tenant.is_none() {
@@ -57,11 +57,11 @@ pub(crate) async fn order(
     };
     // Refuse before any call has changed.
     pending(&BTreeSet::new())?;
-    decide(node, call.id(), order).await?;
+    await_decision(node, call.id(), order).await?;
     let mut done = BTreeSet::from([call.id()]);
     // A transfer may link a further call meanwhile.
     while let Some(linked) = pending(&done)?.pop() {
-        let result = decide(node, linked, order).await;
+        let result = await_decision(node, linked, order).await;
         if node
             .cluster()
             .read(|state| state.live_call(linked).is_some())

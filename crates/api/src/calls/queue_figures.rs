@@ -126,7 +126,7 @@ pub(crate) async fn report(
     Extension(client): Extension<Client>,
     Query(query): Query<QueueReportQuery>,
 ) -> Result<Json<QueueReport>, Problem> {
-    let tenant = view::asked_tenant(&node, &client, query.tenant.as_deref())?;
+    let tenant = view::requested_tenant(&node, &client, query.tenant.as_deref())?;
     let (since, until) = query.period(node.wall())?;
     let within_ms = query.within_ms()?;
     let interval_ms = query.interval_ms()?;

@@ -89,7 +89,7 @@ pub(crate) async fn lookup_key(
     let trunk = node
         .cluster()
         .read(|state| state.resources().trunks.get(name.as_str()).cloned());
-    let trunk = trunk.filter(|trunk| client.sees(trunk.tenant.as_ref()));
+    let trunk = trunk.filter(|trunk| client.can_see(trunk.tenant.as_ref()));
     let trunk = trunk.ok_or_else(|| {
         Problem::not_found(format!("there is no trunk {}", trunk::clipped(&name)))
     })?;

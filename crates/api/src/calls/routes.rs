@@ -3,7 +3,7 @@
 use cluster::Role::{Admin, Operate, Read};
 use serde_json::{Value, json};
 
-use super::{bots, control, live, place, queue_figures, queues, trace, transfer};
+use super::{bots, control, live, originate, queue_figures, queues, trace, transfer};
 use crate::route::Access::{Own, StreamKeyOr};
 use crate::route::{Content, Route};
 
@@ -11,7 +11,7 @@ pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::get("/v1/calls", Own(Read), live::calls)
             .named("list_calls", "the live calls of the whole cluster"),
-        Route::post("/v1/calls", Own(Operate), place::place)
+        Route::post("/v1/calls", Own(Operate), originate::originate)
             .named("place_call", "places a call between two targets")
             .needs_idempotency_key(),
         Route::get("/v1/calls/{id}", Own(Read), live::call_by_id).named("get_call", "one call"),

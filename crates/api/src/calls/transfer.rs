@@ -1,7 +1,5 @@
 //! POST /v1/calls/{id}/transfer.
 
-use crate::calls::control::{self, Leg};
-use crate::http::JsonBody;
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
@@ -13,7 +11,9 @@ use trunk::Party;
 use utoipa::ToSchema;
 
 use crate::access::Client;
+use crate::calls::control::{self, Leg};
 use crate::calls::idempotency::Idempotency;
+use crate::http::JsonBody;
 use crate::problem::Problem;
 use crate::view::VisibleCalls;
 
@@ -41,13 +41,13 @@ pub(crate) async fn transfer(
     Extension(client): Extension<Client>,
     Path(id): Path<String>,
     idempotency: Extension<Idempotency>,
-    JsonBody(wanted): JsonBody<Transfer>,
+    JsonBody(body): JsonBody<Transfer>,
 ) -> Result<Json<Transferring>, Problem> {
     let visible = await_earlier_transfer(&node, &client, &id).await?;
     let named = visible.find(&id)?;
-    let (call, leg) = match recorded_half(&visible.live, named, wanted.leg) {
+    let (call, leg) = match recorded_half(&visible.live, named, body.leg) {
         Some(half) => (half, Some(Leg::Callee)),
-        None => (named, wanted.leg.or_else(|| own_leg(&visible, named))),
+        None => (named, body.leg.or_else(|| own_leg(&visible, named))),
     };
     let resources = node.cluster().read(|state| state.resources().clone());
     let request = (
@@ -60,7 +60,7 @@ pub(crate) async fn transfer(
     if let Some(outcome) = control::earlier_transfer(&request, call) {
         outcome?;
         client
-            .note(
+            .audit(
                 &node,
                 "transferred",
                 "call",
@@ -75,7 +75,7 @@ pub(crate) async fn transfer(
     }
     // A trunk that has changed hands during the call is neither tenant's.
     let is_own = |trunk: &trunk::Name| {
-        visible.has_trunk(call.id(), trunk) && client.sees_trunk(trunk, &resources)
+        visible.has_trunk(call.id(), trunk) && client.can_see_trunk(trunk, &resources)
     };
     let flow_owner = call.flow_owner();
     if flow_owner.is_some_and(|owner| !resources.trunks.contains_key(owner)) {
@@ -86,9 +86,11 @@ pub(crate) async fn transfer(
     let owner = flow_owner
         .and_then(|owner| resources.trunks.get(owner))
         .filter(|trunk| is_own(&trunk.name));
-    if let Some((owner, to)) = owner.zip(wanted.to.as_ref()) {
-        let target = control::target(&node, &client, owner, "to", to)?;
-        let _ordered = control::give(&request, Action::Connect(target)).await?;
+    if let Some(owner) = owner
+        && let Some(to) = &body.to
+    {
+        let target = control::parse_target(&node, &client, owner, "to", to)?;
+        let _ordered = control::submit(&request, Action::Connect(target)).await?;
         return Ok(Json(Transferring {
             id,
             state: "transferring",
@@ -100,14 +102,14 @@ pub(crate) async fn transfer(
             "only a leg of your own trunks can leave a call",
         ));
     }
-    let target = match (wanted.to, wanted.call) {
+    let target = match (body.to, body.call) {
         (Some(to), None)
             if to.contains(':')
                 && let Some(trunk) = transferor
                     .trunk()
                     .and_then(|name| resources.trunks.get(name)) =>
         {
-            TransferTarget::Spec(control::target(&node, &client, trunk, "to", &to)?)
+            TransferTarget::Spec(control::parse_target(&node, &client, trunk, "to", &to)?)
         }
         (Some(to), None) => match node.plan(&transferor, &to, "", &[]) {
             Some((_, Err(answer))) => {
@@ -128,7 +130,7 @@ pub(crate) async fn transfer(
     } else {
         Action::TransferFor(transferor, order)
     };
-    let _ordered = control::give(&request, action).await?;
+    let _ordered = control::submit(&request, action).await?;
     Ok(Json(Transferring {
         id,
         state: "transferring",
@@ -142,7 +144,7 @@ async fn await_earlier_transfer(
     client: &Client,
     id: &str,
 ) -> Result<VisibleCalls, Problem> {
-    for _ in 0..LAG_TURNS {
+    for _ in 0..LAG_POLLS {
         let visible = VisibleCalls::of(node, client);
         let is_dialling = match visible.find(id)? {
             LiveCall::Full(record) => record
@@ -160,7 +162,7 @@ async fn await_earlier_transfer(
 }
 
 /// A follower applies a commit within 300 ms.
-const LAG_TURNS: u32 = 15;
+const LAG_POLLS: u32 = 15;
 
 /// The target of an attended transfer, which must not be one of the transferred calls.
 fn joined_call(

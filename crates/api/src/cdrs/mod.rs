@@ -17,6 +17,8 @@ use cluster::{CdrFilter, CdrSearch, ProjectionError};
 use machine::WallTime;
 use node::NodeHandle;
 use serde_json::Value;
+use thiserror::Error;
+use tokio::sync::AcquireError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::access::Client;
@@ -25,7 +27,7 @@ use crate::problem::Problem;
 use crate::view::{self, RecordView, TenantView};
 
 /// The default `limit`.
-const DEFAULT: usize = 1_000;
+const LIMIT_DEFAULT: usize = 1_000;
 
 /// The accepted query parameters.
 pub(crate) const PARAMETERS: &[&str] = &[
@@ -46,16 +48,16 @@ pub(crate) const PARAMETERS: &[&str] = &[
 
 /// Permits to read one chunk each, granted in FIFO order.
 #[derive(Clone)]
-pub(crate) struct Turns(Arc<Semaphore>);
+pub(crate) struct ReadPermits(Arc<Semaphore>);
 
-impl Default for Turns {
-    fn default() -> Turns {
-        Turns(Arc::new(Semaphore::new(READERS_MAX)))
+impl Default for ReadPermits {
+    fn default() -> ReadPermits {
+        ReadPermits(Arc::new(Semaphore::new(READERS_MAX)))
     }
 }
 
 /// The start of a response body.
-const BEGIN: &str = "{\"items\":[";
+const BODY_PREFIX: &str = "{\"items\":[";
 /// The maximum number of chunks in flight. One thread sends them all, and two keep it busy.
 const READERS_MAX: usize = 2;
 /// The pause between chunks, so that an export does not starve calls. One list still reaches 30 MB a second.
@@ -64,7 +66,7 @@ const CHUNK_PAUSE: Duration = Duration::from_millis(4);
 /// GET /v1/cdrs.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
-    Extension(turns): Extension<Turns>,
+    Extension(read_permits): Extension<ReadPermits>,
     Extension(client): Extension<Client>,
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Response, Problem> {
@@ -72,13 +74,13 @@ pub(crate) async fn list(
         .iter()
         .find(|(name, _)| name == "tenant")
         .map(|(_, value)| value.as_str());
-    let filter = of_client(&node, read(&query, node.wall())?, &client, tenant)?;
+    let filter = restrict_to_client(&node, read(&query, node.wall())?, &client, tenant)?;
     // The filter would reveal which of the provider's gateways carried a tenant's call.
-    if filter.gateway.as_ref().is_some_and(|name| {
-        !node
+    if let Some(name) = &filter.gateway
+        && !node
             .cluster()
-            .read(|state| client.sees_gateway(name, state.resources()))
-    }) {
+            .read(|state| client.can_see_gateway(name, state.resources()))
+    {
         return Err(Problem::forbidden(
             "a tenant's token finds records only by the tenant's own gateways".to_owned(),
         ));
@@ -87,32 +89,32 @@ pub(crate) async fn list(
     let search = node.cluster().search_cdrs(&filter);
     let view = RecordView::new(&filter, TenantView::of(&node, &client));
     // Read the first chunk before responding, so that a failure becomes an error response.
-    let Chunk { search, lines, .. } = turns
-        .next_lines(search, &view, BEGIN, Duration::ZERO)
+    let Chunk { search, lines, .. } = read_permits
+        .next_lines(search, &view, BODY_PREFIX, Duration::ZERO)
         .await
-        .map_err(Problem::internal)?;
-    let first = Some(lines.unwrap_or_else(|| BEGIN.into()));
+        .map_err(|error| Problem::internal(error.to_string()))?;
+    let first = Some(lines.unwrap_or_else(|| BODY_PREFIX.into()));
     let begin = Listing {
-        turns,
+        read_permits,
         search,
         view,
         first,
         is_newest,
-        is_over: false,
+        is_finished: false,
     };
-    let body = Body::from_stream(futures::stream::try_unfold(begin, Listing::turn));
+    let body = Body::from_stream(futures::stream::try_unfold(begin, Listing::next_piece));
     let kind = HeaderValue::from_static("application/json");
     Ok(([(header::CONTENT_TYPE, kind)], body).into_response())
 }
 
 /// Limits a filter to the client's tenant, or else to the one that it asks for.
-fn of_client(
+fn restrict_to_client(
     node: &NodeHandle,
     filter: CdrFilter,
     client: &Client,
     asked: Option<&str>,
 ) -> Result<CdrFilter, Problem> {
-    let tenant = view::asked_tenant(node, client, asked)?;
+    let tenant = view::requested_tenant(node, client, asked)?;
     Ok(CdrFilter {
         tenant,
         includes_received: true,
@@ -124,7 +126,7 @@ fn of_client(
 /// GET /v1/cdrs/{id}.
 pub(crate) async fn by_id(
     State(node): State<NodeHandle>,
-    Extension(turns): Extension<Turns>,
+    Extension(read_permits): Extension<ReadPermits>,
     Extension(client): Extension<Client>,
     Path(id): Path<String>,
 ) -> Result<Json<Value>, Problem> {
@@ -133,9 +135,9 @@ pub(crate) async fn by_id(
         limit: Some(1),
         ..CdrFilter::default()
     };
-    let filter = of_client(&node, filter, &client, None)?;
+    let filter = restrict_to_client(&node, filter, &client, None)?;
     let search = node.cluster().search_cdrs(&filter);
-    let chunk = turns
+    let chunk = read_permits
         .next_lines(
             search,
             &RecordView::new(&filter, TenantView::of(&node, &client)),
@@ -143,7 +145,7 @@ pub(crate) async fn by_id(
             Duration::ZERO,
         )
         .await
-        .map_err(Problem::internal)?;
+        .map_err(|error| Problem::internal(error.to_string()))?;
     let found = chunk
         .lines
         .and_then(|line| serde_json::from_slice(&line).ok());
@@ -154,27 +156,38 @@ pub(crate) async fn by_id(
 
 /// A response in progress, `{"items": […], "next": …}`.
 struct Listing {
-    turns: Turns,
+    read_permits: ReadPermits,
     search: CdrSearch,
     view: RecordView,
     /// The chunk read before the response began, until it is sent.
     first: Option<Vec<u8>>,
     is_newest: bool,
-    is_over: bool,
+    is_finished: bool,
 }
 
 /// One chunk and its permit, which is released on drop.
 struct Chunk {
     search: CdrSearch,
-    /// Nothing: there is no more.
+    /// `None` at the end of the search.
     lines: Option<Vec<u8>>,
-    _turn: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
+}
+
+/// Why a search can't continue.
+#[derive(Debug, Error)]
+enum SearchError {
+    #[error(transparent)]
+    Closed(#[from] AcquireError),
+    #[error("the search failed; see the node's log")]
+    Panicked,
+    #[error(transparent)]
+    Read(#[from] ProjectionError),
 }
 
 impl Listing {
-    /// The next piece of the answer.
-    async fn turn(mut self) -> Result<Option<(Bytes, Listing)>, String> {
-        if self.is_over {
+    /// The next piece of the response.
+    async fn next_piece(mut self) -> Result<Option<(Bytes, Listing)>, SearchError> {
+        if self.is_finished {
             return Ok(None);
         }
         if let Some(first) = self.first.take() {
@@ -184,15 +197,15 @@ impl Listing {
         let Chunk {
             search,
             lines,
-            _turn,
+            _permit,
         } = self
-            .turns
+            .read_permits
             .next_lines(self.search, &self.view, ",", CHUNK_PAUSE)
             .await
             .inspect_err(|why| {
                 tracing::error!(%why, "aborted a list of call detail records");
             })?;
-        self.is_over = lines.is_none();
+        self.is_finished = lines.is_none();
         let next = if self.is_newest { None } else { search.next() };
         let lines =
             lines.unwrap_or_else(|| format!("],\"next\":{}}}", Value::from(next)).into_bytes());
@@ -200,7 +213,7 @@ impl Listing {
     }
 }
 
-impl Turns {
+impl ReadPermits {
     /// Searches until there are lines, or no more. The lines are prefixed with `before` and joined
     /// with commas here, to keep that work off the HTTP thread.
     async fn next_lines(
@@ -209,33 +222,28 @@ impl Turns {
         view: &RecordView,
         before: &'static str,
         pause: Duration,
-    ) -> Result<Chunk, String> {
+    ) -> Result<Chunk, SearchError> {
         loop {
             // Queue behind the other readers before each step.
-            let turn = self
-                .0
-                .clone()
-                .acquire_owned()
-                .await
-                .map_err(|error| error.to_string())?;
+            let permit = self.0.clone().acquire_owned().await?;
             tokio::time::sleep(pause).await;
             let view = view.clone();
             let step = move || {
                 let found = search
                     .step()
-                    .map(|lines| lines.map(|lines| with_commas(view.shown(lines), before)));
+                    .map(|lines| lines.map(|lines| with_commas(view.render(lines), before)));
                 (search, found)
             };
-            let (back, found): (_, Result<_, ProjectionError>) = blocking::run(step)
+            let (resumed, found): (_, Result<_, ProjectionError>) = blocking::run(step)
                 .await
-                .map_err(|_| "the search failed; see the node's log".to_owned())?;
-            let lines = found.map_err(|error| error.to_string())?;
-            search = back;
+                .map_err(|_| SearchError::Panicked)?;
+            let lines = found?;
+            search = resumed;
             if lines.as_ref().is_none_or(|lines| !lines.is_empty()) {
                 return Ok(Chunk {
                     search,
                     lines,
-                    _turn: turn,
+                    _permit: permit,
                 });
             }
         }
@@ -255,10 +263,10 @@ fn with_commas(mut lines: Vec<u8>, before: &str) -> Vec<u8> {
     lines
 }
 
-/// Reads what is asked for.
+/// Parses the query into a filter.
 fn read(query: &[(String, String)], now: WallTime) -> Result<CdrFilter, Problem> {
     let mut filter = CdrFilter {
-        limit: Some(DEFAULT),
+        limit: Some(LIMIT_DEFAULT),
         ..CdrFilter::default()
     };
     for (n, (name, value)) in query.iter().enumerate() {
@@ -267,9 +275,12 @@ fn read(query: &[(String, String)], now: WallTime) -> Result<CdrFilter, Problem>
         }
         let text = || Some(value.clone());
         let wrong = |what: &str| {
-            Problem::parameter(name, format!("{name}: `{}` is not {what}", short(value)))
+            Problem::parameter(
+                name,
+                format!("{name}: `{}` is not {what}", truncated(value)),
+            )
         };
-        let moment = || {
+        let parse_time = || {
             time::read_past(value, now).map(Some).ok_or_else(|| {
                 wrong(&format!(
                     "{}, or a time span back from now such as 1h",
@@ -292,8 +303,8 @@ fn read(query: &[(String, String)], now: WallTime) -> Result<CdrFilter, Problem>
                         .map_err(|_| wrong("the seq of a record, a number"))?,
                 );
             }
-            "since" => filter.since = moment()?,
-            "until" => filter.until = moment()?,
+            "since" => filter.since = parse_time()?,
+            "until" => filter.until = parse_time()?,
             "limit" => {
                 filter.limit = Some(value.parse().map_err(|_| wrong("a number of records"))?)
             }
@@ -303,8 +314,8 @@ fn read(query: &[(String, String)], now: WallTime) -> Result<CdrFilter, Problem>
             "gateway" => filter.gateway = text(),
             "number" => filter.number = text(),
             "status" => {
-                let looks = "a SIP status as 486, or a class of them as 4xx";
-                filter.status = Some(statuses(value).ok_or_else(|| wrong(looks))?);
+                let expected = "a SIP status as 486, or a class of them as 4xx";
+                filter.status = Some(statuses(value).ok_or_else(|| wrong(expected))?);
             }
             "bad_audio" => {
                 filter.only_bad_audio = value.parse().map_err(|_| wrong("true or false"))?
@@ -313,9 +324,9 @@ fn read(query: &[(String, String)], now: WallTime) -> Result<CdrFilter, Problem>
             "id" => filter.id = text(),
             unknown => {
                 let hint = config::nearest_hint(unknown, PARAMETERS);
-                return Err(Problem::bad(format!(
+                return Err(Problem::bad_request(format!(
                     "there is no parameter `{}`; {hint}",
-                    short(unknown)
+                    truncated(unknown)
                 )));
             }
         }
@@ -337,7 +348,7 @@ fn statuses(text: &str) -> Option<(u16, u16)> {
 }
 
 /// Shortens a text for an error message.
-fn short(text: &str) -> String {
+fn truncated(text: &str) -> String {
     text.chars().take(40).filter(|c| !c.is_control()).collect()
 }
 

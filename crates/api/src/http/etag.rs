@@ -61,23 +61,22 @@ impl Condition {
         }
     }
 
-    /// Whether there is one.
+    /// Whether the request has any precondition.
     pub(crate) fn is_any(&self) -> bool {
         self.r#match.is_some() || self.none_match.is_some()
     }
 
-    /// # Errors
-    /// It does not hold for what there is.
+    /// Evaluates the preconditions against the stored resource, if there is one.
     pub(crate) fn check(
         &self,
-        there: Option<&Resource>,
+        stored: Option<&Resource>,
         kind: Kind,
         name: &str,
     ) -> Result<(), Problem> {
         if !self.is_any() {
             return Ok(());
         }
-        let tag = there.map(tag);
+        let tag = stored.map(tag);
         let has = |list: &str| {
             let tag = tag.as_deref();
             tag.is_some_and(|tag| {
@@ -85,7 +84,7 @@ impl Condition {
             })
         };
         if self.r#match.as_deref().is_some_and(|list| !has(list)) {
-            return Err(Problem::changed(match there {
+            return Err(Problem::precondition_failed(match stored {
                 Some(_) => format!(
                     "the {kind} {name} has changed since you read it: read it again, repeat your change, and \
                      send it with the new ETag"
@@ -96,7 +95,7 @@ impl Condition {
             }));
         }
         if self.none_match.as_deref().is_some_and(has) {
-            return Err(Problem::changed(format!(
+            return Err(Problem::precondition_failed(format!(
                 "there is a {kind} {name} already: read it, and send your change with its ETag as If-Match"
             )));
         }
@@ -120,12 +119,12 @@ mod tests {
         })
     }
 
-    fn holds(name: HeaderName, value: &str, there: Option<&Resource>) -> bool {
+    fn holds(name: HeaderName, value: &str, stored: Option<&Resource>) -> bool {
         let headers = [(name, HeaderValue::from_str(value).unwrap())]
             .into_iter()
             .collect();
         Condition::read(&headers)
-            .check(there, Kind::Tenant, "house")
+            .check(stored, Kind::Tenant, "house")
             .is_ok()
     }
 

@@ -27,7 +27,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for JsonBody<T> {
     async fn from_request(request: Request, state: &S) -> Result<JsonBody<T>, Problem> {
         let body = Bytes::from_request(request, state)
             .await
-            .map_err(|error| Problem::bad(error.body_text()))?;
+            .map_err(|error| Problem::bad_request(error.body_text()))?;
         read_json(&body).map(JsonBody)
     }
 }

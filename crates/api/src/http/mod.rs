@@ -4,7 +4,6 @@ pub(crate) mod blocking;
 pub(crate) mod byte_range;
 pub(crate) mod etag;
 mod input;
-
 mod paging;
 pub(crate) mod time;
 

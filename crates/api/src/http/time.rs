@@ -1,4 +1,4 @@
-//! Times as people and programs write them.
+//! Parses the times in queries and bodies.
 
 use machine::WallTime;
 
@@ -38,13 +38,8 @@ pub(crate) fn read(text: &str) -> Option<WallTime> {
     {
         return None;
     }
-    let ms = digits(
-        &format!("{fraction:0<3}")
-            .chars()
-            .take(3)
-            .collect::<String>(),
-        3,
-    )?;
+    let milliseconds: String = format!("{fraction:0<3}").chars().take(3).collect();
+    let ms = digits(&milliseconds, 3)?;
     Some(WallTime(
         midnight.0 + hour * HOUR + minute * MINUTE + second * 1_000 + ms - offset_ms,
     ))
@@ -55,14 +50,11 @@ pub(crate) fn read(text: &str) -> Option<WallTime> {
 pub(crate) fn read_past(text: &str, now: WallTime) -> Option<WallTime> {
     let text = text.trim();
     let span = || i64::try_from(trunk::span::parse(text)?.as_millis()).ok();
-    let completed = format!(
-        "{text}{}",
-        if text.len() == "2026-11".len() {
-            "-01"
-        } else {
-            "Z"
-        }
-    );
+    let completed = if text.len() == "2026-11".len() {
+        format!("{text}-01")
+    } else {
+        format!("{text}Z")
+    };
     read(text)
         .or_else(|| read(&completed))
         .or_else(|| Some(WallTime(now.0 - span()?)))
@@ -90,7 +82,7 @@ fn split_offset(clock: &str) -> Option<(&str, i64)> {
     (hours < 24 && minutes < 60).then_some((clock, sign * (hours * HOUR + minutes * MINUTE)))
 }
 
-/// A number of so many digits.
+/// Parses a number of exactly `count` digits.
 fn digits(text: &str, count: usize) -> Option<i64> {
     let is_number = text.len() == count && text.bytes().all(|byte| byte.is_ascii_digit());
     if is_number { text.parse().ok() } else { None }

@@ -3,5 +3,4 @@
 pub(crate) mod events;
 pub(crate) mod overview;
 mod probes;
-
 pub(crate) mod routes;

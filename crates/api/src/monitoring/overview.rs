@@ -1,4 +1,4 @@
-//! The whole cluster at a glance, in one small answer.
+//! The whole cluster at a glance, in one small response.
 
 use std::cmp::Reverse;
 
@@ -81,7 +81,7 @@ pub(crate) async fn overview(
 ) -> Json<Overview> {
     let mut status = status_of(&node);
     let mut alerts = alerts(&node, &client, &status);
-    alerts.truncate(4 * ROWS);
+    alerts.truncate(4 * ROWS_MAX);
     if client.tenant.is_some() {
         status = status.for_tenants();
     }
@@ -92,7 +92,7 @@ pub(crate) async fn overview(
             resources
                 .trunks
                 .values()
-                .filter(|trunk| client.sees(trunk.tenant.as_ref()))
+                .filter(|trunk| client.can_see(trunk.tenant.as_ref()))
         };
         let [ringing, answered] = match &view {
             Some(view) => view.call_counts(
@@ -113,7 +113,7 @@ pub(crate) async fn overview(
                 placed,
             },
             busiest: busiest(state, &client),
-            quality: quality::busiest(state, &client, ROWS),
+            quality: quality::busiest(state, &client, ROWS_MAX),
             trunks: if client.tenant.is_none() {
                 resources.trunks.len()
             } else {
@@ -122,7 +122,7 @@ pub(crate) async fn overview(
             gateways: resources
                 .gateways
                 .values()
-                .filter(|gateway| client.sees(gateway.tenant.as_ref()))
+                .filter(|gateway| client.can_see(gateway.tenant.as_ref()))
                 .count(),
             numbers: match client.tenant {
                 None => resources.numbers.len(),
@@ -138,39 +138,31 @@ pub(crate) async fn overview(
 
 /// The alerts that the client may see.
 pub(crate) fn alerts(node: &NodeHandle, client: &Client, status: &Status) -> Vec<Alert> {
-    let mut alerts = if client.tenant.is_none() {
-        of_members(status)
-    } else {
-        Vec::new()
-    };
-    alerts.extend(
-        status
-            .shards
-            .iter()
-            .filter(|shard| !shard.majority && client.tenant.is_none())
-            .map(of_shard),
-    );
-    alerts.extend(node.cluster().read(|state| of_resources(state, client)));
+    let mut alerts = Vec::new();
+    if client.tenant.is_none() {
+        alerts = node_alerts(status);
+        let without_majority = status.shards.iter().filter(|shard| !shard.majority);
+        alerts.extend(without_majority.map(shard_alert));
+    }
+    alerts.extend(node.cluster().read(|state| resource_alerts(state, client)));
     let raised = node.cluster().read(|state| state.tenant_alerts().clone());
-    alerts.extend(
-        raised
-            .values()
-            .filter(|raised| client.sees(Some(&raised.tenant)))
-            .map(|raised| {
-                let level = if raised.kind == cluster::AlertKind::LowBalance {
-                    "note"
-                } else {
-                    "bad"
-                };
-                alert(
-                    level,
-                    "tenant",
-                    Some(raised.tenant.as_str()),
-                    &raised.message(),
-                )
-            }),
-    );
-    // A customer is not told which of its calls are free.
+    for raised in raised.values() {
+        if !client.can_see(Some(&raised.tenant)) {
+            continue;
+        }
+        let level = if raised.kind == cluster::AlertKind::LowBalance {
+            "note"
+        } else {
+            "bad"
+        };
+        alerts.push(alert(
+            level,
+            "tenant",
+            Some(raised.tenant.as_str()),
+            &raised.message(),
+        ));
+    }
+    // A customer must not learn which of its calls are free.
     if client.tenant.is_none() {
         let unpriced = node.cluster().read(|state| state.unpriced_calls().clone());
         alerts.extend(
@@ -182,7 +174,7 @@ pub(crate) fn alerts(node: &NodeHandle, client: &Client, status: &Status) -> Vec
     alerts
 }
 
-fn of_shard(shard: &ShardRow) -> Alert {
+fn shard_alert(shard: &ShardRow) -> Alert {
     let nodes = shard
         .nodes
         .iter()
@@ -203,12 +195,12 @@ fn of_shard(shard: &ShardRow) -> Alert {
 
 /// The trunks and gateways with the most calls, and their limits.
 fn busiest(state: &Replicated, client: &Client) -> Vec<Busy> {
-    let is_seen = |scope: &Scope| match scope {
-        Scope::Trunk(name) | Scope::PaidLegs(name) => client.sees_trunk(name, state.resources()),
-        Scope::Gateway(name) => client.sees_gateway(name, state.resources()),
+    let is_visible = |scope: &Scope| match scope {
+        Scope::Trunk(name) | Scope::PaidLegs(name) => client.can_see_trunk(name, state.resources()),
+        Scope::Gateway(name) => client.can_see_gateway(name, state.resources()),
     };
     let used = state.slots_used().map(|(scope, used)| (scope, used as u64));
-    let mut rows: Vec<(&Scope, u64)> = used.filter(|(scope, _)| is_seen(scope)).collect();
+    let mut rows: Vec<(&Scope, u64)> = used.filter(|(scope, _)| is_visible(scope)).collect();
     rows.sort_by_key(|(_, used)| Reverse(*used));
     let row = |(scope, used): (&Scope, u64)| Busy {
         kind: scope.kind(),
@@ -216,21 +208,18 @@ fn busiest(state: &Replicated, client: &Client) -> Vec<Busy> {
         used,
         limit: state.resources().concurrent(scope),
     };
-    rows.into_iter().take(ROWS).map(row).collect()
+    rows.into_iter().take(ROWS_MAX).map(row).collect()
 }
 
 /// Alerts about the cluster and its nodes.
-fn of_members(status: &Status) -> Vec<Alert> {
+fn node_alerts(status: &Status) -> Vec<Alert> {
     let mut alerts = Vec::new();
     if !status.quorum {
         alerts.push(alert("bad", "cluster", None, &status.message));
     }
-    alerts.extend(
-        status
-            .warning
-            .iter()
-            .map(|warning| alert("bad", "cluster", None, warning)),
-    );
+    if let Some(warning) = &status.warning {
+        alerts.push(alert("bad", "cluster", None, warning));
+    }
     for node in &status.nodes {
         for problem in &node.problems {
             alerts.push(alert(
@@ -256,14 +245,14 @@ fn of_members(status: &Status) -> Vec<Alert> {
 }
 
 /// Alerts about trunks, gateways and sinks.
-fn of_resources(state: &Replicated, client: &Client) -> Vec<Alert> {
+fn resource_alerts(state: &Replicated, client: &Client) -> Vec<Alert> {
     let resources = state.resources();
     let mut alerts = Vec::new();
     if state.targets_down() > 0 {
         let gateways = resources
             .gateways
             .iter()
-            .filter(|(_, gateway)| client.sees(gateway.tenant.as_ref()));
+            .filter(|(_, gateway)| client.can_see(gateway.tenant.as_ref()));
         for (name, gateway) in gateways {
             if let Some(target) = gateway
                 .targets
@@ -293,11 +282,11 @@ fn of_resources(state: &Replicated, client: &Client) -> Vec<Alert> {
             "takes no call detail records",
         ));
     }
-    alerts.truncate(ROWS);
+    alerts.truncate(ROWS_MAX);
     for flow in resources
         .broken_flows()
-        .filter(|flow| client.sees(flow.tenant.as_ref()))
-        .take(ROWS)
+        .filter(|flow| client.can_see(flow.tenant.as_ref()))
+        .take(ROWS_MAX)
     {
         if let Some(mistake) = flow
             .mistakes(|kind, name| resources.contains(kind, name))
@@ -323,4 +312,4 @@ fn alert(level: &'static str, kind: &'static str, name: Option<&str>, what: &str
     }
 }
 
-const ROWS: usize = 25;
+const ROWS_MAX: usize = 25;

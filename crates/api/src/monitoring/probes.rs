@@ -16,9 +16,10 @@ pub(super) async fn alive(State(node): State<NodeHandle>) -> Response {
     }
 }
 
-/// Anybody may ask, so the answer has no names of homes and no output of hooks.
+/// Anybody may ask, so the response has no names of homes and no output of hooks.
 pub(super) async fn ready(State(node): State<NodeHandle>) -> Response {
-    let why = match crate::nodes::hooks::Hooks::of(&node).unmoved(node.config().id) {
+    let why = match crate::nodes::hooks::Hooks::of(&node).count_pending_and_failed(node.config().id)
+    {
         _ if !node.is_ready() => node.why_not_ready().to_owned(),
         (0, 0) => return "ready\n".into_response(),
         (running, 0) => {

@@ -48,8 +48,8 @@ pub(crate) async fn restore(
     Extension(queries): Extension<Queries>,
     body: Bytes,
 ) -> Result<Json<Value>, Problem> {
-    let turn = upload.turn_up_to(usize::MAX).await;
-    let mut backup = turn.run(move |_| read(&body, &upload)).await??;
+    let permit = upload.permit_up_to(usize::MAX).await;
+    let mut backup = permit.run(move |_| read(&body, &upload)).await??;
     node.cluster().version_agreed().await;
     if !node.cluster().read(|state| state.version().has_stages()) {
         return Err(Problem::upgrade_needed(
@@ -102,7 +102,7 @@ pub(crate) async fn restore(
     match await_large_commit(&node, node.cluster().restore(backup)).await? {
         Some(Ok(())) => {
             client
-                .note(&node, "restored", "cluster", "backup", None)
+                .audit(&node, "restored", "cluster", "backup", None)
                 .await;
             Ok(Json(done))
         }
@@ -148,7 +148,7 @@ fn read(body: &[u8], upload: &Upload) -> Result<Restore, Problem> {
             "restoring this backup needs more than the {} MiB of memory that this node has free: give it more",
             free >> 20
         )),
-        _ => Problem::bad(format!("cannot restore this backup: {error}")),
+        _ => Problem::bad_request(format!("cannot restore this backup: {error}")),
     })
 }
 

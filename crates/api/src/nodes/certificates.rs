@@ -1,4 +1,4 @@
-//! The certificates of the nodes: for whom, until when, and what came of the last order.
+//! The certificates of the nodes: their names, their expiry, and the result of the last order.
 
 use axum::extract::{Path, State};
 use axum::response::Json;
@@ -60,8 +60,8 @@ pub(crate) async fn by_name(
 
 /// The cluster's shared certificate, else this node's certificate from a file.
 fn all(node: &NodeHandle) -> Vec<CertificateRow> {
-    let (notes, shared) = node.cluster().read(cluster::State::certificate);
-    if notes > 0 {
+    let (revision, shared) = node.cluster().read(cluster::State::certificate);
+    if revision > 0 {
         return vec![describe(&shared)];
     }
     let ends = node.config().tls.as_ref().and_then(transport::Tls::expires);
@@ -75,15 +75,15 @@ fn all(node: &NodeHandle) -> Vec<CertificateRow> {
 }
 
 fn describe(shared: &SharedCertificate) -> CertificateRow {
-    let has_one = !shared.chain.is_empty();
-    let state = match (has_one, shared.tries) {
+    let is_issued = !shared.chain.is_empty();
+    let state = match (is_issued, shared.tries) {
         (true, 0) => "valid",
         (true, _) => "being renewed",
         (false, _) => "ordered",
     };
-    let time = |at: WallTime| has_one.then(|| at.to_rfc3339());
+    let time = |at: WallTime| is_issued.then(|| at.to_rfc3339());
     CertificateRow {
-        names: if has_one {
+        names: if is_issued {
             shared.of.names.clone()
         } else {
             shared.asked.names.clone()

@@ -60,7 +60,7 @@ impl Hooks {
     }
 
     /// The numbers of a node's addresses whose `add` runs for the first time, and whose `add` has failed.
-    pub(crate) fn unmoved(&self, node: NodeId) -> (usize, usize) {
+    pub(crate) fn count_pending_and_failed(&self, node: NodeId) -> (usize, usize) {
         let adds = || {
             self.0
                 .get(&node)

@@ -40,15 +40,15 @@ pub(crate) struct Join {
 pub(crate) async fn join(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
-    JsonBody(wanted): JsonBody<Join>,
+    JsonBody(body): JsonBody<Join>,
 ) -> Result<Json<MemberChange>, Problem> {
-    if wanted.id == 0 {
+    if body.id == 0 {
         return Err(Problem::field("id", "a node id must be greater than 0"));
     }
-    let id = NodeId(wanted.id);
-    let is_voter = node.join(id, wanted.address).await.map_err(to_problem)?;
+    let id = NodeId(body.id);
+    let is_voter = node.join(id, body.address).await.map_err(to_problem)?;
     client
-        .note(&node, "let in", "node", &id.0.to_string(), None)
+        .audit(&node, "let in", "node", &id.0.to_string(), None)
         .await;
     Ok(Json(MemberChange {
         id: id.0,
@@ -66,7 +66,7 @@ pub(crate) async fn drain(
     let id = id_of(&node, &name)?;
     node.drain_node(id).await.map_err(to_problem)?;
     client
-        .note(&node, "drained", "node", &id.0.to_string(), None)
+        .audit(&node, "drained", "node", &id.0.to_string(), None)
         .await;
     node_by_name(State(node), Path(id.0.to_string())).await
 }
@@ -80,7 +80,7 @@ pub(crate) async fn resume(
     let id = id_of(&node, &name)?;
     node.resume_node(id).await.map_err(to_problem)?;
     client
-        .note(&node, "resumed", "node", &id.0.to_string(), None)
+        .audit(&node, "resumed", "node", &id.0.to_string(), None)
         .await;
     node_by_name(State(node), Path(id.0.to_string())).await
 }
@@ -104,7 +104,7 @@ pub(crate) async fn remove(
     let id = id_of(&node, &name)?;
     node.remove(id, query.force).await.map_err(to_problem)?;
     client
-        .note(&node, "removed", "node", &id.0.to_string(), None)
+        .audit(&node, "removed", "node", &id.0.to_string(), None)
         .await;
     Ok(Json(MemberChange {
         id: id.0,

@@ -27,9 +27,9 @@ type Piece = Option<(Vec<u8>, u64)>;
 /// GET /v1/backup/records.
 pub(crate) async fn records(
     State(node): State<NodeHandle>,
-    Query(wanted): Query<RecordBackupQuery>,
+    Query(query): Query<RecordBackupQuery>,
 ) -> Response {
-    stream(&node, wanted.after, |cluster, after| {
+    stream(&node, query.after, |cluster, after| {
         let lines = cluster.cdrs_after(after, CHUNK_BYTES)?;
         let last = lines
             .split_inclusive(|byte| *byte == b'\n')
@@ -42,9 +42,9 @@ pub(crate) async fn records(
 /// GET /v1/backup/usage.
 pub(crate) async fn usage(
     State(node): State<NodeHandle>,
-    Query(wanted): Query<RecordBackupQuery>,
+    Query(query): Query<RecordBackupQuery>,
 ) -> Response {
-    stream(&node, wanted.after, |cluster, after| {
+    stream(&node, query.after, |cluster, after| {
         let file = cluster.rollup_after(after)?;
         Ok(file.map(|file| {
             (

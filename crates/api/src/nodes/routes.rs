@@ -4,7 +4,6 @@ use cluster::Role::{Admin, Operate, Read};
 use serde_json::{Value, json};
 
 use super::{backup, certificates, homes, members, record_backup, status};
-
 use crate::route::Access::Cluster;
 use crate::route::{Content, Route};
 use crate::server::BACKUP_MAX;

@@ -54,7 +54,7 @@ pub(crate) struct FieldError {
     detail: String,
 }
 
-/// An error answer.
+/// An error response.
 #[derive(Debug)]
 pub(crate) struct Problem {
     code: Code,
@@ -166,12 +166,12 @@ impl Problem {
     }
 
     /// 412: a precondition failed.
-    pub(crate) fn changed(detail: impl Into<String>) -> Problem {
+    pub(crate) fn precondition_failed(detail: impl Into<String>) -> Problem {
         Problem::new(Code::PreconditionFailed, detail)
     }
 
     /// 400: the request itself is wrong.
-    pub(crate) fn bad(detail: impl Into<String>) -> Problem {
+    pub(crate) fn bad_request(detail: impl Into<String>) -> Problem {
         Problem::new(Code::BadRequest, detail)
     }
 
@@ -203,7 +203,7 @@ impl Problem {
     }
 
     /// 422: the file is wrong, at these places.
-    pub(crate) fn file(problems: Vec<String>) -> Problem {
+    pub(crate) fn invalid_file(problems: Vec<String>) -> Problem {
         let detail = summary(
             problems
                 .first()
@@ -218,7 +218,7 @@ impl Problem {
 
     /// 422: resources have these mistakes. Those of a JSON body name their fields.
     pub(crate) fn resources(mistakes: &[config::Problem]) -> Problem {
-        let mut problem = Problem::file(mistakes.iter().map(ToString::to_string).collect());
+        let mut problem = Problem::invalid_file(mistakes.iter().map(ToString::to_string).collect());
         for mistake in mistakes
             .iter()
             .filter(|mistake| mistake.severity == config::Severity::Error)
@@ -292,7 +292,7 @@ impl Problem {
     }
 
     /// 429.
-    pub(crate) fn too_many(limit: u32, wait_s: u64) -> Problem {
+    pub(crate) fn rate_limited(limit: u32, wait_s: u64) -> Problem {
         let detail = format!(
             "a token may make {limit} requests a minute (http.rate_per_minute): try again in {wait_s} s"
         );
@@ -367,7 +367,7 @@ pub(crate) async fn explain(request: Request, next: Next) -> Response {
     if status.is_server_error() {
         return Problem::internal(text).into_response();
     }
-    Problem::bad(format!(
+    Problem::bad_request(format!(
         "{text}; /openapi.json describes this route's input"
     ))
     .into_response()

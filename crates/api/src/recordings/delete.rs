@@ -24,7 +24,7 @@ pub(crate) async fn delete(
     let Locator { node, client, .. } = &locator;
     rights::require(node, client, Right::DeleteRecordings)?;
     if let Some(call) = call_in_file_name(&id) {
-        return Err(Problem::bad(format!(
+        return Err(Problem::bad_request(format!(
             "a recording is deleted with all its files: give the call's id, {call}"
         )));
     }
@@ -81,12 +81,12 @@ pub(crate) async fn delete(
         "began to delete"
     };
     client
-        .note(node, action, "recording", recording.call(), tenant.as_ref())
+        .audit(node, action, "recording", recording.call(), tenant.as_ref())
         .await;
     result.map(|()| Json(RecordingList::new(&files, None)))
 }
 
-/// A tenant can't undo a recording that the provider requires. A file does not tell its trunk, so any of the tenant's counts.
+/// A tenant can't undo a recording that the provider requires. A file does not name its trunk, so any of the tenant's counts.
 fn check_not_required(Locator { node, client, .. }: &Locator) -> Result<(), Problem> {
     let Some(tenant) = &client.tenant else {
         return Ok(());

@@ -119,12 +119,12 @@ async fn files_of_call(
             "`id` selects one call: leave out `since`, `until` and `after`",
         ));
     }
-    let place = RecordingQuery {
+    let location = RecordingQuery {
         day: query.day.clone(),
         tenant: query.tenant.clone(),
     };
     let mut files = Vec::new();
-    for recording in locator.recordings(id, place, usize::MAX).await? {
+    for recording in locator.recordings(id, location, usize::MAX).await? {
         files.extend(
             storage
                 .run(move |playback| playback.files_of(&recording.name))

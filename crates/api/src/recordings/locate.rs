@@ -31,7 +31,7 @@ pub(crate) struct RecordingQuery {
 pub(crate) struct Locator {
     pub(super) node: NodeHandle,
     pub(super) client: Client,
-    turns: cdrs::Turns,
+    read_permits: cdrs::ReadPermits,
 }
 
 impl crate::route::Input for Locator {}
@@ -42,12 +42,12 @@ impl FromRequestParts<NodeHandle> for Locator {
     async fn from_request_parts(parts: &mut Parts, node: &NodeHandle) -> Result<Locator, Problem> {
         match (
             parts.extensions.get::<Client>(),
-            parts.extensions.get::<cdrs::Turns>(),
+            parts.extensions.get::<cdrs::ReadPermits>(),
         ) {
-            (Some(client), Some(turns)) => Ok(Locator {
+            (Some(client), Some(read_permits)) => Ok(Locator {
                 node: node.clone(),
                 client: client.clone(),
-                turns: turns.clone(),
+                read_permits: read_permits.clone(),
             }),
             _ => Err(Problem::internal("the request has not been authenticated")),
         }
@@ -63,10 +63,8 @@ impl Locator {
                 "tenant",
                 format!("`tenant` must be a tenant's name or id, or {PROVIDER}"),
             )),
-            _ => {
-                Ok(view::asked_tenant(&self.node, &self.client, asked)?
-                    .map(|id| id.key().to_string()))
-            }
+            _ => Ok(view::requested_tenant(&self.node, &self.client, asked)?
+                .map(|id| id.key().to_string())),
         }
     }
 
@@ -125,9 +123,16 @@ impl Locator {
             && query.tenant.is_some()
             && CallId::from_hex(id.as_bytes()).is_some();
         if !is_exact {
-            let turns = Extension(self.turns.clone());
+            let read_permits = Extension(self.read_permits.clone());
             let client = Extension(self.client.clone());
-            match cdrs::by_id(State(self.node.clone()), turns, client, Path(id.to_owned())).await {
+            match cdrs::by_id(
+                State(self.node.clone()),
+                read_permits,
+                client,
+                Path(id.to_owned()),
+            )
+            .await
+            {
                 Ok(record) => {
                     let names = names(&record.0, folder.as_deref()).unwrap_or_default();
                     return storage

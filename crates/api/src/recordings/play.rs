@@ -56,7 +56,7 @@ pub(crate) async fn get(
     if selection == Selection::Whole || !was_just_played(&locator, &id, tenant.as_ref()) {
         locator
             .client
-            .note(&locator.node, PLAYED, "recording", &id, tenant.as_ref())
+            .audit(&locator.node, PLAYED, "recording", &id, tenant.as_ref())
             .await;
     }
     Ok(respond(storage, file, checksum, selection))

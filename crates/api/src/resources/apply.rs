@@ -21,7 +21,7 @@ use crate::commit::{TRIES, await_large_commit, busy, fenced};
 use crate::http::etag::{self, Condition};
 use crate::http::{Query, blocking};
 use crate::problem::Problem;
-use crate::uploads::{Turn, Upload};
+use crate::uploads::{FilePermit, Upload};
 
 /// Query parameters for applying a file.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -74,19 +74,19 @@ pub(crate) async fn put(
     body: String,
 ) -> Result<Response, Problem> {
     let kind = parse_kind(&kind)?;
-    let turn = upload.turn_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
-    let mut set = read(&turn, notation(&headers), Some(kind), body)
+    let permit = upload.permit_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
+    let mut set = read(&permit, notation(&headers), Some(kind), body)
         .await
         .map_err(Problem::of_one_resource)?;
     match set.resources.as_slice() {
         [one] if one.kind() == kind && (kind.is_single() || one.name() == name) => {}
         _ => {
-            return Err(Problem::bad(format!(
+            return Err(Problem::bad_request(format!(
                 "the body must be the {kind} {name} and nothing else"
             )));
         }
     }
-    let _turn = keep_omitted(&node, &client, &mut set, turn).await?;
+    let _permit = keep_omitted(&node, &client, &mut set, permit).await?;
     let tag = match set.resources.first().cloned() {
         Some(tariff @ Resource::Tariff(_)) => {
             Some(blocking::off_thread(move || etag::of(&tariff)).await?)
@@ -115,9 +115,9 @@ pub(crate) async fn apply(
     headers: HeaderMap,
     body: String,
 ) -> Result<Json<Applications>, Problem> {
-    let turn = upload.turn_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
-    let mut set = read(&turn, notation(&headers), None, body).await?;
-    let _turn = keep_omitted(&node, &client, &mut set, turn).await?;
+    let permit = upload.permit_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
+    let mut set = read(&permit, notation(&headers), None, body).await?;
+    let _permit = keep_omitted(&node, &client, &mut set, permit).await?;
     put_all(
         &node,
         &client,
@@ -128,13 +128,13 @@ pub(crate) async fn apply(
     .await
 }
 
-/// Fills in the keys that keep their stored values. Kept rates are stored again, so the turn must cover them.
+/// Fills in the keys that keep their stored values. Kept rates are stored again, so the permit must cover them.
 async fn keep_omitted(
     node: &NodeHandle,
     client: &Client,
     set: &mut config::ResourceSet,
-    turn: Arc<Turn>,
-) -> Result<Arc<Turn>, Problem> {
+    permit: Arc<FilePermit>,
+) -> Result<Arc<FilePermit>, Problem> {
     let (resources, version) = node
         .cluster()
         .read(|state| (state.resources().clone(), state.apply_version()));
@@ -154,11 +154,11 @@ async fn keep_omitted(
     }
     // A tenant's change of a tariff is refused before anything is stored.
     if kept.is_empty() || client.tenant.is_some() {
-        return Ok(turn);
+        return Ok(permit);
     }
     let copy_bytes =
         blocking::off_thread(move || kept.iter().map(import::memory_to_copy).sum()).await?;
-    turn.extend(copy_bytes).await
+    permit.extend(copy_bytes).await
 }
 
 /// Checks a set and commits it whole. It starts again if a concurrent change may have invalidated the checks.
@@ -200,7 +200,7 @@ pub(crate) async fn put_all(
             }
             None => config::conflicts(&set.resources, &resources),
         };
-        let mut stored = client.stored(set.resources.clone(), &resources);
+        let mut stored = client.prepare_to_store(set.resources.clone(), &resources);
         record_authors(node, client, &mut stored, &before, &resources);
         let outcome = if dry_run {
             node.cluster().rehearse(stored)
@@ -305,7 +305,7 @@ fn changes(
 pub(crate) fn refusal(error: ApplyError, client: &Client) -> Problem {
     match error {
         ApplyError::Dangling { .. } | ApplyError::TooLarge { .. } => {
-            Problem::file(vec![error.to_string()])
+            Problem::invalid_file(vec![error.to_string()])
         }
         // Do not reveal the owner of the username to a tenant.
         ApplyError::SharedUsername { username, .. } if client.tenant.is_some() => {

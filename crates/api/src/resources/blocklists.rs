@@ -14,11 +14,9 @@ use crate::access::Client;
 use crate::commit::{await_commit, fenced};
 use crate::http::{Query, blocking};
 use crate::problem::{Code, Problem};
-use crate::resources::imports::LARGE;
+use crate::resources::imports::ANY_SIZE;
 use crate::resources::numbers::{international_prefix, require_version};
 use crate::uploads::Upload;
-
-type Changed = Result<Json<BlocklistChange>, Problem>;
 
 /// Query parameters of a page.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -115,7 +113,7 @@ pub(crate) async fn page(
         .after
         .map(|text| Pattern::parse(&text, Some("+")))
         .transpose()
-        .map_err(Problem::bad)?;
+        .map_err(Problem::bad_request)?;
     let prefix = query
         .prefix
         .as_deref()
@@ -161,9 +159,9 @@ pub(crate) async fn entry(
     method: axum::http::Method,
     Path((list, entry)): Path<(String, String)>,
     Query(query): Query<EntryQuery>,
-) -> Changed {
+) -> Result<Json<BlocklistChange>, Problem> {
     let id = list_id(&node, &client, &list, query.tenant.as_deref())?;
-    let entry = Pattern::parse(&entry, None).map_err(Problem::bad)?;
+    let entry = Pattern::parse(&entry, None).map_err(Problem::bad_request)?;
     let mode = if method == axum::http::Method::DELETE {
         Mode::Remove
     } else {
@@ -180,7 +178,7 @@ pub(crate) async fn load(
     Query(query): Query<FileQuery>,
     Extension(upload): Extension<Upload>,
     body: Bytes,
-) -> Changed {
+) -> Result<Json<BlocklistChange>, Problem> {
     let id = list_id(&node, &client, &list, query.tenant.as_deref())?;
     let mode = match query.mode.as_deref() {
         None | Some("add") => Mode::Add,
@@ -205,17 +203,18 @@ pub(crate) async fn load(
         encoding: query.encoding,
     };
     let is_packed = body.starts_with(b"PK");
-    let turn = upload
-        .turn_up_to(if is_packed {
-            LARGE
+    let permit = upload
+        .permit_up_to(if is_packed {
+            ANY_SIZE
         } else {
             MEMORY_PER_BYTE * body.len() + MEMORY_BASE
         })
         .await;
-    let entries = turn.run(move |turn| {
+    let entries = permit.run(move |permit| {
         let mut reading = Reading::default();
-        let entries =
-            import::read_blocklist(&body, &options, &mut reading, &|bytes| turn.reserve(bytes));
+        let entries = import::read_blocklist(&body, &options, &mut reading, &|bytes| {
+            permit.reserve(bytes)
+        });
         let entries = entries.map_err(|why| vec![why])?;
         if reading.problems.is_empty() {
             return Ok(entries);
@@ -223,9 +222,9 @@ pub(crate) async fn load(
         reading.problems.truncate(PROBLEMS_MAX);
         Err(reading.problems)
     });
-    let entries = entries.await?.map_err(Problem::file)?;
+    let entries = entries.await?.map_err(Problem::invalid_file)?;
     if entries.is_empty() {
-        return Err(Problem::bad(
+        return Err(Problem::bad_request(
             "the file has no entries, and nothing was changed",
         ));
     }
@@ -254,7 +253,7 @@ fn list_id(
             .get(name)
             .map(|tenant| tenant.name.clone())
     });
-    match found.filter(|tenant| client.sees(Some(tenant))) {
+    match found.filter(|tenant| client.can_see(Some(tenant))) {
         None => Err(Problem::not_found(format!(
             "no tenant is called {}",
             trunk::clipped(name)
@@ -269,7 +268,7 @@ async fn change(
     id: ListId,
     (mode, entries): (Mode, Vec<Pattern>),
     dry_run: bool,
-) -> Changed {
+) -> Result<Json<BlocklistChange>, Problem> {
     require_version(node).await?;
     let all = node
         .cluster()
@@ -282,7 +281,7 @@ async fn change(
     let total = list.count() + added - removed;
     if added > removed {
         let (count, limit) = match client.tenant {
-            Some(_) if total > OF_A_TENANT_MAX => (total, OF_A_TENANT_MAX),
+            Some(_) if total > TENANT_ENTRIES_MAX => (total, TENANT_ENTRIES_MAX),
             _ => (all.count() + added - removed, Blocklists::ENTRIES_MAX),
         };
         if count > limit {
@@ -292,9 +291,9 @@ async fn change(
         }
     }
     if !dry_run {
-        let sent = send(node, &id, &add, &remove).await;
-        note(node, client, &id, &add, &remove, sent.is_ok()).await;
-        sent?;
+        let result = commit_in_parts(node, &id, &add, &remove).await;
+        audit_change(node, client, &id, &add, &remove, result.is_ok()).await;
+        result?;
     }
     Ok(Json(BlocklistChange {
         added,
@@ -329,7 +328,7 @@ fn difference(list: &Blocklist, mode: Mode, entries: Vec<Pattern>) -> (Vec<Patte
 
 /// Commits a change part by part, so that commands of calls go in between. Additions come first: a number that both the
 /// old and the new list match is blocked throughout.
-async fn send(
+async fn commit_in_parts(
     node: &NodeHandle,
     list: &ListId,
     add: &[Pattern],
@@ -360,13 +359,13 @@ async fn send(
 }
 
 /// Records a change in the audit log: a few entries by name, more by their count.
-async fn note(
+async fn audit_change(
     node: &NodeHandle,
     client: &Client,
     list: &ListId,
     add: &[Pattern],
     remove: &[Pattern],
-    is_whole: bool,
+    is_complete: bool,
 ) {
     for (what, entries) in [("added", add), ("removed", remove)] {
         let named = match entries.len() {
@@ -378,7 +377,7 @@ async fn note(
                 .join(" "),
             count => format!("{count} entries"),
         };
-        let what = if is_whole {
+        let what = if is_complete {
             format!("{what} {named}")
         } else {
             format!("{what} a part of {named}")
@@ -388,7 +387,7 @@ async fn note(
             |tenant| format!("{} of {tenant}", list.kind),
         );
         client
-            .note(node, &what, "blocklist", &name, list.tenant.as_ref())
+            .audit(node, &what, "blocklist", &name, list.tenant.as_ref())
             .await;
     }
 }
@@ -396,8 +395,8 @@ async fn note(
 /// The most memory that a byte of a text file takes until its entries are stored, and what any file takes.
 const MEMORY_PER_BYTE: usize = 70;
 const MEMORY_BASE: usize = 64 << 10;
-/// So many bad lines are reported.
+/// The maximum number of bad lines that are reported.
 const PROBLEMS_MAX: usize = 20;
 const PAGE_MAX: usize = 100_000;
 /// The most entries to which a tenant's token can fill one list.
-const OF_A_TENANT_MAX: usize = 100_000;
+const TENANT_ENTRIES_MAX: usize = 100_000;

@@ -9,18 +9,18 @@ use serde::de::IgnoredAny;
 use trunk::Kind;
 
 use crate::problem::{Code, Problem};
-use crate::uploads::Turn;
+use crate::uploads::FilePermit;
 
 /// Reads a file; with `bare`, it may be one resource of that kind in JSON.
 pub(crate) async fn read(
-    turn: &Arc<Turn>,
+    permit: &Arc<FilePermit>,
     notation: Notation,
     bare: Option<Kind>,
     body: String,
 ) -> Result<config::ResourceSet, Problem> {
-    let read = move |turn: &Turn| {
+    let read = move |permit: &FilePermit| {
         let (path, text) = match (notation, bare) {
-            (Notation::Json, Some(kind)) => ("body.json", wrap_in_file(turn, kind, body)?),
+            (Notation::Json, Some(kind)) => ("body.json", wrap_in_file(permit, kind, body)?),
             (Notation::Json, None) => ("body.json", body),
             (Notation::Toml, _) => ("body.toml", body),
         };
@@ -29,11 +29,11 @@ pub(crate) async fn read(
             text,
         }];
         config::read_resources_within(&sources, notation, &Passwords::Refuse, &|bytes| {
-            turn.reserve(bytes)
+            permit.reserve(bytes)
         })
         .map_err(|problems| Problem::resources(&problems))
     };
-    turn.run(read).await?
+    permit.run(read).await?
 }
 
 pub(super) fn notation(headers: &HeaderMap) -> Notation {
@@ -49,8 +49,9 @@ pub(super) fn notation(headers: &HeaderMap) -> Notation {
 }
 
 /// A bare resource in JSON becomes a file with one resource in it.
-fn wrap_in_file(turn: &Turn, kind: Kind, body: String) -> Result<String, Problem> {
-    turn.reserve(KEYS_MEMORY_PER_BYTE * body.len())
+fn wrap_in_file(permit: &FilePermit, kind: Kind, body: String) -> Result<String, Problem> {
+    permit
+        .reserve(KEYS_MEMORY_PER_BYTE * body.len())
         .map_err(Problem::too_large)?;
     let is_file = match serde_json::from_str::<BTreeMap<String, IgnoredAny>>(&body) {
         Ok(keys) => keys.contains_key(&kind.to_string()),

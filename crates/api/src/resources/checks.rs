@@ -26,12 +26,12 @@ pub(super) fn check_allowed(
         .map(|new| {
             resources
                 .get(new.kind(), new.name())
-                .map(|old| client.shown(old))
+                .map(|old| client.redact(old))
         })
         .collect();
     let pairs = || before.iter().map(Option::as_ref).zip(&set.resources);
     let forbidden: Vec<String> = pairs()
-        .filter_map(|(old, new)| client.refused(old, new, resources))
+        .filter_map(|(old, new)| client.refusal_of_change(old, new, resources))
         .take(LISTED_MAX)
         .collect();
     if !forbidden.is_empty() {
@@ -53,7 +53,7 @@ pub(super) fn check_allowed(
     if refused.is_empty() {
         Ok((before, known))
     } else {
-        Err(Problem::file(refused))
+        Err(Problem::invalid_file(refused))
     }
 }
 

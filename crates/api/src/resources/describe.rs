@@ -50,11 +50,11 @@ pub(super) fn status(
     match resource {
         Resource::Trunk(trunk) => fields.push((
             "registrations",
-            crate::trunks::registrations::of(node, trunk),
+            crate::trunks::registrations::of_trunk(node, trunk),
         )),
         Resource::Gateway(gateway) => fields.push((
             "registrations",
-            crate::trunks::registrations::with(node, gateway),
+            crate::trunks::registrations::of_gateway(node, gateway),
         )),
         _ => {}
     }

@@ -21,7 +21,7 @@ pub(crate) fn mistakes(
     let owners = Owners::after(all, &[]);
     set.flow_mistakes(all, |flow, kind, name| {
         let is_known = || all.flows_naming(kind, name).any(|naming| naming == flow);
-        all.contains(kind, name) && (client.sees(owners.of_named(kind, name)) || is_known())
+        all.contains(kind, name) && (client.can_see(owners.of_named(kind, name)) || is_known())
     })
 }
 
@@ -48,11 +48,11 @@ pub(crate) fn check_owners(set: &[Resource], all: &Resources) -> Result<(), Prob
     if lines.is_empty() {
         return Ok(());
     }
-    Err(fields
-        .into_iter()
-        .fold(Problem::file(lines), |problem, (path, detail)| {
-            problem.with_field(path, detail)
-        }))
+    let mut problem = Problem::invalid_file(lines);
+    for (path, detail) in fields {
+        problem = problem.with_field(path, detail);
+    }
+    Err(problem)
 }
 
 /// Why a tenant may not put `new` in place of its flow `old`: each target that it adds and may not name.
@@ -98,7 +98,7 @@ pub(crate) fn refused(
             Some(format!("{target} {}", trunk::Barred::Customer))
         }
         TargetSpec::Stream(url) | TargetSpec::Lookup(url) => {
-            reserved::private(node, url.host().as_ref())
+            reserved::refused_host(node, url.host().as_ref())
         }
         TargetSpec::Sip(_) | TargetSpec::Srv(_) if trunks.is_empty() => Some(format!(
             "the tenant {tenant} has no trunk that could call {target}"
@@ -175,7 +175,12 @@ pub(crate) async fn missing_prompts(node: &NodeHandle, set: &[Resource]) -> Vec<
         .into_iter()
         .take(LISTED_MAX);
     missing
-        .map(|(place, name)| format!("{place}: {}, or callers will not hear it", no_prompt(&name)))
+        .map(|(location, name)| {
+            format!(
+                "{location}: {}, or callers will not hear it",
+                no_prompt(&name)
+            )
+        })
         .collect()
 }
 
@@ -216,11 +221,11 @@ async fn without_file<T: Send + 'static>(
     if prompts.is_empty() {
         return prompts;
     }
-    let look = blocking::run(move || {
+    let check = blocking::run(move || {
         prompts.retain(|(_, name)| !folder.join(name).is_file());
         prompts
     });
-    tokio::time::timeout(FOLDER_TIMEOUT, look)
+    tokio::time::timeout(FOLDER_TIMEOUT, check)
         .await
         .ok()
         .and_then(Result::ok)

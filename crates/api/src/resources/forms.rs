@@ -37,18 +37,18 @@ pub(crate) async fn get(
 ) -> Result<Json<FormField>, Problem> {
     let mut form = config::form(crate::resources::parse_kind(&kind)?);
     if client.tenant.is_some() {
-        keep_tenants(&mut form.fields, "");
+        retain_tenant_editable(&mut form.fields, "");
     }
     Ok(Json(form.into()))
 }
 
-fn keep_tenants(fields: &mut Vec<config::FormField>, above: &str) {
+fn retain_tenant_editable(fields: &mut Vec<config::FormField>, prefix: &str) {
     fields.retain_mut(|field| {
-        let path = format!("{above}{}", field.key);
+        let path = format!("{prefix}{}", field.key);
         if field.input != "table" {
             return TENANT_EDITABLE_KEYS.contains(&path.as_str());
         }
-        keep_tenants(&mut field.fields, &format!("{path}."));
+        retain_tenant_editable(&mut field.fields, &format!("{path}."));
         !field.fields.is_empty()
     });
 }

@@ -54,7 +54,7 @@ pub(crate) async fn list(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Path(kind): Path<String>,
-    Query(view): Query<ResourcesQuery>,
+    Query(query): Query<ResourcesQuery>,
 ) -> Result<Response, Problem> {
     if kind == "profiles" {
         let items: Vec<Value> = config::profile_names()
@@ -62,8 +62,8 @@ pub(crate) async fn list(
             .filter_map(config::profile_to_json)
             .collect();
         let (items, next) = Paging {
-            after: view.after,
-            limit: view.limit,
+            after: query.after,
+            limit: query.limit,
         }
         .select_by_position(items)?;
         return Ok(Json(json!({"items": items, "next": next})).into_response());
@@ -73,16 +73,17 @@ pub(crate) async fn list(
     let is_number = kind == trunk::Kind::Number;
     // An index finds a tenant's numbers.
     let tenant = if is_number {
-        view.tenant
+        query
+            .tenant
             .clone()
             .or_else(|| Some(client.tenant.as_ref()?.to_string()))
     } else {
         None
     };
     let filter =
-        crate::resources::numbers::filter(&view.trunk, &tenant, &view.prefix, view.unassigned)?;
+        crate::resources::numbers::filter(&query.trunk, &tenant, &query.prefix, query.unassigned)?;
     let all = Arc::clone(&resources);
-    let after = view.after.as_deref().unwrap_or_default();
+    let after = query.after.as_deref().unwrap_or_default();
     let all: Box<dyn Iterator<Item = Resource> + Send> = match filter {
         None => Box::new(all.each(kind, after)),
         Some(filter) if is_number => {
@@ -94,15 +95,15 @@ pub(crate) async fn list(
             )
         }
         Some(_) => {
-            return Err(Problem::bad(
+            return Err(Problem::bad_request(
                 "`trunk`, `prefix` and `unassigned` filter numbers only",
             ));
         }
     };
-    let tenant = view.tenant.clone();
-    let search = view.search.as_ref().map(|text| text.trim().to_lowercase());
-    let seen = all.filter_map(move |resource| {
-        let is_wanted = client.sees_resource(&resource, &resources)
+    let tenant = query.tenant.clone();
+    let search = query.search.as_ref().map(|text| text.trim().to_lowercase());
+    let visible = all.filter_map(move |resource| {
+        let is_wanted = client.can_see_resource(&resource, &resources)
             && tenant.as_deref().is_none_or(|name| {
                 owner(&resource, &resources).is_some_and(|owner| **owner == *name)
             })
@@ -111,9 +112,9 @@ pub(crate) async fn list(
                     .labels()
                     .any(|label| label.to_lowercase().contains(text))
             });
-        is_wanted.then(|| client.shown(resource))
+        is_wanted.then(|| client.redact(resource))
     });
-    Ok(streamed(listing(seen, view)))
+    Ok(streamed(listing(visible, query)))
 }
 
 /// One resource, in JSON or as `{"toml": …}`.
@@ -126,7 +127,7 @@ pub(crate) fn one(resource: Resource, is_toml: bool) -> Response {
 }
 
 /// A tariff as CSV.
-pub(crate) fn deck(tariff: &trunk::Tariff) -> Response {
+pub(crate) fn rate_deck(tariff: &trunk::Tariff) -> Response {
     (
         [(header::CONTENT_TYPE, "text/csv; charset=utf-8")],
         streamed(import::tariff_to_csv(tariff)),
@@ -136,38 +137,38 @@ pub(crate) fn deck(tariff: &trunk::Tariff) -> Response {
 
 fn listing(
     mut all: impl Iterator<Item = Resource> + Send + 'static,
-    view: ResourcesQuery,
+    query: ResourcesQuery,
 ) -> Parts {
-    let is_toml = view.format.as_deref() == Some("toml");
+    let is_toml = query.format.as_deref() == Some("toml");
     let (begin, between, end) = if is_toml {
         ("{\"toml\":\"", "\\n", "\"")
     } else {
         ("{\"items\":[", ",", "]")
     };
-    let mut left = view.limit.unwrap_or(usize::MAX);
+    let mut remaining = query.limit.unwrap_or(usize::MAX);
     let mut last = None;
-    let mut is_over = false;
+    let mut is_finished = false;
     let items = std::iter::from_fn(move || -> Option<Parts> {
-        if is_over {
+        if is_finished {
             return None;
         }
         let resource = match all.next() {
-            Some(resource) if left > 0 => resource,
+            Some(resource) if remaining > 0 => resource,
             more => {
-                is_over = true;
+                is_finished = true;
                 let next = json!(if more.is_some() { last.take() } else { None });
                 return Some(Box::new(text_of(&format!("{end},\"next\":{next}}}"))));
             }
         };
-        left -= 1;
+        remaining -= 1;
         let is_first = last.replace(resource.name().to_owned()).is_none();
         let parts: Parts = match resource {
             _ if is_toml => Box::new(config::toml_parts(resource).map(|part| escaped(&part))),
-            Resource::Tariff(tariff) if view.summary => {
+            Resource::Tariff(tariff) if query.summary => {
                 Box::new(text_of(&config::tariff_summary(tariff).to_string()))
             }
             Resource::Tariff(_) => Box::new(config::json_parts(resource)),
-            _ if view.brief => Box::new(text_of(
+            _ if query.brief => Box::new(text_of(
                 &config::resource_to_brief_json(&resource).to_string(),
             )),
             _ => Box::new(config::json_parts(resource)),
@@ -179,7 +180,7 @@ fn listing(
     Box::new(text_of(begin).chain(items.flatten()))
 }
 
-/// An answer of these parts. A short one is sent with its length.
+/// A response of these parts. A short one is sent with its length.
 fn streamed(mut parts: impl Iterator<Item = String> + Send + 'static) -> Response {
     let mut pages = std::iter::from_fn(move || {
         let mut page = String::new();
@@ -191,16 +192,15 @@ fn streamed(mut parts: impl Iterator<Item = String> + Send + 'static) -> Respons
         (!page.is_empty()).then_some(page)
     });
     let first = pages.next().unwrap_or_default();
-    let body = match first.len() < PAGE_BYTES {
-        true => Body::from(first),
-        false => {
-            let pages = std::iter::once(first).chain(pages);
-            Body::from_stream(futures::stream::unfold(pages, |mut pages| async move {
-                // Other requests are served between two pages.
-                tokio::task::yield_now().await;
-                Some((Ok::<_, Infallible>(pages.next()?), pages))
-            }))
-        }
+    let body = if first.len() < PAGE_BYTES {
+        Body::from(first)
+    } else {
+        let pages = std::iter::once(first).chain(pages);
+        Body::from_stream(futures::stream::unfold(pages, |mut pages| async move {
+            // Other requests are served between two pages.
+            tokio::task::yield_now().await;
+            Some((Ok::<_, Infallible>(pages.next()?), pages))
+        }))
     };
     ([(header::CONTENT_TYPE, "application/json")], body).into_response()
 }

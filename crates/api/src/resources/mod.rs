@@ -65,12 +65,12 @@ pub(crate) async fn get(
     let resources = node.cluster().read(|state| state.resources().clone());
     let found = resources
         .get(kind, &name)
-        .filter(|resource| client.sees_resource(resource, &resources));
-    let found = found.map(|resource| client.shown(resource));
+        .filter(|resource| client.can_see_resource(resource, &resources));
+    let found = found.map(|resource| client.redact(resource));
     let resource =
         found.ok_or_else(|| Problem::not_found(format!("no {kind} is called {name}")))?;
     if let (Resource::Tariff(tariff), Some("csv")) = (&resource, query.format.as_deref()) {
-        return Ok(lists::deck(tariff));
+        return Ok(lists::rate_deck(tariff));
     }
     let tag = [(header::ETAG, etag::of(&resource))];
     let is_toml = query.format.as_deref() == Some("toml");
@@ -133,7 +133,7 @@ pub(crate) async fn delete(
             _ => Problem::conflict(error.to_string()),
         })?;
         client
-            .note(&node, "deleted", &kind.to_string(), &name, tenant.as_ref())
+            .audit(&node, "deleted", &kind.to_string(), &name, tenant.as_ref())
             .await;
         let warnings = match &old {
             Some(Resource::Number(number)) => config::stale_caller_ids(number, &resources),

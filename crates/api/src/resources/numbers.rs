@@ -58,7 +58,7 @@ pub(crate) async fn delete(
     Extension(upload): Extension<Upload>,
     body: Bytes,
 ) -> Result<Json<DeletedNumbers>, Problem> {
-    let turn = upload.turn(MEMORY_PER_BYTE * body.len()).await?;
+    let permit = upload.permit(MEMORY_PER_BYTE * body.len()).await?;
     let selection: NumberSelection = read_json(&body)?;
     require_version(&node).await?;
     let selection = Arc::new(selection);
@@ -67,7 +67,7 @@ pub(crate) async fn delete(
         let wanted = selection.clone();
         let by = client.clone();
         let all = resources.clone();
-        let numbers = turn.run(move |_| select(&wanted, &by, &all)).await??;
+        let numbers = permit.run(move |_| select(&wanted, &by, &all)).await??;
         if !query.dry_run && !numbers.is_empty() {
             let names = numbers.iter().map(|number| number.e164.clone()).collect();
             match await_commit(node.cluster().delete_numbers_at(resources.version, names))
@@ -79,11 +79,11 @@ pub(crate) async fn delete(
                 Err(other) => return Err(Problem::conflict(other.to_string())),
             }
             let tenant = |number: &Number| resources.trunk_of(number)?.tenant.clone();
-            let noted: Vec<_> = numbers
+            let audited: Vec<_> = numbers
                 .iter()
                 .map(|number| ("number".to_owned(), number.e164.to_string(), tenant(number)))
                 .collect();
-            client.audit_all(&node, "deleted", &noted).await;
+            client.audit_all(&node, "deleted", &audited).await;
         }
         return Ok(Json(DeletedNumbers {
             deleted: numbers
@@ -135,7 +135,7 @@ fn select(
             found
         }
         _ => {
-            return Err(Problem::bad(
+            return Err(Problem::bad_request(
                 "give either numbers, or any of `trunk`, `tenant`, `prefix` and `unassigned`",
             ));
         }
@@ -183,7 +183,7 @@ pub(crate) fn filter(
         prefix,
         unassigned,
     };
-    Ok(Some(filter).filter(|filter| *filter != NumberFilter::default()))
+    Ok((filter != NumberFilter::default()).then_some(filter))
 }
 
 /// Refuses a filter that names a trunk or tenant which the client can't see.
@@ -196,10 +196,11 @@ pub(crate) fn check_names(
         (trunk::Kind::Trunk, &filter.trunk),
         (trunk::Kind::Tenant, &filter.tenant),
     ] {
-        if let Some(name) = name.as_ref().filter(|name| {
-            !all.get(kind, name)
-                .is_some_and(|resource| client.sees_resource(&resource, all))
-        }) {
+        let Some(name) = name else { continue };
+        let is_visible = all
+            .get(kind, name)
+            .is_some_and(|resource| client.can_see_resource(&resource, all));
+        if !is_visible {
             return Err(Problem::not_found(format!(
                 "no {kind} is called {}",
                 trunk::clipped(name)
@@ -223,7 +224,7 @@ pub(crate) fn international_prefix(written: &str) -> Result<String, Problem> {
         || !digits.bytes().all(|b| b.is_ascii_digit())
     {
         let written = trunk::clipped(written);
-        return Err(Problem::bad(format!(
+        return Err(Problem::bad_request(format!(
             "`{written}` is not the start of an international number: write it as +3120"
         ))
         .at("prefix"));
@@ -234,15 +235,15 @@ pub(crate) fn international_prefix(written: &str) -> Result<String, Problem> {
 /// Refuses a request while a node runs a program that has neither block lists nor deletion in bulk.
 pub(crate) async fn require_version(node: &NodeHandle) -> Result<(), Problem> {
     node.cluster().version_agreed().await;
-    match node
+    if node
         .cluster()
         .read(|state| state.version().has_blocklists())
     {
-        true => Ok(()),
-        false => Err(Problem::upgrade_needed(
-            "a node runs an older program, which can't do this: upgrade all nodes first",
-        )),
+        return Ok(());
     }
+    Err(Problem::upgrade_needed(
+        "a node runs an older program, which can't do this: upgrade all nodes first",
+    ))
 }
 
 /// The most numbers of one commit, during which no other command is applied.

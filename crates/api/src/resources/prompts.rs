@@ -105,7 +105,8 @@ pub(crate) async fn upload(
     body: Bytes,
 ) -> Result<Json<PromptRow>, Problem> {
     let key = query.key(&client, name)?;
-    let size = media::measure_wave(&body).map_err(|error| Problem::bad(error.to_string()))?;
+    let size =
+        media::measure_wave(&body).map_err(|error| Problem::bad_request(error.to_string()))?;
     if size.seconds > Prompts::ONE_S_MAX {
         let refused = Refused::PromptTooLong {
             length_s: size.seconds,
@@ -114,8 +115,8 @@ pub(crate) async fn upload(
         };
         return Err(Problem::conflict(refused.to_string()));
     }
-    let turn = upload.turn(size.memory_bytes).await?;
-    let mu_law = turn.run(move |_| {
+    let permit = upload.permit(size.memory_bytes).await?;
+    let mu_law = permit.run(move |_| {
         let encoded = |samples: Vec<i16>| {
             samples
                 .into_iter()
@@ -126,7 +127,7 @@ pub(crate) async fn upload(
     });
     let mu_law: Vec<u8> = mu_law
         .await?
-        .map_err(|error| Problem::bad(error.to_string()))?;
+        .map_err(|error| Problem::bad_request(error.to_string()))?;
     node.cluster().version_agreed().await;
     if !node.cluster().read(|state| state.version().has_prompts()) {
         return Err(Problem::upgrade_needed(
@@ -143,7 +144,7 @@ pub(crate) async fn upload(
         None => return Err(fenced()),
     }
     client
-        .note(&node, "uploaded", "prompt", &key.name, key.tenant.as_ref())
+        .audit(&node, "uploaded", "prompt", &key.name, key.tenant.as_ref())
         .await;
     Ok(Json(row(&key, mu_law.len(), now)))
 }
@@ -164,7 +165,7 @@ pub(crate) async fn delete(
         return Err(unknown(&key));
     }
     client
-        .note(&node, "deleted", "prompt", &key.name, key.tenant.as_ref())
+        .audit(&node, "deleted", "prompt", &key.name, key.tenant.as_ref())
         .await;
     Ok(Json(row(&key, prompt.samples(), prompt.uploaded_at())))
 }
@@ -175,7 +176,7 @@ impl PromptQuery {
         let tenant = named
             .map_err(|error| Problem::parameter("tenant", error.to_string()))?
             .or_else(|| client.tenant.clone());
-        if !client.sees(tenant.as_ref()) {
+        if !client.can_see(tenant.as_ref()) {
             return Err(Problem::forbidden(
                 "a tenant's token can access only the prompts of that tenant",
             ));
@@ -188,7 +189,7 @@ impl PromptQuery {
             || name.len() > NAME_BYTES_MAX
             || name.contains(char::is_control)
         {
-            return Err(Problem::bad(format!(
+            return Err(Problem::bad_request(format!(
                 "{:?} can't be a prompt's name: write a relative file name of up to {NAME_BYTES_MAX} bytes, such as welcome.wav",
                 clipped(&name)
             )));

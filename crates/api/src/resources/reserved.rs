@@ -149,7 +149,7 @@ pub(crate) fn refused_target(
 }
 
 /// Why a tenant's service may not be at a host. Names are checked when they are resolved.
-pub(crate) fn private(node: &NodeHandle, host: Option<&Host>) -> Option<String> {
+pub(crate) fn refused_host(node: &NodeHandle, host: Option<&Host>) -> Option<String> {
     let address = host?
         .ip()
         .filter(|ip| !trunk::may_reach(*ip, &node.config().tenant_networks))?;
@@ -191,7 +191,7 @@ pub(crate) fn refused_service(
         .filter(|service| !known.contains(&service.text))
         .find_map(|service| match SipTarget::parse(&service.text) {
             Ok(recorder) => refused_recorder(recorder),
-            Err(_) => private(node, service.host.as_ref()),
+            Err(_) => refused_host(node, service.host.as_ref()),
         })?;
     Some(format!("{} {}: {why}", new.kind(), new.name()))
 }

@@ -18,12 +18,15 @@ pub(crate) fn status(node: &NodeHandle, sink: &Sink) -> Vec<(&'static str, Value
     let Some((progress, deliverer, made)) = known else {
         return Vec::new();
     };
-    let behind = made.saturating_sub(progress.delivered);
-    let next = (behind > 0).then(|| match sink.is_for_alerts() {
-        true => cluster.read(|state| state.alerts_after(progress.delivered, 1)),
-        false => cluster
-            .cdrs_after(progress.delivered, 1)
-            .unwrap_or_default(),
+    let backlog = made.saturating_sub(progress.delivered);
+    let next = (backlog > 0).then(|| {
+        if sink.is_for_alerts() {
+            cluster.read(|state| state.alerts_after(progress.delivered, 1))
+        } else {
+            cluster
+                .cdrs_after(progress.delivered, 1)
+                .unwrap_or_default()
+        }
     });
     let since = next.as_deref().and_then(ended_at);
     let delay = since.map(|since| (node.wall().0 - since.0).max(0) / 1_000);
@@ -38,10 +41,10 @@ pub(crate) fn status(node: &NodeHandle, sink: &Sink) -> Vec<(&'static str, Value
         ),
         ("node", Value::from(deliverer.map(|node| node.0))),
         ("delivered_seq", Value::from(progress.delivered)),
-        ("behind", Value::from(behind)),
+        ("behind", Value::from(backlog)),
         (
             "delay_s",
-            if behind == 0 {
+            if backlog == 0 {
                 Value::from(0)
             } else {
                 Value::from(delay)

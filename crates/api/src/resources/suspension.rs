@@ -37,25 +37,34 @@ pub(crate) struct Suspension {
 
 /// The client, and the name in the path.
 type Request = (State<NodeHandle>, Extension<Client>, Path<String>);
-type Answer = Result<Json<Suspension>, Problem>;
 
-pub(super) async fn suspend_trunk(request: Request, Query(query): Query<SuspendQuery>) -> Answer {
+pub(super) async fn suspend_trunk(
+    request: Request,
+    Query(query): Query<SuspendQuery>,
+) -> Result<Json<Suspension>, Problem> {
     set(request, Kind::Trunk, Some(query)).await
 }
 
-pub(super) async fn suspend_tenant(request: Request, Query(query): Query<SuspendQuery>) -> Answer {
+pub(super) async fn suspend_tenant(
+    request: Request,
+    Query(query): Query<SuspendQuery>,
+) -> Result<Json<Suspension>, Problem> {
     set(request, Kind::Tenant, Some(query)).await
 }
 
-pub(super) async fn resume_trunk(request: Request) -> Answer {
+pub(super) async fn resume_trunk(request: Request) -> Result<Json<Suspension>, Problem> {
     set(request, Kind::Trunk, None).await
 }
 
-pub(super) async fn resume_tenant(request: Request) -> Answer {
+pub(super) async fn resume_tenant(request: Request) -> Result<Json<Suspension>, Problem> {
     set(request, Kind::Tenant, None).await
 }
 
-async fn set(request: Request, kind: Kind, suspend: Option<SuspendQuery>) -> Answer {
+async fn set(
+    request: Request,
+    kind: Kind,
+    suspend: Option<SuspendQuery>,
+) -> Result<Json<Suspension>, Problem> {
     let (State(node), Extension(client), Path(name)) = request;
     let suspended = suspend.is_some();
     let hang_up = suspend.is_some_and(|query| query.hang_up);
@@ -95,7 +104,7 @@ async fn set(request: Request, kind: Kind, suspend: Option<SuspendQuery>) -> Ans
             (false, _) => "resumed",
         };
         client
-            .note(&node, what, &kind.to_string(), &name, tenant.as_ref())
+            .audit(&node, what, &kind.to_string(), &name, tenant.as_ref())
             .await;
         let tenant = match tenant {
             Some(tenant) if kind == Kind::Trunk => resources.tenants.get(&tenant),

@@ -37,7 +37,7 @@ pub(crate) fn all() -> Vec<Route> {
         crate::cdrs::routes::routes(),
         crate::nodes::routes::routes(),
         crate::access::routes::routes(),
-        crate::people::routes::routes(),
+        crate::login::routes::routes(),
         crate::monitoring::routes::routes(),
     ];
     subjects.into_iter().flatten().collect()
@@ -137,7 +137,7 @@ impl Route {
         self
     }
 
-    /// Declares a body of up to [`BODY_MAX`]. The handler must wait for a turn before it reads it.
+    /// Declares a body of up to [`BODY_MAX`]. The handler must wait for a permit before it reads it.
     pub(crate) fn takes_large(self, content: Content) -> Route {
         self.takes(content).body_max(BODY_MAX)
     }

@@ -12,19 +12,23 @@ use cluster::Role;
 use node::NodeHandle;
 
 use super::{Access, JSON_BODY_MAX, Operation, Route};
-use crate::access::Reach;
-use crate::access::auth::{self, Gate, Guard};
+use crate::access::AccessScope;
+use crate::access::auth::{self, AuthState, Authenticator};
 use crate::calls::bots;
 use crate::problem::{self, Code, Problem};
 use crate::server::shares::{self, Shares};
 use crate::uploads::{self, Budget};
 
 /// The router of all routes. Only a client with valid credentials learns that a path or method is not served.
-pub(crate) fn router(node: &NodeHandle, guard: Arc<Guard>, budget: Budget) -> Router<NodeHandle> {
+pub(crate) fn router(
+    node: &NodeHandle,
+    authenticator: Arc<Authenticator>,
+    budget: Budget,
+) -> Router<NodeHandle> {
     let budget = Arc::new(budget);
     let shares = Arc::new(Shares::default());
-    let gate = |needs| Gate {
-        guard: guard.clone(),
+    let auth_state = |needs| AuthState {
+        authenticator: authenticator.clone(),
         node: node.clone(),
         needs,
     };
@@ -32,27 +36,30 @@ pub(crate) fn router(node: &NodeHandle, guard: Arc<Guard>, budget: Budget) -> Ro
     for route in super::all() {
         // The router can't match a suffix, so the handler gets it as part of the last parameter.
         let path = route.path.replace("}.json", "}");
-        router = router.route(&path, serve(route, &gate, budget.clone(), (&shares, node)));
+        router = router.route(
+            &path,
+            serve(route, &auth_state, budget.clone(), (&shares, node)),
+        );
     }
     let receive = from_fn_with_state((budget, JSON_BODY_MAX), uploads::receive);
     let receive = (
         from_fn_with_state((shares, node.clone(), None), shares::admit),
         receive,
     );
-    let authenticate = |needs| from_fn_with_state(gate(needs), auth::guard);
-    let every_right = (Role::Admin, Reach::Cluster);
+    let authenticate = |needs| from_fn_with_state(auth_state(needs), auth::authenticate);
+    let every_right = (Role::Admin, AccessScope::Cluster);
     router
         .fallback(
             unknown
                 .layer(receive.clone())
-                .layer(authenticate((Role::Read, Reach::Own))),
+                .layer(authenticate((Role::Read, AccessScope::Own))),
         )
         .method_not_allowed_fallback(wrong_method.layer(receive).layer(authenticate(every_right)))
 }
 
 fn serve(
     route: Route,
-    gate: &impl Fn((Role, Reach)) -> Gate,
+    auth_state: &impl Fn((Role, AccessScope)) -> AuthState,
     budget: Arc<Budget>,
     (shares, node): (&Arc<Shares>, &NodeHandle),
 ) -> MethodRouter<NodeHandle> {
@@ -75,16 +82,22 @@ fn serve(
             ))
     };
     match access {
-        Access::Own(role) => {
-            checked(handler).route_layer(from_fn_with_state(gate((role, Reach::Own)), auth::guard))
-        }
-        Access::Cluster(role) => checked(handler).route_layer(from_fn_with_state(
-            gate((role, Reach::Cluster)),
-            auth::guard,
+        Access::Own(role) => checked(handler).route_layer(from_fn_with_state(
+            auth_state((role, AccessScope::Own)),
+            auth::authenticate,
         )),
-        Access::StreamKeyOr(role) => checked(handler)
-            .fallback(wrong_method)
-            .layer(from_fn_with_state(gate((role, Reach::Own)), bots::guard)),
+        Access::Cluster(role) => checked(handler).route_layer(from_fn_with_state(
+            auth_state((role, AccessScope::Cluster)),
+            auth::authenticate,
+        )),
+        Access::StreamKeyOr(role) => {
+            checked(handler)
+                .fallback(wrong_method)
+                .layer(from_fn_with_state(
+                    auth_state((role, AccessScope::Own)),
+                    bots::authenticate,
+                ))
+        }
         Access::Anybody => checked(handler),
         Access::Probe => handler.fallback(wrong_method),
     }

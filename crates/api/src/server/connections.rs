@@ -41,19 +41,19 @@ pub(crate) async fn serve(
             let idle = open
                 .iter()
                 .filter_map(|(id, (_, activity))| Some((activity.idle_since()?, *id)));
-            match idle
-                .min()
-                .filter(|(since, _)| since.elapsed() >= IDLE_MIN)
-                .and_then(|(_, id)| open.remove(&id))
+            if let Some((since, id)) = idle.min()
+                && since.elapsed() >= IDLE_MIN
+                && let Some((task, _)) = open.remove(&id)
             {
-                Some((task, _)) => task.abort(),
-                None => sleep(PAUSE).await,
+                task.abort();
+            } else {
+                sleep(ACCEPT_BACKOFF).await;
             }
             continue;
         }
         let Ok((stream, from)) = listener.accept().await else {
             // Too many files are open, for instance.
-            sleep(PAUSE).await;
+            sleep(ACCEPT_BACKOFF).await;
             continue;
         };
         let activity = Activity(Arc::new(Mutex::new(Some(Instant::now()))));
@@ -163,4 +163,4 @@ const IDLE_MAX: Duration = Duration::from_secs(20);
 /// What a connection reads ahead, and so the longest header section.
 const BUFFER_BYTES: usize = 64 << 10;
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(20);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(20);

@@ -20,7 +20,7 @@ impl Https {
         Ok(Https(Arc::new(RwLock::new(read(certificate, key)?))))
     }
 
-    /// Others for connections from now on.
+    /// Replaces the certificate and key for new connections.
     ///
     /// # Errors
     /// As [`Https::new`]; then nothing changes.

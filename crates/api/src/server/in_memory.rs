@@ -11,7 +11,7 @@ use env::{BoxFuture, Clock};
 use node::NodeHandle;
 use tower::ServiceExt as _;
 
-use crate::access::auth::Guard;
+use crate::access::auth::Authenticator;
 use crate::http::blocking;
 use crate::server;
 use crate::uploads::Budget;
@@ -23,8 +23,8 @@ pub struct InMemory(Router);
 impl InMemory {
     /// The API of a node whose `http.token_file` has this token.
     pub fn new(node: NodeHandle, token: String, clock: Arc<dyn Clock>) -> InMemory {
-        let guard = Arc::new(Guard::new(Some(token), u32::MAX, clock));
-        InMemory(server::app(node, guard, Budget::new(|| None)))
+        let authenticator = Arc::new(Authenticator::new(Some(token), u32::MAX, clock));
+        InMemory(server::app(node, authenticator, Budget::new(|| None)))
     }
 
     /// Handles a request in the task that awaits it. The body is read to its end, so this is not for the event stream.

@@ -25,10 +25,10 @@ use thiserror::Error;
 use tokio::sync::oneshot;
 use tower::ServiceExt;
 
-use crate::access::auth::Guard;
+use crate::access::auth::Authenticator;
 use crate::billing::usage;
+use crate::login::sessions;
 use crate::monitoring::events;
-use crate::people::sessions;
 use crate::problem::Problem;
 use crate::server::https::Https;
 use crate::{cdrs, route, uploads};
@@ -81,16 +81,16 @@ pub struct Server {
 pub const BODY_MAX: usize = 32 << 20;
 /// A backup may be as large as this: more than a cluster at all its limits writes.
 pub const BACKUP_MAX: usize = 2 << 30;
-/// An answer is kept for a client that reads none of it for so long; then its connection ends.
+/// A connection is closed when its client reads nothing of a response for this long.
 #[cfg(target_os = "linux")]
-const UNREAD_FOR: Duration = Duration::from_secs(30);
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The maximum number of blocking threads for all clients. Further tasks wait.
 const BLOCKING_MAX: usize = 4;
 /// The stack of a blocking thread. The TOML parser builds, and drops by recursion, tables that are up to 6,400 deep.
 const STACK_BYTES: usize = 8 << 20;
 /// The number of task polls between checks for new requests. Each poll may send a quarter of a megabyte.
-const STEPS: u32 = 4;
+const EVENT_INTERVAL: u32 = 4;
 
 impl Server {
     /// The bound address, with the actual port.
@@ -115,7 +115,7 @@ impl Drop for Server {
 pub struct Bound {
     listener: TcpListener,
     local: SocketAddr,
-    guard: Arc<Guard>,
+    authenticator: Arc<Authenticator>,
     https: Option<Https>,
     proxies: proxies::TrustedProxies,
     waiting: cluster::Waiting,
@@ -135,19 +135,23 @@ pub fn bind(options: Options) -> Result<Bound, ServeError> {
             listener.set_nonblocking(true)?;
             // Its connections inherit that.
             #[cfg(target_os = "linux")]
-            socket2::SockRef::from(&listener).set_tcp_user_timeout(Some(UNREAD_FOR))?;
+            socket2::SockRef::from(&listener).set_tcp_user_timeout(Some(UNREAD_TIMEOUT))?;
             Ok(listener)
         })
         .map_err(|error| ServeError::Listen { at, error })?;
     let local = listener
         .local_addr()
         .map_err(|error| ServeError::Listen { at, error })?;
-    let guard = Arc::new(Guard::new(options.token, options.per_minute, options.clock));
+    let authenticator = Arc::new(Authenticator::new(
+        options.token,
+        options.per_minute,
+        options.clock,
+    ));
     let proxies = proxies::TrustedProxies::new(options.trusted_proxies);
     Ok(Bound {
         listener,
         local,
-        guard,
+        authenticator,
         https: options.https,
         proxies,
         waiting: cluster::Waiting::default(),
@@ -170,7 +174,7 @@ impl Bound {
         let Bound {
             listener,
             local,
-            guard,
+            authenticator,
             https,
             proxies,
             waiting,
@@ -179,7 +183,7 @@ impl Bound {
             .enable_all()
             .max_blocking_threads(BLOCKING_MAX)
             .thread_stack_size(STACK_BYTES)
-            .event_interval(STEPS)
+            .event_interval(EVENT_INTERVAL)
             .build()
             .map_err(ServeError::Thread)?;
         let (stop, stopped) = oneshot::channel::<()>();
@@ -190,7 +194,7 @@ impl Bound {
                     Ok(listener) => listener,
                     Err(error) => return tracing::error!(%error, "cannot serve HTTP"),
                 };
-                let app = until_ready(node, guard, waiting);
+                let app = until_ready(node, authenticator, waiting);
                 tokio::select! {
                     biased;
                     _ = stopped => {}
@@ -213,13 +217,13 @@ impl Bound {
 /// A router that reports the start-up status until the node is ready, and then serves the node.
 fn until_ready(
     node: Arc<OnceLock<NodeHandle>>,
-    guard: Arc<Guard>,
+    authenticator: Arc<Authenticator>,
     waiting: cluster::Waiting,
 ) -> Router {
     let ready: Arc<OnceLock<Router>> = Arc::default();
-    let answer = move |request: Request| {
+    let handler = move |request: Request| {
         let node = node.clone();
-        let guard = guard.clone();
+        let authenticator = authenticator.clone();
         let ready = ready.clone();
         let waiting = waiting.clone();
         async move {
@@ -227,7 +231,7 @@ fn until_ready(
                 Some(node) => {
                     let budget = || uploads::Budget::new(node::world::machine::free_memory);
                     let app = ready
-                        .get_or_init(|| app(node.clone(), guard, budget()))
+                        .get_or_init(|| app(node.clone(), authenticator, budget()))
                         .clone();
                     app.oneshot(request).await.into_response()
                 }
@@ -235,11 +239,11 @@ fn until_ready(
             }
         }
     };
-    Router::new().fallback(answer)
+    Router::new().fallback(handler)
 }
 
-fn starting(path: &str, waits: &str) -> Response {
-    let why = if waits.is_empty() { STARTING } else { waits };
+fn starting(path: &str, reason: &str) -> Response {
+    let why = if reason.is_empty() { STARTING } else { reason };
     match path {
         "/livez" => "ok\n".into_response(),
         "/readyz" => (
@@ -254,21 +258,21 @@ fn starting(path: &str, waits: &str) -> Response {
 /// The usual reasons why a node with a log is slow to start.
 const STARTING: &str = "the node is starting; it waits for a majority of the cluster's voters, or for `banyan node join`";
 
-fn app(node: NodeHandle, guard: Arc<Guard>, budget: uploads::Budget) -> Router {
-    route::router(&node, guard, budget)
+fn app(node: NodeHandle, authenticator: Arc<Authenticator>, budget: uploads::Budget) -> Router {
+    route::router(&node, authenticator, budget)
         // The console's files have nothing that is secret.
         .merge(pages::routes())
-        .layer(Extension(cdrs::Turns::default()))
+        .layer(Extension(cdrs::ReadPermits::default()))
         .layer(Extension(events::Events::default()))
         .layer(Extension(usage::Queries::default()))
         .layer(Extension(sessions::Attempts::default()))
         .layer(DefaultBodyLimit::disable())
-        .layer(from_fn(harden))
+        .layer(from_fn(add_security_headers))
         .with_state(node)
 }
 
-/// Nothing of ours runs or frames foreign content.
-async fn harden(request: Request, next: Next) -> Response {
+/// Adds the header fields that keep browsers from running foreign content in our pages, or framing them.
+async fn add_security_headers(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     let headers = response.headers_mut();
     let policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \

@@ -20,10 +20,10 @@ use crate::problem::Problem;
 
 /// The requests in progress at one node. Each pool enforces its own capacity; this only keeps a part of it for others.
 pub(crate) struct Shares {
-    requests: Counted,
-    event_streams: Counted,
-    recordings: Counted,
-    /// The turns of the tenants that have a read in progress.
+    requests: SharedPool,
+    event_streams: SharedPool,
+    recordings: SharedPool,
+    /// The read permits of the tenants that have a read in progress.
     reads: Mutex<BTreeMap<Name, Weak<Semaphore>>>,
 }
 
@@ -34,10 +34,10 @@ pub(crate) enum RoutePool {
     Recordings,
 }
 
-struct Counted {
+struct SharedPool {
     pool: Pool,
     capacity: usize,
-    /// What a place is, in the plural.
+    /// What it counts, in the plural, for messages.
     what: &'static str,
 }
 
@@ -53,17 +53,18 @@ pub(crate) async fn admit(
         .and_then(|client| client.tenant.clone());
     let has_shares =
         tenant.is_some() && node.cluster().read(|state| state.resources().has_shares());
-    let own_pool = pool.map(|pool| shares.counted(pool));
+    let own_pool = pool.map(|pool| shares.pool(pool));
     let mut places = Vec::new();
-    for counted in own_pool.into_iter().chain([&shares.requests]) {
-        places.push(counted.take(tenant.as_ref(), has_shares)?);
+    for shared in own_pool.into_iter().chain([&shares.requests]) {
+        places.push(shared.take(tenant.as_ref(), has_shares)?);
     }
     let response = match &tenant {
         Some(tenant) if has_shares && own_pool.is_none() && request.method().is_safe() => {
-            shares.in_turn(tenant, next.run(request)).await
+            shares.with_read_permit(tenant, next.run(request)).await
         }
         _ => next.run(request).await,
     };
+    // The body owns the places, so they are held until the response has been sent.
     let keep_places = move |error: axum::Error| {
         let _ = &places;
         error
@@ -72,7 +73,7 @@ pub(crate) async fn admit(
 }
 
 impl Shares {
-    const fn counted(&self, pool: RoutePool) -> &Counted {
+    const fn pool(&self, pool: RoutePool) -> &SharedPool {
         match pool {
             RoutePool::EventStreams => &self.event_streams,
             RoutePool::Recordings => &self.recordings,
@@ -81,35 +82,35 @@ impl Shares {
 
     /// Runs a read once few of the tenant's others run. Searches of records, usage and traces wait in queues that all clients
     /// share, and so no client waits there behind more than a few of one tenant.
-    async fn in_turn<T>(&self, tenant: &Name, read: impl Future<Output = T>) -> T {
-        let turns = self.turns_of(tenant);
-        let _turn = turns.acquire().await;
+    async fn with_read_permit<T>(&self, tenant: &Name, read: impl Future<Output = T>) -> T {
+        let read_permits = self.read_permits_of(tenant);
+        let _permit = read_permits.acquire().await;
         read.await
     }
 
-    fn turns_of(&self, tenant: &Name) -> Arc<Semaphore> {
+    fn read_permits_of(&self, tenant: &Name) -> Arc<Semaphore> {
         let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(turns) = reads.get(tenant).and_then(Weak::upgrade) {
-            return turns;
+        if let Some(read_permits) = reads.get(tenant).and_then(Weak::upgrade) {
+            return read_permits;
         }
-        reads.retain(|_, turns| turns.strong_count() > 0);
-        let turns = Arc::new(Semaphore::new(READS_MAX));
-        reads.insert(tenant.clone(), Arc::downgrade(&turns));
-        turns
+        reads.retain(|_, read_permits| read_permits.strong_count() > 0);
+        let read_permits = Arc::new(Semaphore::new(READS_MAX));
+        reads.insert(tenant.clone(), Arc::downgrade(&read_permits));
+        read_permits
     }
 }
 
 impl Default for Shares {
     fn default() -> Shares {
-        let counted = |capacity, what| Counted {
+        let shared = |capacity, what| SharedPool {
             pool: Pool::new(Share::THREE_QUARTERS),
             capacity,
             what,
         };
         Shares {
-            requests: counted(CONNECTIONS_MAX, "requests"),
-            event_streams: counted(STREAMS_MAX, "event streams"),
-            recordings: counted(
+            requests: shared(CONNECTIONS_MAX, "requests"),
+            event_streams: shared(STREAMS_MAX, "event streams"),
+            recordings: shared(
                 attachments::Playback::READERS_MAX,
                 "requests for recordings",
             ),
@@ -118,7 +119,7 @@ impl Default for Shares {
     }
 }
 
-impl Counted {
+impl SharedPool {
     fn take(&self, tenant: Option<&Name>, has_shares: bool) -> Result<Place, Problem> {
         if has_shares
             && let Some(tenant) = tenant
@@ -155,10 +156,15 @@ mod tests {
         let shares = Shares::default();
         let [shop, cafe] = tenants();
         let mut slow: Vec<_> = (0..3)
-            .map(|_| Box::pin(shares.in_turn(&shop, std::future::pending::<()>())))
+            .map(|_| Box::pin(shares.with_read_permit(&shop, std::future::pending::<()>())))
             .collect();
         assert!(slow.iter_mut().all(|read| read.now_or_never().is_none()));
-        let runs = |tenant| shares.in_turn(tenant, async {}).now_or_never().is_some();
+        let runs = |tenant| {
+            shares
+                .with_read_permit(tenant, async {})
+                .now_or_never()
+                .is_some()
+        };
         assert_eq!([runs(&shop), runs(&cafe)], [false, true]);
         slow.pop();
         assert!(runs(&shop));
@@ -168,7 +174,7 @@ mod tests {
     fn a_tenant_leaves_a_quarter_of_the_readers_of_recordings() {
         let shares = Shares::default();
         let [shop, cafe] = tenants();
-        let readers = shares.counted(RoutePool::Recordings);
+        let readers = shares.shared(RoutePool::Recordings);
         let held: Vec<_> = std::iter::from_fn(|| readers.take(Some(&shop), true).ok()).collect();
         assert_eq!(held.len(), 48);
         assert!(readers.take(Some(&cafe), true).is_ok());

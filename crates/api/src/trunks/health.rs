@@ -15,13 +15,13 @@ pub(crate) fn of(state: &State, resource: &Resource) -> Value {
                 .targets
                 .iter()
                 .chain(&own.delivery.failover)
-                .filter_map(at);
+                .filter_map(sip_target);
             let bound = state.bindings().filter(|(trunk, ..)| **trunk == own.name);
             listed
                 .chain(bound.filter_map(|(_, _, binding)| binding.place.asked_at()))
                 .collect()
         }
-        Resource::Number(number) => number.delivery.iter().filter_map(at).collect(),
+        Resource::Number(number) => number.delivery.iter().filter_map(sip_target).collect(),
         _ => Vec::new(),
     };
     let watched = state.watched();
@@ -47,7 +47,7 @@ pub(crate) fn of(state: &State, resource: &Resource) -> Value {
     targets.iter().map(row).collect()
 }
 
-fn at(spec: &TargetSpec) -> Option<SipTarget> {
+fn sip_target(spec: &TargetSpec) -> Option<SipTarget> {
     match spec.plain() {
         TargetSpec::Sip(target) => Some(target.clone()),
         TargetSpec::Srv(domain) => Some(SipTarget::of_domain(domain)),

@@ -6,6 +6,6 @@ pub(crate) mod pbx;
 pub(crate) mod quality;
 pub(crate) mod refusals;
 pub(crate) mod registrations;
+mod route_preview;
 pub(crate) mod routes;
 pub(crate) mod schedules;
-pub(crate) mod way;

@@ -98,7 +98,7 @@ pub(crate) async fn get(
     let trunk = resources
         .trunks
         .get(name.as_str())
-        .filter(|trunk| client.sees(trunk.tenant.as_ref()));
+        .filter(|trunk| client.can_see(trunk.tenant.as_ref()));
     let trunk = trunk.ok_or_else(|| {
         Problem::not_found(format!("no trunk is called {}", trunk::clipped(&name)))
     })?;

@@ -50,7 +50,7 @@ pub(crate) fn of(state: &State, gateway: &Name) -> GatewayQuality {
 
 /// The gateways with the most attempts.
 pub(crate) fn busiest(state: &State, client: &Client, limit: usize) -> Vec<GatewayQuality> {
-    let mut rows: Vec<_> = seen(state, client)
+    let mut rows: Vec<_> = visible_gateways(state, client)
         .map(|gateway| of(state, gateway))
         .filter(|row| row.attempts > 0)
         .collect();
@@ -64,7 +64,7 @@ pub(crate) fn alerts<'a>(
     state: &'a State,
     client: &'a Client,
 ) -> impl Iterator<Item = (&'a Name, String)> {
-    seen(state, client).flat_map(|gateway| {
+    visible_gateways(state, client).flat_map(|gateway| {
         let sums = state.attempt_sums(gateway, ALERT_SPAN);
         let fails = sums.failed >= FAILURES_MIN && sums.failed * 10 > sums.attempts * 3;
         let fails = fails.then(|| "fails more than 30 % of its attempts".to_owned());
@@ -78,10 +78,10 @@ pub(crate) fn alerts<'a>(
     })
 }
 
-fn seen<'a>(state: &'a State, client: &'a Client) -> impl Iterator<Item = &'a Name> {
+fn visible_gateways<'a>(state: &'a State, client: &'a Client) -> impl Iterator<Item = &'a Name> {
     state
         .attempted_gateways()
-        .filter(|gateway| client.sees_gateway(gateway, state.resources()))
+        .filter(|gateway| client.can_see_gateway(gateway, state.resources()))
 }
 
 /// The latest calls that a gateway did not connect, newest first, also those that another gateway then connected.

@@ -1,7 +1,5 @@
 //! Inbound registrations of trunks' accounts, and our outbound registrations with carriers.
 
-use crate::commit::{await_commit, fenced};
-use crate::http::Query;
 use std::sync::Arc;
 
 use axum::Extension;
@@ -15,6 +13,8 @@ use trunk::{Gateway, Name, Resources, Trunk};
 use utoipa::ToSchema;
 
 use crate::access::Client;
+use crate::commit::{await_commit, fenced};
+use crate::http::Query;
 use crate::problem::Problem;
 
 /// Which registrations are wanted.
@@ -81,8 +81,8 @@ pub(crate) struct Registration {
 }
 
 impl Registration {
-    /// Its place in the list, which stays the same as others come and go.
-    pub(crate) fn place(&self) -> String {
+    /// Its key in the list, which stays the same as others come and go.
+    pub(crate) fn key(&self) -> String {
         let owner = self
             .trunk
             .as_ref()
@@ -97,9 +97,9 @@ impl Registration {
         format!("{}:{owner}:{}{binding}", self.direction, self.account)
     }
 
-    /// Whether it is as another was: a refresh changes nothing.
-    pub(crate) fn is_like(&self, other: &Registration) -> bool {
-        let facts = |registration: &Registration| {
+    /// Whether two are equal but for their times, so that a refresh is no change.
+    pub(crate) fn has_same_state(&self, other: &Registration) -> bool {
+        let fields = |registration: &Registration| {
             (
                 registration.state,
                 registration.status,
@@ -108,10 +108,10 @@ impl Registration {
                 registration.node,
             )
         };
-        facts(self) == facts(other)
+        fields(self) == fields(other)
     }
 
-    /// The same when it is over.
+    /// The same after it has expired or was removed.
     pub(crate) fn gone(self) -> Registration {
         Registration {
             state: "gone",
@@ -142,20 +142,20 @@ pub(crate) struct RegistrationList {
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
-    Query(wanted): Query<RegistrationQuery>,
+    Query(query): Query<RegistrationQuery>,
 ) -> Json<RegistrationList> {
     let mut items = all(&node, &client);
-    if let Some(after) = wanted.after {
+    if let Some(after) = query.after {
         // In the order of the list: a colon comes before no character of a name, so names are compared by themselves.
-        let parts = |place: &str| place.split(':').map(str::to_owned).collect::<Vec<_>>();
+        let parts = |key: &str| key.split(':').map(str::to_owned).collect::<Vec<_>>();
         let after = parts(&after);
-        items.retain(|registration| parts(&registration.place()) > after);
+        items.retain(|registration| parts(&registration.key()) > after);
     }
-    let limit = wanted.limit.unwrap_or(usize::MAX);
-    let is_more = items.len() > limit;
+    let limit = query.limit.unwrap_or(usize::MAX);
+    let has_more = items.len() > limit;
     items.truncate(limit);
-    let next = if is_more {
-        items.last().map(Registration::place)
+    let next = if has_more {
+        items.last().map(Registration::key)
     } else {
         None
     };
@@ -167,18 +167,18 @@ pub(crate) async fn by_name(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Path(name): Path<String>,
-    Query(wanted): Query<BindingQuery>,
+    Query(query): Query<BindingQuery>,
 ) -> Result<Json<Registration>, Problem> {
     let found = preferred(
         &node,
         all(&node, &client)
             .into_iter()
-            .filter(|registration| registration.name == name && wanted.matches(registration)),
+            .filter(|registration| registration.name == name && query.matches(registration)),
     );
     found.map(Json).ok_or_else(|| {
         Problem::not_found(format!(
             "no account is called {name}{}; `banyan get registrations` lists them",
-            wanted.suffix()
+            query.suffix()
         ))
     })
 }
@@ -188,29 +188,29 @@ pub(crate) async fn delete(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Path(name): Path<String>,
-    Query(wanted): Query<BindingQuery>,
+    Query(query): Query<BindingQuery>,
 ) -> Result<Json<Registration>, Problem> {
     let found = preferred(
         &node,
         inbound(&node, &client)
             .into_iter()
-            .filter(|registration| registration.name == name && wanted.matches(registration)),
+            .filter(|registration| registration.name == name && query.matches(registration)),
     );
-    let (resources, can) = node
+    let (resources, is_supported) = node
         .cluster()
         .read(|state| (state.resources().clone(), state.version().records_moves()));
     let Some((found, (trunk, account))) = found.zip(resources.owner_of(&name)) else {
         return Err(Problem::not_found(format!(
             "no account {name} of a trunk is registered{}; `banyan get registrations` lists those that are",
-            wanted.suffix()
+            query.suffix()
         )));
     };
-    if !can {
+    if !is_supported {
         return Err(Problem::upgrade_needed(
             "a node runs an older program, which can't delete registrations: upgrade it first",
         ));
     }
-    let device = wanted
+    let device = query
         .binding
         .as_ref()
         .and_then(|id| u32::from_str_radix(id, 16).ok());
@@ -218,7 +218,7 @@ pub(crate) async fn delete(
         .await?
         .ok_or_else(fenced)?;
     client
-        .note(
+        .audit(
             &node,
             "deleted",
             "registration",
@@ -263,10 +263,10 @@ fn inbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
             let home = state.home(binding.place.home).map(|home| home.name.clone());
             (trunk.clone(), account, binding.clone(), home)
         };
-        let seen = state
+        let visible = state
             .bindings()
-            .filter(|(trunk, ..)| client.sees_trunk(trunk, state.resources()));
-        seen.map(owned).collect()
+            .filter(|(trunk, ..)| client.can_see_trunk(trunk, state.resources()));
+        visible.map(owned).collect()
     });
     let now = node.cluster().time();
     let row = |(trunk, account, binding, home): (Name, u8, Arc<Binding>, Option<Name>)| {
@@ -287,7 +287,7 @@ fn inbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
             source: Some(place.flow.remote.to_string()),
             transport: Some(place.flow.transport.to_string()),
             behind_nat: place.behind_nat,
-            expires_s: Some(left(&binding, now)),
+            expires_s: Some(seconds_left(&binding, now)),
             registered_at: Some(place.at.to_rfc3339()),
             node: binding.node.0,
             home: home.map(|home| home.to_string()),
@@ -306,7 +306,7 @@ fn outbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
                registration: &OutboundRegistration| Registration {
         name: registration.username.clone(),
         direction: "out",
-        state: word(state, registration, now),
+        state: outbound_state(state, registration, now),
         status: registration.status,
         trunk: None,
         gateway: Some(gateway.to_string()),
@@ -321,7 +321,7 @@ fn outbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
         behind_nat: false,
         expires_s: registration
             .is_bound(now)
-            .then(|| seconds(registration.expires, now)),
+            .then(|| seconds_until(registration.expires, now)),
         registered_at: registration.at.map(|at| at.to_rfc3339()),
         node: registration.node.0,
         home: state
@@ -330,16 +330,17 @@ fn outbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
         user_agent: None,
     };
     node.cluster().read(|state| {
-        let seen = state
+        let visible = state
             .enrolments()
-            .filter(|(gateway, ..)| client.sees_gateway(gateway, state.resources()));
-        seen.map(|(gateway, account, registration)| row(state, gateway, account, registration))
+            .filter(|(gateway, ..)| client.can_see_gateway(gateway, state.resources()));
+        visible
+            .map(|(gateway, account, registration)| row(state, gateway, account, registration))
             .collect()
     })
 }
 
 /// The state of an outbound registration: `registered`, `failed`, or `trying` until a response arrives.
-fn word(
+fn outbound_state(
     state: &Replicated,
     registration: &OutboundRegistration,
     now: machine::ClusterTime,
@@ -352,7 +353,7 @@ fn word(
 }
 
 /// Both accounts that we have with a carrier, registered or not.
-pub(crate) fn with(node: &NodeHandle, gateway: &Gateway) -> Value {
+pub(crate) fn of_gateway(node: &NodeHandle, gateway: &Gateway) -> Value {
     let now = node.cluster().time();
     let accounts = gateway.accounts.iter().zip(1u8..).map(|(account, number)| {
         let known = node.cluster().read(|state| state.enrolment(&gateway.name, number).cloned());
@@ -363,7 +364,7 @@ pub(crate) fn with(node: &NodeHandle, gateway: &Gateway) -> Value {
             "status": known.as_ref().and_then(|known| known.status),
             "target": known.as_ref().and_then(|known| known.target.clone()),
             "contact": known.as_ref().map(|known| known.contact.clone()),
-            "expires_s": known.as_ref().filter(|known| known.is_bound(now)).map(|known| seconds(known.expires, now)),
+            "expires_s": known.as_ref().filter(|known| known.is_bound(now)).map(|known| seconds_until(known.expires, now)),
             "node": known.as_ref().map(|known| known.node.0),
         })
     });
@@ -371,7 +372,7 @@ pub(crate) fn with(node: &NodeHandle, gateway: &Gateway) -> Value {
 }
 
 /// Both accounts of a trunk, registered or not.
-pub(crate) fn of(node: &NodeHandle, trunk: &Trunk) -> Value {
+pub(crate) fn of_trunk(node: &NodeHandle, trunk: &Trunk) -> Value {
     let now = node.cluster().time();
     let accounts = trunk.accounts.iter().zip(1u8..).map(|(account, number)| {
         let bindings = node
@@ -385,7 +386,7 @@ pub(crate) fn of(node: &NodeHandle, trunk: &Trunk) -> Value {
             "bindings": bindings.len(),
             "contact": binding.map(|binding| binding.place.contact.clone()),
             "source": binding.map(|binding| binding.place.flow.remote.to_string()),
-            "expires_s": binding.map(|binding| left(binding, now)),
+            "expires_s": binding.map(|binding| seconds_left(binding, now)),
             "node": binding.map(|binding| binding.node.0),
         })
     });
@@ -393,10 +394,10 @@ pub(crate) fn of(node: &NodeHandle, trunk: &Trunk) -> Value {
 }
 
 /// The time until a binding expires, in seconds, rounded up.
-fn left(binding: &Binding, now: machine::ClusterTime) -> u64 {
-    seconds(binding.expires, now)
+fn seconds_left(binding: &Binding, now: machine::ClusterTime) -> u64 {
+    seconds_until(binding.expires, now)
 }
 
-fn seconds(until: machine::ClusterTime, now: machine::ClusterTime) -> u64 {
+fn seconds_until(until: machine::ClusterTime, now: machine::ClusterTime) -> u64 {
     until.since(now).as_millis().div_ceil(1000) as u64
 }

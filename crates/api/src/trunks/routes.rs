@@ -2,7 +2,7 @@
 
 use cluster::Role::{Operate, Read};
 
-use super::{doctor, pbx, refusals, registrations, way};
+use super::{doctor, pbx, refusals, registrations, route_preview};
 use crate::route::Access::{Cluster, Own};
 use crate::route::Route;
 
@@ -37,7 +37,12 @@ pub(crate) fn routes() -> Vec<Route> {
             "what may keep a trunk from working, and what to do",
         ),
         // The response includes carriers' prices.
-        Route::get("/v1/way/{trunk}/{number}", Cluster(Read), way::way).named(
+        Route::get(
+            "/v1/way/{trunk}/{number}",
+            Cluster(Read),
+            route_preview::get,
+        )
+        .named(
             "get_way",
             "where a call from a trunk to a number would go now, at which price, and why",
         ),

@@ -127,8 +127,8 @@ impl Incoming {
             ))
         })?;
         let Some(frame) = frame else { return Ok(None) };
-        let frame =
-            frame.map_err(|error| Problem::bad(format!("the body is incomplete: {error}")))?;
+        let frame = frame
+            .map_err(|error| Problem::bad_request(format!("the body is incomplete: {error}")))?;
         let data = frame.into_data().unwrap_or_default();
         self.received += data.len();
         if self.received > self.limit {

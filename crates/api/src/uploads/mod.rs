@@ -1,10 +1,10 @@
 //! The memory budget of request bodies.
 //!
-//! `body` receives each body within its sender's share. A handler that reads a file then waits for a [`Turn`], and its reader
+//! `body` receives each body within its sender's share. A handler that reads a file then waits for a [`FilePermit`], and its reader
 //! reserves memory from that. The provider has one share, the tenants together another, and each tenant a part of theirs.
 
 mod body;
-mod turn;
+mod permit;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -14,7 +14,7 @@ use trunk::Name;
 
 use crate::server::BODY_MAX;
 pub(crate) use body::receive;
-pub(crate) use turn::Turn;
+pub(crate) use permit::FilePermit;
 
 /// The budget of one node.
 pub(crate) struct Budget {

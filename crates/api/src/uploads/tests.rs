@@ -72,16 +72,21 @@ async fn a_chunked_body_ends_at_the_limit_or_when_it_trickles() {
 #[tokio::test]
 async fn a_large_file_delays_neither_small_ones_nor_the_provider() {
     let budget = Budget::new(|| None);
-    let has_turn = |upload: Upload, bytes| upload.turn_up_to(bytes).now_or_never().is_some();
-    let turn = of(&budget, "a").turn_up_to(usize::MAX).await;
+    let gets_permit = |upload: Upload, bytes| upload.permit_up_to(bytes).now_or_never().is_some();
+    let permit = of(&budget, "a").permit_up_to(usize::MAX).await;
     // The client leaves, and its work goes on.
     let (finish, finished) = std::sync::mpsc::channel::<()>();
-    assert!(turn.run(move |_| finished.recv()).now_or_never().is_none());
-    drop(turn);
-    assert!(!has_turn(of(&budget, "b"), usize::MAX));
-    assert!(has_turn(of(&budget, "b"), 1 << 20) && has_turn(budget.begin(None), usize::MAX));
+    assert!(
+        permit
+            .run(move |_| finished.recv())
+            .now_or_never()
+            .is_none()
+    );
+    drop(permit);
+    assert!(!gets_permit(of(&budget, "b"), usize::MAX));
+    assert!(gets_permit(of(&budget, "b"), 1 << 20) && gets_permit(budget.begin(None), usize::MAX));
     drop(finish);
-    of(&budget, "b").turn_up_to(usize::MAX).await;
+    of(&budget, "b").permit_up_to(usize::MAX).await;
 }
 
 #[tokio::test]
@@ -91,9 +96,10 @@ async fn a_node_with_little_memory_has_a_smaller_budget() {
         send(budget.begin(None), vec![0; BODY_MAX]).await.err(),
         Some(503)
     );
-    let turn = budget.begin(None).turn(40 << 20).await.unwrap();
+    let permit = budget.begin(None).permit(40 << 20).await.unwrap();
     assert!(
-        turn.reserve(1)
+        permit
+            .reserve(1)
             .unwrap_err()
             .contains("40 MiB of memory, which is all that this node can spare")
     );

@@ -140,14 +140,14 @@ impl TenantView {
 
     /// Whether each of the tenant's recordings is paused. The provider's count for the call's owner.
     pub(crate) fn recordings(&self, services: &ServiceRecord, part: Part<'_>) -> Vec<bool> {
-        let is_shown = |tenant: &Option<Name>| match tenant {
+        let is_visible = |tenant: &Option<Name>| match tenant {
             Some(tenant) => tenant == self.id.name(),
             None => part == Part::Owner,
         };
         let is_paused = services.is_paused_for(Some(self.id.name()));
         services
             .recordings()
-            .filter(|(_, tenant)| is_shown(tenant))
+            .filter(|(_, tenant)| is_visible(tenant))
             .map(|_| is_paused)
             .collect()
     }

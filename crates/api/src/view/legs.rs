@@ -12,7 +12,7 @@ use super::{Part, TenantView};
 pub(crate) enum OwnLegs {
     /// No trunk of another owner has taken part.
     All,
-    /// Only these. Legs to recorders are not among them, since a trace does not tell whose they are.
+    /// Only these. Legs to recorders are not among them, since a trace does not show whose they are.
     Some {
         /// The Call-ID of the caller's leg, if that is the tenant's.
         caller: Option<String>,

@@ -16,7 +16,7 @@ use crate::problem::Problem;
 
 pub(crate) use calls::{Part, VisibleCalls, tenants_in};
 pub(crate) use legs::OwnLegs;
-pub(crate) use records::{MISSED, RecordView, Termination, latest_records};
+pub(crate) use records::{MISSED_REASON, RecordView, Termination, latest_records};
 
 /// The view of one tenant at one moment.
 #[derive(Clone)]
@@ -106,7 +106,7 @@ impl TenantView {
     }
 
     /// Whether a Request-URI leads to a gateway that is not the tenant's.
-    pub(crate) fn is_carriers(&self, uri: &str) -> bool {
+    pub(crate) fn is_foreign_gateway_uri(&self, uri: &str) -> bool {
         let Ok(target) = SipTarget::parse(uri) else {
             return false;
         };
@@ -126,7 +126,7 @@ impl TenantView {
 }
 
 /// The tenant that a request is limited to: that of its client, or else the one that it names by a name or an id.
-pub(crate) fn asked_tenant(
+pub(crate) fn requested_tenant(
     node: &NodeHandle,
     client: &Client,
     asked: Option<&str>,

@@ -1,5 +1,5 @@
 //! What a CDR shows to the trunk or tenant that asks for it. A call from one customer to another has one record, the
-//! caller's; the called side is shown it as an incoming call.
+//! caller's; the called side sees it as an incoming call.
 
 use call::{CdrEvent, Facts};
 use cluster::CdrFilter;
@@ -31,7 +31,7 @@ impl RecordView {
     }
 
     /// Records that the filter has selected, one on each line, as they are shown.
-    pub(crate) fn shown(&self, lines: Vec<u8>) -> Vec<u8> {
+    pub(crate) fn render(&self, lines: Vec<u8>) -> Vec<u8> {
         if self.trunk.is_none() && self.tenant.is_none() {
             return lines;
         }
@@ -67,21 +67,21 @@ impl RecordView {
             };
         };
         let ownership = Ownership::of(&record, &client.id);
-        let mut shown = if is_billed {
+        let mut visible = if is_billed {
             billed(&record, &ownership)
         } else {
             self.received(&record)
         };
-        if text(&shown, "reason") != MISSED {
-            let reason = ownership.termination(&record).shown_to(
+        if text(&visible, "reason") != MISSED_REASON {
+            let reason = ownership.termination(&record).reason_for(
                 client,
                 text(&record, "reason"),
-                text(&shown, "trunk"),
+                text(&visible, "trunk"),
             );
-            shown.insert("reason".to_owned(), reason.into());
+            visible.insert("reason".to_owned(), reason.into());
         }
-        client.hide_carriers(&mut shown);
-        shown
+        client.hide_carriers(&mut visible);
+        visible
     }
 
     /// The record of the called trunk.
@@ -114,7 +114,7 @@ impl RecordView {
         let hides_reason = text(record, "hangup_by") == "system" && !of("answered_at").is_null();
         let ownership = tenant.as_ref().map(|tenant| Ownership::of(record, tenant));
         let ownership = ownership.filter(|ownership| ownership.is_recorded);
-        let shown = |key: &str, value: &Value| match key {
+        let value_of = |key: &str, value: &Value| match key {
             "tenant" | "callee_tenant" => json!(tenant.as_ref().map(|id| id.name().as_str())),
             "tenant_id" => json!(tenant.as_ref().map(TenantId::to_string)),
             "trunk" | "callee_trunk" => trunk.clone(),
@@ -126,22 +126,22 @@ impl RecordView {
             "ended_at" if let Some(missed) = missed => missed["missed_at"].clone(),
             "duration_ms" if missed.is_some() => 0.into(),
             "hangup_by" if missed.is_some() => "system".into(),
-            "reason" if missed.is_some() => MISSED.into(),
-            _ if missed.is_some() && !OF_A_MISSED_CALL.contains(&key) => empty(value),
+            "reason" if missed.is_some() => MISSED_REASON.into(),
+            _ if missed.is_some() && !MISSED_CALL_FIELDS.contains(&key) => empty(value),
             "reason" if hides_reason => "ended by the cluster".into(),
             "events" if let Some(ownership) = &ownership => ownership.events(record),
             "attempts" if let Some(ownership) = &ownership => ownership.own_attempts(record),
-            _ if OF_BOTH.contains(&key) => value.clone(),
+            _ if COMMON_FIELDS.contains(&key) => value.clone(),
             _ => empty(value),
         };
         record
             .iter()
-            .map(|(key, value)| (key.clone(), shown(key, value)))
+            .map(|(key, value)| (key.clone(), value_of(key, value)))
             .collect()
     }
 }
 
-/// The last CDRs that a filter selects, as a tenant or the provider is shown them. Blocks.
+/// The last CDRs that a filter selects, as a tenant or the provider sees them. Blocks.
 pub(crate) fn latest_records(
     node: &NodeHandle,
     mut filter: CdrFilter,
@@ -153,24 +153,24 @@ pub(crate) fn latest_records(
     }
     let view = RecordView::new(&filter, client.cloned());
     let records = node.cluster().cdrs(&filter).unwrap_or_default().into_iter();
-    let shown = |record| match record {
+    let visible = |record| match record {
         Value::Object(record) => Value::Object(view.record(record)),
         _ => Value::Null,
     };
-    records.map(shown).collect()
+    records.map(visible).collect()
 }
 
 /// The record of the tenant that it is billed to.
 fn billed(record: &Record, ownership: &Ownership) -> Record {
-    let shown = |key: &str, value: &Value| match key {
+    let value_of = |key: &str, value: &Value| match key {
         "from" if !ownership.is_caller => record
             .get("presented_caller_id")
             .cloned()
             .unwrap_or_default(),
         "call_id_a" if !ownership.is_caller => "".into(),
-        _ if OF_THE_CALLER.contains(&key) && ownership.is_caller => value.clone(),
-        _ if OF_THE_TRUNK.contains(&key) && ownership.has_trunk => value.clone(),
-        _ if OF_THE_TARGETS.contains(&key) && ownership.has_targets => value.clone(),
+        _ if CALLER_FIELDS.contains(&key) && ownership.is_caller => value.clone(),
+        _ if TRUNK_FIELDS.contains(&key) && ownership.has_trunk => value.clone(),
+        _ if TARGET_FIELDS.contains(&key) && ownership.has_targets => value.clone(),
         "events" if ownership.is_shared => ownership.events(record),
         "attempts" => ownership.all_attempts(record),
         "events" => value.clone(),
@@ -179,27 +179,27 @@ fn billed(record: &Record, ownership: &Ownership) -> Record {
             value.clone()
         }
         "callee_tenant" | "callee_trunk" | "callee_caller_id" => Value::Null,
-        _ if OF_BOTH.contains(&key) || OF_THE_PAYER.contains(&key) => value.clone(),
+        _ if COMMON_FIELDS.contains(&key) || PAYER_FIELDS.contains(&key) => value.clone(),
         _ => empty(value),
     };
-    let mut shown: Record = record
+    let mut visible: Record = record
         .iter()
-        .map(|(key, value)| (key.clone(), shown(key, value)))
+        .map(|(key, value)| (key.clone(), value_of(key, value)))
         .collect();
     if is_withheld(record) {
         set(
-            &mut shown,
+            &mut visible,
             &["from", "presented_caller_id"],
             &Facts::WITHHELD.into(),
         );
         set(
-            &mut shown,
+            &mut visible,
             &["asserted", "cnam", "charge_number", "jip"],
             &Value::Null,
         );
-        set(&mut shown, &["diversion"], &json!([]));
+        set(&mut visible, &["diversion"], &json!([]));
     }
-    shown
+    visible
 }
 
 /// The visits to the queues of one owner.
@@ -225,7 +225,8 @@ impl TenantView {
         let gateway = text(record, "gateway");
         let is_foreign = !gateway.is_empty() && !self.has_gateway(gateway);
         let is_incoming = direction == "in";
-        let is_hidden = |uri: &str| (is_foreign && !is_incoming) || self.is_carriers(uri);
+        let is_hidden =
+            |uri: &str| (is_foreign && !is_incoming) || self.is_foreign_gateway_uri(uri);
         if ["redirect_server", "redirected_to"]
             .iter()
             .any(|key| is_hidden(text(record, key)))
@@ -326,11 +327,11 @@ impl Ownership {
 
     /// The tenant's attempts, and one for each run of attempts of others.
     fn all_attempts(&self, record: &Record) -> Value {
-        let mut shown: Vec<Value> = Vec::new();
+        let mut visible: Vec<Value> = Vec::new();
         let mut follows_foreign = false;
         for (attempt, is_own) in attempts(record).iter().zip(&self.attempts) {
-            match shown.last_mut() {
-                _ if *is_own => shown.push(attempt.clone()),
+            match visible.last_mut() {
+                _ if *is_own => visible.push(attempt.clone()),
                 Some(run) if follows_foreign => {
                     run["status"] = attempt["status"].clone();
                     run["ended_at"] = attempt["ended_at"].clone();
@@ -338,7 +339,7 @@ impl Ownership {
                         run["ringing_at"] = attempt["ringing_at"].clone();
                     }
                 }
-                _ => shown.push(json!({
+                _ => visible.push(json!({
                     "target": format!("number:{}", text(record, "to")),
                     "status": attempt["status"],
                     "started_at": attempt["started_at"],
@@ -350,7 +351,7 @@ impl Ownership {
             }
             follows_foreign = !is_own;
         }
-        shown.into()
+        visible.into()
     }
 
     /// The events that the tenant is shown of a call with another owner.
@@ -360,17 +361,17 @@ impl Ownership {
                 .iter()
                 .any(|own| own["event"] == *event && is_id(&own["tenant_id"], &self.id))
         };
-        let is_shown = |event: &&Value| {
+        let is_visible = |event: &&Value| {
             let name = event
                 .as_str()
                 .and_then(|event| event.split(':').next())
                 .unwrap_or_default();
             let is_among = |events: &[CdrEvent]| events.iter().any(|known| known.name() == name);
-            is_among(EVENTS_OF_BOTH)
+            is_among(COMMON_EVENTS)
                 || is_own_copy(event)
-                || (self.is_billed && is_among(EVENTS_OF_THE_PAYER))
+                || (self.is_billed && is_among(PAYER_EVENTS))
                 || (self.is_caller && is_among(&[CdrEvent::PrivateAddressFromCaller]))
-                || (self.attempts.first() == Some(&true) && is_among(EVENTS_OF_THE_TARGETS))
+                || (self.attempts.first() == Some(&true) && is_among(TARGET_EVENTS))
                 || (!self.is_recorded && is_among(&[CdrEvent::Recorded]))
         };
         let events = record
@@ -378,7 +379,7 @@ impl Ownership {
             .and_then(Value::as_array)
             .into_iter()
             .flatten();
-        events.filter(is_shown).cloned().collect()
+        events.filter(is_visible).cloned().collect()
     }
 
     fn termination(&self, record: &Record) -> Termination {
@@ -436,8 +437,8 @@ impl Termination {
         }
     }
 
-    /// The reason as a tenant is shown it. `trunk` is its own in that call.
-    pub(crate) fn shown_to(&self, view: &TenantView, reason: &str, trunk: &str) -> String {
+    /// The reason as a tenant sees it. `trunk` is its own in that call.
+    pub(crate) fn reason_for(&self, view: &TenantView, reason: &str, trunk: &str) -> String {
         let is_redirect = self
             .last_status
             .is_some_and(|status| (300..400).contains(&status));
@@ -445,7 +446,7 @@ impl Termination {
             // The reason has the Contact.
             return "redirect: it is not followed".to_owned();
         }
-        // A peer's own words have reached the other side by SIP.
+        // A peer's own reason phrase has reached the other side by SIP.
         let is_ours = self.is_by_system || reason.starts_with("flow ");
         let is_own = if self.is_answered {
             self.is_only_payer && reason.starts_with("tenant.")
@@ -527,7 +528,7 @@ fn empty(value: &Value) -> Value {
 // A tenant is shown only the fields and, of a call with another owner, the events that are listed here.
 
 /// The fields that both sides are shown alike.
-const OF_BOTH: &[&str] = &[
+const COMMON_FIELDS: &[&str] = &[
     "seq",
     "id",
     "call_id_b",
@@ -557,7 +558,7 @@ const OF_BOTH: &[&str] = &[
 ];
 
 /// Those that a called tenant is shown of a call that has gone on without it.
-const OF_A_MISSED_CALL: &[&str] = &[
+const MISSED_CALL_FIELDS: &[&str] = &[
     "seq",
     "id",
     "to",
@@ -567,9 +568,9 @@ const OF_A_MISSED_CALL: &[&str] = &[
     "attempts",
 ];
 /// The reason of such a call.
-pub(crate) const MISSED: &str = "not answered here";
+pub(crate) const MISSED_REASON: &str = "not answered here";
 
-const OF_THE_PAYER: &[&str] = &[
+const PAYER_FIELDS: &[&str] = &[
     "linked_id",
     "tenant",
     "tenant_id",
@@ -588,7 +589,7 @@ const OF_THE_PAYER: &[&str] = &[
 ];
 
 /// They come from the caller's INVITE.
-const OF_THE_CALLER: &[&str] = &[
+const CALLER_FIELDS: &[&str] = &[
     "call_id_a",
     "from",
     "asserted",
@@ -602,16 +603,16 @@ const OF_THE_CALLER: &[&str] = &[
 ];
 
 /// A call that is forwarded to another customer is billed on that one's trunk.
-const OF_THE_TRUNK: &[&str] = &["trunk", "account", "tariff"];
+const TRUNK_FIELDS: &[&str] = &["trunk", "account", "tariff"];
 
-const OF_THE_TARGETS: &[&str] = &[
+const TARGET_FIELDS: &[&str] = &[
     "redirect_server",
     "redirected_to",
     "redirect_verdict",
     "redirect_rule",
 ];
 
-const EVENTS_OF_BOTH: &[CdrEvent] = &[
+const COMMON_EVENTS: &[CdrEvent] = &[
     CdrEvent::Transferred,
     CdrEvent::TransferRefused,
     CdrEvent::TransferFailed,
@@ -628,10 +629,10 @@ const EVENTS_OF_BOTH: &[CdrEvent] = &[
     CdrEvent::MovedToNodeAddress,
 ];
 
-const EVENTS_OF_THE_PAYER: &[CdrEvent] = &[CdrEvent::BalanceUsedUp, CdrEvent::CapReached];
+const PAYER_EVENTS: &[CdrEvent] = &[CdrEvent::BalanceUsedUp, CdrEvent::CapReached];
 
 /// They are shown to the tenant of the first target, whose list it is.
-const EVENTS_OF_THE_TARGETS: &[CdrEvent] = &[
+const TARGET_EVENTS: &[CdrEvent] = &[
     CdrEvent::PrivateAddressFromCallee,
     CdrEvent::TargetRefused,
     CdrEvent::ForwardRefused,
@@ -662,7 +663,7 @@ mod tests {
             .clone()
             .map(|id| TenantView::new(id, cluster::State::default().owners()));
         let view = RecordView::new(filter, if is_client { client } else { None });
-        serde_json::from_slice(&view.shown(format!("{record}\n").into_bytes())).expect("a record")
+        serde_json::from_slice(&view.render(format!("{record}\n").into_bytes())).expect("a record")
     }
 
     fn of_release_4() -> Value {

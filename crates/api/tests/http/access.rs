@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Answer, Bench, recorded};
+use super::{Response, TestApi, recorded};
 
 /// Two customers, each with a trunk and a number, and a carrier of one of them.
 const FILE: &str = "[[tenant]]\nname = \"house\"\n[[tenant]]\nname = \"barn\"\n\
@@ -12,16 +12,16 @@ const FILE: &str = "[[tenant]]\nname = \"house\"\n[[tenant]]\nname = \"barn\"\n\
                     [[gateway]]\nname = \"own\"\ntenant = \"barn\"\ntargets = [\"sip:127.0.0.9\"]\n\
                     probe = { interval = \"0s\" }\n";
 
-impl Bench {
+impl TestApi {
     /// A node with both customers, and some records of one, whose API has a token of its own.
-    pub(super) async fn shared() -> Bench {
-        let bench = Bench::with(Some("secret"), 1_000, recorded(3)).await;
-        bench.agreed().await;
-        let applied = bench
-            .ask("POST", "/v1/apply", "application/toml", FILE)
+    pub(super) async fn shared() -> TestApi {
+        let api = TestApi::with(Some("secret"), 1_000, recorded(3)).await;
+        api.agreed().await;
+        let applied = api
+            .request("POST", "/v1/apply", "application/toml", FILE)
             .await;
         assert_eq!(applied.status, 200, "{}", applied.body);
-        bench
+        api
     }
 
     /// Waits until the cluster, which was just founded, has agreed on what this program knows.
@@ -36,7 +36,7 @@ impl Bench {
     pub(super) async fn token(&self, name: &str, role: &str, tenant: Option<&str>) -> String {
         let wanted = json!({"name": name, "role": role, "tenant": tenant}).to_string();
         let made = self
-            .ask("POST", "/v1/tokens", "application/json", &wanted)
+            .request("POST", "/v1/tokens", "application/json", &wanted)
             .await;
         assert_eq!(made.status, 200, "{}", made.body);
         made.json()["secret"].as_str().expect("a secret").to_owned()
@@ -50,7 +50,7 @@ impl Bench {
         path: &str,
         more: &str,
         body: &str,
-    ) -> Answer {
+    ) -> Response {
         let head = format!(
             "Host: {}\r\nAuthorization: Bearer {token}\r\n{more}",
             self.at
@@ -63,21 +63,21 @@ impl Bench {
     }
 }
 
-fn detail(answer: &Answer) -> String {
+fn detail(response: &Response) -> String {
     assert!(
-        answer.head.contains("application/problem+json"),
+        response.head.contains("application/problem+json"),
         "{} {}",
-        answer.head,
-        answer.body
+        response.head,
+        response.body
     );
-    answer.json()["detail"]
+    response.json()["detail"]
         .as_str()
         .expect("a detail")
         .to_owned()
 }
 
-fn names(answer: &Answer, key: &str) -> Vec<String> {
-    let items = answer.json()["items"].as_array().expect("a list").clone();
+fn names(response: &Response, key: &str) -> Vec<String> {
+    let items = response.json()["items"].as_array().expect("a list").clone();
     items
         .iter()
         .map(|item| item[key].as_str().expect("a name").to_owned())
@@ -88,11 +88,11 @@ const JSON: &str = "Content-Type: application/json\r\n";
 
 #[tokio::test]
 async fn each_role_has_only_its_permissions() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     let [read, operate, admin] = [
-        bench.token("looks", "read", None).await,
-        bench.token("runs", "operate", None).await,
-        bench.token("builds", "admin", None).await,
+        api.token("looks", "read", None).await,
+        api.token("runs", "operate", None).await,
+        api.token("builds", "admin", None).await,
     ];
     let trunk = json!({"name": "t", "tenant": "house"}).to_string();
     for (method, path, body, allowed) in [
@@ -114,18 +114,18 @@ async fn each_role_has_only_its_permissions() {
             if path.starts_with("/v1/backup") && allowed {
                 continue; // bytes, not text
             }
-            let answer = bench.as_bearer(token, method, path, JSON, body).await;
+            let response = api.as_bearer(token, method, path, JSON, body).await;
             assert_eq!(
-                answer.status != 403,
+                response.status != 403,
                 allowed,
                 "{method} {path}: {}",
-                answer.body
+                response.body
             );
             if !allowed {
                 assert!(
-                    detail(&answer).contains("use another token"),
+                    detail(&response).contains("use another token"),
                     "{}",
-                    answer.body
+                    response.body
                 );
             }
         }
@@ -134,12 +134,12 @@ async fn each_role_has_only_its_permissions() {
 
 #[tokio::test]
 async fn a_wrong_revoked_or_expired_token_is_refused_with_its_cause() {
-    let bench = Bench::shared().await;
-    let token = bench.token("short", "read", None).await;
+    let api = TestApi::shared().await;
+    let token = api.token("short", "read", None).await;
     assert!(token.starts_with("banyan_") && token.len() == 55);
-    let ask = async |token: &str| bench.as_bearer(token, "GET", "/v1/trunks", "", "").await;
-    assert_eq!(ask(&token).await.status, 200);
-    let listed = bench.get("/v1/tokens").await;
+    let request = async |token: &str| api.as_bearer(token, "GET", "/v1/trunks", "", "").await;
+    assert_eq!(request(&token).await.status, 200);
+    let listed = api.get("/v1/tokens").await;
     assert!(
         listed.body.contains("\"short\"") && !listed.body.contains(&token[7..]),
         "{}",
@@ -147,24 +147,23 @@ async fn a_wrong_revoked_or_expired_token_is_refused_with_its_cause() {
     );
 
     assert_eq!(
-        bench
-            .ask("DELETE", "/v1/tokens/short", "text/plain", "")
+        api.request("DELETE", "/v1/tokens/short", "text/plain", "")
             .await
             .status,
         200
     );
     for wrong in [&token[..], "guess", &token[..54]] {
-        let answer = ask(wrong).await;
-        assert_eq!(answer.status, 401);
-        assert!(detail(&answer).contains("unknown or revoked token"));
+        let response = request(wrong).await;
+        assert_eq!(response.status, 401);
+        assert!(detail(&response).contains("unknown or revoked token"));
     }
     let brief = json!({"name": "brief", "role": "read", "expires": "50ms"}).to_string();
-    let brief = bench
-        .ask("POST", "/v1/tokens", "application/json", &brief)
+    let brief = api
+        .request("POST", "/v1/tokens", "application/json", &brief)
         .await
         .json();
     tokio::time::sleep(std::time::Duration::from_millis(60)).await;
-    let over = ask(brief["secret"].as_str().expect("a secret")).await;
+    let over = request(brief["secret"].as_str().expect("a secret")).await;
     assert!(
         over.status == 401 && detail(&over).contains("the token brief expired at "),
         "{}",
@@ -194,8 +193,8 @@ async fn a_wrong_revoked_or_expired_token_is_refused_with_its_cause() {
         ),
     ];
     for (wanted, status, fragment) in mistakes {
-        let answer = bench
-            .ask(
+        let response = api
+            .request(
                 "POST",
                 "/v1/tokens",
                 "application/json",
@@ -203,19 +202,19 @@ async fn a_wrong_revoked_or_expired_token_is_refused_with_its_cause() {
             )
             .await;
         assert!(
-            answer.status == status && detail(&answer).contains(fragment),
+            response.status == status && detail(&response).contains(fragment),
             "{}",
-            answer.body
+            response.body
         );
     }
 }
 
 #[tokio::test]
-async fn a_tenants_token_shows_the_tenants_things_alone() {
-    let bench = Bench::shared().await;
-    let own = bench.token("own", "admin", Some("house")).await;
-    let other = bench.token("other", "admin", Some("barn")).await;
-    let get = async |token: &str, path: &str| bench.as_bearer(token, "GET", path, "", "").await;
+async fn a_tenants_token_shows_only_its_own_resources() {
+    let api = TestApi::shared().await;
+    let own = api.token("own", "admin", Some("house")).await;
+    let other = api.token("other", "admin", Some("barn")).await;
+    let get = async |token: &str, path: &str| api.as_bearer(token, "GET", path, "", "").await;
     for (kind, key, mine, theirs) in [
         ("tenants", "name", vec!["house"], vec!["barn"]),
         ("trunks", "name", vec!["t"], vec!["b"]),
@@ -233,7 +232,7 @@ async fn a_tenants_token_shows_the_tenants_things_alone() {
         assert_eq!(names(&get(&other, &path).await, key), theirs, "{kind}");
     }
     // Records of the trunk t are the house's: see `recorded`.
-    let count = |answer: Answer| answer.json()["items"].as_array().map(Vec::len);
+    let count = |response: Response| response.json()["items"].as_array().map(Vec::len);
     assert_eq!(count(get(&own, "/v1/cdrs").await), Some(3));
     assert_eq!(count(get(&other, "/v1/cdrs").await), Some(0));
     assert_eq!(get(&own, "/v1/cdrs?tenant=barn").await.status, 403);
@@ -246,10 +245,12 @@ async fn a_tenants_token_shows_the_tenants_things_alone() {
         ("/v1/tenants/", "house"),
     ] {
         // Another tenant's resource gets the same response as a missing one.
-        let answer = get(&other, &format!("{path}{hidden}")).await;
+        let response = get(&other, &format!("{path}{hidden}")).await;
         let nothing = get(&other, &format!("{path}nobody")).await;
-        assert_eq!((answer.status, nothing.status), (404, 404), "{path}");
-        assert!(!detail(&answer).contains("tenant house") && !detail(&answer).contains("token"));
+        assert_eq!((response.status, nothing.status), (404, 404), "{path}");
+        assert!(
+            !detail(&response).contains("tenant house") && !detail(&response).contains("token")
+        );
     }
     for path in [
         "/metrics",
@@ -260,11 +261,11 @@ async fn a_tenants_token_shows_the_tenants_things_alone() {
         "/v1/tokens",
         "/v1/backup",
     ] {
-        let answer = get(&own, path).await;
+        let response = get(&own, path).await;
         assert!(
-            answer.status == 403 && detail(&answer).contains("the whole cluster"),
+            response.status == 403 && detail(&response).contains("the whole cluster"),
             "{path}: {}",
-            answer.body
+            response.body
         );
     }
     let overview = get(&own, "/v1/overview").await.json();
@@ -277,19 +278,18 @@ async fn a_tenants_token_shows_the_tenants_things_alone() {
 
 #[tokio::test]
 async fn a_tenant_changes_its_trunks_settings_but_not_its_permissions() {
-    let bench = Bench::shared().await;
-    let own = bench.token("own", "admin", Some("house")).await;
+    let api = TestApi::shared().await;
+    let own = api.token("own", "admin", Some("house")).await;
     let put = async |path: &str, body: Value| {
-        bench
-            .as_bearer(&own, "PUT", path, JSON, &body.to_string())
+        api.as_bearer(&own, "PUT", path, JSON, &body.to_string())
             .await
     };
-    let mut trunk = bench.get("/v1/trunks/t").await.json();
+    let mut trunk = api.get("/v1/trunks/t").await.json();
     trunk["delivery"]["targets"] = json!(["sip:127.0.0.8"]);
     let done = put("/v1/trunks/t", trunk.clone()).await;
     assert_eq!(done.status, 200, "{}", done.body);
     assert_eq!(
-        bench.get("/v1/trunks/t").await.json()["delivery"]["targets"],
+        api.get("/v1/trunks/t").await.json()["delivery"]["targets"],
         json!(["sip:127.0.0.8"])
     );
 
@@ -340,39 +340,35 @@ async fn a_tenant_changes_its_trunks_settings_but_not_its_permissions() {
             "`credit` can only be changed with",
         ),
     ] {
-        let answer = put(path, body).await;
+        let response = put(path, body).await;
         assert!(
-            answer.status == 403 && detail(&answer).contains(fragment),
+            response.status == 403 && detail(&response).contains(fragment),
             "{path}: {}",
-            answer.body
+            response.body
         );
     }
-    let delete = bench
-        .as_bearer(&own, "DELETE", "/v1/trunks/t", "", "")
-        .await;
+    let delete = api.as_bearer(&own, "DELETE", "/v1/trunks/t", "", "").await;
     assert_eq!(delete.status, 403);
-    assert_eq!(bench.get("/v1/trunks/b").await.json()["tenant"], "barn");
+    assert_eq!(api.get("/v1/trunks/b").await.json()["tenant"], "barn");
 }
 
 #[tokio::test]
 async fn changes_are_in_the_audit_log() {
-    let bench = Bench::shared().await;
-    let own = bench.token("own", "admin", Some("house")).await;
-    let mut trunk = bench.get("/v1/trunks/t").await.json();
+    let api = TestApi::shared().await;
+    let own = api.token("own", "admin", Some("house")).await;
+    let mut trunk = api.get("/v1/trunks/t").await.json();
     trunk["account"] = json!([{"username": "pbx", "password": "very-secret"}]);
-    let put = bench
+    let put = api
         .as_bearer(&own, "PUT", "/v1/trunks/t", JSON, &trunk.to_string())
         .await;
     assert_eq!(put.status, 200, "{}", put.body);
-    let again = bench
+    let again = api
         .as_bearer(&own, "PUT", "/v1/trunks/t", JSON, &trunk.to_string())
         .await;
     assert_eq!(again.json()["results"][0]["change"], "unchanged");
-    bench
-        .as_bearer(&own, "DELETE", "/v1/trunks/t", "", "")
-        .await;
+    api.as_bearer(&own, "DELETE", "/v1/trunks/t", "", "").await;
 
-    let audit = bench.get("/v1/audit").await;
+    let audit = api.get("/v1/audit").await;
     let rows = audit.json()["items"].clone();
     let last = &rows[8];
     // Seven resources, a token, and one change: neither what changed nothing nor what was refused.
@@ -390,13 +386,13 @@ async fn changes_are_in_the_audit_log() {
         (&json!("http.token_file"), &json!("created"))
     );
     assert!(!audit.body.contains("very-secret"));
-    let page = bench.get("/v1/audit?after=2&limit=3").await;
+    let page = api.get("/v1/audit?after=2&limit=3").await;
     assert_eq!(
         (names(&page, "name").len(), &page.json()["next"]),
         (3, &json!(5))
     );
     // The tenant sees what was done to its own: itself, its trunk and number, its token, and its change.
-    let seen = bench.as_bearer(&own, "GET", "/v1/audit", "", "").await;
+    let seen = api.as_bearer(&own, "GET", "/v1/audit", "", "").await;
     assert_eq!(
         names(&seen, "name"),
         ["house", "t", "+31201234567", "own", "t"]
@@ -409,7 +405,7 @@ async fn changes_are_in_the_audit_log() {
         [3, 4].map(|row| seen.json()["items"][row]["from"].clone()),
         [Value::Null, json!("127.0.0.1")]
     );
-    let last_page = bench.get("/v1/audit?after=6&limit=3").await;
+    let last_page = api.get("/v1/audit?after=6&limit=3").await;
     assert_eq!(
         (names(&last_page, "name").len(), &last_page.json()["next"]),
         (3, &Value::Null)
@@ -418,8 +414,8 @@ async fn changes_are_in_the_audit_log() {
 
 #[tokio::test]
 async fn the_second_of_two_concurrent_edits_gets_412() {
-    let bench = Bench::shared().await;
-    let read = bench.get("/v1/trunks/t").await;
+    let api = TestApi::shared().await;
+    let read = api.get("/v1/trunks/t").await;
     let tag = read
         .head
         .lines()
@@ -429,15 +425,14 @@ async fn the_second_of_two_concurrent_edits_gets_412() {
     let put = async |concurrent: u32, condition: &str| {
         let mut trunk = read.json();
         trunk["limits"]["concurrent"] = json!(concurrent);
-        bench
-            .as_bearer(
-                "secret",
-                "PUT",
-                "/v1/trunks/t",
-                &format!("{JSON}{condition}"),
-                &trunk.to_string(),
-            )
-            .await
+        api.as_bearer(
+            "secret",
+            "PUT",
+            "/v1/trunks/t",
+            &format!("{JSON}{condition}"),
+            &trunk.to_string(),
+        )
+        .await
     };
     let seen = format!("If-Match: {tag}\r\n");
     let first = put(10, &seen).await;
@@ -445,7 +440,7 @@ async fn the_second_of_two_concurrent_edits_gets_412() {
     assert_eq!((first.status, second.status), (200, 412), "{}", second.body);
     assert!(detail(&second).contains("the trunk t has changed since you read it: read it again"));
     assert_eq!(
-        bench.get("/v1/trunks/t").await.json()["limits"]["concurrent"],
+        api.get("/v1/trunks/t").await.json()["limits"]["concurrent"],
         10
     );
     // A change with the ETag from the first response succeeds.
@@ -457,7 +452,7 @@ async fn the_second_of_two_concurrent_edits_gets_412() {
         .to_owned();
     assert_eq!(put(30, &format!("If-Match: {tag}\r\n")).await.status, 200);
     assert_eq!(put(40, "If-None-Match: *\r\n").await.status, 412);
-    let delete = bench
+    let delete = api
         .as_bearer(
             "secret",
             "DELETE",
@@ -472,7 +467,7 @@ async fn the_second_of_two_concurrent_edits_gets_412() {
 /// This holds for every kind of error, in every layer.
 #[tokio::test]
 async fn every_error_is_a_problem_document_with_advice() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     for (method, path, status) in [
         ("GET", "/v1/trunks?fromat=toml", 400),
         ("GET", "/v1/audit?limit=many", 400),
@@ -481,21 +476,21 @@ async fn every_error_is_a_problem_document_with_advice() {
         ("GET", "/nothing", 404),
         ("PUT", "/v1/calls", 405),
     ] {
-        let answer = bench.ask(method, path, "text/plain", "").await;
-        assert_eq!(answer.status, status, "{path}: {}", answer.body);
+        let response = api.request(method, path, "text/plain", "").await;
+        assert_eq!(response.status, status, "{path}: {}", response.body);
         assert!(
-            detail(&answer).contains("/openapi.json"),
+            detail(&response).contains("/openapi.json"),
             "{path}: {}",
-            answer.body
+            response.body
         );
     }
     // A body of 33 MiB is refused by its length alone.
     let head = format!(
         "Host: {}\r\nAuthorization: Bearer secret\r\nContent-Length: {}\r\n",
-        bench.at,
+        api.at,
         33 << 20
     );
-    let large = bench
+    let large = api
         .raw(&format!(
             "POST /v1/apply HTTP/1.1\r\n{head}Connection: close\r\n\r\n"
         ))
@@ -510,27 +505,29 @@ async fn every_error_is_a_problem_document_with_advice() {
 /// A local client needs no token, but once tokens exist, an invalid one is rejected.
 #[tokio::test]
 async fn a_token_is_checked_even_where_none_is_needed() {
-    let bench = Bench::start(None, 1_000).await;
-    bench.agreed().await;
-    let ask = async |token: &str| {
-        bench
-            .as_bearer(token, "GET", "/v1/tokens", "", "")
+    let api = TestApi::start(None, 1_000).await;
+    api.agreed().await;
+    let request = async |token: &str| {
+        api.as_bearer(token, "GET", "/v1/tokens", "", "")
             .await
             .status
     };
-    assert_eq!(ask("anything").await, 200, "as long as there are none");
-    let token = bench.token("looks", "read", None).await;
-    assert_eq!((ask(&token).await, ask("anything").await), (403, 401));
-    assert_eq!(bench.get("/v1/tokens").await.status, 200);
+    assert_eq!(request("anything").await, 200, "as long as there are none");
+    let token = api.token("looks", "read", None).await;
+    assert_eq!(
+        (request(&token).await, request("anything").await),
+        (403, 401)
+    );
+    assert_eq!(api.get("/v1/tokens").await.status, 200);
 }
 
 const TOML: &str = "Content-Type: application/toml\r\n";
 
 #[tokio::test]
 async fn a_tenant_cannot_deliver_calls_to_a_gateway_or_the_cluster() {
-    let bench = Bench::shared().await;
-    let token = bench.token("own", "admin", Some("house")).await;
-    let cluster = format!("sip:+88212345678@{}", bench.sip);
+    let api = TestApi::shared().await;
+    let token = api.token("own", "admin", Some("house")).await;
+    let cluster = format!("sip:+88212345678@{}", api.sip);
     for (target, status) in [
         ("sip:+88212345678@127.0.0.9:5070", 403),
         (&cluster, 403),
@@ -539,19 +536,18 @@ async fn a_tenant_cannot_deliver_calls_to_a_gateway_or_the_cluster() {
         let file = format!(
             "[[number]]\ne164 = \"+31201234567\"\ntrunk = \"t\"\ndelivery = [\"{target}\"]\n"
         );
-        let answer = bench
+        let response = api
             .as_bearer(&token, "POST", "/v1/apply", TOML, &file)
             .await;
-        assert_eq!(answer.status, status, "{target}: {}", answer.body);
+        assert_eq!(response.status, status, "{target}: {}", response.body);
     }
 }
 
 #[tokio::test]
 async fn apply_warns_of_conflicts_with_stored_resources() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     let warnings = async |file: &str| {
-        bench
-            .ask("POST", "/v1/apply", "application/toml", file)
+        api.request("POST", "/v1/apply", "application/toml", file)
             .await
             .json()["warnings"]
             .to_string()
@@ -578,11 +574,10 @@ async fn apply_warns_of_conflicts_with_stored_resources() {
 #[tokio::test]
 async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
     // Without records in its files, whose numbers would be taken.
-    let bench = Bench::with(Some("secret"), 100_000, recorded(0)).await;
-    bench.agreed().await;
+    let api = TestApi::with(Some("secret"), 100_000, recorded(0)).await;
+    api.agreed().await;
     assert_eq!(
-        bench
-            .ask("POST", "/v1/apply", "application/toml", FILE)
+        api.request("POST", "/v1/apply", "application/toml", FILE)
             .await
             .status,
         200
@@ -601,29 +596,28 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
          [[trunk]]\nname = \"t\"\ntenant = \"house\"\ndelivery.targets = [\"sip:{to}\"]\nprobe.interval = \"0s\"\n"
     );
     assert_eq!(
-        bench
-            .ask("POST", "/v1/apply", "application/toml", &file)
+        api.request("POST", "/v1/apply", "application/toml", &file)
             .await
             .status,
         200
     );
-    let token = bench.token("own", "read", Some("house")).await;
+    let token = api.token("own", "read", Some("house")).await;
     let invite = format!(
         "INVITE sip:+31201234567@{0} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKw\r\nMax-Forwards: 70\r\n\
          From: <sip:+31687654321@{from}>;tag=w\r\nTo: <sip:+31201234567@{0}>\r\nCall-ID: w@wholesale\r\nCSeq: 1 INVITE\r\n\
          P-Asserted-Identity: <sip:+31687654321@{from}>\r\nPrivacy: id\r\nContact: <sip:{from}>\r\nContent-Length: 0\r\n\r\n",
-        bench.sip
+        api.sip
     );
     carrier
-        .send_to(invite.as_bytes(), bench.sip)
+        .send_to(invite.as_bytes(), api.sip)
         .await
         .expect("sent");
     let asked = super::receive(&pbx, |text| text.starts_with("INVITE"))
         .await
         .expect("the PBX is called");
-    let own = async |path: &str| bench.as_bearer(&token, "GET", path, "", "").await.body;
+    let own = async |path: &str| api.as_bearer(&token, "GET", path, "", "").await.body;
     let check = async |path: &str| {
-        let all = bench.get(path).await.body;
+        let all = api.get(path).await.body;
         let own = own(path).await;
         assert!(
             all.contains("687654321") && all.contains("wholesale"),
@@ -638,7 +632,7 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
         );
     };
     check("/v1/calls").await;
-    let id = bench.get("/v1/calls").await.json()["items"][0]["id"]
+    let id = api.get("/v1/calls").await.json()["items"][0]["id"]
         .as_str()
         .expect("an id")
         .to_owned();
@@ -651,9 +645,9 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
         "SIP/2.0 486 Busy\r\n{}Content-Length: 0\r\n\r\n",
         fields.collect::<String>()
     );
-    pbx.send_to(busy.as_bytes(), bench.sip).await.expect("sent");
+    pbx.send_to(busy.as_bytes(), api.sip).await.expect("sent");
     for _ in 0..500 {
-        if bench.get(&format!("/v1/cdrs/{id}")).await.status == 200 {
+        if api.get(&format!("/v1/cdrs/{id}")).await.status == 200 {
             break;
         }
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
@@ -673,7 +667,7 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
 
 #[tokio::test]
 async fn a_tenant_changes_its_own_schedule_and_route_shows_it() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     let schedule = |name: &str, more: &str| {
         format!("[[schedule]]\nname = '{name}'\ntime_zone = 'Europe/Amsterdam'\n{more}")
     };
@@ -681,13 +675,12 @@ async fn a_tenant_changes_its_own_schedule_and_route_shows_it() {
         "[[gateway]]\nname = 'carrier'\ntargets = ['sip:127.0.0.8']\nprobe.interval = '0s'\n";
     let file = schedule("office", "tenant = 'house'\n") + &schedule("peak", "") + carrier;
     assert_eq!(
-        bench
-            .ask("POST", "/v1/apply", "application/toml", &file)
+        api.request("POST", "/v1/apply", "application/toml", &file)
             .await
             .status,
         200
     );
-    let token = bench.token("house", "admin", Some("house")).await;
+    let token = api.token("house", "admin", Some("house")).await;
     let number = |target: &str| {
         format!("[[number]]\ne164 = '+31201234567'\ntrunk = 't'\ndelivery = ['{target}']\n")
     };
@@ -704,17 +697,15 @@ async fn a_tenant_changes_its_own_schedule_and_route_shows_it() {
         (number("sip:+88212345678@127.0.0.8 during office"), 403),
         (number("sip:127.0.0.2 during office"), 200),
     ] {
-        let answer = bench
-            .as_bearer(&token, "POST", "/v1/apply", "", &file)
-            .await;
-        assert_eq!(answer.status, status, "{file}{}", answer.body);
+        let response = api.as_bearer(&token, "POST", "/v1/apply", "", &file).await;
+        assert_eq!(response.status, status, "{file}{}", response.body);
     }
-    let open = bench
+    let open = api
         .get("/v1/way/b/%2B31201234567?at=2026-12-24T08:00:00Z")
         .await
         .json();
     assert_eq!(open["targets"][0]["uri"], "sip:+31201234567@127.0.0.2");
-    let closed = bench
+    let closed = api
         .get("/v1/way/b/%2B31201234567?at=2026-12-25T08:00:00Z")
         .await
         .json();
@@ -728,8 +719,7 @@ async fn a_tenant_changes_its_own_schedule_and_route_shows_it() {
     );
     // Nor does it learn which carrier took its calls.
     assert_eq!(
-        bench
-            .as_bearer(&token, "GET", "/v1/cdrs?gateway=carrier", "", "")
+        api.as_bearer(&token, "GET", "/v1/cdrs?gateway=carrier", "", "")
             .await
             .status,
         403

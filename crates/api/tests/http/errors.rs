@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::{Bench, FILE};
+use super::{FILE, TestApi};
 
 /// The status, the code and the paths of the fields.
-async fn refusal(bench: &Bench, method: &str, path: &str, body: &str) -> Value {
-    let problem = bench
-        .ask(method, path, "application/json", body)
+async fn refusal(api: &TestApi, method: &str, path: &str, body: &str) -> Value {
+    let problem = api
+        .request(method, path, "application/json", body)
         .await
         .json();
     assert!(
@@ -26,8 +26,8 @@ async fn refusal(bench: &Bench, method: &str, path: &str, body: &str) -> Value {
 
 #[tokio::test]
 async fn an_error_has_its_code_and_names_its_field() {
-    let bench = Bench::start(None, 0).await;
-    bench.agreed().await;
+    let api = TestApi::start(None, 0).await;
+    api.agreed().await;
     for (path, body, code, field) in [
         ("/v1/tokens", "{}", "invalid_field", Some("name")),
         (
@@ -100,7 +100,7 @@ async fn an_error_has_its_code_and_names_its_field() {
         ),
     ] {
         assert_eq!(
-            refusal(&bench, "POST", path, body).await,
+            refusal(&api, "POST", path, body).await,
             json!([400, code, field.as_slice()]),
             "{path} {body}"
         );
@@ -118,13 +118,13 @@ async fn an_error_has_its_code_and_names_its_field() {
         ("/nothing", json!([404, "unknown_route", []])),
         ("/v1/apply", json!([405, "method_not_allowed", []])),
     ] {
-        assert_eq!(refusal(&bench, "GET", path, "").await, expected, "{path}");
+        assert_eq!(refusal(&api, "GET", path, "").await, expected, "{path}");
     }
 }
 
 #[tokio::test]
 async fn the_mistakes_of_a_resource_in_json_name_their_fields() {
-    let bench = Bench::start(None, 0).await;
+    let api = TestApi::start(None, 0).await;
     let targets = r#"{"name": "a", "delivery": {"targets": ["sip:192.0.2.1", "nonsense"]}, "limits": {"concurent": 1}}"#;
     let file = format!(r#"{{"trunk": [{{"name": "b"}}, {targets}]}}"#);
     for (method, path, body, fields) in [
@@ -149,7 +149,7 @@ async fn the_mistakes_of_a_resource_in_json_name_their_fields() {
         ),
     ] {
         assert_eq!(
-            refusal(&bench, method, path, body).await,
+            refusal(&api, method, path, body).await,
             json!([422, "invalid_file", fields]),
             "{body}"
         );
@@ -158,22 +158,22 @@ async fn the_mistakes_of_a_resource_in_json_name_their_fields() {
 
 #[tokio::test]
 async fn an_error_does_not_repeat_a_password() {
-    let bench = Bench::start(None, 0).await;
+    let api = TestApi::start(None, 0).await;
     for body in [r#"{"name": "anna", "password": 31415926}"#, r#""31415926""#] {
-        let answer = bench
-            .ask("POST", "/v1/session", "application/json", body)
+        let response = api
+            .request("POST", "/v1/session", "application/json", body)
             .await;
         assert!(
-            answer.status == 400 && !answer.body.contains("31415926"),
+            response.status == 400 && !response.body.contains("31415926"),
             "{}",
-            answer.body
+            response.body
         );
     }
 }
 
 /// Each operation of the document, as its method, a path that it serves, and its description.
-async fn operations(bench: &Bench) -> Vec<(String, String, Value)> {
-    let document = bench.get("/openapi.json").await.json();
+async fn operations(api: &TestApi) -> Vec<(String, String, Value)> {
+    let document = api.get("/openapi.json").await.json();
     let mut all = Vec::new();
     for (path, methods) in document["paths"].as_object().expect("paths") {
         for (method, operation) in methods.as_object().expect("methods") {
@@ -190,22 +190,21 @@ async fn operations(bench: &Bench) -> Vec<(String, String, Value)> {
 
 #[tokio::test]
 async fn every_route_refuses_an_unknown_parameter_and_changes_nothing() {
-    let bench = Bench::start(None, 0).await;
+    let api = TestApi::start(None, 0).await;
     assert_eq!(
-        bench
-            .ask(
-                "POST",
-                "/v1/apply",
-                "application/toml",
-                "[[tenant]]\nname = \"name\"\n"
-            )
-            .await
-            .status,
+        api.request(
+            "POST",
+            "/v1/apply",
+            "application/toml",
+            "[[tenant]]\nname = \"name\"\n"
+        )
+        .await
+        .status,
         200
     );
-    for (method, path, operation) in operations(&bench).await {
+    for (method, path, operation) in operations(&api).await {
         if path.starts_with("/v1/") && operation["operationId"] != "get_recording" {
-            let found = refusal(&bench, &method, &format!("{path}?dryrun=true"), "").await;
+            let found = refusal(&api, &method, &format!("{path}?dryrun=true"), "").await;
             assert_eq!(
                 found,
                 json!([400, "unknown_parameter", ["dryrun"]]),
@@ -213,35 +212,33 @@ async fn every_route_refuses_an_unknown_parameter_and_changes_nothing() {
             );
         }
     }
-    assert_eq!(bench.get("/v1/tenants/name").await.status, 200);
-    assert_eq!(bench.get("/livez?verbose").await.status, 200);
+    assert_eq!(api.get("/v1/tenants/name").await.status, 200);
+    assert_eq!(api.get("/livez?verbose").await.status, 200);
 }
 
 #[tokio::test]
 async fn every_route_demands_the_right_that_the_document_states() {
     const ROLES: [&str; 3] = ["read", "operate", "admin"];
-    let bench = Bench::start(Some("secret"), 100_000).await;
-    bench.agreed().await;
+    let api = TestApi::start(Some("secret"), 100_000).await;
+    api.agreed().await;
     assert_eq!(
-        bench
-            .ask("POST", "/v1/apply", "application/toml", FILE)
+        api.request("POST", "/v1/apply", "application/toml", FILE)
             .await
             .status,
         200
     );
     let mut tokens = Vec::new();
     for role in ROLES {
-        tokens.push(bench.token(role, role, None).await);
+        tokens.push(api.token(role, role, None).await);
     }
-    let tenants = bench.token("house", "admin", Some("house")).await;
-    for (method, path, operation) in operations(&bench).await {
+    let tenants = api.token("house", "admin", Some("house")).await;
+    for (method, path, operation) in operations(&api).await {
         let Some(needed) = ROLES.iter().position(|role| operation["x-role"] == *role) else {
             continue;
         };
         // The unknown parameter keeps the handler from running.
         let path = format!("{path}?unknown");
-        let status =
-            async |token: &str| bench.as_bearer(token, &method, &path, "", "").await.status;
+        let status = async |token: &str| api.as_bearer(token, &method, &path, "", "").await.status;
         assert_eq!(status("guess").await, 401, "{method} {path}");
         if operation["operationId"] != "get_recording" {
             for (role, token) in tokens.iter().enumerate() {
@@ -263,9 +260,9 @@ async fn every_route_demands_the_right_that_the_document_states() {
 
 #[tokio::test]
 async fn every_list_takes_a_limit_and_its_pages_have_each_item_once() {
-    let bench = Bench::start(None, 1_000).await;
-    bench.agreed().await;
-    for (method, path, operation) in operations(&bench).await {
+    let api = TestApi::start(None, 1_000).await;
+    api.agreed().await;
+    for (method, path, operation) in operations(&api).await {
         let has = |name: &str| {
             operation["parameters"]
                 .as_array()
@@ -285,22 +282,21 @@ async fn every_list_takes_a_limit_and_its_pages_have_each_item_once() {
     for name in names {
         let tenant = format!("[[tenant]]\nname = \"{name}\"\n");
         assert_eq!(
-            bench
-                .ask("POST", "/v1/apply", "application/toml", &tenant)
+            api.request("POST", "/v1/apply", "application/toml", &tenant)
                 .await
                 .status,
             200
         );
-        bench.token(name, "read", None).await;
+        api.token(name, "read", None).await;
     }
     for (list, key) in [("balances", "tenant"), ("tokens", "name")] {
-        let first = bench.get(&format!("/v1/{list}?limit=2")).await.json();
+        let first = api.get(&format!("/v1/{list}?limit=2")).await.json();
         // Release 0.4 has declared the `next` of tokens as an integer.
         let next = match list {
             "tokens" => first["next"].as_u64().unwrap().to_string(),
             _ => first["next"].as_str().unwrap().to_owned(),
         };
-        let second = bench
+        let second = api
             .get(&format!("/v1/{list}?limit=2&after={next}"))
             .await
             .json();

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Answer, Bench};
+use super::{Response, TestApi};
 
 pub(super) const NUMBER: &str = "/v1/numbers/%2B31201234567";
 
@@ -19,51 +19,44 @@ const FILE: &str = "
     ]";
 
 /// The node with these flows, and a token of the tenant `house`.
-pub(super) async fn bench() -> (Bench, String) {
-    let bench = Bench::shared().await;
-    let applied = bench
-        .ask("POST", "/v1/apply", "application/toml", FILE)
+pub(super) async fn start_api() -> (TestApi, String) {
+    let api = TestApi::shared().await;
+    let applied = api
+        .request("POST", "/v1/apply", "application/toml", FILE)
         .await;
     assert_eq!(applied.status, 200, "{}", applied.body);
-    let token = bench.token("own", "admin", Some("house")).await;
-    (bench, token)
+    let token = api.token("own", "admin", Some("house")).await;
+    (api, token)
 }
 
 /// Reads a resource, changes some of its keys, and stores it.
-pub(super) async fn edit(bench: &Bench, token: &str, path: &str, changes: Value) -> Answer {
-    let mut resource = bench
+pub(super) async fn edit(api: &TestApi, token: &str, path: &str, changes: Value) -> Response {
+    let mut resource = api
         .as_bearer(token, "GET", &format!("{path}?brief=true"), "", "")
         .await
         .json();
     for (key, value) in changes.as_object().expect("a table") {
         resource[key] = value.clone();
     }
-    bench
-        .as_bearer(
-            token,
-            "PUT",
-            path,
-            "Content-Type: application/json\r\n",
-            &resource.to_string(),
-        )
-        .await
+    api.as_bearer(
+        token,
+        "PUT",
+        path,
+        "Content-Type: application/json\r\n",
+        &resource.to_string(),
+    )
+    .await
 }
 
 #[tokio::test]
 async fn every_mistake_of_a_new_flow_is_an_error_and_a_missing_prompt_a_warning() {
-    let (bench, _) = bench().await;
+    let (api, _) = start_api().await;
     let steps = json!([
         {"play": "gone.wav"},
         {"gather": {"timeout": "5", "1": "numbr:112", "2": "flow:gone"}},
         {"connect": "account:1 during ofice"},
     ]);
-    let refused = edit(
-        &bench,
-        "secret",
-        "/v1/flows/shared",
-        json!({"steps": steps}),
-    )
-    .await;
+    let refused = edit(&api, "secret", "/v1/flows/shared", json!({"steps": steps})).await;
     assert_eq!(refused.status, 422, "{}", refused.body);
     let fields = refused.json()["fields"]
         .as_array()
@@ -96,12 +89,12 @@ async fn every_mistake_of_a_new_flow_is_an_error_and_a_missing_prompt_a_warning(
         );
     }
     assert_eq!(
-        bench.get("/v1/flows/shared").await.json()["steps"],
+        api.get("/v1/flows/shared").await.json()["steps"],
         json!([{"hangup": {}}])
     );
 
     let stored = edit(
-        &bench,
+        &api,
         "secret",
         "/v1/flows/shared",
         json!({"steps": [{"play": "gone.wav"}]}),
@@ -116,8 +109,8 @@ async fn every_mistake_of_a_new_flow_is_an_error_and_a_missing_prompt_a_warning(
 
 #[tokio::test]
 async fn a_tenant_changes_its_own_flows_and_names_only_what_is_its_own() {
-    let (bench, token) = bench().await;
-    let listed = bench
+    let (api, token) = start_api().await;
+    let listed = api
         .as_bearer(&token, "GET", "/v1/flows", "", "")
         .await
         .json();
@@ -140,15 +133,15 @@ async fn a_tenant_changes_its_own_flows_and_names_only_what_is_its_own() {
         ("number:0612345678 during office", 200),
         ("stream:wss://bot.example/", 200),
     ] {
-        let answer = edit(
-            &bench,
+        let response = edit(
+            &api,
             &token,
             "/v1/flows/menu",
             json!({"steps": [{"connect": target}]}),
         )
         .await;
-        assert_eq!(answer.status, status, "{target}: {}", answer.body);
-        assert!(!answer.body.contains("barn"), "{}", answer.body);
+        assert_eq!(response.status, status, "{target}: {}", response.body);
+        assert!(!response.body.contains("barn"), "{}", response.body);
     }
     let long = vec![json!({"answer": {}}); 3_000];
     for changes in [
@@ -157,7 +150,7 @@ async fn a_tenant_changes_its_own_flows_and_names_only_what_is_its_own() {
         json!({"steps": long}),
     ] {
         assert_eq!(
-            edit(&bench, &token, "/v1/flows/menu", changes).await.status,
+            edit(&api, &token, "/v1/flows/menu", changes).await.status,
             403
         );
     }
@@ -166,14 +159,11 @@ async fn a_tenant_changes_its_own_flows_and_names_only_what_is_its_own() {
         let flow =
             format!("[[flow]]\nname = '{name}'\ntenant = 'house'\nsteps = [{{ hangup = 486 }}]");
         assert_eq!(
-            bench.as_bearer(&token, "GET", &path, "", "").await.status,
+            api.as_bearer(&token, "GET", &path, "", "").await.status,
             404
         );
         assert_eq!(
-            bench
-                .as_bearer(&token, "PUT", &path, "", &flow)
-                .await
-                .status,
+            api.as_bearer(&token, "PUT", &path, "", &flow).await.status,
             403
         );
     }
@@ -181,16 +171,11 @@ async fn a_tenant_changes_its_own_flows_and_names_only_what_is_its_own() {
 
 #[tokio::test]
 async fn a_tenants_flow_is_refused_for_other_owners() {
-    let (bench, _) = bench().await;
+    let (api, _) = start_api().await;
     assert_eq!(
-        edit(
-            &bench,
-            "secret",
-            NUMBER,
-            json!({"delivery": ["flow:shared"]})
-        )
-        .await
-        .status,
+        edit(&api, "secret", NUMBER, json!({"delivery": ["flow:shared"]}))
+            .await
+            .status,
         200
     );
     for (path, changes, expected) in [
@@ -215,16 +200,16 @@ async fn a_tenants_flow_is_refused_for_other_owners() {
             "gateway `own` does not belong",
         ),
     ] {
-        let answer = edit(&bench, "secret", path, changes).await;
+        let response = edit(&api, "secret", path, changes).await;
         assert!(
-            answer.status == 422 && answer.body.contains(expected),
+            response.status == 422 && response.body.contains(expected),
             "{expected}: {}",
-            answer.body
+            response.body
         );
     }
     assert_eq!(
         edit(
-            &bench,
+            &api,
             "secret",
             "/v1/flows/shared",
             json!({"tenant": "house"})
@@ -237,12 +222,10 @@ async fn a_tenants_flow_is_refused_for_other_owners() {
 
 #[tokio::test]
 async fn a_resource_that_a_step_names_is_not_deleted() {
-    let (bench, _) = bench().await;
+    let (api, _) = start_api().await;
     let steps = json!({"steps": [{"connect": ["flow:other during office", "flow:shared"]}]});
     assert_eq!(
-        edit(&bench, "secret", "/v1/flows/shared", steps)
-            .await
-            .status,
+        edit(&api, "secret", "/v1/flows/shared", steps).await.status,
         200
     );
     for (path, status) in [
@@ -253,8 +236,7 @@ async fn a_resource_that_a_step_names_is_not_deleted() {
         ("schedules/office", 200),
     ] {
         assert_eq!(
-            bench
-                .ask("DELETE", &format!("/v1/{path}"), "text/plain", "")
+            api.request("DELETE", &format!("/v1/{path}"), "text/plain", "")
                 .await
                 .status,
             status,
@@ -265,16 +247,11 @@ async fn a_resource_that_a_step_names_is_not_deleted() {
 
 #[tokio::test]
 async fn a_tenant_goes_back_to_the_flow_that_the_provider_gave_it() {
-    let (bench, token) = bench().await;
+    let (api, token) = start_api().await;
     assert_eq!(
-        edit(
-            &bench,
-            "secret",
-            NUMBER,
-            json!({"delivery": ["flow:shared"]})
-        )
-        .await
-        .status,
+        edit(&api, "secret", NUMBER, json!({"delivery": ["flow:shared"]}))
+            .await
+            .status,
         200
     );
     for (token, target, status) in [
@@ -288,23 +265,23 @@ async fn a_tenant_goes_back_to_the_flow_that_the_provider_gave_it() {
         ("secret", "account:1", 200),
         (&token, "flow:shared", 403),
     ] {
-        let answer = edit(&bench, token, NUMBER, json!({"delivery": [target]})).await;
-        assert_eq!(answer.status, status, "{target}: {}", answer.body);
+        let response = edit(&api, token, NUMBER, json!({"delivery": [target]})).await;
+        assert_eq!(response.status, status, "{target}: {}", response.body);
     }
 }
 
 #[tokio::test]
 async fn a_forward_outlasts_the_providers_file_until_it_is_switched_off() {
-    let (bench, token) = bench().await;
+    let (api, token) = start_api().await;
     assert_eq!(
-        edit(&bench, &token, NUMBER, json!({"forward": ["sip:10.0.0.1"]}))
+        edit(&api, &token, NUMBER, json!({"forward": ["sip:10.0.0.1"]}))
             .await
             .status,
         403
     );
     assert_eq!(
         edit(
-            &bench,
+            &api,
             &token,
             NUMBER,
             json!({"forward": ["number:+31612340099"]})
@@ -314,8 +291,8 @@ async fn a_forward_outlasts_the_providers_file_until_it_is_switched_off() {
         200
     );
     let file = "[[number]]\ne164 = '+31201234567'\ntrunk = 't'";
-    let applied = bench
-        .ask("POST", "/v1/apply", "application/toml", file)
+    let applied = api
+        .request("POST", "/v1/apply", "application/toml", file)
         .await;
     assert_eq!(applied.json()["results"][0]["change"], "unchanged");
     assert!(
@@ -324,17 +301,17 @@ async fn a_forward_outlasts_the_providers_file_until_it_is_switched_off() {
         applied.body
     );
     assert_eq!(
-        edit(&bench, &token, NUMBER, json!({"forward": []}))
+        edit(&api, &token, NUMBER, json!({"forward": []}))
             .await
             .status,
         200
     );
-    assert_eq!(bench.get(NUMBER).await.json()["forward"], json!([]));
+    assert_eq!(api.get(NUMBER).await.json()["forward"], json!([]));
 }
 
 #[tokio::test]
 async fn a_stored_flow_with_a_mistake_raises_an_alert_until_it_is_corrected() {
-    let (bench, token) = bench().await;
+    let (api, token) = start_api().await;
     let file =
         "[[flow]]\nname = 'menu'\ntenant = 'house'\nsteps = [{ gather = { 2 = 'numbr:112' } }]";
     let source = config::Source {
@@ -348,11 +325,11 @@ async fn a_stored_flow_with_a_mistake_raises_an_alert_until_it_is_corrected() {
     )
     .unwrap();
     // As an earlier release has stored it.
-    drop(bench.node.cluster().put(set.resources).await);
+    drop(api.node.cluster().put(set.resources).await);
 
-    let barn = bench.token("barn", "admin", Some("barn")).await;
+    let barn = api.token("barn", "admin", Some("barn")).await;
     let alerts = async |token: &str| {
-        let overview = bench
+        let overview = api
             .as_bearer(token, "GET", "/v1/overview", "", "")
             .await
             .json();
@@ -367,15 +344,14 @@ async fn a_stored_flow_with_a_mistake_raises_an_alert_until_it_is_corrected() {
     assert_eq!(alerts(&token).await, expected);
     assert!(alerts(&barn).await.is_empty());
     assert!(
-        bench
-            .get("/metrics")
+        api.get("/metrics")
             .await
             .body
             .contains("banyan_flow_broken{flow=\"menu\"} 1\n")
     );
 
-    let again = bench
-        .ask("POST", "/v1/apply", "application/toml", file)
+    let again = api
+        .request("POST", "/v1/apply", "application/toml", file)
         .await;
     assert!(
         again.status == 200 && again.body.contains("warning: `numbr:112`"),
@@ -384,9 +360,7 @@ async fn a_stored_flow_with_a_mistake_raises_an_alert_until_it_is_corrected() {
     );
     let corrected = json!({"steps": [{"gather": {"2": "number:112"}}]});
     assert_eq!(
-        edit(&bench, &token, "/v1/flows/menu", corrected)
-            .await
-            .status,
+        edit(&api, &token, "/v1/flows/menu", corrected).await.status,
         200
     );
     assert!(alerts("secret").await.is_empty());

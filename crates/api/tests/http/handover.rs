@@ -2,14 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::Bench;
-use super::flows::{NUMBER, bench, edit};
+use super::TestApi;
+use super::flows::{NUMBER, edit, start_api};
 
 /// The provider and the tenant `house` have both set up the number.
-async fn with_number() -> (Bench, String) {
-    let (bench, token) = bench().await;
+async fn with_number() -> (TestApi, String) {
+    let (api, token) = start_api().await;
     let providers = json!({"cnam": "HOUSE", "display_name": "Reception", "delivery": ["sip:127.0.0.20", "flow:shared"]});
-    assert_eq!(edit(&bench, "secret", NUMBER, providers).await.status, 200);
+    assert_eq!(edit(&api, "secret", NUMBER, providers).await.status, 200);
     let delivery = [
         "sip:127.0.0.20",
         "flow:menu",
@@ -18,39 +18,37 @@ async fn with_number() -> (Bench, String) {
         "account:1",
     ];
     let own = json!({"forward": ["number:+31612340099"], "delivery": delivery});
-    assert_eq!(edit(&bench, &token, NUMBER, own).await.status, 200);
-    (bench, token)
+    assert_eq!(edit(&api, &token, NUMBER, own).await.status, 200);
+    (api, token)
 }
 
-async fn brief(bench: &Bench, path: &str) -> Value {
-    bench.get(&format!("{path}?brief=true")).await.json()
+async fn brief(api: &TestApi, path: &str) -> Value {
+    api.get(&format!("{path}?brief=true")).await.json()
 }
 
 #[tokio::test]
 async fn a_number_loses_its_former_tenants_settings_however_it_moves() {
     for way in ["put", "apply", "import"] {
-        let (bench, _) = with_number().await;
+        let (api, _) = with_number().await;
         let moved = match way {
-            "put" => edit(&bench, "secret", NUMBER, json!({"trunk": "b"})).await,
+            "put" => edit(&api, "secret", NUMBER, json!({"trunk": "b"})).await,
             "apply" => {
-                let export = bench.get(&format!("{NUMBER}?format=toml")).await.json();
+                let export = api.get(&format!("{NUMBER}?format=toml")).await.json();
                 let file = export["toml"]
                     .as_str()
                     .unwrap()
                     .replace("trunk = \"t\"", "trunk = \"b\"");
-                bench
-                    .ask("POST", "/v1/apply", "application/toml", &file)
+                api.request("POST", "/v1/apply", "application/toml", &file)
                     .await
             }
             _ => {
-                bench
-                    .ask(
-                        "POST",
-                        "/v1/import/numbers",
-                        "text/csv",
-                        "e164,trunk\n+31201234567,b\n",
-                    )
-                    .await
+                api.request(
+                    "POST",
+                    "/v1/import/numbers",
+                    "text/csv",
+                    "e164,trunk\n+31201234567,b\n",
+                )
+                .await
             }
         };
         assert!(
@@ -59,10 +57,10 @@ async fn a_number_loses_its_former_tenants_settings_however_it_moves() {
             moved.body
         );
         let expected = json!({"e164": "+31201234567", "trunk": "b", "delivery": ["account:1"]});
-        assert_eq!(brief(&bench, NUMBER).await, expected, "{way}");
-        let barn = bench.token("barn", "admin", Some("barn")).await;
+        assert_eq!(brief(&api, NUMBER).await, expected, "{way}");
+        let barn = api.token("barn", "admin", Some("barn")).await;
         assert_eq!(
-            edit(&bench, &barn, NUMBER, json!({"delivery": ["flow:shared"]}))
+            edit(&api, &barn, NUMBER, json!({"delivery": ["flow:shared"]}))
                 .await
                 .status,
             403
@@ -72,36 +70,32 @@ async fn a_number_loses_its_former_tenants_settings_however_it_moves() {
 
 #[tokio::test]
 async fn a_move_keeps_its_new_values_and_one_within_a_tenant_keeps_all() {
-    let (bench, _) = with_number().await;
-    bench
-        .ask(
-            "POST",
-            "/v1/apply",
-            "application/toml",
-            "[[trunk]]\nname = 't2'\ntenant = 'house'",
-        )
-        .await;
-    let mut expected = brief(&bench, NUMBER).await;
+    let (api, _) = with_number().await;
+    api.request(
+        "POST",
+        "/v1/apply",
+        "application/toml",
+        "[[trunk]]\nname = 't2'\ntenant = 'house'",
+    )
+    .await;
+    let mut expected = brief(&api, NUMBER).await;
     expected["trunk"] = "t2".into();
-    edit(&bench, "secret", NUMBER, json!({"trunk": "t2"})).await;
-    assert_eq!(brief(&bench, NUMBER).await, expected);
+    edit(&api, "secret", NUMBER, json!({"trunk": "t2"})).await;
+    assert_eq!(brief(&api, NUMBER).await, expected);
 
     let new = json!({"e164": "+31201234567", "trunk": "b", "cnam": "BARN", "delivery": ["number:+31600000001", "flow:theirs"]});
-    bench
-        .ask("PUT", NUMBER, "application/json", &new.to_string())
+    api.request("PUT", NUMBER, "application/json", &new.to_string())
         .await;
-    assert_eq!(brief(&bench, NUMBER).await, new);
+    assert_eq!(brief(&api, NUMBER).await, new);
 }
 
 #[tokio::test]
 async fn a_trunk_and_its_numbers_keep_only_the_providers_connection() {
-    let (bench, token) = with_number().await;
+    let (api, token) = with_number().await;
     let trunk = "/v1/trunks/t";
     let providers = json!({"delivery": {"targets": ["sip:127.0.0.20"]}, "recording": {"siprec": ["sip:127.0.0.5"]}});
     assert_eq!(
-        edit(&bench, "secret", trunk, providers.clone())
-            .await
-            .status,
+        edit(&api, "secret", trunk, providers.clone()).await.status,
         200
     );
     let own = json!({
@@ -112,10 +106,10 @@ async fn a_trunk_and_its_numbers_keep_only_the_providers_connection() {
         },
         "recording": {"siprec": ["sip:127.0.0.5", "sip:127.0.0.6"]},
     });
-    let changed = edit(&bench, &token, trunk, own).await;
+    let changed = edit(&api, &token, trunk, own).await;
     assert_eq!(changed.status, 200, "{}", changed.body);
 
-    let moved = edit(&bench, "secret", trunk, json!({"tenant": "barn"})).await;
+    let moved = edit(&api, "secret", trunk, json!({"tenant": "barn"})).await;
     for expected in [
         "the account `house-1`",
         "keeps `delivery.targets` sip:127.0.0.20",
@@ -127,8 +121,8 @@ async fn a_trunk_and_its_numbers_keep_only_the_providers_connection() {
         );
     }
     let expected = json!({"name": "t", "tenant": "barn", "delivery": providers["delivery"], "recording": providers["recording"]});
-    assert_eq!(brief(&bench, trunk).await, expected);
+    assert_eq!(brief(&api, trunk).await, expected);
     let expected =
         json!({"e164": "+31201234567", "trunk": "t", "delivery": ["sip:127.0.0.20", "account:1"]});
-    assert_eq!(brief(&bench, NUMBER).await, expected);
+    assert_eq!(brief(&api, NUMBER).await, expected);
 }

@@ -6,17 +6,16 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::Bench;
+use super::TestApi;
 
 #[tokio::test]
-async fn long_lists_come_in_pages_each_thing_once() {
-    let bench = Bench::start(None, 0).await;
+async fn paging_through_long_lists_returns_each_item_once() {
+    let api = TestApi::start(None, 0).await;
     let tenants: String = (1..=7)
         .map(|n| format!("[[tenant]]\nname = \"t{n}\"\n"))
         .collect();
     assert_eq!(
-        bench
-            .ask("POST", "/v1/apply", "application/toml", &tenants)
+        api.request("POST", "/v1/apply", "application/toml", &tenants)
             .await
             .status,
         200
@@ -25,7 +24,7 @@ async fn long_lists_come_in_pages_each_thing_once() {
     let mut after = String::new();
     let mut pages = 0;
     loop {
-        let page = bench
+        let page = api
             .get(&format!("/v1/tenants?limit=3&after={after}"))
             .await
             .json();
@@ -46,19 +45,18 @@ async fn long_lists_come_in_pages_each_thing_once() {
         (json!(["t1", "t2", "t3", "t4", "t5", "t6", "t7"]), 3)
     );
     assert_eq!(
-        bench.get("/v1/tenants").await.json()["items"]
+        api.get("/v1/tenants").await.json()["items"]
             .as_array()
             .map(Vec::len),
         Some(7)
     );
     assert_eq!(
-        bench.get("/v1/calls?after=0&limit=5").await.json(),
+        api.get("/v1/calls?after=0&limit=5").await.json(),
         json!({"items": [], "next": null, "count": 0})
     );
-    assert_eq!(bench.get("/v1/calls?after=x").await.status, 400);
+    assert_eq!(api.get("/v1/calls?after=x").await.status, 400);
     assert_eq!(
-        bench
-            .get("/v1/registrations?after=in:t:1&limit=1")
+        api.get("/v1/registrations?after=in:t:1&limit=1")
             .await
             .json(),
         json!({"items": [], "next": null})
@@ -80,8 +78,8 @@ async fn read_until(stream: &mut TcpStream, end: &str) -> String {
 
 #[tokio::test]
 async fn a_gateway_that_goes_silent_is_an_event_for_its_tenant_too() {
-    let bench = Bench::start(None, 1_000).await;
-    bench.agreed().await;
+    let api = TestApi::start(None, 1_000).await;
+    api.agreed().await;
     // A port on which nothing listens any more.
     let nobody = std::net::TcpListener::bind("127.0.0.9:0")
         .expect("loopback")
@@ -95,20 +93,19 @@ async fn a_gateway_that_goes_silent_is_an_event_for_its_tenant_too() {
     let [house, barn] = {
         let tenants = "[[tenant]]\nname = \"house\"\n[[tenant]]\nname = \"barn\"\n";
         assert_eq!(
-            bench
-                .ask("POST", "/v1/apply", "application/toml", tenants)
+            api.request("POST", "/v1/apply", "application/toml", tenants)
                 .await
                 .status,
             200
         );
         [
-            bench.token("h", "read", Some("house")).await,
-            bench.token("b", "read", Some("barn")).await,
+            api.token("h", "read", Some("house")).await,
+            api.token("b", "read", Some("barn")).await,
         ]
     };
     let open = async |token: &str, query: &str| {
-        let mut stream = TcpStream::connect(bench.at).await.expect("it listens");
-        let head = format!("Host: {}\r\nAuthorization: Bearer {token}\r\n", bench.at);
+        let mut stream = TcpStream::connect(api.at).await.expect("it listens");
+        let head = format!("Host: {}\r\nAuthorization: Bearer {token}\r\n", api.at);
         stream
             .write_all(format!("GET /v1/events{query} HTTP/1.1\r\n{head}\r\n").as_bytes())
             .await
@@ -124,8 +121,7 @@ async fn a_gateway_that_goes_silent_is_an_event_for_its_tenant_too() {
     );
     read_until(&mut other, "reset").await;
     assert_eq!(
-        bench
-            .ask("POST", "/v1/apply", "application/toml", &file)
+        api.request("POST", "/v1/apply", "application/toml", &file)
             .await
             .status,
         200
@@ -141,14 +137,13 @@ async fn a_gateway_that_goes_silent_is_an_event_for_its_tenant_too() {
 
     // Revoking a token ends its streams.
     assert_eq!(
-        bench
-            .ask("DELETE", "/v1/tokens/b", "text/plain", "")
+        api.request("DELETE", "/v1/tokens/b", "text/plain", "")
             .await
             .status,
         200
     );
     read_until(&mut other, "0\r\n\r\n").await;
-    let wrong = bench.get("/v1/events?kinds=cals").await;
+    let wrong = api.get("/v1/events?kinds=cals").await;
     assert!(
         wrong.status == 400 && wrong.body.contains("did you mean `call`?"),
         "{}",
@@ -158,12 +153,12 @@ async fn a_gateway_that_goes_silent_is_an_event_for_its_tenant_too() {
 
 /// A client is indistinguishable from one that reads too slowly, and neither blocks other requests.
 #[tokio::test]
-async fn streams_beyond_the_last_place_are_refused_at_once() {
-    let bench = Bench::start(None, 0).await;
+async fn event_streams_beyond_the_limit_are_refused_at_once() {
+    let api = TestApi::start(None, 0).await;
     let mut streams = Vec::new();
     for n in 0..210 {
-        let mut stream = TcpStream::connect(bench.at).await.expect("it listens");
-        let request = format!("GET /v1/events HTTP/1.1\r\nHost: {}\r\n\r\n", bench.at);
+        let mut stream = TcpStream::connect(api.at).await.expect("it listens");
+        let request = format!("GET /v1/events HTTP/1.1\r\nHost: {}\r\n\r\n", api.at);
         stream.write_all(request.as_bytes()).await.expect("sent");
         let fragment = if n < 200 {
             "200 OK"
@@ -173,6 +168,6 @@ async fn streams_beyond_the_last_place_are_refused_at_once() {
         read_until(&mut stream, fragment).await;
         streams.push(stream);
     }
-    let others: Value = bench.get("/v1/calls").await.json();
+    let others: Value = api.get("/v1/calls").await.json();
     assert_eq!(others["count"], 0);
 }

@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::{Answer, Bench};
+use super::{Response, TestApi};
 
 const JSON: &str = "Content-Type: application/json\r\n";
 
-fn column(answer: &Answer, key: &str) -> String {
-    let items = answer.json()["items"]
+fn column(response: &Response, key: &str) -> String {
+    let items = response.json()["items"]
         .as_array()
         .cloned()
         .unwrap_or_default();
@@ -18,10 +18,10 @@ fn column(answer: &Answer, key: &str) -> String {
         .join(" ")
 }
 
-impl Bench {
+impl TestApi {
     pub(super) async fn applied(&self, file: &str) -> Value {
         let applied = self
-            .ask("POST", "/v1/apply", "application/toml", file)
+            .request("POST", "/v1/apply", "application/toml", file)
             .await;
         assert_eq!(applied.status, 200, "{}", applied.body);
         applied.json()
@@ -30,24 +30,23 @@ impl Bench {
 
 #[tokio::test]
 async fn numbers_are_filtered_and_deleted_all_or_none() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     let file = "[[trunk]]\nname = 't'\ntenant = 'house'\ndefault_caller_id = '+31205550150'\n\
                 [[number]]\ne164 = '+31205550100'\nlast = '+31205550199'\ntrunk = 't'\n[[number]]\ne164 = '+31305550100'\n";
-    bench.applied(file).await;
+    api.applied(file).await;
     let listed =
-        async |query: &str| column(&bench.get(&format!("/v1/numbers?{query}")).await, "e164");
+        async |query: &str| column(&api.get(&format!("/v1/numbers?{query}")).await, "e164");
     assert_eq!(listed("trunk=t").await, "+31201234567 +31205550100");
     assert_eq!(listed("prefix=+3120&tenant=barn").await, "+31207654321");
     assert_eq!(listed("unassigned=true").await, "+31305550100");
     let delete = async |body: Value| {
-        bench
-            .ask(
-                "POST",
-                "/v1/numbers/delete",
-                "application/json",
-                &body.to_string(),
-            )
-            .await
+        api.request(
+            "POST",
+            "/v1/numbers/delete",
+            "application/json",
+            &body.to_string(),
+        )
+        .await
     };
     for (body, status) in [
         (json!({}), 400),
@@ -66,11 +65,11 @@ async fn numbers_are_filtered_and_deleted_all_or_none() {
 
 #[tokio::test]
 async fn a_tenant_neither_sees_a_note_nor_lifts_a_suspension() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     let file = "[[trunk]]\nname = 't'\ntenant = 'house'\nnote = 'pays late'\n";
-    bench.applied(file).await;
-    let suspended = bench
-        .ask(
+    api.applied(file).await;
+    let suspended = api
+        .request(
             "POST",
             "/v1/trunks/t/suspend?hang_up=true",
             "application/json",
@@ -82,17 +81,17 @@ async fn a_tenant_neither_sees_a_note_nor_lifts_a_suspension() {
         (&suspended["suspended"], &suspended["hang_up"]),
         (&json!(true), &json!(true))
     );
-    let token = bench.token("house", "admin", Some("house")).await;
-    let ask =
-        async |method, path, body: &str| bench.as_bearer(&token, method, path, JSON, body).await;
+    let token = api.token("house", "admin", Some("house")).await;
+    let request =
+        async |method, path, body: &str| api.as_bearer(&token, method, path, JSON, body).await;
     for path in [
         "/v1/trunks",
         "/v1/trunks/t",
         "/v1/trunks?format=toml",
         "/v1/trunks/t?describe=true",
     ] {
-        assert!(bench.get(path).await.body.contains("pays late"), "{path}");
-        let shown = ask("GET", path, "").await;
+        assert!(api.get(path).await.body.contains("pays late"), "{path}");
+        let shown = request("GET", path, "").await;
         assert!(
             shown.status == 200 && !shown.body.contains("pays late"),
             "{path}"
@@ -100,24 +99,31 @@ async fn a_tenant_neither_sees_a_note_nor_lifts_a_suspension() {
     }
     let mut trunk = json!({"name": "t", "tenant": "house", "suspended": true, "hang_up": true, "media": {"codecs": ["PCMA"]}});
     assert!(
-        !ask("PUT", "/v1/trunks/t?dry_run=true", &trunk.to_string())
+        !request("PUT", "/v1/trunks/t?dry_run=true", &trunk.to_string())
             .await
             .body
             .contains("note")
     );
     assert_eq!(
-        ask("PUT", "/v1/trunks/t", &trunk.to_string()).await.status,
+        request("PUT", "/v1/trunks/t", &trunk.to_string())
+            .await
+            .status,
         200
     );
-    assert_eq!(bench.get("/v1/trunks/t").await.json()["note"], "pays late");
+    assert_eq!(api.get("/v1/trunks/t").await.json()["note"], "pays late");
     trunk["suspended"] = false.into();
     assert_eq!(
-        ask("PUT", "/v1/trunks/t", &trunk.to_string()).await.status,
+        request("PUT", "/v1/trunks/t", &trunk.to_string())
+            .await
+            .status,
         403
     );
-    assert_eq!(ask("POST", "/v1/trunks/t/resume", "{}").await.status, 403);
+    assert_eq!(
+        request("POST", "/v1/trunks/t/resume", "{}").await.status,
+        403
+    );
     assert!(
-        bench.applied(file).await["warnings"]
+        api.applied(file).await["warnings"]
             .to_string()
             .contains("is suspended, and this resumes it")
     );
@@ -125,16 +131,15 @@ async fn a_tenant_neither_sees_a_note_nor_lifts_a_suspension() {
 
 #[tokio::test]
 async fn a_block_list_is_loaded_paged_and_kept_apart_from_those_of_tenants() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     let load = async |query: &str, text: &str| {
-        bench
-            .ask(
-                "POST",
-                &format!("/v1/blocklists/callers{query}"),
-                "text/plain",
-                text,
-            )
-            .await
+        api.request(
+            "POST",
+            &format!("/v1/blocklists/callers{query}"),
+            "text/plain",
+            text,
+        )
+        .await
     };
     let file = (0..5_000)
         .map(|n| format!("+3161{n:07}"))
@@ -146,7 +151,7 @@ async fn a_block_list_is_loaded_paged_and_kept_apart_from_those_of_tenants() {
         load("", &file).await.json(),
         json!({"added": 5_000, "removed": 0, "total": 5_000})
     );
-    let page = bench
+    let page = api
         .get("/v1/blocklists/callers?limit=2&after=%2B31610004000")
         .await;
     assert_eq!(
@@ -161,38 +166,40 @@ async fn a_block_list_is_loaded_paged_and_kept_apart_from_those_of_tenants() {
     assert_eq!(load("?mode=replace", "").await.status, 400);
     assert_eq!(
         column(
-            &bench.get("/v1/blocklists/callers?number=31610000007").await,
+            &api.get("/v1/blocklists/callers?number=31610000007").await,
             "entry"
         ),
         "+316* +31610000007"
     );
 
-    let token = bench.token("house", "admin", Some("house")).await;
-    let ask = async |method, path| bench.as_bearer(&token, method, path, "", "").await;
+    let token = api.token("house", "admin", Some("house")).await;
+    let request = async |method, path| api.as_bearer(&token, method, path, "", "").await;
     assert_eq!(
-        ask("PUT", "/v1/blocklists/callers/+49*").await.json()["total"],
+        request("PUT", "/v1/blocklists/callers/+49*").await.json()["total"],
         1
     );
     assert_eq!(
-        ask("DELETE", "/v1/blocklists/callers/+316*").await.json()["removed"],
+        request("DELETE", "/v1/blocklists/callers/+316*")
+            .await
+            .json()["removed"],
         0
     );
     assert_eq!(
-        ask("PUT", "/v1/blocklists/callers/+49*?tenant=barn")
+        request("PUT", "/v1/blocklists/callers/+49*?tenant=barn")
             .await
             .status,
         404
     );
     assert_eq!(
-        column(&ask("GET", "/v1/blocklists/callers").await, "entry"),
+        column(&request("GET", "/v1/blocklists/callers").await, "entry"),
         "+49*"
     );
     assert_eq!(
         column(
-            &bench.get("/v1/blocklists/callers?tenant=house").await,
+            &api.get("/v1/blocklists/callers?tenant=house").await,
             "entry"
         ),
         "+49*"
     );
-    assert_eq!(bench.get("/v1/blocklists/callers").await.json()["total"], 2);
+    assert_eq!(api.get("/v1/blocklists/callers").await.json()["total"], 2);
 }

@@ -2,26 +2,25 @@
 
 use serde_json::json;
 
-use super::Bench;
+use super::TestApi;
 
 #[tokio::test]
 async fn a_tariff_keeps_its_rates_unless_the_file_has_the_key() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     let apply = async |keys: &str| {
-        bench
-            .applied(&format!(
-                "[[tariff]]\nname = 'deck'\ncurrency = 'EUR'\n{keys}"
-            ))
-            .await
+        api.applied(&format!(
+            "[[tariff]]\nname = 'deck'\ncurrency = 'EUR'\n{keys}"
+        ))
+        .await
     };
     apply("increments = [60, 1]\nrates = [{ prefix = '+31', per_minute = '0.01' }]").await;
     assert_eq!(apply("").await["results"][0]["change"], "unchanged");
 
     let body = r#"{"name": "deck", "currency": "EUR", "trunk_fee": "5"}"#;
-    let put = bench
-        .ask("PUT", "/v1/tariffs/deck", "application/json", body)
+    let put = api
+        .request("PUT", "/v1/tariffs/deck", "application/json", body)
         .await;
-    let got = bench.get("/v1/tariffs/deck").await;
+    let got = api.get("/v1/tariffs/deck").await;
     let tariff = got.json();
     assert_eq!(
         json!([
@@ -43,7 +42,7 @@ async fn a_tariff_keeps_its_rates_unless_the_file_has_the_key() {
         warnings.contains("tariff `deck` loses all its rates"),
         "{warnings}"
     );
-    let export = bench.get("/v1/tariffs/deck?format=toml").await.json();
+    let export = api.get("/v1/tariffs/deck?format=toml").await.json();
     assert_eq!(
         export["toml"],
         "[[tariff]]\nname = \"deck\"\ncurrency = \"EUR\"\nrates = []\n"
@@ -52,7 +51,7 @@ async fn a_tariff_keeps_its_rates_unless_the_file_has_the_key() {
 
 #[tokio::test]
 async fn a_setting_with_an_older_value_gets_its_default_only_at_creation() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     for (line, expected) in [
         ("", false),
         ("takes_extensions = true", true),
@@ -62,14 +61,13 @@ async fn a_setting_with_an_older_value_gets_its_default_only_at_creation() {
         let gateway = format!(
             "[[gateway]]\nname = 'new'\ntargets = ['sip:127.0.0.9']\nprobe.interval = '0s'\n{line}"
         );
-        bench
-            .applied(&format!(
-                "{gateway}\n[[route]]\nname = 'new'\ngateways = ['new']\n{line}"
-            ))
-            .await;
+        api.applied(&format!(
+            "{gateway}\n[[route]]\nname = 'new'\ngateways = ['new']\n{line}"
+        ))
+        .await;
         for path in ["/v1/gateways/new", "/v1/routes/new"] {
             assert_eq!(
-                bench.get(path).await.json()["takes_extensions"],
+                api.get(path).await.json()["takes_extensions"],
                 expected,
                 "{path} after `{line}`"
             );
@@ -79,7 +77,7 @@ async fn a_setting_with_an_older_value_gets_its_default_only_at_creation() {
 
 #[tokio::test]
 async fn apply_names_each_key_that_keeps_another_value_than_its_default() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     let gateway = "[[gateway]]\nname = 'kept'\ntargets = ['sip:127.0.0.9']\nprobe.interval = '0s'";
     let route = "[[route]]\nname = 'kept'\ngateways = ['kept']";
     let tariff = "[[tariff]]\nname = 'kept'\ncurrency = 'EUR'";
@@ -99,7 +97,7 @@ async fn apply_names_each_key_that_keeps_another_value_than_its_default() {
         let expected = format!("{kind} `kept`: `{key}` is omitted, so its stored value is kept");
         for (line, count) in [("", 0), ("", 0), (written.as_str(), 0), ("", 1)] {
             let warnings =
-                bench.applied(&format!("{resource}\n{line}")).await["warnings"].to_string();
+                api.applied(&format!("{resource}\n{line}")).await["warnings"].to_string();
             assert_eq!(
                 warnings.matches("is omitted").count(),
                 count,

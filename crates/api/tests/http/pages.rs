@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Answer, Bench, recorded};
+use super::{Response, TestApi, recorded};
 
 const RESOURCES: &str = "[[tenant]]\nname = 'a'\n[[tenant]]\nname = 'b'\n\
     [[tariff]]\nname = 'nl'\ncurrency = 'EUR'\ntrunk_fee = '5'\nrates = [\
@@ -13,21 +13,21 @@ const RESOURCES: &str = "[[tenant]]\nname = 'a'\n[[tenant]]\nname = 'b'\n\
     [[number]]\ne164 = '+3120001'\ntrunk = 'two'\n[[number]]\ne164 = '+3120002'\ntrunk = 'three'\n\
     [[number]]\ne164 = '+3120003'\ntrunk = 'one'\n";
 
-async fn bench() -> Bench {
-    let bench = Bench::start(Some("secret"), 1_000).await;
-    let applied = bench
-        .ask("POST", "/v1/apply", "application/toml", RESOURCES)
+async fn start_api() -> TestApi {
+    let api = TestApi::start(Some("secret"), 1_000).await;
+    let applied = api
+        .request("POST", "/v1/apply", "application/toml", RESOURCES)
         .await;
     assert_eq!(applied.status, 200, "{}", applied.body);
-    bench
+    api
 }
 
 /// One field of each item.
-fn column(answer: &Answer, key: &str) -> String {
-    let items = answer.json()["items"].take();
+fn column(response: &Response, key: &str) -> String {
+    let items = response.json()["items"].take();
     let texts: Vec<String> = items
         .as_array()
-        .expect(&answer.body)
+        .expect(&response.body)
         .iter()
         .map(|item| item[key].to_string())
         .collect();
@@ -36,34 +36,31 @@ fn column(answer: &Answer, key: &str) -> String {
 
 #[tokio::test]
 async fn lists_are_searched_and_brief() {
-    let bench = bench().await;
+    let api = start_api().await;
     assert_eq!(
-        column(&bench.get("/v1/trunks?search=CAF%C3%89").await, "name"),
+        column(&api.get("/v1/trunks?search=CAF%C3%89").await, "name"),
         "one"
     );
     assert_eq!(
-        column(&bench.get("/v1/trunks?tenant=a").await, "name"),
+        column(&api.get("/v1/trunks?tenant=a").await, "name"),
         "one two"
     );
     assert_eq!(
-        column(&bench.get("/v1/numbers?tenant=a").await, "e164"),
+        column(&api.get("/v1/numbers?tenant=a").await, "e164"),
         "+3120001 +3120003"
     );
     assert_eq!(
-        column(&bench.get("/v1/balances?tenants=b").await, "tenant"),
+        column(&api.get("/v1/balances?tenants=b").await, "tenant"),
         "b"
     );
     let expected = json!({"name": "one", "display_name": "Café Noord", "tenant": "a", "tariff": "nl", "limits": {"concurrent": 5}});
-    assert_eq!(
-        bench.get("/v1/trunks/one?brief=true").await.json(),
-        expected
-    );
+    assert_eq!(api.get("/v1/trunks/one?brief=true").await.json(), expected);
 }
 
 #[tokio::test]
 async fn rates_are_read_by_page_and_changed_one_at_a_time() {
-    let bench = bench().await;
-    let rates = async |query: &str| bench.get(&format!("/v1/tariffs/nl/rates?{query}")).await;
+    let api = start_api().await;
+    let rates = async |query: &str| api.get(&format!("/v1/tariffs/nl/rates?{query}")).await;
     assert_eq!(
         (
             column(&rates("limit=2").await, "prefix"),
@@ -79,14 +76,13 @@ async fn rates_are_read_by_page_and_changed_one_at_a_time() {
         assert_eq!(column(&rates(query).await, "prefix"), expected, "{query}");
     }
     let amend = async |query: &str, body: Value| {
-        bench
-            .ask(
-                "PATCH",
-                &format!("/v1/tariffs/nl/rates?{query}"),
-                "application/json",
-                &body.to_string(),
-            )
-            .await
+        api.request(
+            "PATCH",
+            &format!("/v1/tariffs/nl/rates?{query}"),
+            "application/json",
+            &body.to_string(),
+        )
+        .await
     };
     let change = json!({"number_fee": "1", "rates": [{"prefix": "+316", "per_minute": "0.07"}, {"prefix": "+1", "per_minute": "0.03"}]});
     let preview = amend("dry_run=true", change.clone()).await.json();
@@ -127,11 +123,11 @@ async fn rates_are_read_by_page_and_changed_one_at_a_time() {
 
 #[tokio::test]
 async fn a_tenant_reads_only_the_tariffs_of_its_trunks() {
-    let bench = bench().await;
+    let api = start_api().await;
     for (tenant, status) in [("a", 200), ("b", 404)] {
         let token = json!({"name": tenant, "role": "read", "tenant": tenant}).to_string();
-        let secret = bench
-            .ask("POST", "/v1/tokens", "application/json", &token)
+        let secret = api
+            .request("POST", "/v1/tokens", "application/json", &token)
             .await
             .json()["secret"]
             .take();
@@ -141,8 +137,7 @@ async fn a_tenant_reads_only_the_tariffs_of_its_trunks() {
                 secret.as_str().unwrap()
             );
             assert_eq!(
-                bench
-                    .raw(&format!("GET {path} HTTP/1.1\r\n{head}\r\n\r\n"))
+                api.raw(&format!("GET {path} HTTP/1.1\r\n{head}\r\n\r\n"))
                     .await
                     .status,
                 status,
@@ -154,7 +149,7 @@ async fn a_tenant_reads_only_the_tariffs_of_its_trunks() {
 
 #[tokio::test]
 async fn records_are_paged_back_from_the_newest() {
-    let bench = Bench::with(None, 0, recorded(3_000)).await;
+    let api = TestApi::with(None, 0, recorded(3_000)).await;
     for (query, expected) in [
         ("before=2000", "1997 1998 1999"),
         ("before=3", "1 2"),
@@ -162,10 +157,7 @@ async fn records_are_paged_back_from_the_newest() {
         ("before=10&trunk=t", "7 8 9"),
     ] {
         assert_eq!(
-            column(
-                &bench.get(&format!("/v1/cdrs?limit=3&{query}")).await,
-                "seq"
-            ),
+            column(&api.get(&format!("/v1/cdrs?limit=3&{query}")).await, "seq"),
             expected,
             "{query}"
         );

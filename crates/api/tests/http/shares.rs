@@ -3,9 +3,9 @@
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::Bench;
+use super::TestApi;
 
-impl Bench {
+impl TestApi {
     /// The tokens of two tenants.
     async fn tenants(&self) -> [String; 2] {
         [
@@ -47,14 +47,13 @@ impl Bench {
 
 #[tokio::test]
 async fn a_tenant_leaves_a_quarter_of_the_event_streams() {
-    let bench = Bench::shared().await;
-    let [house, barn] = bench.tenants().await;
-    let streams = bench.fill(&house, "GET /v1/events", "").await;
+    let api = TestApi::shared().await;
+    let [house, barn] = api.tenants().await;
+    let streams = api.fill(&house, "GET /v1/events", "").await;
     assert_eq!(streams.len(), 150);
-    assert_eq!(bench.open(&barn, "GET /v1/events", "").await.1, "200");
+    assert_eq!(api.open(&barn, "GET /v1/events", "").await.1, "200");
     assert_eq!(
-        bench
-            .as_bearer(&house, "GET", "/v1/trunks", "", "")
+        api.as_bearer(&house, "GET", "/v1/trunks", "", "")
             .await
             .status,
         200
@@ -63,25 +62,24 @@ async fn a_tenant_leaves_a_quarter_of_the_event_streams() {
 
 #[tokio::test]
 async fn the_only_tenant_may_open_all_event_streams() {
-    let bench = Bench::start(Some("secret"), 1_000).await;
-    bench.agreed().await;
-    bench
-        .ask(
-            "POST",
-            "/v1/apply",
-            "application/toml",
-            "[[tenant]]\nname = 'house'",
-        )
-        .await;
-    let house = bench.token("house", "read", Some("house")).await;
-    assert_eq!(bench.fill(&house, "GET /v1/events", "").await.len(), 200);
+    let api = TestApi::start(Some("secret"), 1_000).await;
+    api.agreed().await;
+    api.request(
+        "POST",
+        "/v1/apply",
+        "application/toml",
+        "[[tenant]]\nname = 'house'",
+    )
+    .await;
+    let house = api.token("house", "read", Some("house")).await;
+    assert_eq!(api.fill(&house, "GET /v1/events", "").await.len(), 200);
 }
 
 #[tokio::test]
-async fn a_tenant_whose_bodies_do_not_come_leaves_a_quarter_of_the_connections() {
-    let bench = Bench::shared().await;
-    let [house, barn] = bench.tenants().await;
-    let waiting = bench
+async fn a_tenant_with_stalled_bodies_leaves_a_quarter_of_the_connections() {
+    let api = TestApi::shared().await;
+    let [house, barn] = api.tenants().await;
+    let waiting = api
         .fill(
             &house,
             "POST /v1/apply",
@@ -89,46 +87,43 @@ async fn a_tenant_whose_bodies_do_not_come_leaves_a_quarter_of_the_connections()
         )
         .await;
     assert_eq!(waiting.len(), 384);
-    let refused = bench.as_bearer(&house, "GET", "/v1/trunks", "", "").await;
+    let refused = api.as_bearer(&house, "GET", "/v1/trunks", "", "").await;
     assert!(
         refused.head.contains("retry-after: ") && refused.body.contains("its share"),
         "{}",
         refused.body
     );
     assert_eq!(
-        bench
-            .as_bearer(&barn, "GET", "/v1/trunks", "", "")
+        api.as_bearer(&barn, "GET", "/v1/trunks", "", "")
             .await
             .status,
         200
     );
-    assert_eq!(bench.get("/v1/trunks").await.status, 200);
+    assert_eq!(api.get("/v1/trunks").await.status, 200);
 }
 
 #[tokio::test]
 async fn a_tenants_full_block_list_leaves_those_of_others() {
-    let bench = Bench::shared().await;
-    let [house, barn] = bench.tenants().await;
+    let api = TestApi::shared().await;
+    let [house, barn] = api.tenants().await;
     let file: Vec<String> = (0..100_000)
         .map(|number| format!("+3161{number:07}"))
         .collect();
     assert_eq!(
-        bench
-            .as_bearer(
-                &house,
-                "POST",
-                "/v1/blocklists/callers",
-                "",
-                &file.join("\n")
-            )
-            .await
-            .status,
+        api.as_bearer(
+            &house,
+            "POST",
+            "/v1/blocklists/callers",
+            "",
+            &file.join("\n")
+        )
+        .await
+        .status,
         200
     );
     for (token, status) in [(&house, 409), (&barn, 200)] {
         assert_eq!(
-            bench
-                .as_bearer(token, "PUT", "/v1/blocklists/callers/+49*", "", "")
+            api.as_bearer(token, "PUT", "/v1/blocklists/callers/+49*", "", "")
                 .await
                 .status,
             status

@@ -2,31 +2,30 @@
 
 use serde_json::json;
 
-use super::{Answer, Bench};
+use super::{Response, TestApi};
 
 const TRUNK: &str = "[[trunk]]\nname = 't'\ntenant = 'house'\n";
 
 /// The node with these further resources, and a token of the tenant `house`.
-async fn bench(file: &str) -> (Bench, String) {
-    let bench = Bench::shared().await;
-    let applied = bench
-        .ask("POST", "/v1/apply", "application/toml", file)
+async fn start_api(file: &str) -> (TestApi, String) {
+    let api = TestApi::shared().await;
+    let applied = api
+        .request("POST", "/v1/apply", "application/toml", file)
         .await;
     assert_eq!(applied.status, 200, "{}", applied.body);
-    let token = bench.token("own", "admin", Some("house")).await;
-    (bench, token)
+    let token = api.token("own", "admin", Some("house")).await;
+    (api, token)
 }
 
-async fn apply(bench: &Bench, token: &str, keys: &str) -> Answer {
-    bench
-        .as_bearer(token, "POST", "/v1/apply", "", &format!("{TRUNK}{keys}"))
+async fn apply(api: &TestApi, token: &str, keys: &str) -> Response {
+    api.as_bearer(token, "POST", "/v1/apply", "", &format!("{TRUNK}{keys}"))
         .await
 }
 
 #[tokio::test]
 async fn another_customers_address_is_refused_when_it_is_set_or_resolved() {
     let other = "[[trunk]]\nname = 'b'\ntenant = 'barn'\naccess.networks = ['127.0.0.2/32']\n";
-    let (bench, token) = bench(&format!(
+    let (api, token) = start_api(&format!(
         "{other}{TRUNK}delivery.targets = ['sip:127.0.0.20', 'trunk:b:1']"
     ))
     .await;
@@ -42,16 +41,16 @@ async fn another_customers_address_is_refused_when_it_is_set_or_resolved() {
         ("delivery.targets = ['sip:127.0.0.20']", 200),
         ("delivery.targets = ['sip:pbx.test:5060']", 200),
     ] {
-        let answer = apply(&bench, &token, keys).await;
-        assert_eq!(answer.status, status, "{keys}: {}", answer.body);
+        let response = apply(&api, &token, keys).await;
+        assert_eq!(response.status, status, "{keys}: {}", response.body);
     }
-    let doctor = bench.get("/v1/doctor/t").await.body;
+    let doctor = api.get("/v1/doctor/t").await.body;
     assert!(
         doctor.contains("that address belongs to another party"),
         "{doctor}"
     );
     let call = json!({"trunk": "t", "from": "sip:204@127.0.0.2", "to": "account:1"}).to_string();
-    let placed = bench
+    let placed = api
         .as_bearer(&token, "POST", "/v1/calls", "Idempotency-Key: 1\r\n", &call)
         .await;
     assert_eq!(placed.status, 403, "{}", placed.body);
@@ -66,7 +65,7 @@ async fn the_recorders_that_the_provider_requires_stay() {
             .collect();
         format!("recording = {{ required = true, siprec_mode = '{mode}', siprec = {uris:?} }}")
     };
-    let (bench, token) = bench(&format!("{TRUNK}{}", keys("all", &[5, 6]))).await;
+    let (api, token) = start_api(&format!("{TRUNK}{}", keys("all", &[5, 6]))).await;
     for (keys, status) in [
         (keys("all", &[]), 403),
         (keys("all", &[5, 7]), 403),
@@ -74,34 +73,35 @@ async fn the_recorders_that_the_provider_requires_stay() {
         (keys("all", &[7, 5, 6]), 200),
         (keys("all", &[5, 6]), 200),
     ] {
-        let answer = apply(&bench, &token, &keys).await;
-        assert_eq!(answer.status, status, "{keys}: {}", answer.body);
+        let response = apply(&api, &token, &keys).await;
+        assert_eq!(response.status, status, "{keys}: {}", response.body);
     }
 }
 
 #[tokio::test]
 async fn a_trunk_gets_an_addition_to_its_profile_only_when_a_file_writes_it() {
-    let (bench, token) = bench(&format!("{TRUNK}profile = 'flip'\ntimers.progress = 'off'")).await;
+    let (api, token) =
+        start_api(&format!("{TRUNK}profile = 'flip'\ntimers.progress = 'off'")).await;
     for (token, key, change) in [
         (token.as_str(), "", "unchanged"),
         ("secret", "", "unchanged"),
         ("secret", "timers.progress = '10s'", "changed"),
         ("secret", "", "unchanged"),
     ] {
-        let answer = apply(&bench, token, &format!("profile = 'flip'\n{key}")).await;
+        let response = apply(&api, token, &format!("profile = 'flip'\n{key}")).await;
         assert_eq!(
-            answer.json()["results"][0]["change"],
+            response.json()["results"][0]["change"],
             change,
             "{}",
-            answer.body
+            response.body
         );
     }
 }
 
 #[tokio::test]
 async fn doctor_resolves_the_names_of_sources() {
-    let (bench, _) = bench(&format!("{TRUNK}access.hosts = ['pbx.test', 'gone.test']")).await;
-    let doctor = bench.get("/v1/doctor/t").await;
+    let (api, _) = start_api(&format!("{TRUNK}access.hosts = ['pbx.test', 'gone.test']")).await;
+    let doctor = api.get("/v1/doctor/t").await;
     assert_eq!(doctor.json()["well"], false);
     for found in ["pbx.test admits 127.0.0.2", "gone.test has no address"] {
         assert!(doctor.body.contains(found), "{}", doctor.body);
@@ -110,12 +110,12 @@ async fn doctor_resolves_the_names_of_sources() {
 
 #[tokio::test]
 async fn a_note_has_several_lines_and_no_other_control_characters() {
-    let (bench, _) = bench(&format!("{TRUNK}note = \"pays late\\r\\n\\tcall first\"")).await;
+    let (api, _) = start_api(&format!("{TRUNK}note = \"pays late\\r\\n\\tcall first\"")).await;
     assert_eq!(
-        bench.get("/v1/trunks/t").await.json()["note"],
+        api.get("/v1/trunks/t").await.json()["note"],
         "pays late\r\n\tcall first"
     );
     for keys in ["note = \"\\u001b\"", "display_name = \"a\\nb\""] {
-        assert_eq!(apply(&bench, "secret", keys).await.status, 422, "{keys}");
+        assert_eq!(apply(&api, "secret", keys).await.status, 422, "{keys}");
     }
 }

@@ -1,11 +1,11 @@
 //! Bodies that would take far more memory or stack than their size.
 
-use super::Bench;
+use super::TestApi;
 
 #[tokio::test]
 async fn a_file_that_would_exhaust_the_node_is_refused_with_its_cause() {
-    let bench = Bench::shared().await;
-    let token = bench.token("own", "admin", Some("house")).await;
+    let api = TestApi::shared().await;
+    let token = api.token("own", "admin", Some("house")).await;
     let budget = "MiB of memory";
     let level = format!("{{{}a=", "a.".repeat(78));
     for (body, expected) in [
@@ -20,17 +20,15 @@ async fn a_file_that_would_exhaust_the_node_is_refused_with_its_cause() {
         ),
         ("{\"a\":".repeat(10_000), "nested too deeply"),
     ] {
-        let answer = bench
-            .as_bearer(&token, "POST", "/v1/apply", "", &body)
-            .await;
+        let response = api.as_bearer(&token, "POST", "/v1/apply", "", &body).await;
         assert!(
-            answer.status == 422 && answer.body.contains(expected),
+            response.status == 422 && response.body.contains(expected),
             "{expected}: {}",
-            answer.body
+            response.body
         );
     }
     let head = "Authorization: Bearer secret\r\nContent-Length: 300000\r\nConnection: close";
-    let order = bench
+    let order = api
         .raw(&format!("POST /v1/calls HTTP/1.1\r\n{head}\r\n\r\n"))
         .await;
     assert!(
@@ -42,9 +40,9 @@ async fn a_file_that_would_exhaust_the_node_is_refused_with_its_cause() {
 
 #[tokio::test]
 async fn a_tariff_remembers_which_blocks_are_from_a_deck() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     let import = |deck| {
-        bench.ask(
+        api.request(
             "POST",
             "/v1/import/rates?tariff=t&currency=EUR",
             "text/csv",
@@ -54,8 +52,7 @@ async fn a_tariff_remembers_which_blocks_are_from_a_deck() {
     assert_eq!(import("Prefix,Rate\n31,1\n53,blocked\n").await.status, 200);
     let by_hand = r#"{"rates": [{"prefix": "+31", "blocked": true}]}"#;
     assert_eq!(
-        bench
-            .ask("PATCH", "/v1/tariffs/t/rates", "application/json", by_hand)
+        api.request("PATCH", "/v1/tariffs/t/rates", "application/json", by_hand)
             .await
             .status,
         200
@@ -70,18 +67,18 @@ async fn a_tariff_remembers_which_blocks_are_from_a_deck() {
 
 #[tokio::test]
 async fn a_prompt_that_is_too_long_is_refused_before_it_is_resampled() {
-    let bench = Bench::shared().await;
+    let api = TestApi::shared().await;
     // Mono, 4,096 Hz, 8 bits.
     let head =
         "RIFF\0\0\0\0WAVEfmt \x10\0\0\0\x01\0\x01\0\0\x10\0\0\0\x10\0\0\x01\0\x08\0data\0\0\0\0";
     let file = head.to_owned() + &"a".repeat(4_096 * 7_000);
-    let token = bench.token("own", "admin", Some("house")).await;
-    let answer = bench
+    let token = api.token("own", "admin", Some("house")).await;
+    let response = api
         .as_bearer(&token, "POST", "/v1/prompts/a.wav", "", &file)
         .await;
     assert!(
-        answer.status == 409 && answer.body.contains("it lasts 7000 s"),
+        response.status == 409 && response.body.contains("it lasts 7000 s"),
         "{}",
-        answer.body
+        response.body
     );
 }

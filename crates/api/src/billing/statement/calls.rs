@@ -26,7 +26,7 @@ pub(super) enum ListError {
     Disk(#[from] ProjectionError),
 }
 
-/// The answered calls of a tenant's statement, as that tenant is shown them. Blocks while it reads.
+/// The answered calls of a tenant's statement, as that tenant may see them. Blocks while it reads.
 pub(super) fn list(
     cluster: &Cluster,
     tenant: &TenantId,
@@ -52,10 +52,10 @@ pub(super) fn list(
     let mut search = cluster.search_cdrs(&filter);
     let mut calls = Vec::new();
     while let Some(lines) = search.step()? {
-        let shown = view.shown(lines);
+        let visible = view.render(lines);
         // The record of an unanswered call has no `answered_at`, and is not read.
         calls.extend(
-            shown
+            visible
                 .split(|byte| *byte == b'\n')
                 .filter_map(|line| serde_json::from_slice(line).ok()),
         );
@@ -87,5 +87,5 @@ fn is_complete(calls: &[StatementCall], statement: &Statement) -> bool {
             .all(|total| Money::parse(&total.calls) == Some(listed(&total.currency)))
 }
 
-/// So many take about 1.5 MB in the state, and fit into one command.
+/// This many calls take about 1.5 MB in the state, and fit into one command.
 const CALLS_MAX: u64 = 50_000;

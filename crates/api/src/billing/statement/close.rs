@@ -104,14 +104,14 @@ pub(crate) async fn close(
     if let [only] = &tenants[..] {
         query.only.push((Dimension::Tenant, only.key().to_string()));
     }
-    let look = |state: &cluster::State| {
+    let read_state = |state: &cluster::State| {
         tenants
             .iter()
             .filter_map(|id| Account::of(state, id))
             .collect()
     };
     let (mut accounts, _, report): (VecDeque<Account>, _, _) =
-        queries.run(&node, query, look).await?;
+        queries.run(&node, query, read_state).await?;
     let usage = Arc::new(blocking::off_thread(move || Usage::new(report)).await?);
     let mut closed_tenants = Vec::new();
     while !accounts.is_empty() {
@@ -133,13 +133,13 @@ pub(crate) async fn close(
     };
     let resources = node.cluster().read(|state| state.resources().clone());
     // A later tenant of the same name must not find the entry of a deleted one.
-    let noted: Vec<_> = closed_tenants
+    let audited: Vec<_> = closed_tenants
         .into_iter()
         .filter(|id| resources.has_tenant(id))
         .map(subject)
         .collect();
     client
-        .audit_all(&node, &format!("closed {}", terms.month.label()), &noted)
+        .audit_all(&node, &format!("closed {}", terms.month.label()), &audited)
         .await;
     match result.refused.first() {
         Some(refused) if order.tenant.is_some() => Err(Problem::conflict(format!(

@@ -95,29 +95,29 @@ impl StatementRow {
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
-    Query(wanted): Query<StatementListQuery>,
+    Query(query): Query<StatementListQuery>,
 ) -> Result<Json<StatementList>, Problem> {
-    let tenant = view::asked_tenant(&node, &client, wanted.tenant.as_deref())?;
-    let month = wanted
+    let tenant = view::requested_tenant(&node, &client, query.tenant.as_deref())?;
+    let month = query
         .month
         .as_deref()
         .map(|text| month_label("month", text))
         .transpose()?;
     let statements = node.cluster().read(|state| state.statements().clone());
     let paging = Paging {
-        after: wanted.after,
-        limit: wanted.limit,
+        after: query.after,
+        limit: query.limit,
     };
     blocking::off_thread(move || {
-        let seen = || {
+        let visible = || {
             statements
                 .iter()
                 .filter(|closed| tenant.as_ref().is_none_or(|id| closed.tenant == *id))
         };
         let selected =
-            seen().filter(|closed| month.as_ref().is_none_or(|month| closed.month == *month));
+            visible().filter(|closed| month.as_ref().is_none_or(|month| closed.month == *month));
         let (items, next) = paging.select(selected.map(|closed| (closed.number, closed)))?;
-        let last = seen().next_back();
+        let last = visible().next_back();
         Ok(Json(StatementList {
             items: items
                 .into_iter()
@@ -149,9 +149,9 @@ pub(crate) struct StatementsDeleted {
 pub(crate) async fn delete(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
-    Query(wanted): Query<StatementDeletionQuery>,
+    Query(query): Query<StatementDeletionQuery>,
 ) -> Result<Json<StatementsDeleted>, Problem> {
-    let before = month_label("before", &wanted.before)?;
+    let before = month_label("before", &query.before)?;
     let latest = Calendar::UTC.label(Unit::Month, WallTime(node.wall().0 - 365 * cluster::DAY_MS));
     if before > latest {
         return Err(Problem::parameter(
@@ -169,7 +169,7 @@ pub(crate) async fn delete(
         .await?
         .ok_or_else(fenced)?;
     client
-        .note(
+        .audit(
             &node,
             "deleted",
             "statements",

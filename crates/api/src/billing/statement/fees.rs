@@ -33,12 +33,12 @@ pub(super) fn of_month<'a>(
             (0, "trunk", holding.trunks, holding.trunk_fee),
             (1, "number", holding.numbers, holding.number_fee),
         ];
-        for (place, item, count, monthly) in both
+        for (position, item, count, monthly) in both
             .into_iter()
             .filter(|(.., count, fee)| *count > 0 && fee.0 > 0)
         {
             *lines
-                .entry((place, item, &holding.tariff, &holding.currency, monthly))
+                .entry((position, item, &holding.tariff, &holding.currency, monthly))
                 .or_default() += count;
         }
     }

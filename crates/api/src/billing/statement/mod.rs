@@ -45,28 +45,28 @@ pub(crate) async fn statement(
     Extension(client): Extension<Client>,
     Extension(queries): Extension<Queries>,
     Path(tenant): Path<String>,
-    Query(wanted): Query<StatementQuery>,
+    Query(params): Query<StatementQuery>,
 ) -> Result<Response, Problem> {
     let unknown = || unknown_tenant(&tenant);
-    let id = view::asked_tenant(&node, &client, Some(&tenant))
+    let id = view::requested_tenant(&node, &client, Some(&tenant))
         .ok()
         .flatten()
         .ok_or_else(unknown)?;
-    let is_page = match wanted.format.as_deref() {
+    let is_page = match params.format.as_deref() {
         None | Some("json") => false,
         Some("html") => true,
         Some(_) => return Err(Problem::parameter("format", "format: write json or html")),
     };
     let month = Month::read(
-        wanted.month.as_deref(),
-        Calendar::of(wanted.zone.as_deref())?,
+        params.month.as_deref(),
+        Calendar::of(params.zone.as_deref())?,
         node.wall(),
     )?;
     let closed = node
         .cluster()
         .read(|state| state.statements().get(&id, &month.label()).cloned());
     if let Some(closed) =
-        closed.filter(|closed| wanted.zone.is_none() || closed.zone == month.zone())
+        closed.filter(|closed| params.zone.is_none() || closed.zone == month.zone())
     {
         return blocking::off_thread(move || closed_response(&closed, is_page)).await?;
     }

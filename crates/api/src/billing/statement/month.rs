@@ -70,19 +70,18 @@ impl Account {
 
     /// Its payments with their currencies. Until the first one is in the journal, the balance has them.
     fn payments(&self) -> Vec<(&str, &Payment)> {
-        match self.journal.payments.is_empty() {
-            true => self
-                .balance
+        if self.journal.payments.is_empty() {
+            self.balance
                 .payments
                 .iter()
                 .map(|payment| (self.balance.currency.as_str(), payment))
-                .collect(),
-            false => self
-                .journal
+                .collect()
+        } else {
+            self.journal
                 .payments
                 .iter()
                 .map(|(currency, payment)| (currency.as_str(), payment))
-                .collect(),
+                .collect()
         }
     }
 
@@ -101,7 +100,7 @@ impl Account {
     }
 }
 
-/// The answer to [`Month::query`].
+/// The result of [`Month::query`].
 pub(super) struct Usage {
     /// By the keys of the tenants. Their names are the direction and the destination.
     rows: BTreeMap<String, Vec<UsageRow>>,
@@ -302,8 +301,10 @@ impl Month {
 
     /// The balance at both ends of the month, calculated back from the present one.
     fn balance(&self, account: &Account, rows: &[UsageRow]) -> Option<StatementBalance> {
-        let currency =
-            Some(account.balance.currency.as_str()).filter(|currency| !currency.is_empty())?;
+        let currency = account.balance.currency.as_str();
+        if currency.is_empty() {
+            return None;
+        }
         let calls = |period| -> i128 {
             let rows = rows.iter().filter(|row| {
                 (row.period, row.currency.as_deref()) == (Some(period), Some(currency))
@@ -379,28 +380,37 @@ fn totals<'a>(
     rows: impl Iterator<Item = &'a UsageRow>,
     payments: &[(&str, &Payment)],
 ) -> Vec<StatementTotal> {
-    let mut sums: BTreeMap<&str, (i128, i128, i128)> = BTreeMap::new();
+    #[derive(Default)]
+    struct Sums {
+        fees: i128,
+        calls: i128,
+        paid: i128,
+    }
+
+    let mut sums: BTreeMap<&str, Sums> = BTreeMap::new();
     for fee in fees {
-        sums.entry(&fee.currency).or_default().0 += i128::from(fee.amount.0);
+        sums.entry(&fee.currency).or_default().fees += i128::from(fee.amount.0);
     }
     for (currency, row) in rows.filter_map(|row| Some((row.currency.as_deref()?, row))) {
-        sums.entry(currency).or_default().1 += i128::from(row.figures.amount);
+        sums.entry(currency).or_default().calls += i128::from(row.figures.amount);
     }
     for (currency, payment) in payments {
-        sums.entry(currency).or_default().2 += i128::from(payment.amount.0);
+        sums.entry(currency).or_default().paid += i128::from(payment.amount.0);
     }
-    let totals = sums.into_iter().map(|(currency, (fees, calls, paid))| {
-        let total_minor = rounding::to_minor(fees + calls, currency);
-        StatementTotal {
-            currency: currency.to_owned(),
-            fees: amount(fees),
-            calls: amount(calls),
-            total: amount(fees + calls),
-            paid: amount(paid),
-            total_minor,
-            total_rounded: rounding::minor_text(total_minor, currency),
-        }
-    });
+    let totals = sums
+        .into_iter()
+        .map(|(currency, Sums { fees, calls, paid })| {
+            let total_minor = rounding::to_minor(fees + calls, currency);
+            StatementTotal {
+                currency: currency.to_owned(),
+                fees: amount(fees),
+                calls: amount(calls),
+                total: amount(fees + calls),
+                paid: amount(paid),
+                total_minor,
+                total_rounded: rounding::minor_text(total_minor, currency),
+            }
+        });
     totals.collect()
 }
 

@@ -27,8 +27,9 @@ pub(crate) async fn for_backup(
     // With fewer months a large cluster stays below the limit of rows.
     for months_back in (0..=MONTHS_BACK).rev() {
         let since = WallTime(month_start(now, months_back).0 - EAST_MS);
-        let look = |state: &State| (state.at_rest(), state.saved_usage().cloned(), gaps(state));
-        match queries.run(node, query(since), look).await {
+        let read_state =
+            |state: &State| (state.at_rest(), state.saved_usage().cloned(), gaps(state));
+        match queries.run(node, query(since), read_state).await {
             Ok(((state, inherited, mut gaps), records, report)) => {
                 gaps.extend(report.complete_since.map(|at| (BEGINNING, at.min(now))));
                 gaps.push((now, WallTime(i64::MAX)));

@@ -20,7 +20,7 @@ use crate::http::{Query, blocking};
 use crate::problem::Problem;
 use crate::view::{self, TenantView};
 pub(crate) use calendar::{Calendar, Unit};
-use row::{Shape, UsageItem};
+use row::{RowFormat, UsageItem};
 
 /// Which usage is wanted.
 #[derive(Debug, Default, Deserialize, ToSchema)]
@@ -68,16 +68,16 @@ impl Queries {
         &self,
         node: &NodeHandle,
         query: UsageQuery,
-        look: impl Fn(&cluster::State) -> T,
+        read_state: impl Fn(&cluster::State) -> T,
     ) -> Result<(T, u64, UsageReport), Problem> {
         let read = || {
             // Files that were copied into the data directory may have more records than the state has made.
             let written = node.cluster().cdrs_written();
             node.cluster()
-                .read(|state| (look(state), state.cdrs_made().max(written)))
+                .read(|state| (read_state(state), state.cdrs_made().max(written)))
         };
         let query = Arc::new(query);
-        let mut seen = None;
+        let mut snapshot = None;
         let mut tries = 0;
         loop {
             let permit = self
@@ -86,18 +86,22 @@ impl Queries {
                 .acquire_owned()
                 .await
                 .map_err(|error| Problem::internal(error.to_string()))?;
-            let (looked, made) = seen.take().unwrap_or_else(read);
+            let (value, made) = snapshot.take().unwrap_or_else(read);
             let cluster = node.cluster().clone();
             let query = query.clone();
-            let work = blocking::run(move || (cluster.usage(&query, made), permit).0);
+            let work = blocking::run(move || {
+                // The permit outlasts a client that disconnects.
+                let _permit = permit;
+                cluster.usage(&query, made)
+            });
             let found = work
                 .await
                 .map_err(|_| Problem::internal("the query failed; see the node's log"))?;
             tries += 1;
             match found {
-                Ok(report) => return Ok((looked, made, report)),
+                Ok(report) => return Ok((value, made, report)),
                 // The newest records are on their way to the disk.
-                Err(UsageError::Pending) if tries < TRIES_MAX => seen = Some((looked, made)),
+                Err(UsageError::Pending) if tries < TRIES_MAX => snapshot = Some((value, made)),
                 Err(UsageError::Behind) if tries < TRIES_MAX => {}
                 Err(error @ (UsageError::Pending | UsageError::Behind)) => {
                     return Err(Problem::unavailable(error.to_string()));
@@ -105,13 +109,13 @@ impl Queries {
                 Err(
                     error @ (UsageError::Inexact | UsageError::TooLarge(_) | UsageError::TooFine),
                 ) => {
-                    return Err(Problem::bad(error.to_string()));
+                    return Err(Problem::bad_request(error.to_string()));
                 }
                 Err(error @ UsageError::Disk(_)) => {
                     return Err(Problem::internal(error.to_string()));
                 }
             }
-            tokio::time::sleep(PAUSE * tries).await;
+            tokio::time::sleep(RETRY_BACKOFF * tries).await;
         }
     }
 }
@@ -121,12 +125,12 @@ pub(crate) async fn usage(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Extension(queries): Extension<Queries>,
-    Query(wanted): Query<UsageParameters>,
+    Query(params): Query<UsageParameters>,
 ) -> Result<Json<UsageList>, Problem> {
-    let calendar = Calendar::of(wanted.zone.as_deref())?;
-    let (by, unit) = groups(wanted.by.as_deref().unwrap_or("tenant"))?;
-    let is_by_attempt = by.contains(&Dimension::Gateway) || wanted.gateway.is_some();
-    let tenant = view::asked_tenant(&node, &client, wanted.tenant.as_deref())?
+    let calendar = Calendar::of(params.zone.as_deref())?;
+    let (by, unit) = groups(params.by.as_deref().unwrap_or("tenant"))?;
+    let is_by_attempt = by.contains(&Dimension::Gateway) || params.gateway.is_some();
+    let tenant = view::requested_tenant(&node, &client, params.tenant.as_deref())?
         .map(|id| id.key().to_string());
     if let Some(own) = &client.tenant
         && is_by_attempt
@@ -140,11 +144,10 @@ pub(crate) async fn usage(
             .map(|text| calendar.read(key, text, node.wall()))
             .transpose()
     };
-    let since = time("since", &wanted.since)?;
-    let until = time("until", &wanted.until)?;
-    if since
-        .zip(until)
-        .is_some_and(|(since, until)| since >= until)
+    let since = time("since", &params.since)?;
+    let until = time("until", &params.until)?;
+    if let (Some(since), Some(until)) = (since, until)
+        && since >= until
     {
         return Err(Problem::parameter(
             "until",
@@ -154,8 +157,8 @@ pub(crate) async fn usage(
 
     let only = [
         (Dimension::Tenant, tenant),
-        (Dimension::Trunk, wanted.trunk),
-        (Dimension::Gateway, wanted.gateway),
+        (Dimension::Trunk, params.trunk),
+        (Dimension::Gateway, params.gateway),
     ];
     let with_cost = client.tenant.is_none();
     let query = UsageQuery {
@@ -176,7 +179,7 @@ pub(crate) async fn usage(
     let complete_since = report
         .complete_since
         .map(|at| at.min(node.wall()).to_rfc3339());
-    let shape = Shape {
+    let row_format = RowFormat {
         by,
         unit,
         calendar,
@@ -187,12 +190,12 @@ pub(crate) async fn usage(
     // A group that only has failed attempts belongs to a gateway.
     let mut rows = report.rows;
     rows.retain(|row| is_by_attempt || row.figures.calls > 0);
-    if let Some(limit) = wanted.limit {
+    if let Some(limit) = params.limit {
         rows.sort_by_key(|row| std::cmp::Reverse(row.figures.calls));
         rows.truncate(limit);
     }
     Ok(Json(UsageList {
-        items: rows.into_iter().map(|row| shape.item(row)).collect(),
+        items: rows.into_iter().map(|row| row_format.item(row)).collect(),
         last_seq,
         complete_since,
     }))
@@ -223,12 +226,8 @@ fn groups(text: &str) -> Result<(Vec<Dimension>, Option<Unit>), Problem> {
             }
         }
     }
-    if units.len() > 1
-        || by
-            .iter()
-            .enumerate()
-            .any(|(n, group)| by.iter().take(n).any(|before| before == group))
-    {
+    let has_duplicate = (1..by.len()).any(|n| by[..n].contains(&by[n]));
+    if units.len() > 1 || has_duplicate {
         return Err(Problem::parameter(
             "by",
             "by: name each group once, and only one period",
@@ -250,6 +249,6 @@ const GROUPS: &[&str] = &[
     "month",
 ];
 const ROWS_MAX: usize = 100_000;
-/// The pauses between tries grow by `PAUSE`, to 2.75 s in all.
+/// The pauses between tries grow by `RETRY_BACKOFF`, to 2.75 s in all.
 const TRIES_MAX: u32 = 11;
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);

@@ -1,4 +1,4 @@
-//! One item of a usage answer.
+//! One item of a usage response.
 
 use cluster::{Dimension, UsageRow};
 use serde::Serialize;
@@ -64,8 +64,8 @@ pub(crate) struct UsageItem {
     mos: Option<f64>,
 }
 
-/// How the rows of one answer are shown.
-pub(super) struct Shape {
+/// How the rows of one response are presented.
+pub(super) struct RowFormat {
     pub(super) by: Vec<Dimension>,
     pub(super) unit: Option<Unit>,
     pub(super) calendar: Calendar,
@@ -75,7 +75,7 @@ pub(super) struct Shape {
     pub(super) view: Option<TenantView>,
 }
 
-impl Shape {
+impl RowFormat {
     pub(super) fn item(&self, row: UsageRow) -> UsageItem {
         let UsageRow {
             period,
@@ -84,14 +84,15 @@ impl Shape {
             cost_currency,
             figures: sums,
         } = row;
-        let (answered, tried, pdd_ms, delays) = match self.is_by_attempt {
-            true => (
+        let (answered, tried, pdd_ms, delays) = if self.is_by_attempt {
+            (
                 sums.attempts_answered,
                 sums.attempts,
                 sums.attempt_pdd_ms,
                 sums.attempt_pdd_count,
-            ),
-            false => (sums.answered, sums.calls, sums.pdd_ms, sums.pdd_count),
+            )
+        } else {
+            (sums.answered, sums.calls, sums.pdd_ms, sums.pdd_count)
         };
         let has_margin = currency.is_some() && currency == cost_currency;
         let label = |unit| {
@@ -109,7 +110,7 @@ impl Shape {
         };
         let tenant = name(Dimension::Tenant).map(|key| TenantId::parse(&key?));
         // A call that is forwarded to another customer is billed on that one's trunk.
-        let is_shown = |trunk: &String| {
+        let is_visible = |trunk: &String| {
             !self
                 .view
                 .as_ref()
@@ -125,7 +126,7 @@ impl Shape {
                 .as_ref()
                 .map(|id| Some(id.as_ref()?.name().to_string())),
             tenant_id: tenant.map(|id| Some(id?.to_string())),
-            trunk: name(Dimension::Trunk).map(|trunk| trunk.filter(is_shown)),
+            trunk: name(Dimension::Trunk).map(|trunk| trunk.filter(is_visible)),
             gateway: name(Dimension::Gateway),
             destination: name(Dimension::Destination),
             direction: name(Dimension::Direction),

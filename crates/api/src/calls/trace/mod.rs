@@ -19,7 +19,7 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use self::tenant::{hide_far_sources, remove_carrier_legs, retain_own_calls};
-use crate::access::{Client, Reach};
+use crate::access::{AccessScope, Client};
 use crate::http::Query;
 use crate::problem::Problem;
 use crate::view::TenantView;
@@ -68,7 +68,7 @@ pub(crate) async fn trace(
         ));
     }
     if with_audio {
-        client.may((Role::Admin, Reach::Own))?;
+        client.authorize((Role::Admin, AccessScope::Own))?;
     }
     let trace_replies = node.trace(&id).await;
     let mut all = traced_messages(&trace_replies);
@@ -102,7 +102,7 @@ pub(crate) async fn trace(
             "the audio of a call was downloaded"
         );
         client
-            .note(&node, "heard", "call", &id, client.tenant.as_ref())
+            .audit(&node, "heard", "call", &id, client.tenant.as_ref())
             .await;
         capture(&node, &all, &packets)
     } else {

@@ -46,7 +46,7 @@ pub(super) fn ended(seq: u64, cdr: &Cdr) -> CallEnded {
     }
 }
 
-/// The end of a call as one of its tenants is shown it.
+/// The end of a call as one of its tenants sees it.
 pub(super) fn ended_for(view: &TenantView, seq: u64, cdr: &Cdr) -> CallEnded {
     let mut event = ended(seq, cdr);
     let owners = cdr.owners.as_deref();
@@ -72,9 +72,9 @@ pub(super) fn ended_for(view: &TenantView, seq: u64, cdr: &Cdr) -> CallEnded {
         call::Facts::WITHHELD.clone_into(&mut event.from);
     }
     let trunk = event.trunk.as_deref().unwrap_or_default();
-    event.reason = Termination::of(cdr, view.id()).shown_to(view, &cdr.reason, trunk);
+    event.reason = Termination::of(cdr, view.id()).reason_for(view, &cdr.reason, trunk);
     if let Some(missed) = called.and_then(|called| called.missed) {
-        let reason = view::MISSED.to_owned();
+        let reason = view::MISSED_REASON.to_owned();
         return CallEnded {
             sip_status: missed.status,
             reason,

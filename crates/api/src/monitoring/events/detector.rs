@@ -248,7 +248,7 @@ impl Detector {
         for (key, registration) in &self.registrations {
             if before
                 .remove(key)
-                .is_none_or(|was| !was.is_like(registration))
+                .is_none_or(|was| !was.has_same_state(registration))
             {
                 changed.push(registration.clone());
             }

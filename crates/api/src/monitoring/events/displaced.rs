@@ -9,19 +9,19 @@ use trunk::TenantId;
 pub(super) struct Displaced {
     /// Events up to this number are unknown.
     begin: u64,
-    tenants: BTreeMap<TenantId, OfTenant>,
+    tenants: BTreeMap<TenantId, TenantEvents>,
     /// The numbers of all that are kept, with their tenants.
     order: BTreeSet<(u64, TenantId)>,
 }
 
 #[derive(Default)]
-struct OfTenant {
+struct TenantEvents {
     /// The number of its last event that is gone.
     dropped: u64,
     events: VecDeque<DisplacedEvent>,
 }
 
-/// An event as one tenant is shown it.
+/// An event as one tenant sees it.
 pub(super) struct DisplacedEvent {
     pub(super) seq: u64,
     pub(super) kind: &'static str,
@@ -42,7 +42,7 @@ impl Displaced {
         self.order.insert((event.seq, tenant.clone()));
         let own = self.tenants.entry(tenant.clone()).or_default();
         own.events.push_back(event);
-        if own.events.len() > OF_TENANT_MAX {
+        if own.events.len() > TENANT_EVENTS_MAX {
             self.drop_oldest(tenant);
         } else if self.order.len() > KEPT_MAX {
             let (_, oldest) = self.order.first().expect("it is not empty");
@@ -78,4 +78,4 @@ impl Displaced {
 }
 
 const KEPT_MAX: usize = 10_000;
-const OF_TENANT_MAX: usize = 200;
+const TENANT_EVENTS_MAX: usize = 200;

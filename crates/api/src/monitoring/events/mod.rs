@@ -26,7 +26,6 @@ use self::detector::Detector;
 use self::feed::{Next, event_id};
 use crate::access::Client;
 use crate::http::Query;
-
 use crate::problem::Problem;
 use crate::view;
 
@@ -141,10 +140,10 @@ pub(crate) async fn stream(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Extension(events): Extension<Events>,
-    Query(wanted): Query<EventQuery>,
+    Query(query): Query<EventQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let kinds = parse_kinds(wanted.kinds.as_deref())?;
+    let kinds = parse_kinds(query.kinds.as_deref())?;
     let permit = events.permits.clone().try_acquire_owned().map_err(|_| {
         Problem::unavailable(format!(
             "{STREAMS_MAX} event streams of this node are open, which is the limit: close some, or ask another node"
@@ -154,13 +153,13 @@ pub(crate) async fn stream(
     let after = headers
         .get("last-event-id")
         .and_then(|id| id.to_str().ok())
-        .or(wanted.after.as_deref());
+        .or(query.after.as_deref());
     let position = after.and_then(|id| {
         let (run, seq) = id.trim().split_once('-')?;
         Some((u64::from_str_radix(run, 16).ok()?, seq.parse().ok()?))
     });
     let (run, seq) = position.unwrap_or_default();
-    let tenant = view::asked_tenant(&node, &client, None)?;
+    let tenant = view::requested_tenant(&node, &client, None)?;
     let reader = Reader {
         events,
         node,

@@ -35,7 +35,7 @@ pub(super) struct VisitChange<'a> {
 }
 
 impl VisitChange<'_> {
-    /// The event for a call with these numbers, as the provider or a tenant is shown it.
+    /// The event for a call with these numbers, as the provider or a tenant sees it.
     pub(super) fn event(
         &self,
         call: CallId,
@@ -54,7 +54,7 @@ impl VisitChange<'_> {
                 .trunk
                 .as_ref()
                 .is_some_and(|trunk| !view.has_trunk(call, trunk));
-            if is_foreign || view.is_carriers(&called.address) {
+            if is_foreign || view.is_foreign_gateway_uri(&called.address) {
                 target = None;
             }
         }

@@ -50,5 +50,5 @@ impl IntoResponse for Refusal {
     }
 }
 
-/// An import always takes the turn of a large request: a small archive may hold a large file.
-pub(super) const LARGE: usize = usize::MAX;
+/// An import always takes the permit of a large file: a small archive may hold a large file.
+pub(super) const ANY_SIZE: usize = usize::MAX;

@@ -12,16 +12,17 @@ use import::{NumberOptions, NumberRow, Reading};
 use node::NodeHandle;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
+use thiserror::Error;
 use trunk::{Change, Kind, Name, Number, Resource, Resources};
 use utoipa::ToSchema;
 
 use super::progress::Progress;
-use super::{LARGE, Refusal};
+use super::{ANY_SIZE, Refusal};
 use crate::access::Client;
 use crate::http::Query;
 use crate::http::etag::Condition;
 use crate::resources::apply::put_all;
-use crate::uploads::{Turn, Upload};
+use crate::uploads::{FilePermit, Upload};
 
 /// The result of importing a list of numbers.
 #[derive(Debug, Serialize, ToSchema)]
@@ -78,12 +79,12 @@ async fn run(
     body: Bytes,
     progress: Progress,
 ) -> Result<NumberImport, Refusal> {
-    let turn = upload.turn_up_to(LARGE).await;
+    let permit = upload.permit_up_to(ANY_SIZE).await;
     progress.begin("unpacking");
     let resources = node.cluster().read(|state| state.resources().clone());
     let reporter = progress.clone();
-    let (mut report, numbers) = turn
-        .run(move |turn| read(turn, &body, &options, &resources, &reporter))
+    let (mut report, numbers) = permit
+        .run(move |permit| read(permit, &body, &options, &resources, &reporter))
         .await??;
     if !numbers.is_empty() {
         progress.begin("storing");
@@ -102,7 +103,7 @@ async fn run(
 
 /// The report, and the numbers that are new or changed.
 fn read(
-    turn: &Turn,
+    permit: &FilePermit,
     body: &[u8],
     options: &NumberOptions,
     resources: &Arc<Resources>,
@@ -116,7 +117,7 @@ fn read(
     let keys: Vec<&str> = types.keys().map(String::as_str).collect();
     let mut file = Reading::default();
     let report = |done, total| progress.rows(done, total);
-    let reserve = |bytes| turn.reserve(bytes);
+    let reserve = |bytes| permit.reserve(bytes);
     let rows = import::read_numbers(
         body,
         options,
@@ -131,12 +132,14 @@ fn read(
     let mut changed = Vec::new();
     for row in &rows {
         match numbers_of(row, &types, resources) {
-            Ok(numbers) => changed.extend(
-                numbers
-                    .into_iter()
-                    .filter(|number| summary.count(number, resources)),
-            ),
-            Err(why) => file.refuse(row.line, &why),
+            Ok(numbers) => {
+                for number in numbers {
+                    if summary.count(&number, resources) {
+                        changed.push(number);
+                    }
+                }
+            }
+            Err(error) => file.refuse(row.line, &error.to_string()),
         }
     }
     Refusal::of_bad_rows(&file, options.skip_bad_rows)?;
@@ -155,7 +158,7 @@ fn numbers_of(
     row: &NumberRow,
     types: &Map<String, Value>,
     resources: &Resources,
-) -> Result<Vec<Resource>, String> {
+) -> Result<Vec<Resource>, RowError> {
     let mut first_new: Option<Number> = None;
     let mut number = |e164: &String| {
         let old = resources.get(Kind::Number, e164);
@@ -169,7 +172,7 @@ fn numbers_of(
             .as_ref()
             .map_or_else(|| json!({"e164": e164}), config::resource_to_json);
         for (key, text) in &row.settings {
-            value[key] = typed(text, types.get(key));
+            value[key] = cell_value(text, types.get(key));
         }
         let source = Source {
             path: String::new(),
@@ -179,10 +182,8 @@ fn numbers_of(
             Ok(mut set) => set
                 .resources
                 .pop()
-                .ok_or_else(|| format!("{e164} is not a number"))?,
-            Err(problems) => {
-                return Err(problems.iter().map(message).collect::<Vec<_>>().join("; "));
-            }
+                .ok_or_else(|| RowError::NotANumber(e164.to_owned()))?,
+            Err(problems) => return Err(RowError::Invalid(problems)),
         };
         if let (None, Resource::Number(new)) = (old, &number) {
             first_new = Some(new.clone());
@@ -193,7 +194,7 @@ fn numbers_of(
 }
 
 /// The value of a cell, by the JSON Schema of its setting.
-fn typed(text: &str, schema: Option<&Value>) -> Value {
+fn cell_value(text: &str, schema: Option<&Value>) -> Value {
     let kind = schema.and_then(|schema| {
         schema["type"]
             .as_str()
@@ -210,13 +211,21 @@ fn typed(text: &str, schema: Option<&Value>) -> Value {
     }
 }
 
-fn message(problem: &config::Problem) -> String {
-    problem
-        .hint
-        .iter()
-        .fold(problem.message.clone(), |message, hint| {
-            format!("{message} ({hint})")
-        })
+/// Why a row can't be imported.
+#[derive(Debug, Error)]
+enum RowError {
+    #[error("{0} is not a number")]
+    NotANumber(String),
+    #[error("{}", join_messages(.0))]
+    Invalid(Vec<config::Problem>),
+}
+
+fn join_messages(problems: &[config::Problem]) -> String {
+    let message = |problem: &config::Problem| match &problem.hint {
+        Some(hint) => format!("{} ({hint})", problem.message),
+        None => problem.message.clone(),
+    };
+    problems.iter().map(message).collect::<Vec<_>>().join("; ")
 }
 
 impl NumberChanges {

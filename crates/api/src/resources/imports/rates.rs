@@ -17,13 +17,13 @@ use trunk::{Change, Name, Resource, Tariff};
 use utoipa::ToSchema;
 
 use super::progress::Progress;
-use super::{LARGE, Refusal};
+use super::{ANY_SIZE, Refusal};
 use crate::access::Client;
 use crate::commit::{await_large_commit, fenced};
 use crate::http::Query;
 use crate::problem::Problem;
 use crate::resources::apply::refusal;
-use crate::uploads::{Turn, Upload};
+use crate::uploads::{FilePermit, Upload};
 
 /// The result of importing a rate deck.
 #[derive(Debug, Serialize, ToSchema)]
@@ -70,7 +70,7 @@ async fn run(
     body: Bytes,
     progress: Progress,
 ) -> Result<RateImport, Refusal> {
-    let turn = upload.turn_up_to(LARGE).await;
+    let permit = upload.permit_up_to(ANY_SIZE).await;
     let stored = node.cluster().read(|state| {
         state
             .resources()
@@ -79,7 +79,7 @@ async fn run(
             .cloned()
     });
     let (mut deck, reading) = read(
-        &turn,
+        &permit,
         stored,
         node.wall(),
         options.clone(),
@@ -108,7 +108,7 @@ async fn run(
         let deck = deck.clone();
         let given = options.clone();
         let now = node.wall();
-        let merged = turn
+        let merged = permit
             .run(move |_| import::merge(old.as_deref(), &deck, &given, now))
             .await?;
         let (mut tariff, mut summary) =
@@ -123,7 +123,7 @@ async fn run(
         let set = vec![Resource::Tariff(tariff)];
         let outcome = if options.dry_run {
             let node = node.clone();
-            turn.run(move |_| node.cluster().rehearse(set)).await?
+            permit.run(move |_| node.cluster().rehearse(set)).await?
         } else {
             progress.begin("storing");
             match await_large_commit(&node, node.cluster().put_at(seen, set))
@@ -139,7 +139,7 @@ async fn run(
         let change = applied.first().map_or(Change::Unchanged, |one| one.change);
         if change != Change::Unchanged && !options.dry_run {
             client
-                .note(&node, "imported", "tariff", &options.tariff, None)
+                .audit(&node, "imported", "tariff", &options.tariff, None)
                 .await;
         }
 
@@ -159,7 +159,7 @@ async fn run(
 
 /// Reads the deck, and reserves the memory to merge it with the stored tariff.
 async fn read(
-    turn: &Arc<Turn>,
+    permit: &Arc<FilePermit>,
     stored: Option<Arc<Tariff>>,
     now: WallTime,
     options: Arc<RateOptions>,
@@ -167,10 +167,10 @@ async fn read(
     progress: Progress,
 ) -> Result<(import::Deck, Reading), Refusal> {
     progress.begin("unpacking");
-    let read = move |turn: &Turn| {
+    let read = move |permit: &FilePermit| {
         let mut reading = Reading::default();
         let report = |done, total| progress.rows(done, total);
-        let reserve = |bytes| turn.reserve(bytes);
+        let reserve = |bytes| permit.reserve(bytes);
         let room = reserve(stored.as_deref().map_or(0, import::memory_to_copy));
         let target = Target {
             tariff: stored.as_deref(),
@@ -185,7 +185,7 @@ async fn read(
             Err(why) => Err(Refusal::Content(why, Box::new(reading))),
         }
     };
-    turn.run(read).await?
+    permit.run(read).await?
 }
 
 const TRIES: usize = 5;

@@ -99,7 +99,7 @@ pub(crate) async fn examine(
     let trunk = resources
         .trunks
         .get(name.as_str())
-        .filter(|trunk| client.sees(trunk.tenant.as_ref()))
+        .filter(|trunk| client.can_see(trunk.tenant.as_ref()))
         .cloned();
     let trunk = trunk.ok_or_else(|| Problem::not_found(format!("no trunk is called {name}")))?;
     let ours = OwnAddresses::of(&node, &resources, &trunk);

@@ -31,7 +31,7 @@ pub(super) fn of(
         node,
         resources,
         client,
-        seen: BTreeSet::new(),
+        visited: BTreeSet::new(),
         found: Vec::new(),
         restricted: BTreeMap::new(),
         is_hidden: false,
@@ -56,7 +56,7 @@ pub(super) fn of(
     let mut targets = Targets::default();
     for entry in entries {
         walk.follow(trunk, &entry);
-        walk.seen.clear();
+        walk.visited.clear();
         let is_indirect = matches!(
             entry.plain(),
             TargetSpec::Number(_) | TargetSpec::Trunk { .. } | TargetSpec::Flow(_)
@@ -88,7 +88,7 @@ struct Walk<'a> {
     node: &'a NodeHandle,
     resources: &'a Resources,
     client: &'a Client,
-    seen: BTreeSet<(Name, TargetSpec)>,
+    visited: BTreeSet<(Name, TargetSpec)>,
     found: Vec<SipTarget>,
     restricted: BTreeMap<SipTarget, Party>,
     is_hidden: bool,
@@ -96,11 +96,12 @@ struct Walk<'a> {
 
 impl Walk<'_> {
     fn follow(&mut self, owner: &Trunk, entry: &TargetSpec) {
-        if !self.client.sees(owner.tenant.as_ref()) {
+        if !self.client.can_see(owner.tenant.as_ref()) {
             self.is_hidden = true;
             return;
         }
-        if self.seen.len() >= ENTRIES_MAX || !self.seen.insert((owner.name.clone(), entry.clone()))
+        if self.visited.len() >= ENTRIES_MAX
+            || !self.visited.insert((owner.name.clone(), entry.clone()))
         {
             return;
         }
@@ -204,7 +205,7 @@ impl Walk<'_> {
     }
 
     fn add_gateway(&mut self, gateway: &Gateway) {
-        if self.client.sees(gateway.tenant.as_ref()) {
+        if self.client.can_see(gateway.tenant.as_ref()) {
             self.found
                 .extend(gateway.targets.iter().map(SipTarget::peer));
         } else {
@@ -213,5 +214,5 @@ impl Walk<'_> {
     }
 }
 
-/// One entry of a trunk is followed through so many others.
+/// The maximum number of entries that are followed from one entry of a trunk.
 const ENTRIES_MAX: usize = 256;

@@ -15,7 +15,7 @@ use trunk::{Share, Word};
 use utoipa::ToSchema;
 
 use super::throttle::{Throttle, source_of};
-use super::{commit, cookie, normal, passwords};
+use super::{commit, cookie, normalize_name, passwords};
 use crate::access::auth::digest;
 use crate::access::rights::Rights;
 use crate::access::{Client, Credential};
@@ -77,7 +77,7 @@ impl Attempts {
         given: SignIn,
         from: Option<IpAddr>,
     ) -> Result<Option<User>, Problem> {
-        let name = normal(&given.name);
+        let name = normalize_name(&given.name);
         let _place = self.join_queue(from)?;
         self.lock()
             .admit(&name, from, node.wall())
@@ -98,7 +98,7 @@ impl Attempts {
             );
             return Ok(None);
         }
-        self.lock().forgive(&name, from);
+        self.lock().record_success(&name, from);
         is_right.map(|_| user)
     }
 
@@ -119,7 +119,7 @@ impl Attempts {
     }
 }
 
-/// The caller that a session's cookie stands for. Records the use now and then.
+/// The client of a session's cookie. Records the session's use at intervals.
 pub(crate) fn client_of(
     node: &NodeHandle,
     secret: &str,
@@ -164,7 +164,7 @@ pub(crate) async fn sign_in(
         .get(header::CONTENT_TYPE)
         .is_some_and(|value| value.as_bytes().starts_with(b"application/json"))
     {
-        return Err(Problem::bad("send Content-Type: application/json"));
+        return Err(Problem::bad_request("send Content-Type: application/json"));
     }
     let given = read_json(&body)?;
     let user = attempts.verify(&node, given, Some(peer.ip())).await?;
@@ -202,10 +202,11 @@ pub(crate) async fn sign_out(
 ) -> Result<Response, Problem> {
     cookie::check_site(&headers)?;
     let digest = cookie::read(&headers).map(|secret| digest(secret.as_bytes()));
-    if let Some(digest) = digest.filter(|digest| {
-        node.cluster()
-            .read(|state| state.users().session(digest).is_some())
-    }) {
+    if let Some(digest) = digest
+        && node
+            .cluster()
+            .read(|state| state.users().session(&digest).is_some())
+    {
         commit(&node, UserOrder::SignOut(digest)).await?;
     }
     let removed = [false, true].map(|is_secure| (header::SET_COOKIE, cookie::set("", is_secure)));
@@ -221,7 +222,7 @@ pub(crate) async fn change_password(
     body: Bytes,
 ) -> Result<Json<Identity>, Problem> {
     let Credential::Session(session) = client.credential else {
-        return Err(Problem::bad(
+        return Err(Problem::bad_request(
             "a token has no password; PATCH /v1/users/{name} sets that of a user",
         ));
     };
@@ -241,7 +242,7 @@ pub(crate) async fn change_password(
     )
     .await?;
     client
-        .note(
+        .audit(
             &node,
             "set the password",
             "user",

@@ -2,7 +2,7 @@
 
 use axum::http::{HeaderMap, HeaderValue, Method, header};
 
-use crate::access::auth::{digest, is_same};
+use crate::access::auth::{constant_time_eq, digest};
 use crate::problem::Problem;
 
 const NAME: &str = "banyan_session";
@@ -64,7 +64,7 @@ pub(crate) fn check_csrf(
         .get(CSRF_HEADER)
         .map(HeaderValue::as_bytes)
         .unwrap_or_default();
-    if method.is_safe() || is_same(given, csrf_token(secret).as_bytes()) {
+    if method.is_safe() || constant_time_eq(given, csrf_token(secret).as_bytes()) {
         return Ok(());
     }
     Err(Problem::forbidden(

@@ -44,10 +44,9 @@ impl Throttle {
                 .get(key)
                 .filter(|count| count.failures >= *limit)
         });
-        if let Some(end) = full
-            .map(|count| count.ends_at)
-            .filter(|end| *end > now)
-            .max()
+        let locked_until = full.map(|count| count.ends_at).max();
+        if let Some(end) = locked_until
+            && end > now
         {
             return Err(end.0.abs_diff(now.0).div_ceil(1_000));
         }
@@ -76,7 +75,7 @@ impl Throttle {
     }
 
     /// Takes back the count of an attempt that did not fail.
-    pub(super) fn forgive(&mut self, name: &str, from: Option<IpAddr>) {
+    pub(super) fn record_success(&mut self, name: &str, from: Option<IpAddr>) {
         for (key, _) in limits(name, from) {
             if let Some(count) = self.counts.remove(&key).filter(|count| count.failures > 1) {
                 self.counts.insert(
@@ -171,7 +170,7 @@ mod tests {
         let mut throttle = Throttle::default();
         for _ in 0..99 {
             throttle.admit("anna", ip(1), WallTime(0)).unwrap();
-            throttle.forgive("anna", ip(1));
+            throttle.record_success("anna", ip(1));
         }
         assert!(throttle.counts.is_empty());
     }

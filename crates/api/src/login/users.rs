@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use trunk::{Name, Word};
 use utoipa::ToSchema;
 
-use super::{commit, normal, passwords};
+use super::{commit, normalize_name, passwords};
 use crate::access::Client;
 use crate::access::rights::{self, Rights, RightsChange};
-use crate::access::tokens::role;
+use crate::access::tokens::parse_role;
 use crate::http::{JsonBody, Query};
 use crate::problem::Problem;
 
@@ -85,23 +85,23 @@ pub(crate) struct UserList {
 /// GET /v1/users.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
-    Query(wanted): Query<UserQuery>,
+    Query(query): Query<UserQuery>,
 ) -> Json<UserList> {
     let users = node.cluster().read(|state| state.users().clone());
-    let search = normal(wanted.search.as_deref().unwrap_or_default());
-    let has = |user: &User| {
+    let search = normalize_name(query.search.as_deref().unwrap_or_default());
+    let matches_search = |user: &User| {
         user.name.contains(&search)
             || user
                 .tenant
                 .as_ref()
-                .is_some_and(|tenant| normal(tenant).contains(&search))
+                .is_some_and(|tenant| normalize_name(tenant).contains(&search))
     };
     let mut found = users
         .iter()
-        .filter(|user| Some(&user.name) > wanted.after.as_ref() && has(user));
+        .filter(|user| Some(&user.name) > query.after.as_ref() && matches_search(user));
     let items: Vec<UserRow> = found
         .by_ref()
-        .take(wanted.limit.unwrap_or(usize::MAX))
+        .take(query.limit.unwrap_or(usize::MAX))
         .map(|user| row(&node, user, None))
         .collect();
     let next = found.next().and(items.last()).map(|user| user.name.clone());
@@ -120,9 +120,9 @@ pub(crate) async fn get(
 pub(crate) async fn create(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
-    JsonBody(wanted): JsonBody<NewUser>,
+    JsonBody(body): JsonBody<NewUser>,
 ) -> Result<Json<UserRow>, Problem> {
-    let name = normal(&wanted.name);
+    let name = normalize_name(&body.name);
     let is_plain = name
         .chars()
         .all(|c| c.is_alphanumeric() || "@.+-_'".contains(c));
@@ -134,26 +134,26 @@ pub(crate) async fn create(
             ),
         ));
     }
-    let tenant = wanted
+    let tenant = body
         .tenant
         .as_deref()
         .map(|name| Name::new(name.trim()))
         .transpose();
     let tenant = tenant.map_err(|why| Problem::field("tenant", format!("tenant: {why}")))?;
-    let role = role(&wanted.role)?;
-    let generated = wanted.password.is_none().then(|| passwords::draw(&node));
+    let role = parse_role(&body.role)?;
+    let generated = body.password.is_none().then(|| passwords::generate(&node));
     let rights = RightsChange::check(
         &node,
         &client,
         None,
-        wanted.play_recordings,
-        wanted.delete_recordings,
+        body.play_recordings,
+        body.delete_recordings,
     )
     .await?;
     let password = passwords::hash(
         &node,
         &name,
-        wanted.password.or(generated.clone()).unwrap_or_default(),
+        body.password.or(generated.clone()).unwrap_or_default(),
     )
     .await?;
     let user = User {
@@ -165,7 +165,7 @@ pub(crate) async fn create(
     };
     commit(&node, UserOrder::Create(user.clone())).await?;
     client
-        .note(&node, "created", "user", &user.name, user.tenant.as_ref())
+        .audit(&node, "created", "user", &user.name, user.tenant.as_ref())
         .await;
     rights
         .commit(
@@ -183,7 +183,7 @@ pub(crate) async fn change(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Path(name): Path<String>,
-    JsonBody(wanted): JsonBody<UserChange>,
+    JsonBody(body): JsonBody<UserChange>,
 ) -> Result<Json<UserRow>, Problem> {
     let user = find(&node, &name)?;
     let principal = Principal::from(&user);
@@ -192,19 +192,19 @@ pub(crate) async fn change(
         &node,
         &client,
         Some(&principal),
-        wanted.play_recordings,
-        wanted.delete_recordings,
+        body.play_recordings,
+        body.delete_recordings,
     )
     .await?;
-    let role = wanted.role.as_deref().map(role).transpose()?;
+    let role = body.role.as_deref().map(parse_role).transpose()?;
     let generated =
-        (wanted.reset_password && wanted.password.is_none()).then(|| passwords::draw(&node));
-    if let Some(password) = wanted.password.or(generated.clone()) {
+        (body.reset_password && body.password.is_none()).then(|| passwords::generate(&node));
+    if let Some(password) = body.password.or(generated.clone()) {
         rights::check_password_change(&node, &client, &principal)?;
         let password = passwords::hash(&node, &name, password).await?;
         commit(&node, UserOrder::SetPassword(name.clone(), password, None)).await?;
         client
-            .note(&node, "set the password", "user", &name, tenant.as_ref())
+            .audit(&node, "set the password", "user", &name, tenant.as_ref())
             .await;
     }
     rights
@@ -213,7 +213,7 @@ pub(crate) async fn change(
     if let Some(role) = role {
         commit(&node, UserOrder::SetRole(name.clone(), role)).await?;
         client
-            .note(
+            .audit(
                 &node,
                 &format!("set the role {}", role.word()),
                 "user",
@@ -234,7 +234,7 @@ pub(crate) async fn delete(
     let user = find(&node, &name)?;
     commit(&node, UserOrder::Delete(user.name.clone())).await?;
     client
-        .note(&node, "deleted", "user", &user.name, user.tenant.as_ref())
+        .audit(&node, "deleted", "user", &user.name, user.tenant.as_ref())
         .await;
     Ok(Json(row(&node, &user, None)))
 }
@@ -242,7 +242,7 @@ pub(crate) async fn delete(
 fn find(node: &NodeHandle, name: &str) -> Result<User, Problem> {
     let found = node
         .cluster()
-        .read(|state| state.users().get(&normal(name)).cloned());
+        .read(|state| state.users().get(&normalize_name(name)).cloned());
     found.ok_or_else(|| Problem::not_found(Refused::UnknownUser(trunk::clipped(name)).to_string()))
 }
 

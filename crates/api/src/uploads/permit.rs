@@ -1,4 +1,4 @@
-//! The right to read a file and store its contents, with the memory that this may take.
+//! The permit to parse a file and store its contents, with the memory that this may take.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,27 +9,27 @@ use super::{SMALL_FILE_BYTES, Upload, acquire};
 use crate::http::blocking;
 use crate::problem::Problem;
 
-/// One file's turn. It ends when the last reference is dropped.
-pub(crate) struct Turn {
+/// The permit to process one file. It is released when the last reference is dropped.
+pub(crate) struct FilePermit {
     reserved: AtomicUsize,
     bytes_max: usize,
     /// Whether the node's free memory has lowered `bytes_max`.
-    is_short: bool,
+    is_memory_short: bool,
     is_small: bool,
     upload: Upload,
     _permits: Vec<OwnedSemaphorePermit>,
 }
 
 impl Upload {
-    /// Waits for the turn of a file that takes this much memory.
-    pub(crate) async fn turn(&self, bytes: usize) -> Result<Arc<Turn>, Problem> {
-        let turn = self.turn_up_to(bytes).await;
-        turn.reserve(bytes).map_err(Problem::too_large)?;
-        Ok(turn)
+    /// Waits for a permit for a file that takes this much memory.
+    pub(crate) async fn permit(&self, bytes: usize) -> Result<Arc<FilePermit>, Problem> {
+        let permit = self.permit_up_to(bytes).await;
+        permit.reserve(bytes).map_err(Problem::too_large)?;
+        Ok(permit)
     }
 
-    /// Waits for the turn of a file that may take up to this much memory. Its reader reserves what it needs.
-    pub(crate) async fn turn_up_to(&self, bytes: usize) -> Arc<Turn> {
+    /// Waits for a permit for a file that may take up to this much memory. Its reader reserves what it needs.
+    pub(crate) async fn permit_up_to(&self, bytes: usize) -> Arc<FilePermit> {
         let is_small = bytes <= SMALL_FILE_BYTES;
         let mut permits = Vec::new();
         // A tenant's own share comes first, so that it has one large file in the queue of all tenants.
@@ -41,16 +41,16 @@ impl Upload {
             };
             permits.push(acquire(semaphore, count).await);
         }
-        // Both large turns together leave memory for calls.
+        // Both large permits together leave memory for calls.
         let (limit, available) = match (is_small, self.is_tenants()) {
             (true, _) => (SMALL_FILE_BYTES, usize::MAX),
             (false, true) => (TENANT_BYTES_MAX, self.free_memory() / 4),
             (false, false) => (PROVIDER_BYTES_MAX, self.free_memory() / 3 * 2),
         };
-        Arc::new(Turn {
+        Arc::new(FilePermit {
             reserved: AtomicUsize::new(0),
             bytes_max: limit.min(available),
-            is_short: available < limit,
+            is_memory_short: available < limit,
             is_small,
             upload: self.clone(),
             _permits: permits,
@@ -58,8 +58,8 @@ impl Upload {
     }
 }
 
-impl Turn {
-    /// Takes bytes from the turn's memory. After one refusal, all further ones are refused.
+impl FilePermit {
+    /// Takes bytes from the permit's memory. After one refusal, all further ones are refused.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<(), String> {
         let before = self
             .reserved
@@ -68,7 +68,7 @@ impl Turn {
             return Ok(());
         }
         let mib = self.bytes_max >> 20;
-        let cause = match (self.is_short, self.upload.is_tenants()) {
+        let cause = match (self.is_memory_short, self.upload.is_tenants()) {
             (true, _) => {
                 "all that this node can spare now: send it later, in parts, or to a node with more memory"
             }
@@ -78,7 +78,7 @@ impl Turn {
         if before <= self.bytes_max {
             tracing::warn!(
                 mib,
-                is_node_short = self.is_short,
+                is_node_short = self.is_memory_short,
                 "a file is refused: it needs more memory than its budget"
             );
         }
@@ -87,25 +87,25 @@ impl Turn {
         ))
     }
 
-    /// Takes more bytes than the size of the body suggested. A small turn is exchanged for one that has them.
-    pub(crate) async fn extend(self: Arc<Self>, bytes: usize) -> Result<Arc<Turn>, Problem> {
+    /// Takes more bytes than the size of the body suggested. A small permit is exchanged for one that has them.
+    pub(crate) async fn extend(self: Arc<Self>, bytes: usize) -> Result<Arc<FilePermit>, Problem> {
         if self.is_small && bytes > 0 {
             let upload = self.upload.clone();
             let reserved = self.reserved.load(Ordering::Relaxed);
             drop(self);
-            return upload.turn(reserved + bytes).await;
+            return upload.permit(reserved + bytes).await;
         }
         self.reserve(bytes).map_err(Problem::too_large)?;
         Ok(self)
     }
 
-    /// Does work off the HTTP thread. That work goes on if the client leaves, and keeps the turn until it ends.
+    /// Does work off the HTTP thread. That work goes on if the client leaves, and keeps the permit until it ends.
     pub(crate) async fn run<T: Send + 'static>(
         self: &Arc<Self>,
-        work: impl FnOnce(&Turn) -> T + Send + 'static,
+        work: impl FnOnce(&FilePermit) -> T + Send + 'static,
     ) -> Result<T, Problem> {
-        let turn = self.clone();
-        blocking::off_thread(move || work(&turn)).await
+        let permit = self.clone();
+        blocking::off_thread(move || work(&permit)).await
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Answer, Bench};
+use super::{Response, TestApi};
 
 const PASSWORD: &str = "grüne Äpfel im Mai";
 
@@ -12,24 +12,23 @@ struct Session {
     csrf: String,
 }
 
-impl Bench {
-    async fn with_user(role: &str) -> Bench {
-        let bench = Bench::start(Some("secret"), 1_000).await;
+impl TestApi {
+    async fn with_user(role: &str) -> TestApi {
+        let api = TestApi::start(Some("secret"), 1_000).await;
         assert_eq!(
-            bench
-                .ask(
-                    "POST",
-                    "/v1/apply",
-                    "application/toml",
-                    "[[tenant]]\nname = 'shop'"
-                )
-                .await
-                .status,
+            api.request(
+                "POST",
+                "/v1/apply",
+                "application/toml",
+                "[[tenant]]\nname = 'shop'"
+            )
+            .await
+            .status,
             200
         );
         let user = json!({"name": "Anna@Example.net", "role": role, "tenant": "shop", "password": PASSWORD});
-        let made = bench
-            .ask("POST", "/v1/users", "application/json", &user.to_string())
+        let made = api
+            .request("POST", "/v1/users", "application/json", &user.to_string())
             .await;
         assert_eq!(
             (made.status, made.body.contains("pass")),
@@ -37,11 +36,11 @@ impl Bench {
             "{}",
             made.body
         );
-        bench
+        api
     }
 
     /// A request without a token.
-    async fn browser(&self, request: &str, headers: &str, body: Value) -> Answer {
+    async fn browser(&self, request: &str, headers: &str, body: Value) -> Response {
         let body = if body.is_null() {
             String::new()
         } else {
@@ -58,7 +57,7 @@ impl Bench {
         .await
     }
 
-    async fn sign_in(&self, password: &str, headers: &str) -> Answer {
+    async fn sign_in(&self, password: &str, headers: &str) -> Response {
         self.browser(
             "POST /v1/session",
             headers,
@@ -68,14 +67,14 @@ impl Bench {
     }
 
     async fn session(&self) -> Session {
-        let answer = self.sign_in(PASSWORD, "").await;
-        let pair = cookie(&answer)
+        let response = self.sign_in(PASSWORD, "").await;
+        let pair = cookie(&response)
             .split(';')
             .next()
             .expect("a name and a value");
         let csrf = format!(
             "X-CSRF-Token: {}\r\n",
-            answer.json()["csrf_token"].as_str().expect("a token")
+            response.json()["csrf_token"].as_str().expect("a token")
         );
         Session {
             cookie: format!("Cookie: other=1; {pair}\r\n"),
@@ -90,8 +89,8 @@ impl Bench {
     }
 }
 
-fn cookie(answer: &Answer) -> &str {
-    answer
+fn cookie(response: &Response) -> &str {
+    response
         .head
         .lines()
         .find_map(|line| line.strip_prefix("set-cookie: "))
@@ -101,14 +100,14 @@ fn cookie(answer: &Answer) -> &str {
 /// The attributes are those of OWASP's Session Management Cheat Sheet.
 #[tokio::test]
 async fn a_cookie_is_hidden_from_scripts_and_other_sites_and_secure_under_https() {
-    let bench = Bench::with_user("read").await;
-    let plain = bench.sign_in(PASSWORD, "").await;
+    let api = TestApi::with_user("read").await;
+    let plain = api.sign_in(PASSWORD, "").await;
     assert!(
         cookie(&plain).ends_with("; path=/; httponly; samesite=strict"),
         "{}",
         plain.head
     );
-    let secure = bench
+    let secure = api
         .sign_in(PASSWORD, "Origin: https://sip.example.net\r\n")
         .await;
     assert!(
@@ -116,8 +115,7 @@ async fn a_cookie_is_hidden_from_scripts_and_other_sites_and_secure_under_https(
             && cookie(&secure).ends_with("; secure")
     );
     assert_eq!(
-        bench
-            .sign_in(PASSWORD, "Sec-Fetch-Site: cross-site\r\n")
+        api.sign_in(PASSWORD, "Sec-Fetch-Site: cross-site\r\n")
             .await
             .status,
         403
@@ -126,18 +124,17 @@ async fn a_cookie_is_hidden_from_scripts_and_other_sites_and_secure_under_https(
 
 #[tokio::test]
 async fn a_change_needs_the_csrf_token_and_the_role() {
-    let bench = Bench::with_user("admin").await;
-    let session = bench.session().await;
-    let other = bench.session().await;
+    let api = TestApi::with_user("admin").await;
+    let session = api.session().await;
+    let other = api.session().await;
     let block = async |more: &str| {
-        bench
-            .browser(
-                "PUT /v1/blocklists/callers/+31612345678",
-                &format!("{}{more}", session.cookie),
-                Value::Null,
-            )
-            .await
-            .status
+        api.browser(
+            "PUT /v1/blocklists/callers/+31612345678",
+            &format!("{}{more}", session.cookie),
+            Value::Null,
+        )
+        .await
+        .status
     };
     assert_eq!(block("").await, 403);
     assert_eq!(block(&other.csrf).await, 403);
@@ -147,23 +144,22 @@ async fn a_change_needs_the_csrf_token_and_the_role() {
     );
     assert_eq!(block(&session.csrf).await, 200);
     assert_eq!(
-        bench.get("/v1/audit?limit=1").await.json()["items"][0]["who"],
+        api.get("/v1/audit?limit=1").await.json()["items"][0]["who"],
         "anna@example.net"
     );
     assert_eq!(
-        bench.status_with(&session, "GET /v1/users").await,
+        api.status_with(&session, "GET /v1/users").await,
         403,
         "a tenant's user"
     );
 
-    bench
-        .ask(
-            "PATCH",
-            "/v1/users/anna@example.net",
-            "application/json",
-            r#"{"role": "read"}"#,
-        )
-        .await;
+    api.request(
+        "PATCH",
+        "/v1/users/anna@example.net",
+        "application/json",
+        r#"{"role": "read"}"#,
+    )
+    .await;
     assert_eq!(
         block(&session.csrf).await,
         403,
@@ -173,21 +169,21 @@ async fn a_change_needs_the_csrf_token_and_the_role() {
 
 #[tokio::test]
 async fn a_session_ends_by_sign_out_by_a_new_password_and_with_its_tenant() {
-    let bench = Bench::with_user("read").await;
+    let api = TestApi::with_user("read").await;
     let sessions = [
-        bench.session().await,
-        bench.session().await,
-        bench.session().await,
+        api.session().await,
+        api.session().await,
+        api.session().await,
     ];
     let live = async || {
         let mut all = Vec::new();
         for session in &sessions {
-            all.push(bench.status_with(session, "GET /v1/trunks").await);
+            all.push(api.status_with(session, "GET /v1/trunks").await);
         }
         all
     };
     assert_eq!(
-        bench.status_with(&sessions[0], "DELETE /v1/session").await,
+        api.status_with(&sessions[0], "DELETE /v1/session").await,
         200
     );
     assert_eq!(live().await, [401, 200, 200]);
@@ -200,31 +196,29 @@ async fn a_session_ends_by_sign_out_by_a_new_password_and_with_its_tenant() {
     ] {
         let body = json!({"current": current, "password": password});
         assert_eq!(
-            bench
-                .browser("PUT /v1/session/password", &headers, body)
+            api.browser("PUT /v1/session/password", &headers, body)
                 .await
                 .status,
             status
         );
     }
     assert_eq!(live().await, [401, 200, 401]);
-    assert_eq!(bench.sign_in(PASSWORD, "").await.status, 401);
+    assert_eq!(api.sign_in(PASSWORD, "").await.status, 401);
 
     assert_eq!(
-        bench
-            .ask("DELETE", "/v1/tenants/shop", "text/plain", "")
+        api.request("DELETE", "/v1/tenants/shop", "text/plain", "")
             .await
             .status,
         200
     );
     assert_eq!(live().await, [401, 401, 401]);
-    assert_eq!(bench.get("/v1/users").await.json()["items"], json!([]));
+    assert_eq!(api.get("/v1/users").await.json()["items"], json!([]));
 }
 
 #[tokio::test]
 async fn wrong_passwords_and_unknown_names_get_the_same_response_and_are_limited() {
-    let bench = Bench::with_user("read").await;
-    let unknown = bench
+    let api = TestApi::with_user("read").await;
+    let unknown = api
         .browser(
             "POST /v1/session",
             "",
@@ -232,42 +226,38 @@ async fn wrong_passwords_and_unknown_names_get_the_same_response_and_are_limited
         )
         .await;
     for _ in 0..5 {
-        let wrong = bench.sign_in("x", "").await;
+        let wrong = api.sign_in("x", "").await;
         assert_eq!((wrong.status, &wrong.body), (401, &unknown.body));
     }
-    assert_eq!(bench.sign_in(PASSWORD, "").await.status, 429);
+    assert_eq!(api.sign_in(PASSWORD, "").await.status, 429);
 }
 
 #[tokio::test]
 async fn behind_a_trusted_proxy_one_clients_failures_stop_no_other_and_the_audit_log_has_its_address()
  {
-    let bench = Bench::with_user("admin").await;
+    let api = TestApi::with_user("admin").await;
     let guesser = "X-Forwarded-For: 192.0.2.1, 203.0.113.9\r\n";
     let anna = "Forwarded: for=192.0.2.1\r\n";
     for number in 0..50 {
         let guess = json!({"name": format!("user{number}"), "password": "x"});
         assert_eq!(
-            bench
-                .browser("POST /v1/session", guesser, guess)
-                .await
-                .status,
+            api.browser("POST /v1/session", guesser, guess).await.status,
             401
         );
     }
-    assert_eq!(bench.sign_in(PASSWORD, guesser).await.status, 429);
-    assert_eq!(bench.sign_in(PASSWORD, anna).await.status, 200);
+    assert_eq!(api.sign_in(PASSWORD, guesser).await.status, 429);
+    assert_eq!(api.sign_in(PASSWORD, anna).await.status, 200);
 
-    let session = bench.session().await;
+    let session = api.session().await;
     let headers = format!("{}{}{anna}", session.cookie, session.csrf);
-    bench
-        .browser(
-            "PUT /v1/blocklists/callers/+31612345678",
-            &headers,
-            Value::Null,
-        )
-        .await;
+    api.browser(
+        "PUT /v1/blocklists/callers/+31612345678",
+        &headers,
+        Value::Null,
+    )
+    .await;
     assert_eq!(
-        bench.get("/v1/audit?limit=1").await.json()["items"][0]["from"],
+        api.get("/v1/audit?limit=1").await.json()["items"][0]["from"],
         "192.0.2.1"
     );
 }

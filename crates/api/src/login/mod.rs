@@ -1,4 +1,4 @@
-//! Sign-in for people: users with passwords, and their sessions.
+//! Sign-in to the console: users with passwords, and their sessions.
 
 pub(crate) mod cookie;
 mod passwords;
@@ -33,7 +33,7 @@ async fn commit(node: &NodeHandle, order: UserOrder) -> Result<(), Problem> {
 }
 
 /// A name as it is stored.
-fn normal(name: &str) -> String {
+fn normalize_name(name: &str) -> String {
     name.trim().to_lowercase()
 }
 

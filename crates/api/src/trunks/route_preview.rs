@@ -10,7 +10,6 @@ use trunk::{
     COMPARED_MS, Carried, Charged, DialPlan, Name, Party, Plan, Price, Rated, Rating, RouteOrder,
     Routing, Scope, SipTarget, Target, Trunk,
 };
-
 use trunk::{Listing, LookedUp, Lookups, RoutingNumber};
 use utoipa::ToSchema;
 
@@ -20,7 +19,7 @@ use crate::trunks::schedules::{self, ScheduleState};
 
 /// The call that is asked about.
 #[derive(Debug, Default, Deserialize, ToSchema)]
-pub(crate) struct WayQuery {
+pub(crate) struct RouteQuery {
     /// The caller ID in E.164, for prices that depend on it; by default the trunk's own
     from: Option<String>,
     /// The time whose schedules and rates apply; by default now
@@ -127,10 +126,10 @@ pub(crate) struct WayTarget {
 }
 
 /// GET /v1/way/{trunk}/{number}.
-pub(crate) async fn way(
+pub(crate) async fn get(
     State(node): State<NodeHandle>,
     Path((name, number)): Path<(String, String)>,
-    Query(query): Query<WayQuery>,
+    Query(query): Query<RouteQuery>,
 ) -> Result<Json<Way>, Problem> {
     let unknown = || Problem::not_found(format!("no trunk is called {name}"));
     let caller = Party::Trunk {
@@ -173,10 +172,12 @@ pub(crate) async fn way(
         ..context.routing(0, now)
     };
     let schedules = schedules::of(&context.resources, trunk, &number, now);
-    let plan = plan.and_then(|plan| match unpriced(trunk, &plan, &context, routing) {
-        Some(answer) => Err(answer),
-        None => Ok(plan),
-    });
+    let plan = plan.and_then(
+        |plan| match unpriced_rejection(trunk, &plan, &context, routing) {
+            Some(answer) => Err(answer),
+            None => Ok(plan),
+        },
+    );
     Ok(Json(match plan {
         Ok(plan) => Way {
             price: price(trunk, &plan, &context, routing),
@@ -203,7 +204,12 @@ pub(crate) async fn way(
 }
 
 /// The rejection of a call that has no rate, if its tenant has a credit limit or a spending cap.
-fn unpriced(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) -> Option<Answer> {
+fn unpriced_rejection(
+    trunk: &Trunk,
+    plan: &Plan,
+    context: &Context,
+    routing: Routing<'_>,
+) -> Option<Answer> {
     let resources = &context.resources;
     let tenant = resources.tenants.get(trunk.tenant.as_ref()?)?;
     tenant
@@ -274,7 +280,7 @@ fn targets(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) 
             price: carried
                 .and_then(|carrier| carrier.price)
                 .map(|price| price.to_string()),
-            why: why(plan, target, carried, &context.resources)
+            why: selection_reason(plan, target, carried, &context.resources)
                 + &demotion
                     .map(|demotion| format!("; {demotion}"))
                     .unwrap_or_default(),
@@ -286,7 +292,7 @@ fn targets(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) 
 }
 
 /// The reason why this target was selected.
-fn why(
+fn selection_reason(
     plan: &Plan,
     target: &Target,
     carried: Option<&Carried<'_>>,

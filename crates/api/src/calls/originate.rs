@@ -7,12 +7,11 @@ use call::{CallId, Placing};
 use cluster::Placement;
 use node::NodeHandle;
 use serde::Deserialize;
-
 use trunk::{Chosen, Party, Routing, TargetSpec};
 use utoipa::ToSchema;
 
 use super::control::{
-    Ordered, POLL_INTERVAL, POLLS_MAX, POLLS_PER_RESEND, UNDECIDED, check_version, target,
+    Ordered, POLL_INTERVAL, POLLS_MAX, POLLS_PER_RESEND, UNDECIDED, check_version, parse_target,
 };
 use super::idempotency::{self, Idempotency};
 use crate::access::Client;
@@ -34,12 +33,12 @@ pub(crate) struct Place {
     caller_id: Option<String>,
 }
 
-pub(crate) async fn place(
+pub(crate) async fn originate(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
-    Extension(turns): Extension<cdrs::Turns>,
+    Extension(read_permits): Extension<cdrs::ReadPermits>,
     Extension(idempotency): Extension<Idempotency>,
-    JsonBody(wanted): JsonBody<Place>,
+    JsonBody(body): JsonBody<Place>,
 ) -> Result<Json<Ordered>, Problem> {
     let resources = node.cluster().read(|state| state.resources().clone());
     let key = idempotency.key.as_deref().map(String::from_utf8_lossy);
@@ -53,13 +52,10 @@ pub(crate) async fn place(
         .into_owned();
     let trunk = resources
         .trunks
-        .get(wanted.trunk.as_str())
-        .filter(|trunk| client.sees(trunk.tenant.as_ref()));
+        .get(body.trunk.as_str())
+        .filter(|trunk| client.can_see(trunk.tenant.as_ref()));
     let trunk = trunk.ok_or_else(|| {
-        Problem::not_found(format!(
-            "there is no trunk {}",
-            trunk::clipped(&wanted.trunk)
-        ))
+        Problem::not_found(format!("there is no trunk {}", trunk::clipped(&body.trunk)))
     })?;
     check_version(&node)?;
     let party = Party::Trunk {
@@ -68,8 +64,8 @@ pub(crate) async fn place(
     };
     let is_restricted = client.tenant.is_some();
     let targets = [
-        target(&node, &client, trunk, "from", &wanted.from)?,
-        target(&node, &client, trunk, "to", &wanted.to)?,
+        parse_target(&node, &client, trunk, "from", &body.from)?,
+        parse_target(&node, &client, trunk, "to", &body.to)?,
     ];
     for (spec, is_first) in targets.iter().zip([true, false]) {
         // Registrations decide when the call is made.
@@ -97,7 +93,7 @@ pub(crate) async fn place(
             }
         }
     }
-    let caller_id = wanted
+    let caller_id = body
         .caller_id
         .unwrap_or_else(|| resources.default_caller_id(trunk).into_owned());
     // The keys of a trunk's former tenant are not its successor's.
@@ -113,16 +109,16 @@ pub(crate) async fn place(
         key,
         fingerprint: idempotency.fingerprint(&node),
     };
-    let id = match decide(&node, &placing).await? {
+    let id = match await_admission(&node, &placing).await? {
         Placement::Admitted(id) => id,
         Placement::Failed(id) => {
-            check_attempted(&node, turns, &client, id).await?;
+            check_attempted(&node, read_permits, &client, id).await?;
             id
         }
         Placement::OtherRequest => return Err(idempotency::reused()),
     };
     client
-        .note(
+        .audit(
             &node,
             "placed",
             "call",
@@ -138,10 +134,10 @@ pub(crate) async fn place(
 }
 
 /// Repeats the INVITE until its admission is decided.
-async fn decide(node: &NodeHandle, placing: &Placing) -> Result<Placement, Problem> {
+async fn await_admission(node: &NodeHandle, placing: &Placing) -> Result<Placement, Problem> {
     let mut key = None;
-    for turn in 0..POLLS_MAX {
-        if turn % POLLS_PER_RESEND == 0 {
+    for poll in 0..POLLS_MAX {
+        if poll % POLLS_PER_RESEND == 0 {
             key = node.place(placing).or(key);
         }
         if let Some(placement) =
@@ -165,13 +161,13 @@ async fn decide(node: &NodeHandle, placing: &Placing) -> Result<Placement, Probl
 /// rung was placed, also for a request that is repeated later.
 async fn check_attempted(
     node: &NodeHandle,
-    turns: cdrs::Turns,
+    read_permits: cdrs::ReadPermits,
     client: &Client,
     id: CallId,
 ) -> Result<(), Problem> {
     let found = cdrs::by_id(
         State(node.clone()),
-        Extension(turns),
+        Extension(read_permits),
         Extension(client.clone()),
         Path(id.to_string()),
     )

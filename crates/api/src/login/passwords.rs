@@ -1,5 +1,7 @@
 //! Hashes and verifies passwords with Argon2id (RFC 9106), at the library's defaults: 19 MiB, two passes, one lane.
 
+use std::collections::BTreeSet;
+
 use argon2::password_hash::SaltString;
 use argon2::{Argon2, PasswordHasher, PasswordVerifier};
 use cluster::PasswordHash;
@@ -19,7 +21,7 @@ pub(super) async fn hash(
     name: &str,
     password: String,
 ) -> Result<PasswordHash, Problem> {
-    if let Some(why) = weakness(name, &password) {
+    if let Some(why) = weakness_of(name, &password) {
         return Err(Problem::field("password", format!("password: {why}")));
     }
     let salt = node.draw::<16>();
@@ -47,7 +49,7 @@ pub(super) async fn verify(
 }
 
 /// A password of 96 random bits.
-pub(super) fn draw(node: &NodeHandle) -> String {
+pub(super) fn generate(node: &NodeHandle) -> String {
     node.draw::<12>()
         .chunks(3)
         .map(super::hex)
@@ -65,17 +67,12 @@ fn hashed(password: &str, salt: &[u8]) -> Option<PasswordHash> {
     ))
 }
 
-fn weakness(name: &str, password: &str) -> Option<&'static str> {
+fn weakness_of(name: &str, password: &str) -> Option<&'static str> {
     if !CHARACTERS.contains(&password.chars().count()) {
-        Some("it needs 12 to 256 characters")
-    } else if password
-        .to_lowercase()
-        .replace(name, "")
-        .chars()
-        .collect::<std::collections::BTreeSet<_>>()
-        .len()
-        < 5
-    {
+        return Some("it needs 12 to 256 characters");
+    }
+    let distinct: BTreeSet<char> = password.to_lowercase().replace(name, "").chars().collect();
+    if distinct.len() < 5 {
         Some("it needs at least five different characters besides the user's name")
     } else {
         None
@@ -88,12 +85,12 @@ async fn one_at_a_time<T: Send + 'static>(
 ) -> Result<T, Problem> {
     static WAITING: Semaphore = Semaphore::const_new(WAITING_MAX);
     static RUNNING: Semaphore = Semaphore::const_new(1);
-    let place = WAITING
+    let waiting = WAITING
         .try_acquire()
         .map_err(|_| Problem::unavailable("too many concurrent sign-ins: try again"))?;
-    let turn = RUNNING.acquire().await;
+    let running = RUNNING.acquire().await;
     // The permits outlast a client that disconnects.
-    blocking::off_thread(move || (work(), place, turn).0).await
+    blocking::off_thread(move || (work(), waiting, running).0).await
 }
 
 #[cfg(test)]
@@ -122,7 +119,7 @@ mod tests {
 
     #[test]
     fn short_and_repetitive_passwords_are_refused() {
-        let is_weak = |password| weakness("annemarie", password).is_some();
+        let is_weak = |password| weakness_of("annemarie", password).is_some();
         assert_eq!(
             [
                 "short",
