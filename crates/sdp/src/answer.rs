@@ -52,30 +52,30 @@ pub fn fitted(offer: &Session<'_>, answer: &Session<'_>) -> Result<Option<Vec<u8
     if offered.len() == answered.len() && offered.iter().zip(answered).enumerate().all(fits) {
         return Ok(None);
     }
-    if answer.odd {
-        let tidy = normalized(answer.body());
-        let again = match Session::parse(&tidy) {
-            Ok(session) if !session.odd => Some(fitted(offer, &session)?),
+    if answer.is_irregular {
+        let normal = normalized(answer.body());
+        let again = match Session::parse(&normal) {
+            Ok(session) if !session.is_irregular => Some(fitted(offer, &session)?),
             _ => None,
         };
         if let Some(arranged) = again {
-            return Ok(Some(arranged.unwrap_or(tidy)));
+            return Ok(Some(arranged.unwrap_or(normal)));
         }
     }
-    let places = places(offered, answered);
-    let takes = |place: &Option<usize>| {
-        place
+    let matches = match_streams(offered, answered);
+    let takes = |matched: &Option<usize>| {
+        matched
             .and_then(|at| answered.get(at))
             .is_some_and(Media::is_active)
     };
-    if answered.iter().any(Media::is_active) && !places.iter().any(takes) {
+    if answered.iter().any(Media::is_active) && !matches.iter().any(takes) {
         let pairs = offered.iter().zip(answered).enumerate();
         let first = pairs
             .filter_map(|(index, (offered, answered))| check(index, offered, answered).err())
             .next();
         return Err(first.unwrap_or(AnswerError::Kind { index: 0 }));
     }
-    Ok(Some(arranged(offer, answer, &places)))
+    Ok(Some(arranged(offer, answer, &matches)))
 }
 
 /// Adds the dialog's earlier streams that a new offer omits, as refused (RFC 3264 §8 forbids removing an `m=` line).
@@ -85,7 +85,7 @@ pub fn continued(offer: &Session<'_>, before: &Session<'_>) -> Option<Vec<u8>> {
         .media()
         .get(offer.media().len()..)
         .filter(|gone| !gone.is_empty())?;
-    let mut out = if offer.odd {
+    let mut out = if offer.is_irregular {
         normalized(offer.body())
     } else {
         offer.body().to_vec()
@@ -98,11 +98,11 @@ pub fn continued(offer: &Session<'_>, before: &Session<'_>) -> Option<Vec<u8>> {
 }
 
 /// Maps each offered stream to an answered one: an exact match in place, else anywhere, else a compatible one.
-fn places(offered: &[Media<'_>], answered: &[Media<'_>]) -> SmallVec<[Option<usize>; 4]> {
-    let mut places = SmallVec::<[Option<usize>; 4]>::from_elem(None, offered.len());
+fn match_streams(offered: &[Media<'_>], answered: &[Media<'_>]) -> SmallVec<[Option<usize>; 4]> {
+    let mut matches = SmallVec::<[Option<usize>; 4]>::from_elem(None, offered.len());
     let mut used = SmallVec::<[bool; 4]>::from_elem(false, answered.len());
     for (is_exact, in_place) in [(true, true), (true, false), (false, true), (false, false)] {
-        for (index, (place, offered)) in places.iter_mut().zip(offered).enumerate() {
+        for (index, (matched, offered)) in matches.iter_mut().zip(offered).enumerate() {
             let suits = |at: &usize| {
                 if used.get(*at) != Some(&false) {
                     return false;
@@ -113,24 +113,24 @@ fn places(offered: &[Media<'_>], answered: &[Media<'_>]) -> SmallVec<[Option<usi
                 let exact = offered.transport == answered.transport || !answered.is_active();
                 (exact || !is_exact) && check(index, offered, answered).is_ok()
             };
-            if place.is_some() {
+            if matched.is_some() {
                 continue;
             }
-            *place = if in_place {
+            *matched = if in_place {
                 Some(index).filter(suits)
             } else {
                 (0..answered.len()).find(suits)
             };
-            if let Some(used) = place.and_then(|at| used.get_mut(at)) {
+            if let Some(used) = matched.and_then(|at| used.get_mut(at)) {
                 *used = true;
             }
         }
     }
-    places
+    matches
 }
 
-/// The answer's streams in these places; the offer's lines, refused, where there is none.
-fn arranged(offer: &Session<'_>, answer: &Session<'_>, places: &[Option<usize>]) -> Vec<u8> {
+/// The answer with its streams in the offer's order. An offered stream without a match is rejected.
+fn arranged(offer: &Session<'_>, answer: &Session<'_>, matches: &[Option<usize>]) -> Vec<u8> {
     let body = answer.body();
     let streams = answer
         .media()
@@ -141,9 +141,9 @@ fn arranged(offer: &Session<'_>, answer: &Session<'_>, places: &[Option<usize>])
         body.get(..streams.unwrap_or(body.len()))
             .unwrap_or_default(),
     );
-    for (place, offered) in places.iter().zip(offer.media()) {
+    for (matched, offered) in matches.iter().zip(offer.media()) {
         end_line(&mut out);
-        match place.and_then(|at| answer.media().get(at)) {
+        match matched.and_then(|at| answer.media().get(at)) {
             Some(media) => {
                 out.extend_from_slice(media.line);
                 out.extend_from_slice(media.section);
@@ -189,7 +189,7 @@ fn check(index: usize, offered: &Media<'_>, answered: &Media<'_>) -> Result<(), 
     Ok(())
 }
 
-/// Whether an answer takes one of the offered keys: its tag, and the suite behind it.
+/// Whether an answer takes one of the offered keys: its tag and its suite.
 fn names_a_key(offered: &Media<'_>, answered: &Media<'_>) -> bool {
     let chosen = answered.cryptos().next();
     chosen.is_some_and(|chosen| {

@@ -44,7 +44,7 @@ fn bit(index: usize) -> u32 {
 pub enum MediaKind {
     /// Audio.
     Audio,
-    /// Pictures that move.
+    /// Video.
     Video,
     /// Fax (T.38).
     Image,
@@ -96,7 +96,9 @@ impl Connection {
     /// Reads the value of a `c=` line (RFC 4566 §5.7).
     pub(crate) fn read(value: &[u8]) -> Option<Connection> {
         let mut words = words(value);
-        let (network, family, address) = (words.next()?, words.next()?, words.next()?);
+        let network = words.next()?;
+        let family = words.next()?;
+        let address = words.next()?;
         if words.next().is_some() {
             return None;
         }
@@ -162,7 +164,9 @@ impl<'a> Media<'a> {
     /// Reads the value of an `m=` line. One that is refused may name no format, though it should.
     pub(crate) fn read(value: &'a [u8]) -> Option<Media<'a>> {
         let mut words = words(value);
-        let (kind, port, protocol) = (words.next()?, words.next()?, words.next()?);
+        let kind = words.next()?;
+        let port = words.next()?;
+        let protocol = words.next()?;
         let mut ports = port.splitn(2, |b| *b == b'/');
         let port = number::<u16>(ports.next()?)?;
         if let Some(count) = ports.next() {
@@ -373,22 +377,18 @@ impl<'a> Media<'a> {
             })
     }
 
-    /// The payload type of digits as events (RFC 4733): at the rate of telephones, where it has several.
+    /// The payload type of telephone-event (RFC 4733); of several, the one at 8 kHz.
     pub fn events(&self) -> Option<u8> {
         let all = || {
             let events = self.mapped().filter(Codec::is_telephone_event);
             events.filter(|codec| self.payloads().any(|payload| payload == codec.payload))
         };
         let first = all().next()?;
-        Some(
-            all()
-                .find(|codec| codec.clock_rate == 8_000)
-                .unwrap_or(first)
-                .payload,
-        )
+        let narrowband = all().find(|codec| codec.clock_rate == 8_000);
+        Some(narrowband.unwrap_or(first).payload)
     }
 
-    /// The first codec that carries speech or pictures: the one in use, if this is an answer.
+    /// The first codec that carries audio or video: the one in use, if this is an answer.
     pub fn codec(&self) -> Option<Codec<'a>> {
         self.first_primary(|payload| self.mapped().find(|codec| codec.payload == payload))
     }

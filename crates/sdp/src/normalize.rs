@@ -6,16 +6,18 @@ use crate::session::{MANDATORY, is_readable, may_repeat, media_rank, session_ran
 
 /// Sorts the lines of a parsed body, adds missing mandatory ones, and omits unreadable ones.
 pub(crate) fn normalized(body: &[u8]) -> Vec<u8> {
-    let mut lines: Vec<(Place, Line<'_>)> = Vec::new();
+    let mut lines: Vec<(Position, Line<'_>)> = Vec::new();
     let mut stream = 0;
     for line in Lines::of(body).map_while(Result::ok).filter(is_readable) {
         stream += u8::from(line.kind == b'm');
-        let place = Place::of(line.kind, stream);
+        let position = Position::of(line.kind, stream);
         let again =
-            |(known, before): &(Place, Line<'_>)| *known == place && before.kind == line.kind;
-        if may_repeat(line.kind, place.stream > 0) || line.kind == b'm' || !lines.iter().any(again)
+            |(known, before): &(Position, Line<'_>)| *known == position && before.kind == line.kind;
+        if may_repeat(line.kind, position.stream > 0)
+            || line.kind == b'm'
+            || !lines.iter().any(again)
         {
-            lines.push((place, line));
+            lines.push((position, line));
         }
     }
     for kind in MANDATORY {
@@ -27,7 +29,7 @@ pub(crate) fn normalized(body: &[u8]) -> Vec<u8> {
                 _ => b"0 0",
             };
             lines.push((
-                Place::of(kind, 0),
+                Position::of(kind, 0),
                 Line {
                     kind,
                     value,
@@ -38,7 +40,7 @@ pub(crate) fn normalized(body: &[u8]) -> Vec<u8> {
         }
     }
     // Stable: lines of one kind keep their order.
-    lines.sort_by_key(|(place, _)| *place);
+    lines.sort_by_key(|(position, _)| *position);
     let mut out = Vec::with_capacity(body.len() + 64);
     for (_, line) in lines {
         out.extend_from_slice(&[line.kind, b'=']);
@@ -57,17 +59,17 @@ pub(crate) fn normalized(body: &[u8]) -> Vec<u8> {
 
 /// The sort key of a line: session lines come before those of the first stream.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
+struct Position {
     stream: u8,
     rank: u8,
 }
 
-impl Place {
-    fn of(kind: u8, stream: u8) -> Place {
+impl Position {
+    fn of(kind: u8, stream: u8) -> Position {
         match media_rank(kind) {
-            Some(rank) if stream > 0 => Place { stream, rank },
-            _ if kind == b'm' => Place { stream, rank: 0 },
-            _ => Place {
+            Some(rank) if stream > 0 => Position { stream, rank },
+            _ if kind == b'm' => Position { stream, rank: 0 },
+            _ => Position {
                 stream: 0,
                 rank: session_rank(kind).unwrap_or(u8::MAX),
             },
@@ -83,12 +85,16 @@ mod tests {
     fn check(body: &str, expected: &str) {
         let session =
             Session::parse(body.as_bytes()).unwrap_or_else(|e| unreachable!("{e}: {body}"));
-        assert!(session.odd, "{body}");
+        assert!(session.is_irregular, "{body}");
         assert_eq!(
             String::from_utf8_lossy(&normalized(body.as_bytes())),
             expected
         );
-        assert!(!Session::parse(expected.as_bytes()).expect("tidy").odd);
+        assert!(
+            !Session::parse(expected.as_bytes())
+                .expect("tidy")
+                .is_irregular
+        );
         assert!(
             sdp_types::Session::parse(expected.as_bytes()).is_ok(),
             "a strict reader takes it"
@@ -102,31 +108,31 @@ mod tests {
     /// RFC 4566 §5: the order in which lines stand.
     #[test]
     fn lines_are_sorted_into_rfc_order() {
-        let tidy = format!("{HEAD}{C}t=0 0\r\na=tool:x\r\n{M}{C}b=AS:64\r\na=ptime:20\r\n");
+        let normal = format!("{HEAD}{C}t=0 0\r\na=tool:x\r\n{M}{C}b=AS:64\r\na=ptime:20\r\n");
         check(
             &format!("{HEAD}t=0 0\r\n{C}a=tool:x\r\n{M}a=ptime:20\r\nb=AS:64\r\n{C}"),
-            &tidy,
+            &normal,
         );
         check(
             &format!("{HEAD}{C}a=tool:x\r\nt=0 0\r\n{M}b=AS:64\r\n{C}a=ptime:20\r\n"),
-            &tidy,
+            &normal,
         );
         // Session-only lines after a media section.
         check(
             &format!(
                 "v=0\r\n{C}{M}{C}b=AS:64\r\na=ptime:20\r\ns=-\r\nt=0 0\r\no=- 1 2 IN IP4 h\r\n"
             ),
-            &{ tidy.replace("a=tool:x\r\n", "") },
+            &{ normal.replace("a=tool:x\r\n", "") },
         );
     }
 
     #[test]
     fn mandatory_lines_are_added_and_unreadable_ones_removed() {
-        let tidy = format!("v=0\r\no=- 0 0 IN IP4 0.0.0.0\r\ns=-\r\n{C}t=0 0\r\n{M}");
-        check(&format!("{C}{M}"), &tidy);
+        let normal = format!("v=0\r\no=- 0 0 IN IP4 0.0.0.0\r\ns=-\r\n{C}t=0 0\r\n{M}");
+        check(&format!("{C}{M}"), &normal);
         check(
             &format!("v=0\r\no=me\r\ns=-\r\n{C}t=now\r\nb=much\r\n{M}b=64\r\n"),
-            &tidy,
+            &normal,
         );
         // A refused stream without a format.
         check(&format!("{HEAD}{C}t=0 0\r\n{M}m=video 0 RTP/AVP\r\n"), &{

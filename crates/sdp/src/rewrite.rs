@@ -104,13 +104,16 @@ impl Session<'_> {
     /// # Errors
     /// A stream has no port, or no audio or fax stream is left because no codec is allowed.
     pub fn rewritten(&self, rewrite: &Rewrite<'_>) -> Result<Vec<u8>, RewriteError> {
-        let mut is_odd = self.odd;
+        let mut is_odd = self.is_irregular;
         if planted("odd-lines-passed-on") {
             is_odd = false;
         }
         if is_odd {
             let normal = normalized(self.body());
-            if let Some(normal) = Session::parse(&normal).ok().filter(|normal| !normal.odd) {
+            if let Some(normal) = Session::parse(&normal)
+                .ok()
+                .filter(|normal| !normal.is_irregular)
+            {
                 return normal.rewritten(rewrite);
             }
         }

@@ -102,7 +102,7 @@ pub struct Session<'a> {
     origin: PeerOrigin<'a>,
     media: SmallVec<[Media<'a>; 2]>,
     /// Whether lines are missing, unreadable or out of the order of RFC 4566 §5, although the meaning is clear.
-    pub(crate) odd: bool,
+    pub(crate) is_irregular: bool,
 }
 
 impl<'a> Session<'a> {
@@ -136,14 +136,14 @@ impl<'a> Session<'a> {
         &self.media
     }
 
-    /// The first stream of speech that exists.
+    /// The first active audio stream.
     pub fn audio(&self) -> Option<&Media<'a>> {
         self.media
             .iter()
             .find(|media| media.kind == MediaKind::Audio && media.is_active())
     }
 
-    /// Whether every stream that exists is on hold: the author wants nothing from the other side.
+    /// Whether every active stream is on hold: the author wants nothing from the other side.
     pub fn holds(&self) -> bool {
         let mut active = self
             .media
@@ -153,7 +153,7 @@ impl<'a> Session<'a> {
         active.peek().is_some() && active.all(|media| media.direction().holds())
     }
 
-    /// The streams that exist and that no relay can carry.
+    /// The active streams that no relay can carry.
     pub fn unrelayable(&self) -> Streams {
         let mut streams = Streams::default();
         for (index, media) in self.media.iter().enumerate() {
@@ -175,7 +175,7 @@ impl<'a> Session<'a> {
             .unwrap_or_default()
     }
 
-    /// Whether a relay can carry any of the streams that exist, or none exists.
+    /// Whether a relay can carry any active stream, or there is none.
     ///
     /// # Errors
     /// The first reason why it cannot: answer 488.
@@ -196,13 +196,13 @@ impl<'a> Session<'a> {
         if planted("version-believed") {
             return self.origin == earlier.origin;
         }
-        let said = |body| {
+        let content = |body| {
             let lines = Lines::of(body)
                 .map_while(Result::ok)
                 .filter(|line| line.kind != b'o');
             lines.map(|line| (line.kind, line.value))
         };
-        said(self.body).eq(said(earlier.body))
+        content(self.body).eq(content(earlier.body))
     }
 }
 
@@ -232,9 +232,9 @@ pub fn first_codec(body: &[u8]) -> Option<String> {
     }
 }
 
-/// The place of a line at session level (RFC 4566 §5), from 1: each kind stands after those before it.
+/// The rank of a line type at session level (RFC 4566 §5), from 1.
 pub(crate) fn session_rank(kind: u8) -> Option<u8> {
-    let rank = b"vosiuepcb".iter().position(|k| *k == kind);
+    let rank = b"vosiuepcb".iter().position(|known| *known == kind);
     match (rank, kind) {
         (Some(rank), _) => u8::try_from(rank + 1).ok(),
         (None, b't' | b'r') => Some(10),
@@ -245,11 +245,11 @@ pub(crate) fn session_rank(kind: u8) -> Option<u8> {
     }
 }
 
-/// The place of a line in a media description.
+/// The rank of a line type in a media description.
 pub(crate) fn media_rank(kind: u8) -> Option<u8> {
     b"icbka"
         .iter()
-        .position(|k| *k == kind)
+        .position(|known| *known == kind)
         .and_then(|rank| u8::try_from(rank + 1).ok())
 }
 
@@ -299,7 +299,7 @@ struct Reader<'a> {
     last: u8,
     /// The mandatory lines seen so far.
     seen: [bool; 4],
-    odd: bool,
+    is_irregular: bool,
     origin: PeerOrigin<'a>,
     connection: Option<Connection>,
     direction: Direction,
@@ -315,26 +315,26 @@ pub(crate) const MANDATORY: [u8; 4] = *b"vost";
 impl<'a> Reader<'a> {
     fn take(&mut self, body: &'a [u8], line: Line<'a>) -> Result<(), ParseError> {
         // A truncated line ending must not be copied before another line.
-        self.odd |= line.raw.ends_with(b"\r");
+        self.is_irregular |= line.raw.ends_with(b"\r");
         if line.kind == b'm' {
             let start = offset(body, line.raw).unwrap_or_default();
             self.close_section(body, start);
             self.section = start + line.raw.len();
             return self.open_media(line);
         }
-        self.place(line.kind)
+        self.note_order(line.kind)
             .ok_or(ParseError::UnknownType { line: line.number })?;
         let malformed = ParseError::Malformed { line: line.number };
         match line.kind {
             b'v' if line.value.trim_ascii() != b"0" => return Err(malformed),
             b'o' => {
                 let origin = read_origin(line.value);
-                self.odd |= origin.is_none();
+                self.is_irregular |= origin.is_none();
                 self.origin = origin.unwrap_or_default();
             }
             b'c' => {
                 let connection = Connection::read(line.value);
-                self.odd |= connection.is_none();
+                self.is_irregular |= connection.is_none();
                 match self.media.last_mut() {
                     // The address of a refused stream does not matter.
                     Some(media) if connection.is_none() && !media.is_active() => {}
@@ -343,22 +343,22 @@ impl<'a> Reader<'a> {
                 }
             }
             b'a' => self.attribute(line).ok_or(malformed)?,
-            _ => self.odd |= !is_readable(&line),
+            _ => self.is_irregular |= !is_readable(&line),
         }
         Ok(())
     }
 
     /// Notes whether a line is out of order. Session-only lines apply to the session wherever they appear.
-    fn place(&mut self, kind: u8) -> Option<()> {
+    fn note_order(&mut self, kind: u8) -> Option<()> {
         let in_media = !self.media.is_empty();
-        let rank = match media_rank(kind).filter(|_| in_media) {
-            Some(rank) => rank,
-            None => {
-                self.odd |= in_media;
+        let rank = match media_rank(kind) {
+            Some(rank) if in_media => rank,
+            _ => {
+                self.is_irregular |= in_media;
                 session_rank(kind)?
             }
         };
-        self.odd |= rank < self.last || (rank == self.last && !may_repeat(kind, in_media));
+        self.is_irregular |= rank < self.last || (rank == self.last && !may_repeat(kind, in_media));
         self.last = rank;
         for (mandatory, seen) in MANDATORY.iter().zip(&mut self.seen) {
             *seen |= *mandatory == kind;
@@ -380,7 +380,7 @@ impl<'a> Reader<'a> {
         if media.is_active() && media.transport.is_rtp() && !words(media.formats).all(valid) {
             return Err(ParseError::PayloadType { line: line.number });
         }
-        self.odd |= media.formats.is_empty();
+        self.is_irregular |= media.formats.is_empty();
         media.line = line.raw;
         media.connection = self.connection;
         media.direction = self.direction;
@@ -409,7 +409,7 @@ impl<'a> Reader<'a> {
             (b"rtcp", value, Some(media)) if media.is_active() => {
                 media.rtcp = Some(read_rtcp(value?)?)
             }
-            // A strange ptime is advice that we do without.
+            // ptime is only advice, so a malformed one is ignored.
             (b"ptime", Some(value), Some(media)) => media.ptime_ms = number::<u16>(value),
             (b"crypto", Some(_), Some(media)) => media.has_crypto = true,
             (name, None, media) => {
@@ -432,7 +432,7 @@ impl<'a> Reader<'a> {
         if !versioned && self.media.is_empty() {
             return Err(ParseError::Missing { kind: 'v' });
         }
-        // A stream that exists has an address, its own or the session's (RFC 4566 §5.7).
+        // An active stream has an address, its own or the session's (RFC 4566 §5.7).
         let mut active = self
             .media
             .iter()
@@ -441,12 +441,12 @@ impl<'a> Reader<'a> {
         if active.peek().is_some() && active.all(|media| media.connection.is_none()) {
             return Err(ParseError::Missing { kind: 'c' });
         }
-        let odd = self.odd || self.seen != [true; 4];
+        let is_irregular = self.is_irregular || self.seen != [true; 4];
         Ok(Session {
             body,
             origin: self.origin,
             media: self.media,
-            odd,
+            is_irregular,
         })
     }
 }
@@ -668,7 +668,7 @@ mod tests {
         // The same with its mistake undone is read.
         assert!(
             Session::parse(with("m=audio 4000 RTP/AVP 0").as_bytes())
-                .is_ok_and(|session| !session.odd)
+                .is_ok_and(|session| !session.is_irregular)
         );
     }
 
@@ -702,7 +702,7 @@ mod tests {
                 audio.endpoint().map(|at| at.rtp.to_string()),
                 Some("192.0.2.1:4000".to_owned())
             );
-            assert!(session.odd, "{body}");
+            assert!(session.is_irregular, "{body}");
         }
     }
 
@@ -780,7 +780,7 @@ mod tests {
                 body.extend_from_slice(b"\r\n");
             }
             if let Ok(ours) = Session::parse(&body) {
-                let written = if ours.odd { crate::normalize::normalized(&body) } else { body.clone() };
+                let written = if ours.is_irregular { crate::normalize::normalized(&body) } else { body.clone() };
                 let theirs = sdp_types::Session::parse(&written).expect("sdp-types reads what we write");
                 prop_assert_eq!(ours.media().len(), theirs.medias.len());
                 for (our, their) in ours.media().iter().zip(&theirs.medias) {

@@ -21,7 +21,7 @@ impl<'a> Message<'a> {
     /// All Vias, the last hop's first.
     pub fn vias(&self) -> impl Iterator<Item = Result<Via<'a>, ParseError>> {
         self.values(Name::Via)
-            .map(|v| Via::parse(v).ok_or(ParseError::Malformed(Name::Via)))
+            .map(|value| Via::parse(value).ok_or(ParseError::Malformed(Name::Via)))
     }
 
     /// The From header (§20.20).
@@ -74,7 +74,7 @@ impl<'a> Message<'a> {
     /// The Contacts (§20.10).
     pub fn contacts(&self) -> impl Iterator<Item = Result<Contact<'a>, ParseError>> {
         self.values(Name::Contact)
-            .map(|v| fields::contact(v).ok_or(ParseError::Malformed(Name::Contact)))
+            .map(|value| fields::contact(value).ok_or(ParseError::Malformed(Name::Contact)))
     }
 
     /// The first Contact that is an address: the remote target of a dialog (§12.1).
@@ -98,7 +98,7 @@ impl<'a> Message<'a> {
     /// All values of a header whose values are addresses: P-Asserted-Identity, Remote-Party-ID, Diversion…
     pub fn addresses(&self, name: Name) -> impl Iterator<Item = Result<NameAddr<'a>, ParseError>> {
         self.values(name)
-            .map(move |v| NameAddr::parse(v).ok_or(ParseError::Malformed(name)))
+            .map(move |value| NameAddr::parse(value).ok_or(ParseError::Malformed(name)))
     }
 
     /// A header whose single value is an address.
@@ -109,7 +109,7 @@ impl<'a> Message<'a> {
 
     /// Max-Forwards, 0 to 255 (§20.22).
     pub fn max_forwards(&self) -> Result<Option<u8>, ParseError> {
-        self.read(Name::MaxForwards, |v| u8::try_from(number(v)?).ok())
+        self.read(Name::MaxForwards, |value| u8::try_from(number(value)?).ok())
     }
 
     /// Content-Length, where it is given (§20.14).
@@ -134,8 +134,8 @@ impl<'a> Message<'a> {
 
     /// Min-SE in seconds (RFC 4028 §5).
     pub fn min_se(&self) -> Result<Option<u32>, ParseError> {
-        self.read(Name::MinSe, |v| {
-            fields::delta(v).map(|(seconds, _)| seconds)
+        self.read(Name::MinSe, |value| {
+            fields::delta(value).map(|(seconds, _)| seconds)
         })
     }
 
@@ -157,7 +157,7 @@ impl<'a> Message<'a> {
     /// The values of Privacy, which semicolons separate (RFC 3323 §4.2).
     pub fn privacy(&self) -> impl Iterator<Item = &'a [u8]> {
         self.all(Name::Privacy)
-            .flat_map(|v| v.split(|b| matches!(b, b';' | b',')))
+            .flat_map(|value| value.split(|b| matches!(b, b';' | b',')))
             .map(trim)
     }
 

@@ -46,7 +46,7 @@ pub struct Header<'a> {
 #[derive(Debug)]
 pub struct Message<'a> {
     bytes: &'a [u8],
-    index: Held<'a>,
+    index: IndexRef<'a>,
 }
 
 /// An index of our own, or one that an [`OwnedMessage`] keeps.
@@ -55,7 +55,7 @@ pub struct Message<'a> {
     clippy::large_enum_variant,
     reason = "an index on the heap would cost an allocation per message"
 )]
-enum Held<'a> {
+enum IndexRef<'a> {
     Own(Index),
     Borrowed(&'a Index),
 }
@@ -70,7 +70,7 @@ impl<'a> Message<'a> {
         }
         Ok(Message {
             bytes,
-            index: Held::Own(scanned.index),
+            index: IndexRef::Own(scanned.index),
         })
     }
 
@@ -79,15 +79,15 @@ impl<'a> Message<'a> {
     pub fn salvage(bytes: &'a [u8]) -> Option<Message<'a>> {
         Some(Message {
             bytes,
-            index: Held::Own(salvage(bytes)?),
+            index: IndexRef::Own(salvage(bytes)?),
         })
     }
 
     #[inline]
     fn index(&self) -> &Index {
         match &self.index {
-            Held::Own(index) => index,
-            Held::Borrowed(index) => index,
+            IndexRef::Own(index) => index,
+            IndexRef::Borrowed(index) => index,
         }
     }
 
@@ -181,7 +181,7 @@ impl<'a> Message<'a> {
     /// The first value line of a header, without white space at its ends.
     #[inline]
     pub fn get(&self, name: Name) -> Option<&'a [u8]> {
-        let entry = self.index().headers.iter().find(|e| e.id == name)?;
+        let entry = self.index().headers.iter().find(|entry| entry.id == name)?;
         Some(trim_end(self.slice(entry.value, entry.end)))
     }
 
@@ -198,13 +198,17 @@ impl<'a> Message<'a> {
         self.index()
             .headers
             .iter()
-            .filter(move |e| e.id == name)
-            .map(|e| self.slice(e.line, e.end))
+            .filter(move |entry| entry.id == name)
+            .map(|entry| self.slice(entry.line, entry.end))
     }
 
     /// The number of lines of a header.
     pub fn count(&self, name: Name) -> usize {
-        self.index().headers.iter().filter(|e| e.id == name).count()
+        self.index()
+            .headers
+            .iter()
+            .filter(|entry| entry.id == name)
+            .count()
     }
 
     /// The values of a list header over all its lines, split at commas (RFC 3261 §7.3.1).
@@ -225,8 +229,10 @@ impl<'a> Message<'a> {
     pub fn find_all<'m>(&'m self, name: &'m [u8]) -> impl Iterator<Item = &'a [u8]> + 'm {
         let id = Name::from_bytes(name);
         self.headers()
-            .filter(move |h| h.id == id && (id != Name::Other || h.name.eq_ignore_ascii_case(name)))
-            .map(|h| h.value)
+            .filter(move |header| {
+                header.id == id && (id != Name::Other || header.name.eq_ignore_ascii_case(name))
+            })
+            .map(|header| header.value)
     }
 
     /// Whether a list of tokens names this one, in any case (Require, Supported, Allow, Privacy…).
@@ -269,7 +275,7 @@ impl OwnedMessage {
     pub fn view(&self) -> Message<'_> {
         Message {
             bytes: &self.bytes,
-            index: Held::Borrowed(&self.index),
+            index: IndexRef::Borrowed(&self.index),
         }
     }
 
@@ -318,7 +324,7 @@ impl<'a> Iterator for All<'_, 'a> {
     fn next(&mut self) -> Option<&'a [u8]> {
         let name = self.name;
         let bytes = self.headers.bytes;
-        let entry = self.headers.entries.find(|e| e.id == name)?;
+        let entry = self.headers.entries.find(|entry| entry.id == name)?;
         Some(trim_end(cut(bytes, entry.value.into(), entry.end.into())))
     }
 }
@@ -404,11 +410,11 @@ mod tests {
         );
         assert_eq!(message.find(b"VIA"), message.get(Name::Via));
         assert_eq!(message.find(b"X-Tags"), None);
-        let lines: Vec<_> = message.headers().map(|h| h.line).collect();
+        let lines: Vec<_> = message.headers().map(|header| header.line).collect();
         assert_eq!(lines.get(1), Some(&&b"X-Tag\t:  first "[..]));
         assert_eq!(lines.get(2), Some(&&b"via:\r\n SIP/2.0/TLS c"[..]));
         assert_eq!(
-            message.headers().map(|h| h.name).nth(5),
+            message.headers().map(|header| header.name).nth(5),
             Some(&b"x-TAG"[..])
         );
     }

@@ -54,7 +54,9 @@ impl<'a> Params<'a> {
 
     /// The value of a parameter, by name in any case; empty for a flag, `None` where it is absent.
     pub fn get(&self, name: &[u8]) -> Option<&'a [u8]> {
-        let found = self.iter().find(|p| p.name.eq_ignore_ascii_case(name))?;
+        let found = self
+            .iter()
+            .find(|param| param.name.eq_ignore_ascii_case(name))?;
         Some(found.value.unwrap_or_default())
     }
 

@@ -28,7 +28,8 @@ pub fn response_to<'o>(
     let mut top = request.top_via().ok();
     for line in request.lines(Name::Via) {
         let value = header_value(line);
-        match top.take_if(|_| !value.is_empty()) {
+        let via = if value.is_empty() { None } else { top.take() };
+        match via {
             Some(via) => push_via(writer.buffer(), &via, after_first_value(value), source),
             None => {
                 writer.line(line);
@@ -77,11 +78,11 @@ impl Writer<'_> {
 /// replaced; everything else stays as it stands, the Vias after it in the same line included.
 fn push_via(out: &mut Vec<u8>, via: &Via<'_>, others: &[u8], source: SocketAddr) {
     let source_ip = source.ip().to_canonical();
-    let asked = via.rport != Rport::Absent;
+    let wants_rport = via.rport != Rport::Absent;
     let differs = via.host_address().map(|ip| ip.to_canonical()) != Some(source_ip);
     out.extend_from_slice(b"Via: ");
     let params = via.params.as_bytes();
-    if via.received.is_none() && !asked {
+    if via.received.is_none() && !wants_rport {
         out.extend_from_slice(via.raw);
     } else {
         let head = via.raw.len().saturating_sub(params.len());
@@ -100,11 +101,11 @@ fn push_via(out: &mut Vec<u8>, via: &Via<'_>, others: &[u8], source: SocketAddr)
             }
         }
     }
-    if asked {
+    if wants_rport {
         out.extend_from_slice(b";rport=");
         push_number(out, u32::from(source.port()));
     }
-    if asked || differs {
+    if wants_rport || differs {
         out.extend_from_slice(b";received=");
         push_ip(out, source_ip);
     }

@@ -123,7 +123,7 @@ pub enum Cause {
     /// Bytes that break the grammar, or a header that is missing.
     #[error("{0}")]
     Malformed(#[from] ParseError),
-    /// A Request-URI of a scheme that leads nowhere (RFC 3261 §8.2.2.1).
+    /// A Request-URI with a scheme that we can't route (RFC 3261 §8.2.2.1).
     #[error("Unsupported URI Scheme")]
     Scheme,
     /// Require names what we do not implement (§8.2.2.3).
@@ -175,7 +175,7 @@ impl Reject {
         }
     }
 
-    /// Begins the answer, with the headers that the status calls for: Unsupported, Accept,
+    /// Begins the response, with the headers that the status calls for: Unsupported, Accept,
     /// Accept-Encoding. The caller adds its own (Warning) and ends it.
     pub fn answer<'o>(
         &self,
@@ -326,7 +326,7 @@ fn check_request(message: &Message<'_>, rules: &Rules) -> Result<(), Cause> {
     if cseq_method != method {
         return Err(ParseError::CSeqMethod.into());
     }
-    // Transactions are found by branch (§17.2.3): the cookie alone would make one of many.
+    // Transactions are found by branch (§17.2.3): the magic cookie alone would match many.
     if top.has_empty_branch() {
         return Err(ParseError::Branch.into());
     }
@@ -510,15 +510,21 @@ fn check_body(message: &Message<'_>, method: Method<'_>) -> Result<(), Cause> {
         {
             return Err(Cause::Encoding);
         }
-        let readable = |t: &MediaType<'_>| {
-            t.is(b"application", b"sdp") || t.kind.eq_ignore_ascii_case(b"multipart")
+        let readable = |media_type: &MediaType<'_>| {
+            media_type.is(b"application", b"sdp")
+                || media_type.kind.eq_ignore_ascii_case(b"multipart")
         };
         // A recorder asks for a snapshot with it. RFC 7866 §9.2, RFC 7865 and their drafts name three types.
-        let is_of_recorder = |t: &MediaType<'_>| {
+        let is_of_recorder = |media_type: &MediaType<'_>| {
             let subtypes: [&[u8]; 3] = [b"rs-metadata", b"rs-metadata+xml", b"rs-metadata-request"];
-            method == Method::Update && subtypes.iter().any(|subtype| t.is(b"application", subtype))
+            method == Method::Update
+                && subtypes
+                    .iter()
+                    .any(|subtype| media_type.is(b"application", subtype))
         };
-        if content_type.is_some_and(|t| !readable(&t) && !is_of_recorder(&t)) {
+        if content_type
+            .is_some_and(|media_type| !readable(&media_type) && !is_of_recorder(&media_type))
+        {
             return Err(Cause::MediaType);
         }
     }

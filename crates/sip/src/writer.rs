@@ -7,7 +7,7 @@ use memchr::memchr2;
 
 use crate::{Header, Message, Method, Name, reason_of};
 
-/// A message in the making, appended to a buffer.
+/// Appends a message to a buffer.
 #[derive(Debug)]
 #[must_use = "a message is whole only after `body` or `end`"]
 pub struct Writer<'o> {
@@ -103,7 +103,10 @@ impl<'o> Writer<'o> {
         message: &Message<'_>,
         mut rule: impl FnMut(&Header<'_>) -> bool,
     ) -> &mut Self {
-        for header in message.headers().filter(|h| h.id != Name::ContentLength) {
+        for header in message
+            .headers()
+            .filter(|header| header.id != Name::ContentLength)
+        {
             if rule(&header) {
                 self.line(header.line);
             }
@@ -198,7 +201,7 @@ mod tests {
         let mut writer = Writer::request(&mut out, Method::Bye, b"sip:a@b");
         writer
             .copy(&message, Name::Contact)
-            .copy_where(&message, |h| h.name.eq_ignore_ascii_case(b"X-A"));
+            .copy_where(&message, |header| header.name.eq_ignore_ascii_case(b"X-A"));
         writer
             .copy(&message, Name::ContentLength)
             .body_only(message.body());

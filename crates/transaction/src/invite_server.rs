@@ -9,7 +9,7 @@ use machine::{Instant, Machine};
 use crate::deadlines::Deadlines;
 use crate::{Output, Outputs, ServerInput, Timer, Times, pop};
 
-/// An INVITE that came in, from its receipt until its answer needs no more care.
+/// The transaction of a received INVITE, until its final response needs no more retransmission.
 #[derive(Clone, Debug)]
 pub struct InviteServer {
     state: State,
@@ -83,7 +83,9 @@ impl InviteServer {
     }
 
     fn resend(&mut self) {
-        self.outputs.extend(self.last.clone().map(Output::Send));
+        if let Some(last) = &self.last {
+            self.outputs.push(Output::Send(last.clone()));
+        }
     }
 
     fn terminate(&mut self) {
@@ -124,7 +126,7 @@ impl Machine for InviteServer {
             (State::Proceeding, ServerInput::Respond { status, message }) => {
                 self.respond(now, status, message)
             }
-            // Nothing stored: the owner has not answered yet, and the caller's own retransmission is its insurance.
+            // Before the first response nothing is resent, and the caller keeps retransmitting.
             (State::Proceeding | State::Completed, ServerInput::Retransmission) => self.resend(),
             // Only a 2xx may follow a 2xx: it is the owner's retransmission (RFC 6026 §7.1).
             (

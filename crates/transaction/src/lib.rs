@@ -4,7 +4,7 @@
 //! It is small and allocates nothing of its own, so that an owner keeps its transactions as plain table entries.
 //!
 //! Absent by design: sockets, clocks, parsing, any knowledge of dialogs, and every automatic message.
-//! There is no automatic `100 Trying` (the owner answers when it has something to promise), and no
+//! There is no automatic `100 Trying` (the owner sends it once the call is committed), and no
 //! automatic ACK to a refusal (nothing is acknowledged before its owner has recorded it).
 //!
 //! ```
