@@ -1,6 +1,5 @@
 //! The command line: its commands and their help. A command's arguments are in its own module.
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -17,6 +16,7 @@ use crate::calls::recording::RecordingCommand;
 use crate::calls::trace::TraceArgs;
 use crate::demo::DemoCommand;
 use crate::diagnostics::capacity_plan::PlanArgs;
+use crate::diagnostics::explain::ExplainArgs;
 use crate::diagnostics::load::LoadCommand;
 use crate::output::report::Report;
 use crate::resources::apply::ApplyArgs;
@@ -346,27 +346,6 @@ pub enum Command {
     },
 }
 
-#[derive(Debug, Args)]
-pub struct ExplainArgs {
-    /// A file with one SIP message, read as one datagram
-    #[arg(value_name = "FILE")]
-    pub file: PathBuf,
-    /// The message's source address
-    #[arg(long, value_name = "ADDR:PORT")]
-    pub from: Option<SocketAddr>,
-    /// The transport on which it was received
-    #[arg(long, value_enum, default_value_t = Transport::Udp)]
-    pub transport: Transport,
-    /// A node file, for what this node would do
-    #[arg(long, value_name = "FILE")]
-    pub config: Option<PathBuf>,
-    /// A resource file, for who is calling and where the call would go
-    #[arg(long, value_name = "FILE")]
-    pub resources: Vec<PathBuf>,
-    #[command(flatten)]
-    pub report: Report,
-}
-
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
     /// Print a commented node file
@@ -384,14 +363,4 @@ pub enum Format {
     Csv,
     /// Can be applied again
     Toml,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Transport {
-    /// Datagrams
-    Udp,
-    /// A plain stream
-    Tcp,
-    /// A stream under TLS
-    Tls,
 }

@@ -1,21 +1,53 @@
 //! `banyan explain`: shows how a node would handle one message, by calling the same functions as the node.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::{Args, ValueEnum};
 use config::{NodeFile, Severity};
 use serde_json::{Value, json};
 use sip::verdict::{self, Extensions, Rules, Verdict};
-use sip::{Framing, Message, Method, Name, reason_of};
-use trunk::{Features, Identified, Party, RequestOrigin, Resources, Trunk};
+use sip::{Framing, Message, Method, Name, ParseError, reason_of};
+use thiserror::Error;
+use trunk::{Features, Identified, Party, Reject, RequestOrigin, Resources, Trunk};
 
-use crate::cli::{ExplainArgs, Transport};
 use crate::failure::{Failure, Result};
+use crate::output::report::Report;
+use crate::resources::files::read;
 
-use crate::resources::read;
+#[derive(Debug, Args)]
+pub struct ExplainArgs {
+    /// A file with one SIP message, read as one datagram
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// The message's source address
+    #[arg(long, value_name = "ADDR:PORT")]
+    pub from: Option<SocketAddr>,
+    /// The transport on which it was received
+    #[arg(long, value_enum, default_value_t = Transport::Udp)]
+    pub transport: Transport,
+    /// A node file, for what this node would do
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+    /// A resource file, for who is calling and where the call would go
+    #[arg(long, value_name = "FILE")]
+    pub resources: Vec<PathBuf>,
+    #[command(flatten)]
+    pub report: Report,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Transport {
+    /// Datagrams
+    Udp,
+    /// A plain stream
+    Tcp,
+    /// A stream under TLS
+    Tls,
+}
 
 /// The default source of a message: a documentation address (RFC 5737).
-const ANYWHERE: SocketAddr = SocketAddr::V4(std::net::SocketAddrV4::new(
+const DEFAULT_SOURCE: SocketAddr = SocketAddr::V4(std::net::SocketAddrV4::new(
     std::net::Ipv4Addr::new(192, 0, 2, 1),
     5060,
 ));
@@ -33,27 +65,29 @@ pub fn explain(args: &ExplainArgs) -> Result {
     let reading = verdict::read(&bytes, Framing::Datagram, &rules);
     let mut verdict = reading.verdict.to_string();
     let mut accepted = reading.verdict == Verdict::Accept;
-    let mut more = Lines::new();
+    let mut lines = Lines::new();
     if let Some(message) = &reading.message {
-        fields(message, &mut more);
-        if let (true, true, Some(resources)) = (accepted, message.is_request(), &resources) {
+        fields(message, &mut lines);
+        if accepted
+            && message.is_request()
+            && let Some(resources) = &resources
+        {
             let policy = Policy {
                 args,
                 node: node.as_ref(),
                 resources,
             };
-            if let Err(no) = policy.judge(message, &mut more) {
-                verdict = no;
+            if let Err(refusal) = policy.check(message, &mut lines) {
+                verdict = refusal.to_string();
                 accepted = false;
             }
         }
     }
-    let text = more
-        .iter()
-        .fold(format!("verdict: {verdict}\n"), |text, (name, value)| {
-            text + name + ": " + value + "\n"
-        });
-    let fields: Vec<Value> = more
+    let mut text = format!("verdict: {verdict}\n");
+    for (name, value) in &lines {
+        text += &format!("{name}: {value}\n");
+    }
+    let fields: Vec<Value> = lines
         .iter()
         .map(|(name, value)| json!({"name": name, "value": value}))
         .collect();
@@ -106,6 +140,27 @@ fn resources(args: &ExplainArgs) -> Result<Option<Resources>> {
     Ok(Some(resources))
 }
 
+/// Why the configuration refuses a valid request. Its text is the verdict line.
+#[derive(Debug, Error)]
+enum Refusal {
+    #[error("reject 403 {0}")]
+    Forbidden(Reject),
+    #[error("reject {status} the source must authenticate by digest")]
+    Unauthenticated { status: u16 },
+    #[error("reject 403 unknown source")]
+    UnknownSource,
+    #[error("drop {address} is admitted by no trunk and no gateway")]
+    Dropped { address: SocketAddr },
+    #[error("reject 405 {}", reason_of(405))]
+    MethodNotAllowed,
+    #[error("{0}")]
+    Protocol(Verdict),
+    #[error("reject 400 {0}")]
+    BadRequestUri(ParseError),
+    #[error("reject {status} {text}")]
+    Unroutable { status: u16, text: String },
+}
+
 /// The checks that the configuration adds to the protocol's verdict.
 struct Policy<'a> {
     args: &'a ExplainArgs,
@@ -114,8 +169,8 @@ struct Policy<'a> {
 }
 
 impl Policy<'_> {
-    /// Appends the rule that decides and what would be sent; gives the verdict line of a refusal.
-    fn judge(&self, message: &Message<'_>, out: &mut Lines) -> std::result::Result<(), String> {
+    /// Appends the rule that decides and what would be sent; returns a refusal as the error.
+    fn check(&self, message: &Message<'_>, out: &mut Lines) -> std::result::Result<(), Refusal> {
         if message.to().ok().is_some_and(|to| to.tag().is_some()) {
             line(out, "caller", "inside a dialog: its call decides");
             return Ok(());
@@ -125,7 +180,7 @@ impl Policy<'_> {
             .trunk()
             .and_then(|name| self.resources.trunks.get(name))
         {
-            under_rules_of(trunk, message)?;
+            check_trunk_rules(trunk, message)?;
         }
         if message.method() == Some(Method::Invite) {
             self.route(message, &party, strip, out)
@@ -138,10 +193,10 @@ impl Policy<'_> {
         &self,
         message: &Message<'_>,
         out: &mut Lines,
-    ) -> std::result::Result<(Party, usize), String> {
+    ) -> std::result::Result<(Party, usize), Refusal> {
         let uri = message.request_uri().ok();
         let from = message.from().ok().and_then(|from| from.parse_uri().ok());
-        let source = self.args.from.unwrap_or(ANYWHERE);
+        let source = self.args.from.unwrap_or(DEFAULT_SOURCE);
         let transport = match self.args.transport {
             Transport::Udp => trunk::Transport::Udp,
             Transport::Tcp => trunk::Transport::Tcp,
@@ -154,7 +209,7 @@ impl Policy<'_> {
                 .find(|listen| listen.transport == transport)
         });
         let header = |name: &str| message.find(name.as_bytes()).and_then(text);
-        let asked = RequestOrigin {
+        let origin = RequestOrigin {
             source,
             transport,
             local_port: listen.map_or(transport.default_port(), |listen| listen.address.port()),
@@ -175,7 +230,7 @@ impl Policy<'_> {
             // A file has no connection: over TLS, the peer is taken to have the certificate that is demanded.
             is_certified_as: &|_| transport == trunk::Transport::Tls,
         };
-        match self.resources.identify(&asked) {
+        match self.resources.identify(&origin) {
             Identified::Trunk { trunk, strip } => {
                 line(out, "caller", &format!("trunk {}", trunk.name));
                 Ok((
@@ -197,7 +252,7 @@ impl Policy<'_> {
             }
             Identified::Refuse(reject) => {
                 line(out, "rule", reject.rule());
-                Err(format!("reject 403 {reject}"))
+                Err(Refusal::Forbidden(reject))
             }
             Identified::Claimed { .. } | Identified::Challenge { .. } => {
                 line(out, "rule", "access.auth");
@@ -206,17 +261,13 @@ impl Policy<'_> {
                 } else {
                     407
                 };
-                Err(format!(
-                    "reject {status} the source must authenticate by digest"
-                ))
+                Err(Refusal::Unauthenticated { status })
             }
             Identified::Unknown => {
                 line(out, "rule", "access.networks");
                 Err(match self.node.map(|node| node.sip.unknown_sources) {
-                    Some(config::node::UnknownSources::Reject) => {
-                        "reject 403 unknown source".to_owned()
-                    }
-                    _ => format!("drop {source} is admitted by no trunk and no gateway"),
+                    Some(config::node::UnknownSources::Reject) => Refusal::UnknownSource,
+                    _ => Refusal::Dropped { address: source },
                 })
             }
         }
@@ -228,22 +279,26 @@ impl Policy<'_> {
         party: &Party,
         strip: usize,
         out: &mut Lines,
-    ) -> std::result::Result<(), String> {
-        message
-            .request_uri()
-            .map_err(|error| format!("reject 400 {error}"))?;
+    ) -> std::result::Result<(), Refusal> {
+        message.request_uri().map_err(Refusal::BadRequestUri)?;
         let called = call::called_user(message, strip);
         let plan = self
             .resources
             .plan_with(
                 party,
                 &called,
-                trunk::Routing { features: Features::ALL, ..trunk::Routing::offline(0, env::Clock::wall(&node::SystemClock::start())) },
+                trunk::Routing {
+                    features: Features::ALL,
+                    ..trunk::Routing::offline(0, env::Clock::wall(&node::SystemClock::start()))
+                },
             )
             .map_err(|reject| {
                 line(out, "rule", reject.rule());
-                let answer = call::reject::policy(&reject);
-                format!("reject {} {}", answer.status, answer.text)
+                let response = call::reject::policy(&reject);
+                Refusal::Unroutable {
+                    status: response.status,
+                    text: response.text.to_string(),
+                }
             })?;
         line(out, "called", &plan.called);
         line(out, "direction", &plan.direction.to_string());
@@ -257,7 +312,7 @@ impl Policy<'_> {
                 Party::Gateway { name } => format!("gateway {name}"),
             };
             let failover = if target.is_failover { ", failover" } else { "" };
-            let way = match target.flow() {
+            let action = match target.flow() {
                 Some(flow) => format!("flow {flow}"),
                 None => format!(
                     "INVITE {} to {}{port} by {}",
@@ -267,7 +322,7 @@ impl Policy<'_> {
             line(
                 out,
                 &format!("target {}", index + 1),
-                &format!("{way} ({party}{failover})"),
+                &format!("{action} ({party}{failover})"),
             );
         }
         Ok(())
@@ -275,7 +330,7 @@ impl Policy<'_> {
 }
 
 /// The protocol's verdict once more, with what this trunk demands.
-fn under_rules_of(trunk: &Trunk, message: &Message<'_>) -> std::result::Result<(), String> {
+fn check_trunk_rules(trunk: &Trunk, message: &Message<'_>) -> std::result::Result<(), Refusal> {
     let access = &trunk.settings.access;
     let method = message
         .method()
@@ -283,7 +338,7 @@ fn under_rules_of(trunk: &Trunk, message: &Message<'_>) -> std::result::Result<(
         .unwrap_or_default();
     let always = matches!(method, "ACK" | "CANCEL");
     if !always && !access.methods.iter().any(|served| served == method) {
-        return Err(format!("reject 405 {}", reason_of(405)));
+        return Err(Refusal::MethodNotAllowed);
     }
     let rules = Rules {
         strict_headers: access.strict_headers,
@@ -291,7 +346,7 @@ fn under_rules_of(trunk: &Trunk, message: &Message<'_>) -> std::result::Result<(
     };
     match verdict::request(message, &rules) {
         Verdict::Accept => Ok(()),
-        other => Err(other.to_string()),
+        other => Err(Refusal::Protocol(other)),
     }
 }
 

@@ -13,5 +13,3 @@ pub(crate) mod kinds;
 pub(crate) mod numbers;
 pub(crate) mod prompt;
 pub(crate) mod suspend;
-
-pub(crate) use files::read;

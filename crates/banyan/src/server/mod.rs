@@ -27,7 +27,7 @@ use crate::failure::{Failure, Result};
 use crate::guard::{self, VirtualIps};
 use crate::keys::tls::Certificates;
 use crate::keys::{Monitor, cluster_keys};
-use crate::resources::read;
+use crate::resources::files::read;
 use crate::server::signals::Signals;
 
 #[derive(Debug, Args)]

@@ -11,7 +11,7 @@ use super::{Charge, text_of};
 use crate::billing::rate::RateArgs;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
-use crate::resources::read;
+use crate::resources::files::read;
 
 /// All tariffs, and which of them each trunk names.
 pub(super) struct Tariffs {
