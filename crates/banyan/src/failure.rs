@@ -6,7 +6,7 @@ use std::fmt;
 #[derive(Debug)]
 pub enum Failure {
     /// The cluster rejected the request, the result is negative, or the environment refused: exit 1.
-    No(String),
+    General(String),
     /// Bad usage or a bad file: exit 2.
     Usage(String),
     /// The cluster can't be reached: exit 3.
@@ -19,7 +19,7 @@ impl Failure {
     /// The exit code.
     pub fn code(&self) -> u8 {
         match self {
-            Failure::No(_) => 1,
+            Failure::General(_) => 1,
             Failure::Usage(_) => 2,
             Failure::Unreachable(_) => 3,
             Failure::Reported(code) => *code,
@@ -30,7 +30,7 @@ impl Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Failure::No(text) | Failure::Usage(text) | Failure::Unreachable(text) => {
+            Failure::General(text) | Failure::Usage(text) | Failure::Unreachable(text) => {
                 f.write_str(text)
             }
             Failure::Reported(_) => Ok(()),

@@ -104,8 +104,11 @@ fn run(cli: Cli) -> Result {
             output::print_text(&String::from_utf8_lossy(&script));
             Ok(())
         }
-        Command::Manual { folder } => clap_mangen::generate_to(Cli::command(), folder)
-            .map_err(|error| failure::Failure::No(format!("the manual can't be written: {error}"))),
+        Command::Manual { folder } => {
+            clap_mangen::generate_to(Cli::command(), folder).map_err(|error| {
+                failure::Failure::General(format!("the manual can't be written: {error}"))
+            })
+        }
         Command::Plan(args) => capacity_plan::plan(&args),
         Command::Prompt(command) => prompt::prompt(&client(), &command),
         Command::Recording(command) => recording::recording(&client(), &command),

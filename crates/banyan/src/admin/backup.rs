@@ -29,7 +29,7 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
     let bytes = bytes
         .map_err(|error| Failure::Unreachable(format!("the response is incomplete: {error}")))?;
     write(path, &bytes)
-        .map_err(|error| Failure::No(format!("cannot write {}: {error}", path.display())))?;
+        .map_err(|error| Failure::General(format!("cannot write {}: {error}", path.display())))?;
     let file = path.display().to_string();
     let bytes = bytes.len();
     let mut text = format!("{file}: {bytes} bytes");

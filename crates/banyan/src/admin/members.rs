@@ -383,12 +383,12 @@ fn drain(client: &Client, node: &str, timeout_s: u64) -> Result<(String, Value)>
             ));
         }
         if polls >= timeout_s * POLLS_PER_S && is_empty {
-            return Err(Failure::No(format!(
+            return Err(Failure::General(format!(
                 "node {node} has no call, but still keeps a shard after {timeout_s} s: `banyan node status` shows why"
             )));
         }
         if polls >= timeout_s * POLLS_PER_S {
-            return Err(Failure::No(format!(
+            return Err(Failure::General(format!(
                 "node {node} still has {homes} floating home(s) and {calls} call(s) after {timeout_s} s. It takes no \
                  new ones; those that ring, or have a party with media.reinvite = \"never\", end by themselves"
             )));
@@ -404,7 +404,7 @@ fn path(node: &str, rest: &str) -> String {
 }
 
 fn unknown(node: &str) -> Failure {
-    Failure::No(format!(
+    Failure::General(format!(
         "no node is called {node}; `banyan get nodes` lists them"
     ))
 }

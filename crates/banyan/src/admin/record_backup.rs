@@ -207,7 +207,7 @@ fn check_unused(data_dir: &Path) -> Result {
     };
     let names = names(data_dir).map_err(|error| file_failure(data_dir, &error))?;
     match names.iter().find(|name| is_used(name)) {
-        Some(name) => Err(Failure::No(format!(
+        Some(name) => Err(Failure::General(format!(
             "{} has {name}. Records go only into a new cluster, before its first start: use an empty data_dir",
             data_dir.display()
         ))),
@@ -384,7 +384,7 @@ fn progress_bar(length: u64) -> ProgressBar {
 }
 
 fn file_failure(path: &Path, error: &io::Error) -> Failure {
-    Failure::No(format!("{}: {error}", path.display()))
+    Failure::General(format!("{}: {error}", path.display()))
 }
 
 fn bad_response(cause: &str) -> Failure {

@@ -33,7 +33,7 @@ pub fn alone(file: &Path, is_confirmed: bool, report: Report) -> Result {
         let result = |changed: bool| json!({"may_be_lost": at_risk, "changed": changed});
         if !is_confirmed {
             report.print(&at_risk, &result(false));
-            return Err(Failure::No(
+            return Err(Failure::General(
                 "nothing was changed; add --yes if this is what you want".to_owned(),
             ));
         }
@@ -55,7 +55,7 @@ fn with_disk(file: &Path, work: impl AsyncFnOnce(Repair) -> Result) -> Result {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::No(format!("cannot start: {error}")))?;
+        .map_err(|error| Failure::General(format!("cannot start: {error}")))?;
     runtime.block_on(async {
         let world = world(&file, Arc::new(SystemClock::start()), None)?;
         let links = links(&file, key)?.ok_or_else(|| {
@@ -83,5 +83,5 @@ fn with_disk(file: &Path, work: impl AsyncFnOnce(Repair) -> Result) -> Result {
 }
 
 fn refused(error: RepairError) -> Failure {
-    Failure::No(error.to_string())
+    Failure::General(error.to_string())
 }

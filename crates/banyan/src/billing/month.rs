@@ -165,7 +165,7 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
     if refused.is_empty() {
         Ok(())
     } else {
-        Err(Failure::No(format!(
+        Err(Failure::General(format!(
             "the month of {} tenant(s) stays open",
             refused.len()
         )))

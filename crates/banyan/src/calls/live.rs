@@ -125,7 +125,7 @@ pub fn call(client: &Client, command: &CallCommand) -> Result {
 }
 
 fn unknown_call(id: &str) -> Failure {
-    Failure::No(format!(
+    Failure::General(format!(
         "no call has the id {id}; `banyan calls` lists live calls, `banyan get cdrs` ended ones"
     ))
 }

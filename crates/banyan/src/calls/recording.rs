@@ -169,7 +169,7 @@ pub fn list(client: &Client, args: &GetArgs) -> Result {
 
 fn download(client: &Client, path: &str, target: &Path, report: Report) -> Result {
     let unwritable =
-        |error: io::Error| Failure::No(format!("cannot write {}: {error}", target.display()));
+        |error: io::Error| Failure::General(format!("cannot write {}: {error}", target.display()));
     // The rename would replace a device such as /dev/null.
     if target.metadata().is_ok_and(|metadata| !metadata.is_file()) {
         return Err(Failure::Usage(format!(
@@ -189,7 +189,7 @@ fn download(client: &Client, path: &str, target: &Path, report: Report) -> Resul
         .and_then(|field| read_digest(field.to_str().ok()?));
     let mut body = HashingReader::new(response.into_body().into_reader());
     let bytes = io::copy(&mut body, &mut file).map_err(|error| {
-        Failure::No(format!(
+        Failure::General(format!(
             "the download was interrupted, and no file was written: {error}"
         ))
     })?;
@@ -214,7 +214,7 @@ fn print_checksum(result: &Value, report: Report) -> Result {
     report.print(&format!("{}  {}", text("sha256"), text("file")), result);
     match result["intact"].as_bool() {
         Some(true) => Ok(()),
-        Some(false) => Err(Failure::No(format!(
+        Some(false) => Err(Failure::General(format!(
             "the recording has changed since it was written with the SHA-256 {}",
             text("stored_sha256")
         ))),

@@ -164,12 +164,12 @@ fn write(args: &TraceArgs, bytes: &[u8]) -> Result {
         let _ = io::stdout().lock().write_all(bytes);
         return Ok(());
     };
-    fs::write(file, bytes).map_err(|error| Failure::No(format!("{}: {error}", file.display())))
+    fs::write(file, bytes).map_err(|error| Failure::General(format!("{}: {error}", file.display())))
 }
 
 /// A call whose messages are gone may still have its record.
 fn add_cdr_hint(client: &Client, args: &TraceArgs, failure: Failure) -> Failure {
-    let Failure::No(text) = &failure else {
+    let Failure::General(text) = &failure else {
         return failure;
     };
     let record = client
@@ -190,7 +190,7 @@ fn add_cdr_hint(client: &Client, args: &TraceArgs, failure: Failure) -> Failure 
         .get("sip_status")
         .and_then(Value::as_u64)
         .unwrap_or_default();
-    Failure::No(format!(
+    Failure::General(format!(
         "{text}\nits record says that it ended at {ended} with {status}, {reason}; a larger `bytes` in [trace] of \
          the node files keeps messages for longer"
     ))

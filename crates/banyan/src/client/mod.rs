@@ -350,7 +350,7 @@ impl Client {
         }
         let body: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
         match status {
-            401 if self.token.is_none() => Err(Failure::No(
+            401 if self.token.is_none() => Err(Failure::General(
                 "the cluster requires a token: set --token or BANYAN_TOKEN".to_owned(),
             )),
             _ => Err(refusal(status, &body)),
@@ -493,7 +493,7 @@ fn refusal(status: u16, body: &Value) -> Failure {
     match status {
         400 | 422 => Failure::Usage(describe(status, body)),
         503 => Failure::Unreachable(describe(status, body)),
-        _ => Failure::No(describe(status, body)),
+        _ => Failure::General(describe(status, body)),
     }
 }
 

@@ -65,7 +65,7 @@ impl Environment {
     /// The system has no room or no ports.
     pub(super) fn build(command: &DemoCommand) -> Result<Environment> {
         Environment::create(command)
-            .map_err(|error| Failure::No(format!("cannot prepare the demo: {error}")))
+            .map_err(|error| Failure::General(format!("cannot prepare the demo: {error}")))
     }
 
     fn create(command: &DemoCommand) -> io::Result<Environment> {
@@ -236,7 +236,7 @@ impl Environment {
             }
             std::thread::sleep(POLL);
         }
-        Err(Failure::No(format!("no node listens at {wanted}")))
+        Err(Failure::General(format!("no node listens at {wanted}")))
     }
 
     /// The calls.

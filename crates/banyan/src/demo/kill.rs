@@ -96,7 +96,7 @@ fn announce(line: &str) {
 
 /// The error for a node that holds the calls but is not one of the demo's.
 pub(super) fn unknown(node: u64) -> Failure {
-    Failure::No(format!(
+    Failure::General(format!(
         "node {node} holds the calls and is not one of the demo's nodes"
     ))
 }

@@ -79,7 +79,7 @@ pub fn run(command: &DemoCommand) -> Result {
         Err(failure) => {
             let tails = environment.log_tails();
             nodes.stop();
-            return Err(Failure::No(format!("{failure}\n{tails}")));
+            return Err(Failure::General(format!("{failure}\n{tails}")));
         }
     };
     if command.keep {
@@ -110,7 +110,7 @@ pub fn run(command: &DemoCommand) -> Result {
         return Ok(());
     }
     let kept = environment.keep();
-    Err(Failure::No(format!(
+    Err(Failure::General(format!(
         "The figures do not add up; the nodes' files and logs are in {}",
         kept.display()
     )))
@@ -185,7 +185,7 @@ fn join_killer(killer: Option<Killer<'_>>) -> Result<Option<Killed>> {
         return Ok(None);
     };
     killer.join().unwrap_or_else(|_| {
-        Err(Failure::No(
+        Err(Failure::General(
             "the thread that kills a node has panicked".to_owned(),
         ))
     })

@@ -34,7 +34,8 @@ impl Nodes {
     /// # Errors
     /// The system gives no process.
     pub(super) fn start_missing(&self, environment: &Environment) -> Result {
-        let refused = |error: std::io::Error| Failure::No(format!("cannot start a node: {error}"));
+        let refused =
+            |error: std::io::Error| Failure::General(format!("cannot start a node: {error}"));
         let binary = std::env::current_exe().map_err(refused)?;
         for demo_node in environment.demo_nodes() {
             let is_running =
@@ -67,13 +68,13 @@ impl Nodes {
                         .iter_mut()
                         .find_map(|(node, child)| Some((*node, child.try_wait().ok()??)))
                 }) {
-                    return Err(Failure::No(format!(
+                    return Err(Failure::General(format!(
                         "node {node} ended before it was ready ({status})"
                     )));
                 }
                 polls += 1;
                 if polls > READY_POLLS {
-                    return Err(Failure::No(format!(
+                    return Err(Failure::General(format!(
                         "node {} was not ready within 30 seconds",
                         demo_node.node
                     )));
@@ -96,7 +97,7 @@ impl Nodes {
         let mut child = found.ok_or_else(|| unknown(node))?;
         child
             .kill()
-            .map_err(|error| Failure::No(format!("node {node} can't be killed: {error}")))?;
+            .map_err(|error| Failure::General(format!("node {node} can't be killed: {error}")))?;
         // Its exit status is the kill's.
         let _ = child.wait();
         Ok(())

@@ -66,7 +66,7 @@ impl Sample {
         let address = |last| {
             environment
                 .free_address(last)
-                .map_err(|error| Failure::No(format!("no port is free: {error}")))
+                .map_err(|error| Failure::General(format!("no port is free: {error}")))
         };
         let own = LoadArgs {
             rate: 0.1,

@@ -17,7 +17,7 @@ const FINDINGS: &[Column] = &[
 /// Prints the findings. Fails if a check has failed.
 pub fn doctor(client: &Client, trunk: &str, format: Format) -> Result {
     let Some(response) = client.find(&format!("/v1/doctor/{}", escape(trunk)))? else {
-        return Err(Failure::No(format!(
+        return Err(Failure::General(format!(
             "no trunk is called {trunk}; `banyan get trunks` lists them"
         )));
     };

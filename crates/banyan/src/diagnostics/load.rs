@@ -170,11 +170,11 @@ fn run_on_network(
     done.store(true, Ordering::Relaxed);
     let _ = watcher.join();
     result.map_err(|error| match error {
-        LoadError::Socket(error) => Failure::No(format!(
+        LoadError::Socket(error) => Failure::General(format!(
             "cannot use {} ({error}); is another process there?",
             listening(args)
         )),
-        LoadError::Unregistered(_) => Failure::No(format!(
+        LoadError::Unregistered(_) => Failure::General(format!(
             "{error}; check --target, --username and --password"
         )),
         other => Failure::Usage(other.to_string()),

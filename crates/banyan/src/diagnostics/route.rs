@@ -33,7 +33,7 @@ pub fn route(
         escape(number)
     ))?
     else {
-        return Err(Failure::No(format!(
+        return Err(Failure::General(format!(
             "no trunk is called {trunk}; `banyan get trunks` lists them"
         )));
     };

@@ -62,7 +62,7 @@ fn send_notice(peer: SocketAddr, notice: &[u8]) -> io::Result<()> {
 pub(crate) async fn bind(at: SocketAddr) -> Result<TcpListener> {
     let listener = TcpListener::bind(at).await;
     listener.map_err(|error| {
-        Failure::No(format!(
+        Failure::General(format!(
             "cannot listen for the guards of other nodes on tcp://{at}: {error}"
         ))
     })

@@ -45,7 +45,7 @@ pub(crate) use virtual_ips::{IpMethod, VirtualIps};
 /// # Errors
 /// The runtime or the netlink socket can't be created, or the pipe fails.
 pub fn guard() -> Result {
-    let refused = |error: io::Error| Failure::No(format!("guard: {error}"));
+    let refused = |error: io::Error| Failure::General(format!("guard: {error}"));
     // Ignore signals to the process group: they are for the server, whose exit closes the pipe.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -40,7 +40,7 @@ pub fn new_secret(current: &Path, new: &Path, report: Report) -> Result {
     env::Entropy::fill(&SystemEntropy, &mut random);
     let text = read("the secret", current)?.successor(&random);
     create(new, &text)
-        .map_err(|error| Failure::No(format!("cannot create {}: {error}", new.display())))?;
+        .map_err(|error| Failure::General(format!("cannot create {}: {error}", new.display())))?;
     let fingerprint = read("the secret", new)?.fingerprint();
     let file = new.display().to_string();
     report.print(
@@ -101,7 +101,7 @@ pub(super) fn mismatches(
 
 fn read(setting: &str, path: &Path) -> Result<ClusterKey> {
     let failed =
-        |error: &dyn Display| Failure::No(format!("{setting} {}: {error}", path.display()));
+        |error: &dyn Display| Failure::General(format!("{setting} {}: {error}", path.display()));
     let bytes = fs::read(path).map_err(|error| failed(&error))?;
     let (mode, owner) = fs::metadata(path)
         .map(|meta| (meta.mode(), meta.uid()))

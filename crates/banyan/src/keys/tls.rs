@@ -49,12 +49,12 @@ impl Certificates {
         {
             warn_if_world_readable(key);
         }
-        let own = own_certificate(files).map_err(|error| Failure::No(error.message))?;
+        let own = own_certificate(files).map_err(|error| Failure::General(error.message))?;
         let issued = files.acme.as_ref().map(|_| own.clone());
-        let read = read_files(files, own).map_err(|error| Failure::No(error.message))?;
-        let tls = Tls::new(&read, clock).map_err(|error| Failure::No(error.to_string()))?;
+        let read = read_files(files, own).map_err(|error| Failure::General(error.message))?;
+        let tls = Tls::new(&read, clock).map_err(|error| Failure::General(error.to_string()))?;
         let https = api::Https::new(&read.certificate, &read.key);
-        let https = https.map_err(|error| Failure::No(format!("sip.tls: {error}")))?;
+        let https = https.map_err(|error| Failure::General(format!("sip.tls: {error}")))?;
         let in_use = Arc::new(Mutex::new(CertificateFile::of_sip(
             &read,
             files.acme.is_some(),

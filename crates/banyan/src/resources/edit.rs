@@ -26,7 +26,7 @@ pub fn edit(client: &Client, kind: &str, name: &str, report: Report) -> Result {
         .and_then(Value::as_str)
         .unwrap_or_default();
     let refused = |error: std::io::Error| {
-        Failure::No(format!(
+        Failure::General(format!(
             "cannot create a temporary file for the editor: {error}"
         ))
     };
@@ -129,7 +129,7 @@ fn open(path: &Path) -> Result {
     if ended.success() {
         Ok(())
     } else {
-        Err(Failure::No(format!(
+        Err(Failure::General(format!(
             "`{editor}` failed, and nothing was changed"
         )))
     }

@@ -124,7 +124,7 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
     }
     match client.find(&format!("/v1/{}/{}", kind.name, escape(name)))? {
         Some(found) => output::item(kind.name, &found, args.output, kind.columns),
-        None => Err(Failure::No(format!(
+        None => Err(Failure::General(format!(
             "no {} is called {name}; `banyan get {}` lists them",
             args.kind, kind.name
         ))),
@@ -205,7 +205,7 @@ fn print_toml(client: &Client, kind: &Kind, name: Option<&str>, filters: &[Strin
             print_text(text);
             Ok(())
         }
-        None => Err(Failure::No(format!(
+        None => Err(Failure::General(format!(
             "no {} is called {}",
             kind.name,
             name.unwrap_or_default()
@@ -232,7 +232,7 @@ pub fn describe(client: &Client, kind: &str, name: &str, report: Report) -> Resu
             },
             &[],
         ),
-        None => Err(Failure::No(format!(
+        None => Err(Failure::General(format!(
             "{name} does not exist; `banyan get {}` lists those that do",
             kind.name
         ))),

@@ -166,7 +166,7 @@ pub fn run(client: &Client, command: &ImportCommand) -> Result {
 pub fn export_tariff(client: &Client, name: &str) -> Result {
     let bytes = client.download(&format!("/v1/tariffs/{}?format=csv", escape(name)))?;
     if bytes.starts_with(b"{") {
-        return Err(Failure::No(
+        return Err(Failure::General(
             "this node can't export a rate deck: upgrade it, or use -o toml".to_owned(),
         ));
     }

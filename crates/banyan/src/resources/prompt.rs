@@ -87,8 +87,9 @@ pub fn prompt(client: &Client, command: &PromptCommand) -> Result {
             output::list("prompts", &items, options.output, COLUMNS)
         }
         PromptCommand::Get { name, file, tenant } => {
-            fs::write(file, client.download(&path(Some(name), tenant.as_deref()))?)
-                .map_err(|error| Failure::No(format!("cannot write {}: {error}", file.display())))
+            fs::write(file, client.download(&path(Some(name), tenant.as_deref()))?).map_err(
+                |error| Failure::General(format!("cannot write {}: {error}", file.display())),
+            )
         }
         PromptCommand::Delete { name, options } => output::item(
             "prompts",

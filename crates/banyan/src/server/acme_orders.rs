@@ -30,8 +30,9 @@ pub fn start(
     };
     let authorities = match &section.ca {
         None => tls::system_authorities(),
-        Some(path) => std::fs::read(path)
-            .map_err(|error| Failure::No(format!("sip.tls.acme.ca {}: {error}", path.display())))?,
+        Some(path) => std::fs::read(path).map_err(|error| {
+            Failure::General(format!("sip.tls.acme.ca {}: {error}", path.display()))
+        })?,
     };
     let options = Options {
         clock,
@@ -54,7 +55,7 @@ pub fn start(
     let started = acme::Certificates::start(node.clone(), options);
     started
         .map(Some)
-        .map_err(|error| Failure::No(format!("cannot order certificates: {error}")))
+        .map_err(|error| Failure::General(format!("cannot order certificates: {error}")))
 }
 
 /// Names are the same in any case and order.

@@ -92,7 +92,7 @@ pub(super) fn start_cdr_delivery(
     options: sinks::Options,
 ) -> Result<(Deliveries, Records)> {
     let failed = |error: std::io::Error| {
-        Failure::No(format!(
+        Failure::General(format!(
             "cannot start a thread for call detail records: {error}"
         ))
     };

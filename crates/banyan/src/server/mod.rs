@@ -61,7 +61,7 @@ pub fn server(args: &ServerArgs) -> Result {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::No(format!("cannot start: {error}")))?;
+        .map_err(|error| Failure::General(format!("cannot start: {error}")))?;
     runtime.block_on(run(&file, token, Duration::from_secs(args.drain)))
 }
 
@@ -72,7 +72,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     networks::configure(&mut config, file)?;
     config.prompts = Some(file.prompts());
     config.authorities = node_config::stir_authorities(file)
-        .map_err(|(_, why)| Failure::No(why))?
+        .map_err(|(_, why)| Failure::General(why))?
         .map(Arc::new);
     let https = match &certificates {
         Some(certificates) if file.http.tls => Some(certificates.https()),
@@ -103,7 +103,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
         clock: clock.clone(),
     };
     // Bind every port first, so that a process that fails to do so writes nothing to the Raft log.
-    let http = api::bind(options).map_err(|error| Failure::No(error.to_string()))?;
+    let http = api::bind(options).map_err(|error| Failure::General(error.to_string()))?;
     config.sound = node_config::sound(file, clock.clone());
     recording_storage::configure(file, &mut config)?;
     let mut world = system::world(file, clock.clone(), Some(&config))?;
@@ -122,14 +122,14 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let http = http
         .with_start_status(config.waiting.clone())
         .serve(started_node.clone())
-        .map_err(|error| Failure::No(error.to_string()))?;
+        .map_err(|error| Failure::General(error.to_string()))?;
     let node = tokio::select! {
         biased;
         () = signals.stop() => {
             tracing::info!("stopped before it was part of the cluster");
             return Ok(());
         }
-        started = Node::start(world, config) => started.map_err(|error| Failure::No(error.to_string()))?,
+        started = Node::start(world, config) => started.map_err(|error| Failure::General(error.to_string()))?,
     };
     signals.orders = acme_orders::start(&node, file, certificates.as_ref(), clock.clone())?;
     monitor.start(node.clone(), web).await;
@@ -240,13 +240,13 @@ fn read_token(file: &NodeFile) -> Result<Option<String>> {
         return Ok(None);
     };
     let failed = |error: &dyn std::fmt::Display| {
-        Failure::No(format!("http.token_file {}: {error}", path.display()))
+        Failure::General(format!("http.token_file {}: {error}", path.display()))
     };
     let text = config::text(&std::fs::read(path).map_err(|error| failed(&error))?);
     let text = text.map_err(|error| failed(&error))?;
     let token = text.trim().to_owned();
     if token.is_empty() {
-        return Err(Failure::No(format!(
+        return Err(Failure::General(format!(
             "http.token_file {}: it is empty",
             path.display()
         )));

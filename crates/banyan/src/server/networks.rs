@@ -66,7 +66,7 @@ fn media_address(advertised: &Advertised, bound: IpAddr) -> Result<Option<IpAddr
         .map(|address| address.ip());
     let family = if bound.is_ipv4() { "IPv4" } else { "IPv6" };
     let missing = || {
-        Failure::No(format!(
+        Failure::General(format!(
             "advertise {name}: it has no {family} address for SDP; set media_advertise"
         ))
     };

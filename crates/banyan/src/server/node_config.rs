@@ -76,7 +76,8 @@ pub(super) fn cluster(file: &NodeFile, key: Option<&ClusterKeys>) -> Result<Opti
         return Ok(None);
     };
     let find = |peer: &config::node::Peer| {
-        let failed = |why: String| Failure::No(format!("cluster.peers {}: {why}", peer.address));
+        let failed =
+            |why: String| Failure::General(format!("cluster.peers {}: {why}", peer.address));
         let mut found = peer
             .address
             .to_socket_addrs()

@@ -35,7 +35,9 @@ pub fn configure(file: &NodeFile, config: &mut NodeConfig) -> Result<()> {
     };
     let recordings = SpoolDirectory::open(folder.clone())
         .and_then(|spool| Recordings::new(store, Box::new(spool), settings))
-        .map_err(|error| Failure::No(format!("node.data_dir {}: {error}", folder.display())))?;
+        .map_err(|error| {
+            Failure::General(format!("node.data_dir {}: {error}", folder.display()))
+        })?;
     config.recordings = Some(recordings);
     config.playback.clone_from(&section.playback);
     Ok(())
@@ -54,7 +56,7 @@ fn open_store(section: &RecordingSection, spool: &Path, is_shared: bool) -> Resu
         (Some(path), _) => Credentials::File(path),
         (None, true) => Credentials::Role(&variable),
         (None, false) => {
-            return Err(Failure::No(
+            return Err(Failure::General(
                 "recording.s3 needs s3_key_file or s3_role".to_owned(),
             ));
         }
@@ -68,7 +70,7 @@ fn open_store(section: &RecordingSection, spool: &Path, is_shared: bool) -> Resu
         sends_checksum: section.s3_checksum,
     };
     let bucket = Bucket::new(&settings, &crate::keys::tls::system_authorities())
-        .map_err(|error| Failure::No(error.to_string()))?;
+        .map_err(|error| Failure::General(error.to_string()))?;
     Ok(Arc::new(bucket))
 }
 
@@ -77,8 +79,9 @@ pub fn start(node: &NodeHandle, clock: Arc<dyn Clock>) -> Result<()> {
     let Some(recordings) = node.config().recordings.clone() else {
         return Ok(());
     };
-    spawn_threads(node.clone(), recordings, clock)
-        .map_err(|error| Failure::No(format!("cannot start the threads for recordings: {error}")))
+    spawn_threads(node.clone(), recordings, clock).map_err(|error| {
+        Failure::General(format!("cannot start the threads for recordings: {error}"))
+    })
 }
 
 fn spawn_threads(

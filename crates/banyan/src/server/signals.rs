@@ -18,8 +18,9 @@ pub(super) struct Signals {
 impl Signals {
     pub(super) fn new(certificates: Option<Certificates>) -> Result<Signals> {
         let listen = |kind| {
-            signal(kind)
-                .map_err(|error| Failure::No(format!("cannot install signal handlers: {error}")))
+            signal(kind).map_err(|error| {
+                Failure::General(format!("cannot install signal handlers: {error}"))
+            })
         };
         Ok(Signals {
             terminate: listen(SignalKind::terminate())?,

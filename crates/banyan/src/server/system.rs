@@ -26,8 +26,9 @@ pub fn world(
     config: Option<&NodeConfig>,
 ) -> Result<World> {
     let directory = &file.node.data_dir;
-    let disk = FileDisk::open(directory)
-        .map_err(|error| Failure::No(format!("node.data_dir {}: {error}", directory.display())))?;
+    let disk = FileDisk::open(directory).map_err(|error| {
+        Failure::General(format!("node.data_dir {}: {error}", directory.display()))
+    })?;
     // One core is left to signalling.
     let threads = cores().saturating_sub(1).clamp(1, RELAY_THREADS_MAX);
     let relay = SocketRelay::start_keeping(
@@ -35,7 +36,7 @@ pub fn world(
         clock.clone(),
         config.and_then(|config| config.sound.clone()),
     )
-    .map_err(|error| Failure::No(format!("cannot start the media relay: {error}")))?;
+    .map_err(|error| Failure::General(format!("cannot start the media relay: {error}")))?;
     let floating: BTreeSet<IpAddr> = ip_methods(file).into_keys().collect();
     let relay = relay
         .with_floating(floating.clone())
@@ -56,7 +57,7 @@ pub fn world(
         Arc::new(resolver.clone()),
         config.and_then(|config| config.recordings.clone()),
     )
-    .map_err(|error| Failure::No(format!("cannot start the thread for streams: {error}")))?;
+    .map_err(|error| Failure::General(format!("cannot start the thread for streams: {error}")))?;
     let budget = Some(file.media.transcoded_calls as usize).filter(|calls| *calls > 0);
     let relay = relay
         .with_services(Arc::new(services))
@@ -100,7 +101,7 @@ pub fn links(file: &NodeFile, key: Option<ClusterKeys>) -> Result<Option<Arc<Qui
     let mut seed = [0; 32];
     env::Entropy::fill(&SystemEntropy, &mut seed);
     let links = Quic::start(config, machine::Rng::seeded(seed))
-        .map_err(|error| Failure::No(error.to_string()))?;
+        .map_err(|error| Failure::General(error.to_string()))?;
     Ok(Some(links))
 }
 
@@ -112,8 +113,9 @@ fn identity(cluster: &config::node::ClusterSection, key: ClusterKeys) -> Result<
         return Ok(Identity::Key(key));
     };
     let read = |name: &str, path: &Path| {
-        std::fs::read(path)
-            .map_err(|error| Failure::No(format!("cluster.{name} {}: {error}", path.display())))
+        std::fs::read(path).map_err(|error| {
+            Failure::General(format!("cluster.{name} {}: {error}", path.display()))
+        })
     };
     Ok(Identity::Certificates(cluster::link::Certificates {
         certificate: read("certificate", certificate)?,
@@ -132,7 +134,7 @@ pub(super) fn threads(file: &NodeFile, clock: &Arc<SystemClock>) -> Result<Vec<C
         .map(|number| CallThread::start(number, clock.clone()))
         .collect();
     started.map_err(|error| {
-        Failure::No(format!(
+        Failure::General(format!(
             "cannot start {count} threads for calls: {error}; node.threads sets fewer"
         ))
     })

@@ -52,7 +52,7 @@ pub(super) async fn start(
     }
     let ips = VirtualIps::start(methods, sends_notices, clock).await;
     ips.map(Some)
-        .map_err(|error| Failure::No(format!("cannot manage the homes' virtual IPs: {error}")))
+        .map_err(|error| Failure::General(format!("cannot manage the homes' virtual IPs: {error}")))
 }
 
 /// Binds the port for the death notices of other nodes, if this one has a guard.

@@ -202,15 +202,16 @@ fn history(client: &Client, tariff: &str) -> Result<RateHistory> {
         )) {
             Ok(page) => page,
             // A node of release 0.4 lacks the route.
-            Err(Failure::No(why) | Failure::Usage(why)) if after == 0 => {
+            Err(Failure::General(why) | Failure::Usage(why)) if after == 0 => {
                 eprintln!("warning: the former rates of {tariff} are not available: {why}");
                 break;
             }
             Err(other) => return Err(other),
         };
         for item in items(&page) {
-            let rate = rate_of(item)
-                .ok_or_else(|| Failure::No(format!("a former rate of {tariff} can't be read")))?;
+            let rate = rate_of(item).ok_or_else(|| {
+                Failure::General(format!("a former rate of {tariff} can't be read"))
+            })?;
             if rate.effective_until.is_some() {
                 history.ended.extend([rate]);
             } else {
