@@ -297,7 +297,7 @@ impl Policy<'_> {
                 let response = call::reject::policy(&reject);
                 Refusal::Unroutable {
                     status: response.status,
-                    text: response.text.to_string(),
+                    text: response.text,
                 }
             })?;
         line(out, "called", &plan.called);
