@@ -18,7 +18,6 @@ use crate::dialogs::{Dialogs, Queued, connected, pending_invite};
 use crate::media::security::SdpRole;
 use crate::media::{Media, digits};
 use crate::wire::description::{described, description, only_moves};
-use crate::wire::reject;
 use crate::wire::reject::LocalResponse;
 
 /// A request that the dialogs leave to the call, with its exchange.

@@ -20,7 +20,7 @@ use crate::wire::context::{Context, settings};
 use crate::wire::party_assertion::PartyAssertion;
 use crate::wire::ports::{Ranges, ranges};
 use crate::wire::reject::LocalResponse;
-use crate::wire::user::{named, written};
+use crate::wire::user::named;
 use crate::wire::{header_rules, number_parameters, placing, region, reject, route};
 
 /// The result of screening an INVITE.

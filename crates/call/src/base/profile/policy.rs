@@ -10,7 +10,6 @@ use trunk::{Party, Quirk};
 
 use crate::base::profile::CallProfile;
 use crate::wire::allowed::Allowed;
-use crate::wire::context::settings;
 
 impl CallProfile {
     /// Whether the party of a side may transfer the call: it is served REFER, and every node can store a transfer.
