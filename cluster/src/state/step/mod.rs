@@ -135,7 +135,8 @@ impl CallStep<'_> {
         let record = Arc::new(record);
         self.deltas.push(Delta::Call(record.clone()));
         self.state.calls.insert(record);
-        self.quotas().grant_quota_for(self.node, admit);
+        let node = self.node;
+        self.quotas().grant_quota_for(node, admit);
         record::Outcome::Target(target)
     }
 
