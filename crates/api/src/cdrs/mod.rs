@@ -18,8 +18,7 @@ use machine::WallTime;
 use node::NodeHandle;
 use serde_json::Value;
 use thiserror::Error;
-use tokio::sync::AcquireError;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 use crate::access::Client;
 use crate::http::{blocking, time};

@@ -196,8 +196,9 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         .filter(|member| member.is_voter)
         .map(|member| member.node)
         .collect();
-    let is_visible = |id: &&NodeId| **id == node.config().id || is_reporting(node, &reports, **id);
-    let seen = voters.iter().filter(is_visible).count();
+    let is_reachable =
+        |id: &&NodeId| **id == node.config().id || is_reporting(node, &reports, **id);
+    let seen = voters.iter().filter(is_reachable).count();
     let voters = voters.len();
     let leader = status.leader.map(|leader| leader.0);
     let has_quorum = node.cluster().may_send() || (leader.is_some() && seen * 2 > voters);

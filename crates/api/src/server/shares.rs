@@ -174,7 +174,7 @@ mod tests {
     fn a_tenant_leaves_a_quarter_of_the_readers_of_recordings() {
         let shares = Shares::default();
         let [shop, cafe] = tenants();
-        let readers = shares.shared(RoutePool::Recordings);
+        let readers = shares.pool(RoutePool::Recordings);
         let held: Vec<_> = std::iter::from_fn(|| readers.take(Some(&shop), true).ok()).collect();
         assert_eq!(held.len(), 48);
         assert!(readers.take(Some(&cafe), true).is_ok());

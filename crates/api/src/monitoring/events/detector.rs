@@ -14,11 +14,9 @@ use super::feed::{Event, Feed, json};
 use super::queues::ReportedVisits;
 use crate::access::Client;
 use crate::calls::live;
-use crate::monitoring::overview;
-use crate::monitoring::overview::Alert;
+use crate::monitoring::overview::{self, Alert};
 use crate::nodes::status::status_of;
-use crate::trunks::registrations;
-use crate::trunks::registrations::Registration;
+use crate::trunks::registrations::{self, Registration};
 use crate::view::{self, TenantView};
 
 /// A target that does not answer OPTIONS any more, or answers again.
