@@ -7,9 +7,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use machine::WallTime;
 use thiserror::Error;
-use ureq::http::StatusCode;
-
 use trunk::BodyFormat;
+use ureq::http::StatusCode;
 
 use crate::batch::Batch;
 use crate::delivery::Limit;

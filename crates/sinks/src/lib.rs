@@ -12,7 +12,6 @@ mod files;
 mod host;
 mod http;
 mod kafka;
-
 pub mod otlp;
 mod postgres;
 mod retry_after;

@@ -11,7 +11,6 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use machine::WallTime;
 use tokio::runtime::Runtime;
-
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Error};
@@ -19,7 +18,6 @@ use tokio_postgres::{Client, Error};
 use self::connector::Connector;
 use self::error::{Fault, OpenError, TableError};
 use crate::batch::Batch;
-
 use crate::{BlockingSink, PATIENCE, SinkError};
 
 /// A table, and the connection to its database.
