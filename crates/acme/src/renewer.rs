@@ -1,7 +1,6 @@
 //! The thread that orders certificates on the leader, and installs the shared certificate on every node.
 
 use std::io;
-
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError};
 use std::thread::{self, JoinHandle};
