@@ -4,7 +4,6 @@ mod stall;
 
 use std::io;
 use std::net::SocketAddr;
-
 use std::sync::Arc;
 use std::time::Duration;
 
