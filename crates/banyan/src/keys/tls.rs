@@ -261,7 +261,7 @@ fn read_files(files: &TlsSection, own: OwnCertificate) -> std::result::Result<Tl
             .transpose()?,
         authorities: match ca {
             Some(file) => Authorities::File(file),
-            None => Authorities::System(system()),
+            None => Authorities::System(system_authorities()),
         },
     })
 }
