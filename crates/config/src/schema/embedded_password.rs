@@ -7,30 +7,49 @@ pub(super) fn split_password(address: &str) -> (String, Option<String>) {
     };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, path) = rest.split_at(end);
-    if scheme.starts_with("postgres")
-        && let Some((before, value)) = path.split_once("password=")
-        && before.ends_with(['?', '&'])
-    {
-        let (value, after) = value.split_once('&').unwrap_or((value, ""));
-        let kept = format!("{scheme}://{authority}{before}{after}");
-        return (
-            kept.trim_end_matches(['?', '&']).to_owned(),
-            Some(unescape(value)),
-        );
-    }
-    match authority
-        .rsplit_once('@')
-        .and_then(|(user, host)| Some((user.split_once(':')?, host)))
-    {
-        Some(((user, password), host)) if !password.is_empty() => (
-            format!("{scheme}://{user}@{host}{path}"),
-            Some(unescape(password)),
-        ),
-        _ => (address.to_owned(), None),
-    }
+    let (authority, in_authority) = split_authority(authority);
+    let (path, in_query) = if scheme.starts_with("postgres") {
+        split_query(path)
+    } else {
+        (path.to_owned(), None)
+    };
+    // In libpq a parameter overrides the user information.
+    let password = in_query.or(in_authority).map(unescape);
+    (format!("{scheme}://{authority}{path}"), password)
 }
 
-/// The same for libpq's keyword form: `key=value`, or `key='a value'` with backslashes before `'` and `\\`.
+/// Takes the password out of `user:password@host`.
+fn split_authority(authority: &str) -> (String, Option<&str>) {
+    if let Some((user_info, host)) = authority.rsplit_once('@')
+        && let Some((user, password)) = user_info.split_once(':')
+        && !password.is_empty()
+    {
+        return (format!("{user}@{host}"), Some(password));
+    }
+    (authority.to_owned(), None)
+}
+
+/// Takes every `password` parameter out of a path's query, and returns the last.
+fn split_query(path: &str) -> (String, Option<&str>) {
+    let Some((database, query)) = path.split_once('?') else {
+        return (path.to_owned(), None);
+    };
+    let mut password = None;
+    let mut kept = Vec::new();
+    for parameter in query.split('&') {
+        match parameter.strip_prefix("password=") {
+            Some(value) => password = Some(value),
+            None => kept.push(parameter),
+        }
+    }
+    if password.is_none() {
+        return (path.to_owned(), None);
+    }
+    let path = format!("{database}?{}", kept.join("&"));
+    (path.trim_end_matches(['?', '&']).to_owned(), password)
+}
+
+/// Takes the password out of libpq's keyword form: `key=value`, or `key='a value'` with backslashes before `'` and `\\`.
 fn split_keywords(address: &str) -> (String, Option<String>) {
     let mut rest = address;
     let mut kept = Vec::new();
@@ -116,6 +135,21 @@ mod tests {
             Some("p q"),
         );
         check("postgresql://h/d?password=p", "postgresql://h/d", Some("p"));
+        check(
+            "postgres://u:p@h/d?password=q",
+            "postgres://u@h/d",
+            Some("q"),
+        );
+        check(
+            "postgres://h/d?password=p&password=q",
+            "postgres://h/d",
+            Some("q"),
+        );
+        check(
+            "postgres://h/d?options=xpassword=1&password=q",
+            "postgres://h/d?options=xpassword=1",
+            Some("q"),
+        );
         check("https://h/a?password=p", "https://h/a?password=p", None);
         check("https://h/a:b@c", "https://h/a:b@c", None);
         check("host=h password=p user=u", "host=h user=u", Some("p"));
