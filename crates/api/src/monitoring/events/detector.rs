@@ -332,7 +332,7 @@ fn target_owners(target: &SipTarget, resources: &Resources) -> BTreeSet<TenantId
 
 fn targets_down(state: &cluster::State) -> BTreeMap<SipTarget, u16> {
     state
-        .targets_down()
+        .downs()
         .map(|(target, down)| (target.clone(), down.status))
         .collect()
 }
