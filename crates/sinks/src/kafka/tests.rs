@@ -104,7 +104,7 @@ fn records_are_read_and_partitioned_as_by_other_clients() {
 
 #[test]
 fn delivery_fails_while_a_new_topic_has_no_listed_partition() {
-    let broker = Broker::start(|_, _| Behaviour::Answer(0));
+    let broker = Broker::start(|_, _| Behaviour::Respond(0));
     let mut topic = Topic::new(
         std::slice::from_ref(&broker.address),
         "unlisted",
@@ -113,7 +113,8 @@ fn delivery_fails_while_a_new_topic_has_no_listed_partition() {
     );
     let refused = topic
         .deliver(&records(5), NOW)
-        .expect_err("no partition has them");
+        .expect_err("no partition has them")
+        .to_string();
     assert!(
         refused.starts_with("the brokers list no partition of unlisted"),
         "{refused}"
@@ -123,9 +124,9 @@ fn delivery_fails_while_a_new_topic_has_no_listed_partition() {
 #[test]
 fn another_leader_and_a_lost_connection_are_no_failure() {
     let broker = Broker::start(|number, _| match number {
-        1 => Behaviour::Answer(NOT_LEADER),
+        1 => Behaviour::Respond(NOT_LEADER),
         3 => Behaviour::Break,
-        _ => Behaviour::Answer(0),
+        _ => Behaviour::Respond(0),
     });
     let mut topic = topic(&broker.address);
     for _ in 0..3 {
@@ -138,12 +139,13 @@ fn another_leader_and_a_lost_connection_are_no_failure() {
 
 #[test]
 fn an_oversized_batch_is_split_and_an_oversized_record_is_named() {
-    let broker = Broker::start(|_, count| Behaviour::Answer(if count > 3 { TOO_LARGE } else { 0 }));
+    let broker =
+        Broker::start(|_, count| Behaviour::Respond(if count > 3 { TOO_LARGE } else { 0 }));
     topic(&broker.address)
         .deliver(&records(10), NOW)
         .expect("in parts");
     assert_eq!(broker.taken(), [2, 3, 2, 3], "halves of halves");
-    let broker = Broker::start(|_, _| Behaviour::Answer(TOO_LARGE));
+    let broker = Broker::start(|_, _| Behaviour::Respond(TOO_LARGE));
     // 6 bytes of its key, and 61 of the record.
     let expected = "record 1 has 67 bytes, and calls takes no message of that size: raise its `max.message.bytes`";
     assert_eq!(
@@ -166,7 +168,7 @@ fn a_refusal_or_timeout_is_explained_with_advice() {
             .to_string();
         assert!(why.contains(expected), "{why}");
     }
-    let few = Broker::start(|_, _| Behaviour::Answer(NOT_ENOUGH_REPLICAS));
+    let few = Broker::start(|_, _| Behaviour::Respond(NOT_ENOUGH_REPLICAS));
     check(
         &mut topic(&few.address),
         "for calls: fewer replicas are in sync than its `min.insync.replicas`",
@@ -195,7 +197,7 @@ fn a_refusal_or_timeout_is_explained_with_advice() {
         "Connection refused (os error 111): check that it is up",
     );
     // An unreachable broker causes only a short delay.
-    let well = Broker::start(|_, _| Behaviour::Answer(0));
+    let well = Broker::start(|_, _| Behaviour::Respond(0));
     let brokers = [nobody.to_string(), well.address.clone()];
     let mut both = Topic::new(&brokers, "calls", None, None);
     both.deliver(&records(1), NOW)
@@ -204,7 +206,7 @@ fn a_refusal_or_timeout_is_explained_with_advice() {
 
 #[test]
 fn a_user_authenticates_over_tls_to_a_trusted_broker() {
-    let broker = Broker::start_secured(|_, _| Behaviour::Answer(0), None);
+    let broker = Broker::start_secured(|_, _| Behaviour::Respond(0), None);
     let open = |sasl: Sasl, password: &str, authorities: &str| {
         let login = Some((sasl, "banyan".to_owned(), password.to_owned()));
         let brokers = [broker.address.clone()];
@@ -247,7 +249,7 @@ fn a_user_authenticates_over_tls_to_a_trusted_broker() {
 fn a_broker_with_its_own_ca_gets_the_client_certificate_that_is_in_the_files_at_each_connection() {
     let [known, other] = [(); 2]
         .map(|()| generate_simple_self_signed(["banyan".to_owned()]).expect("a certificate"));
-    let broker = Broker::start_secured(|_, _| Behaviour::Answer(0), Some(&known.cert));
+    let broker = Broker::start_secured(|_, _| Behaviour::Respond(0), Some(&known.cert));
     let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| Some(dir.path().join(name).display().to_string());
     let write =
@@ -289,7 +291,7 @@ fn a_broker_with_its_own_ca_gets_the_client_certificate_that_is_in_the_files_at_
 
 #[test]
 fn partitions_are_listed_every_30_seconds_while_records_are_delivered() {
-    let broker = Broker::start(|_, _| Behaviour::Answer(0));
+    let broker = Broker::start(|_, _| Behaviour::Respond(0));
     let mut topic = topic(&broker.address);
     let mut lists_after = |ms: i64| {
         let before = broker.state.lists.load(Ordering::Relaxed);
@@ -408,7 +410,7 @@ impl Drop for Cluster {
 /// A broker's behaviour for a Produce request.
 enum Behaviour {
     /// It answers with this error, or 0 for none.
-    Answer(i16),
+    Respond(i16),
     Break,
     Hang,
 }
@@ -520,7 +522,7 @@ impl BrokerState {
             request.text();
             let answer = match api {
                 PRODUCE => match self.put(request) {
-                    Behaviour::Answer(error) => produced(error),
+                    Behaviour::Respond(error) => produced(error),
                     Behaviour::Break => return Ok(()),
                     Behaviour::Hang => continue,
                 },
@@ -570,7 +572,7 @@ impl BrokerState {
         let mut puts = self.puts.lock().unwrap_or_else(PoisonError::into_inner);
         let manner = (self.behaviours)(puts.0, count);
         puts.0 += 1;
-        if let Behaviour::Answer(0) = manner {
+        if let Behaviour::Respond(0) = manner {
             puts.1.push(count);
         }
         manner
