@@ -95,7 +95,7 @@ fn steps_are_read_as_they_are_written() {
 }
 
 #[test]
-fn digits_lead_to_targets_and_to_words() {
+fn digits_select_targets_or_keywords() {
     let read = step(
         "gather",
         table(&[
@@ -218,7 +218,7 @@ fn a_stored_step_with_a_mistake_hands_the_call_back() {
 }
 
 #[test]
-fn a_flow_is_broken_while_it_has_a_mistake_or_names_what_is_gone() {
+fn a_flow_is_broken_while_it_has_a_mistake_or_a_dangling_reference() {
     let mut all = Resources::default();
     let broken = |all: &Resources| all.broken_flows().count();
     let desk = || Resource::Trunk(Box::new(trunk("desk", "10.0.0.0/8")));
