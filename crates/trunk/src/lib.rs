@@ -86,7 +86,9 @@ pub use offline::Offline;
 pub use policy::access::{Identified, RequestOrigin};
 pub use policy::address_claims::Claims;
 pub use policy::address_ownership::{Barred, Ownership};
-pub use policy::blocklists::{Blocklist, Blocklists, ListChange, ListId, ListKind, Pattern};
+pub use policy::blocklists::{
+    Blocklist, Blocklists, ListChange, ListId, ListKind, Pattern, PatternError,
+};
 pub use policy::headers::{Fate, PLACEHOLDERS, Way, fate, is_hidden, is_same_header};
 pub use policy::identity::{Caller, Given, Presented, Received};
 pub use policy::known_addresses::KnownAddresses;

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_set_adds_counts_towards_a_limit() {
+    fn only_added_resources_count_towards_a_limit() {
         let mut all = Resources::default();
         all.apply(vec![trunk("a"), trunk("b"), tariff("t", 8)])
             .unwrap();

@@ -177,7 +177,7 @@ mod tests {
 
     const OK: Input = Input::Answered(200);
 
-    /// KW27: without a 200 the target is down after its trunk's `down_after` failures; the twin uses other thresholds.
+    /// KW27: without a 200 the target is down after its trunk's `down_after` failures; the control case uses other thresholds.
     #[test]
     fn kw27_kw30_consecutive_results_mark_a_target_down_and_up() {
         for (down_after, up_after) in [(3, 2), (1, 4)] {

@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tech_prefix_is_eight_digits_and_a_mark() {
+    fn a_tech_prefix_is_eight_digits_and_a_separator() {
         let check = |user: &str, expected: Option<(&str, usize)>| {
             assert_eq!(tech_prefix(user), expected, "{user}")
         };

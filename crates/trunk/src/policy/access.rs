@@ -81,10 +81,7 @@ pub enum Identified {
 impl Resources {
     /// Identifies the sender of a request by eight rules. The first rule that matches decides.
     pub fn identify(&self, origin: &RequestOrigin<'_>) -> Identified {
-        let found =
-            self.index
-                .sources
-                .candidates(origin.source.ip(), origin.transport, origin.local_port);
+        let found = self.candidates(origin.source, origin.transport, origin.local_port);
         if found.is_empty() {
             return Identified::Unknown;
         }
@@ -110,18 +107,18 @@ impl Resources {
             return self.accept_trunk(trunk, 0, origin);
         }
         if let Some(gateway) = self.by_target(&found, origin.source) {
-            return self.gateway(&found, origin, gateway);
+            return self.accept_gateway(&found, origin, gateway);
         }
         match self.by_longest_network(&found, origin) {
             Some(Identified::Gateway { gateway }) => {
-                return self.gateway(&found, origin, gateway);
+                return self.accept_gateway(&found, origin, gateway);
             }
             Some(identified) => return identified,
             None => {}
         }
         let challenged = challenge(&found);
         match self.by_connection(&found, origin, &challenged) {
-            Some(gateway) => self.gateway(&found, origin, gateway),
+            Some(gateway) => self.accept_gateway(&found, origin, gateway),
             None => challenged,
         }
     }
@@ -129,10 +126,7 @@ impl Resources {
     /// Identifies the sender of a REGISTER by its credentials alone, because a binding diverts calls (KW22). A source
     /// address or tech prefix is not sufficient.
     pub fn identify_registrant(&self, origin: &RequestOrigin<'_>) -> Identified {
-        let found =
-            self.index
-                .sources
-                .candidates(origin.source.ip(), origin.transport, origin.local_port);
+        let found = self.candidates(origin.source, origin.transport, origin.local_port);
         if found.is_empty() {
             return Identified::Unknown;
         }
@@ -167,19 +161,12 @@ impl Resources {
 
     /// Whether any trunk or gateway admits this source. Checked for OPTIONS, and before keeping state for a source.
     pub fn is_known(&self, source: SocketAddr, transport: Transport, local_port: u16) -> bool {
-        !self
-            .index
-            .sources
-            .candidates(source.ip(), transport, local_port)
-            .is_empty()
+        !self.candidates(source, transport, local_port).is_empty()
     }
 
     /// Whether any trunk or gateway lists the source by address, as opposed to admitting any source that authenticates.
     pub fn is_named(&self, source: SocketAddr, transport: Transport, local_port: u16) -> bool {
-        let found = self
-            .index
-            .sources
-            .candidates(source.ip(), transport, local_port);
+        let found = self.candidates(source, transport, local_port);
         found
             .iter()
             .any(|(_, admitted)| *admitted != Admitted::Open)
@@ -192,19 +179,13 @@ impl Resources {
         transport: Transport,
         local_port: u16,
     ) -> bool {
-        let found = self
-            .index
-            .sources
-            .candidates(source.ip(), transport, local_port);
+        let found = self.candidates(source, transport, local_port);
         trunks(&found).any(|(trunk, _)| !trunk.access.challenge_options)
     }
 
     /// Whether a trunk or gateway that admits this source demands a certificate.
     pub fn demands_certificate(&self, source: SocketAddr, local_port: u16) -> bool {
-        let found = self
-            .index
-            .sources
-            .candidates(source.ip(), Transport::Tls, local_port);
+        let found = self.candidates(source, Transport::Tls, local_port);
         found
             .iter()
             .any(|(candidate, _)| !candidate.settings().tls.peer_names.is_empty())
@@ -233,10 +214,7 @@ impl Resources {
         transport: Transport,
         local_port: u16,
     ) -> Option<&Access> {
-        let found = self
-            .index
-            .sources
-            .candidates(source.ip(), transport, local_port);
+        let found = self.candidates(source, transport, local_port);
         found
             .first()
             .map(|(candidate, _)| &candidate.settings().access)
@@ -251,10 +229,7 @@ impl Resources {
         transport: Transport,
         local_port: u16,
     ) -> bool {
-        let found = self
-            .index
-            .sources
-            .candidates(source.ip(), transport, local_port);
+        let found = self.candidates(source, transport, local_port);
         let is_candidate = found.iter().any(|(candidate, _)| match (candidate, party) {
             (Candidate::Trunk(trunk), Party::Trunk { name, .. }) => trunk.name == *name,
             (Candidate::Gateway(gateway), Party::Gateway { name }) => gateway.name == *name,
@@ -266,6 +241,13 @@ impl Resources {
                 .admits_by_username(name, source.ip(), transport, local_port)
         };
         is_candidate || party.trunk().is_some_and(by_username) || self.is_target_of(party, source)
+    }
+
+    /// The trunks and gateways that admit a source.
+    fn candidates(&self, source: SocketAddr, transport: Transport, local_port: u16) -> Found<'_> {
+        self.index
+            .sources
+            .candidates(source.ip(), transport, local_port)
     }
 
     fn is_target_of(&self, party: &Party, source: SocketAddr) -> bool {
@@ -353,7 +335,7 @@ impl Resources {
     }
 
     /// Accepts a gateway at this address whose TLS settings the request satisfies.
-    fn gateway(
+    fn accept_gateway(
         &self,
         found: &Found<'_>,
         origin: &RequestOrigin<'_>,
@@ -373,9 +355,10 @@ impl Resources {
             }
             Candidate::Gateway(_) | Candidate::Trunk(_) => None,
         });
-        other.map_or(Identified::Refuse(reject), |gateway| Identified::Gateway {
-            gateway,
-        })
+        match other {
+            Some(gateway) => Identified::Gateway { gateway },
+            None => Identified::Refuse(reject),
+        }
     }
 
     /// Among several gateways at this address, selects the one whose account is called: its carrier sends the request

@@ -121,7 +121,7 @@ mod tests {
         assert_eq!(got, expected, "{called}");
     }
 
-    /// KW12: what the rules don't permit is refused; the twin has no rules and permits it.
+    /// KW12: what the rules don't permit is refused; the control case has no rules and permits it.
     #[test]
     fn kw12_countries_and_prefixes_are_refused_by_rule() {
         let countries = Destinations {
@@ -189,7 +189,7 @@ mod tests {
         }
     }
 
-    /// FL9: with the PSTN off, nothing but its own numbers; the twin has it on.
+    /// FL9: with the PSTN off, nothing but its own numbers; the control case has it on.
     #[test]
     fn fl9_pstn_off_refuses_other_numbers() {
         check(

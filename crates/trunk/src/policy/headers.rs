@@ -57,7 +57,7 @@ pub struct Way {
 }
 
 /// The treatment of a header field. `name` may be compact, and may end in blanks.
-pub fn fate(name: &str, way: Way) -> Fate {
+pub fn fate(name: &str, context: Way) -> Fate {
     let name = full_name(name);
     if planted("insides-shown") {
         return Fate::Passes;
@@ -70,7 +70,7 @@ pub fn fate(name: &str, way: Way) -> Fate {
             .is_some_and(|head| head.eq_ignore_ascii_case(prefix))
     };
     match row {
-        Some((_, [carrier, customer, withheld_carrier, withheld_customer])) => match way {
+        Some((_, [carrier, customer, withheld_carrier, withheld_customer])) => match context {
             Way {
                 to_carrier: true,
                 withheld: false,
@@ -313,7 +313,7 @@ mod tests {
 
     /// RFC 3323 §5.3, RFC 3325 §7: by hand, to a carrier, to a customer, and the same for a withheld number.
     #[test]
-    fn each_kind_of_header_has_its_fate_in_each_direction() {
+    fn each_kind_of_header_has_its_treatment_in_each_direction() {
         let ways = [(true, false), (false, false), (true, true), (false, true)];
         for (names, expected) in [
             ("Via f i m t k x Allow Require RSeq", "rrrr"),
@@ -380,7 +380,7 @@ mod tests {
         }
     }
 
-    /// EX4: the customer's values of platform headers are scrubbed, `Name : v` included; the twin passes them.
+    /// EX4: the customer's values of platform headers are scrubbed, `Name : v` included; the control case passes them.
     #[test]
     fn ex4_dropped_headers_are_scrubbed_in_any_spelling() {
         let policy = Headers {

@@ -111,7 +111,7 @@ impl Resources {
                 preferred,
             ));
         }
-        let shown = match own {
+        let presented = match own {
             Some(own) => own,
             None => match identity.on_foreign {
                 OnForeign::Pass => asserted.clone().into_owned(),
@@ -130,7 +130,7 @@ impl Resources {
             received,
             (source, given),
             asserted.into_owned(),
-            shown,
+            presented,
         ))
     }
 
@@ -163,7 +163,7 @@ impl Resources {
             .iter()
             .any(|callee| self.is_same_customer(trunk, callee));
         let is_inside = callee.trunk().is_some_and(|callee| {
-            self.is_same_customer(trunk, callee) && self.can_show(callee, &asserted)
+            self.is_same_customer(trunk, callee) && self.accepts_format(callee, &asserted)
         });
         if !(is_calling || (is_inside && features.has_numbered_fields)) {
             return usual;
@@ -198,7 +198,7 @@ impl Resources {
     }
 
     /// Whether a number has the form in which a trunk must be shown callers.
-    fn can_show(&self, trunk: &Name, number: &str) -> bool {
+    fn accepts_format(&self, trunk: &Name, number: &str) -> bool {
         self.trunks
             .get(trunk)
             .is_some_and(|trunk| in_format(number, trunk.identity.number_format).is_some())
@@ -240,10 +240,8 @@ impl Resources {
         }
         let mut preferred = received.preferred.into_iter().flatten();
         preferred.find_map(|given| {
-            Some((
-                given,
-                self.own_form(trunk, &trunk.identity.number(given.user))?,
-            ))
+            let own = self.own_form(trunk, &trunk.identity.number(given.user))?;
+            Some((given, own))
         })
     }
 
@@ -277,13 +275,13 @@ impl Resources {
     /// The caller of a call from a gateway. Never refused for it, and never replaced: every number is foreign there.
     pub fn caller_from_gateway(&self, identity: &Identity, received: &Received<'_>) -> Caller {
         let (source, asserted) = identity.choose(received);
-        let shown = asserted.clone().into_owned();
+        let presented = asserted.clone().into_owned();
         self.caller(
             identity,
             received,
             (source, received.given(source)),
             asserted.into_owned(),
-            shown,
+            presented,
         )
     }
 
@@ -304,18 +302,19 @@ impl Resources {
                 .get(owner)
                 .filter(|trunk| trunk.delivery.caller_id == HandBack::Own)
         };
-        let trunk = match party.trunk().is_none().then(hands_back).flatten() {
-            Some(trunk) => Some(trunk),
-            None => {
-                let trunk = self.trunks.get(caller.restricted_to.as_ref()?);
-                if trunk
-                    .zip(party.trunk())
-                    .is_some_and(|(trunk, callee)| self.is_same_customer(trunk, callee))
-                {
-                    return None;
-                }
-                trunk
+        let trunk = if party.trunk().is_none()
+            && let Some(trunk) = hands_back()
+        {
+            Some(trunk)
+        } else {
+            let trunk = self.trunks.get(caller.restricted_to.as_ref()?);
+            if let Some(trunk) = trunk
+                && let Some(callee) = party.trunk()
+                && self.is_same_customer(trunk, callee)
+            {
+                return None;
             }
+            trunk
         };
         let number = trunk
             .map(|trunk| self.default_caller_id(trunk).into_owned())
@@ -424,11 +423,8 @@ impl Resources {
             .as_deref()
             .or(trunk.caller_ids.first().map(String::as_str));
         let own = || {
-            self.index
-                .links
-                .numbers_of(&trunk.name)?
-                .get_min()
-                .map(|name| name.as_str())
+            let numbers = self.index.links.numbers_of(&trunk.name)?;
+            numbers.get_min().map(|name| name.as_str())
         };
         listed
             .or_else(own)
@@ -449,8 +445,8 @@ impl Identity {
         };
         let hidden = caller.private || number.is_empty();
         let asserts = |header: IdentityHeader| {
-            let shown = !number.is_empty() && (is_trusted || !caller.private);
-            (shown && self.send.contains(&header)).then(|| number.clone())
+            let presented = !number.is_empty() && (is_trusted || !caller.private);
+            (presented && self.send.contains(&header)).then(|| number.clone())
         };
         Presented {
             pai: asserts(IdentityHeader::Pai),

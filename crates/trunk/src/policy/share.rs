@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn each_tenant_leaves_a_part_of_the_rest_and_the_last_place_can_be_taken() {
+    fn each_tenant_leaves_a_part_of_the_remainder_and_the_last_unit_can_be_taken() {
         assert_eq!(fill(Share::THREE_QUARTERS, 200), [150, 37, 9, 3, 1]);
         assert_eq!(fill(Share::NINE_TENTHS, 1_000), [900, 90, 9, 1]);
         assert_eq!(fill(Share::NINE_TENTHS, 3), [2, 1]);

@@ -1,13 +1,13 @@
 //! Expands the `delivery` entries of a DID into targets, with the slots that each needs.
 
-use crate::model::service::ServiceUrl;
-use crate::numbering::dial_plan::{Called, DialPlan};
 use std::net::{IpAddr, Ipv4Addr};
 
 use crate::model::flow::Connect;
 use crate::model::resource::{FalloutVia, Flow, Number, Trunk};
 use crate::model::resources::Resources;
+use crate::model::service::ServiceUrl;
 use crate::model::target::{Host, SipTarget, TargetSpec};
+use crate::numbering::dial_plan::{Called, DialPlan};
 use crate::numbering::number::escape;
 use crate::policy::reject::Reject;
 use crate::routing::forward::Forward;
@@ -54,7 +54,7 @@ enum Step {
 
 /// The list that contains a target.
 #[derive(Clone, Copy)]
-struct Place<'a> {
+struct TargetList<'a> {
     /// The trunk whose list it is.
     owner: &'a Trunk,
     /// Whether a failover list led there.
@@ -113,13 +113,8 @@ impl<'a> Expansion<'a> {
         owner: &Trunk,
         is_failover: bool,
     ) {
-        self.add_number_as(
-            number,
-            e164,
-            owner,
-            &escape(&owner.identity.sent(e164)),
-            is_failover,
-        );
+        let sent = owner.identity.sent(e164);
+        self.add_number_as(number, e164, owner, &escape(&sent), is_failover);
     }
 
     /// The same with this user, escaped, in place of the number.
@@ -138,16 +133,13 @@ impl<'a> Expansion<'a> {
             return;
         }
 
+        let own_list = TargetList {
+            owner,
+            is_failover,
+            may_leave: false,
+        };
         for spec in number.targets(owner) {
-            self.add(
-                spec,
-                Place {
-                    owner,
-                    is_failover,
-                    may_leave: false,
-                },
-                user,
-            );
+            self.add(spec, own_list, user);
         }
         // A trunk's failover targets are added once, after those of the first number called.
         let failover: &[TargetSpec] = if has_failover {
@@ -155,37 +147,36 @@ impl<'a> Expansion<'a> {
         } else {
             &owner.delivery.failover
         };
+        let failover_list = TargetList {
+            owner,
+            is_failover: true,
+            may_leave: true,
+        };
         for spec in failover {
             // That number uses the trunk's targets, which have already failed.
             if number.delivery.is_empty() && self.leads_back(spec, owner) {
                 continue;
             }
-            self.add(
-                spec,
-                Place {
-                    owner,
-                    is_failover: true,
-                    may_leave: true,
-                },
-                user,
-            );
+            self.add(spec, failover_list, user);
         }
         self.path.pop();
     }
 
-    fn add(&mut self, spec: &TargetSpec, place: Place<'_>, user: &str) {
-        let Place {
+    fn add(&mut self, spec: &TargetSpec, list: TargetList<'_>, user: &str) {
+        let TargetList {
             owner, is_failover, ..
-        } = place;
+        } = list;
         match spec {
-            TargetSpec::Sip(target) => self.push(target, place, user),
-            TargetSpec::Srv(domain) => self.push(&SipTarget::of_domain(domain), place, user),
-            TargetSpec::Number(called) => self.add_called(place, called),
+            TargetSpec::Sip(target) => self.add_sip_target(target, list, user),
+            TargetSpec::Srv(domain) => {
+                self.add_sip_target(&SipTarget::of_domain(domain), list, user)
+            }
+            TargetSpec::Number(called) => self.add_called(list, called),
             TargetSpec::Trunk { name, user } => self.add_trunk(name, user, is_failover),
             TargetSpec::Account(account) => self.add_account(*account, owner, user, is_failover),
             // If flows may not run, the target is skipped.
             TargetSpec::Flow(name) if !self.skips_flows && self.routing.features.runs_flows => {
-                self.add_flow(name, place);
+                self.add_flow(name, list);
             }
             TargetSpec::Scheduled(scheduled)
                 if crate::Schedule::holds(
@@ -195,17 +186,15 @@ impl<'a> Expansion<'a> {
                     self.routing.now,
                 ) =>
             {
-                self.add(&scheduled.target, place, user);
+                self.add(&scheduled.target, list, user);
             }
             // A tenant can't free its bots of its limit by adding a queue to a flow.
-            TargetSpec::Stream(url) => self.add_service(
-                "stream",
-                url,
-                place,
-                !self.is_before_queue || url.is_restricted,
-            ),
+            TargetSpec::Stream(url) => {
+                let takes_slot = !self.is_before_queue || url.is_restricted;
+                self.add_service("stream", url, list, takes_slot);
+            }
             // The targets that it names take their own slots.
-            TargetSpec::Lookup(url) => self.add_service("lookup", url, place, false),
+            TargetSpec::Lookup(url) => self.add_service("lookup", url, list, false),
             TargetSpec::Flow(_) | TargetSpec::Scheduled(_) => {}
         }
     }
@@ -233,58 +222,58 @@ impl<'a> Expansion<'a> {
     }
 
     /// One of our numbers, else the PSTN.
-    fn add_called(&mut self, place: Place<'_>, called: &str) {
+    fn add_called(&mut self, list: TargetList<'_>, called: &str) {
         let resources = self.resources;
-        let called = &DialPlan::new(resources, place.owner).target(called);
-        match called
-            .hosted(resources)
-            .and_then(|(number, form)| Some((number, form, resources.trunk_of(number)?)))
+        let called = &DialPlan::new(resources, list.owner).target(called);
+        if let Some((number, form)) = called.hosted(resources)
+            && let Some(owner) = resources.trunk_of(number)
         {
-            Some((.., owner))
-                if resources
-                    .gate()
-                    .check_hosted(place.owner, owner, called)
-                    .is_err() => {}
-            Some((number, form, owner)) => {
-                let before = self.forwards.len();
-                self.forwards.extend(self.forwarder(place));
-                self.add_number(number, &number.as_called(form), owner, place.is_failover);
-                self.forwards.truncate(before);
+            if resources
+                .gate()
+                .check_hosted(list.owner, owner, called)
+                .is_err()
+            {
+                return;
             }
-            None => self.forward(place, called, Via::Routes),
+            let before = self.forwards.len();
+            self.forwards.extend(self.forwarder(list));
+            self.add_number(number, &number.as_called(form), owner, list.is_failover);
+            self.forwards.truncate(before);
+        } else {
+            self.forward(list, called, Via::Routes);
         }
     }
 
     /// A leg to the PSTN, for which the owner of the list pays. Its failover takes none of its slots: it may be full.
-    fn forward(&mut self, place: Place<'_>, called: &Called, via: Via<'_>) {
-        let slots = if place.may_leave {
+    fn forward(&mut self, list: TargetList<'_>, called: &Called, via: Via<'_>) {
+        let slots = if list.may_leave {
             Vec::new()
         } else {
-            self.slots(place.owner)
+            self.slots(list.owner)
         };
         let mut targets =
             self.resources
                 .gate()
-                .forwarded(place.owner, called, via, &slots, self.routing);
+                .forwarded(list.owner, called, via, &slots, self.routing);
         let own = self
-            .forwarder(place)
-            .map(|forward| forward.to_carrier(self.resources, place.owner));
+            .forwarder(list)
+            .map(|forward| forward.to_carrier(self.resources, list.owner));
         let forwards = Forward::chain([self.forwards.clone(), own.unwrap_or_default()].concat());
         for target in targets.iter_mut() {
             target.forwards.clone_from(&forwards);
         }
-        self.targets.append(targets, place.is_failover);
+        self.targets.append(targets, list.is_failover);
     }
 
     /// The forwarding by the number whose list is being expanded, if every node can store it.
-    fn forwarder(&self, place: Place<'_>) -> Option<Forward> {
+    fn forwarder(&self, list: TargetList<'_>) -> Option<Forward> {
         let number = self.path.iter().rev().find_map(|step| match step {
             Step::Number(number) => Some(number.as_str()),
             Step::Trunk(..) => None,
         });
         let reason = match number {
             None => "deflection",
-            Some(_) if place.is_failover || !self.targets.is_empty() => "unavailable",
+            Some(_) if list.is_failover || !self.targets.is_empty() => "unavailable",
             Some(_) => "unconditional",
         };
         let number = number.or(self.in_flow)?;
@@ -305,16 +294,13 @@ impl<'a> Expansion<'a> {
         {
             return;
         }
+        let list = TargetList {
+            owner: trunk,
+            is_failover,
+            may_leave: false,
+        };
         for spec in &trunk.delivery.targets {
-            self.add(
-                spec,
-                Place {
-                    owner: trunk,
-                    is_failover,
-                    may_leave: false,
-                },
-                user,
-            );
+            self.add(spec, list, user);
         }
         self.path.pop();
     }
@@ -362,27 +348,30 @@ impl<'a> Expansion<'a> {
             restricted: None,
         };
         for _ in 0..owner.delivery.tries.max(1) {
-            self.put(owner, target.clone(), is_down);
+            self.push(owner, target.clone(), is_down);
         }
     }
 
     /// Adds a flow. The callers of one with a queue wait for a channel, and so take none.
-    fn add_flow(&mut self, name: &Name, place: Place<'_>) {
-        if let Some(flow) = self
-            .resources
-            .flows
-            .get(name)
-            .filter(|flow| flow.serves(place.owner))
+    fn add_flow(&mut self, name: &Name, list: TargetList<'_>) {
+        if let Some(flow) = self.resources.flows.get(name)
+            && flow.serves(list.owner)
         {
-            self.add_application(format!("{FLOW}{name}"), None, place, !flow.has_queue());
+            self.add_application(format!("{FLOW}{name}"), None, list, !flow.has_queue());
         }
     }
 
-    fn add_service(&mut self, scheme: &str, url: &ServiceUrl, place: Place<'_>, takes_slot: bool) {
+    fn add_service(
+        &mut self,
+        scheme: &str,
+        url: &ServiceUrl,
+        list: TargetList<'_>,
+        takes_slot: bool,
+    ) {
         self.add_application(
             format!("{scheme}:{}", url.shown()),
             Some(Box::new(url.clone())),
-            place,
+            list,
             takes_slot,
         );
     }
@@ -393,14 +382,14 @@ impl<'a> Expansion<'a> {
         &mut self,
         uri: String,
         service: Option<Box<ServiceUrl>>,
-        place: Place<'_>,
+        list: TargetList<'_>,
         takes_slot: bool,
     ) {
-        let Place {
+        let TargetList {
             owner,
             is_failover,
             may_leave,
-        } = place;
+        } = list;
         let target = Target {
             party: Party::Trunk {
                 name: owner.name.clone(),
@@ -424,26 +413,24 @@ impl<'a> Expansion<'a> {
             headers: None,
             restricted: None,
         };
-        self.put(owner, target, false);
+        self.push(owner, target, false);
     }
 
-    fn push(&mut self, target: &SipTarget, place: Place<'_>, user: &str) {
-        let Place {
+    fn add_sip_target(&mut self, target: &SipTarget, list: TargetList<'_>, user: &str) {
+        let TargetList {
             owner,
             is_failover,
             may_leave,
-        } = place;
+        } = list;
         if !owner.access.ipv6 && matches!(target.host, Host::Ip(std::net::IpAddr::V6(_))) {
             return;
         }
         let resources = self.resources;
         if let Some(gateway) = resources.gate().gateway_at(target, owner) {
             let user = target.user.as_deref().unwrap_or(user);
-            return self.forward(
-                place,
-                &DialPlan::new(resources, owner).target(user),
-                Via::Gateway(gateway, user),
-            );
+            let called = DialPlan::new(resources, owner).target(user);
+            self.forward(list, &called, Via::Gateway(gateway, user));
+            return;
         }
         let party = Party::Trunk {
             name: owner.name.clone(),
@@ -461,15 +448,9 @@ impl<'a> Expansion<'a> {
             self.restricted.contains(target) || resources.is_tenant_target(&owner.name, target);
         let restricted = is_tenants.then_some(());
         for _ in 0..owner.delivery.tries.max(1) {
-            let attempt = at(target, party.clone(), user, slots.clone(), is_failover);
-            self.put(
-                owner,
-                Target {
-                    restricted,
-                    ..attempt
-                },
-                is_down,
-            );
+            let mut attempt = at(target, party.clone(), user, slots.clone(), is_failover);
+            attempt.restricted = restricted;
+            self.push(owner, attempt, is_down);
         }
     }
 
@@ -486,7 +467,7 @@ impl<'a> Expansion<'a> {
         }]
     }
 
-    fn put(&mut self, owner: &Trunk, target: Target, is_down: bool) {
+    fn push(&mut self, owner: &Trunk, target: Target, is_down: bool) {
         if self.targets.len() < TARGETS_MAX {
             let target = if target.is_application() {
                 target
@@ -555,7 +536,7 @@ impl InFlow<'_> {
         let called = owner.identity.sent(self.called);
         let user = escape(&called);
         for spec in targets {
-            expansion.add(spec, self.place(owner), &user);
+            expansion.add(spec, self.target_list(owner), &user);
         }
         expansion.finish(self.called).unwrap_or_default()
     }
@@ -571,14 +552,13 @@ impl InFlow<'_> {
         match &flow.fallout_via {
             FalloutVia::Trunk => expansion.add_trunk(self.owner, user, false),
             FalloutVia::Gateway(name) => {
-                if let (Some(gateway), Some(owner)) = (
-                    resources.gateways.get(name),
-                    resources.trunks.get(self.owner),
-                ) {
-                    let place = self.place(owner);
+                if let Some(gateway) = resources.gateways.get(name)
+                    && let Some(owner) = resources.trunks.get(self.owner)
+                {
+                    let called = DialPlan::new(resources, owner).target(user);
                     expansion.forward(
-                        place,
-                        &DialPlan::new(resources, owner).target(user),
+                        self.target_list(owner),
+                        &called,
                         Via::Gateway(gateway, user),
                     );
                 }
@@ -587,8 +567,8 @@ impl InFlow<'_> {
         expansion.finish(user).unwrap_or_default()
     }
 
-    fn place<'b>(&self, owner: &'b Trunk) -> Place<'b> {
-        Place {
+    fn target_list<'b>(&self, owner: &'b Trunk) -> TargetList<'b> {
+        TargetList {
             owner,
             is_failover: self.is_failover,
             may_leave: self.is_failover,
@@ -670,7 +650,7 @@ mod tests {
             plan.targets[0].slots, plan.targets[1].slots,
             "it counts as any call to its trunk"
         );
-        // The twin: an older node could not go on with it.
+        // While an older node is a member, the flow is skipped: that node could not take it over.
         let plan = resources.plan(&party, "+31201110001", 7).unwrap();
         assert_eq!(uris(&plan.targets), ["sip:+31201110001@127.0.0.2:5080"]);
     }

@@ -5,6 +5,7 @@
 
 pub(crate) mod carriers;
 pub(crate) mod delivery;
+pub(crate) mod draws;
 pub(crate) mod dynamic_targets;
 pub(crate) mod failover;
 pub(crate) mod features;
@@ -34,6 +35,7 @@ use crate::offline::Offline;
 use crate::policy::reject::{NumberField, Reject};
 use crate::routing::carriers::{Carried, Routed};
 use crate::routing::delivery::Expansion;
+pub(crate) use crate::routing::draws::Draws;
 use crate::routing::features::Features;
 use crate::routing::health::TargetHealth;
 use crate::routing::order::Order;
@@ -61,13 +63,10 @@ impl Resources {
     ) -> Result<Plan, Reject> {
         match party {
             Party::Trunk { name, .. } => match self.trunks.get(name) {
-                Some(trunk) => self.plan_from_trunk(
-                    party,
-                    trunk,
-                    called,
-                    self.gate().classify(trunk, called)?,
-                    routing,
-                ),
+                Some(trunk) => {
+                    let classified = self.gate().classify(trunk, called)?;
+                    self.plan_from_trunk(party, trunk, called, classified, routing)
+                }
                 None => Err(Reject::NotIdentified),
             },
             Party::Gateway { name } => match self.gateways.get(name) {
@@ -159,10 +158,9 @@ impl Resources {
     pub fn owner_called(&self, caller: &Party, called: &str) -> Option<Party> {
         let number = match caller {
             Party::Trunk { name, .. } => {
-                DialPlan::new(self, self.trunks.get(name)?)
-                    .target(called)
-                    .hosted(self)?
-                    .0
+                let called = DialPlan::new(self, self.trunks.get(name)?).target(called);
+                let (number, _) = called.hosted(self)?;
+                number
             }
             Party::Gateway { name } => {
                 self.number(&self.gateways.get(name)?.identity.number(called))?
@@ -189,11 +187,11 @@ impl Resources {
             });
         };
         // A tenant's gateway may call only that tenant's numbers.
-        if gateway.tenant.is_some()
-            && gateway.tenant.as_ref()
-                != self
-                    .trunk_of(number)
-                    .and_then(|trunk| trunk.tenant.as_ref())
+        if let Some(tenant) = &gateway.tenant
+            && self
+                .trunk_of(number)
+                .and_then(|trunk| trunk.tenant.as_ref())
+                != Some(tenant)
         {
             return Err(Reject::UnknownNumber {
                 called: value,
@@ -202,17 +200,17 @@ impl Resources {
         }
         let e164 = number.as_called(&value);
         let owner = self.owner(number, &e164)?;
+        let windows = if owner.limits.count_incoming {
+            vec![owner.name.clone()]
+        } else {
+            Vec::new()
+        };
         Ok(Plan {
             called: e164.to_string(),
             direction: Direction::In,
             tenant: owner.tenant.clone(),
             slots: Vec::new(),
-            windows: owner
-                .limits
-                .count_incoming
-                .then(|| owner.name.clone())
-                .into_iter()
-                .collect(),
+            windows,
             targets: self.delivered(party, number, &e164, owner, routing)?,
             emergency: false,
             rating: None,
@@ -372,7 +370,7 @@ impl Resources {
     ) -> Vec<Carried<'_>> {
         self.index
             .carriers
-            .carry(tenant, routed, self, &mut Draws(draw))
+            .carry(tenant, routed, self, &mut Draws::new(draw))
     }
 }
 
@@ -552,39 +550,5 @@ pub(crate) fn at(
         service: None,
         headers: None,
         restricted: None,
-    }
-}
-
-/// A sequence of draws from one: SplitMix64, so that every node orders the same gateways alike.
-pub(crate) struct Draws(u64);
-
-impl Draws {
-    pub(crate) fn new(draw: u64) -> Draws {
-        Draws(draw)
-    }
-
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    /// Draws an index in proportion to its weight; 0 if all weights are zero.
-    pub(crate) fn weighted(&mut self, weights: impl Iterator<Item = u32> + Clone) -> usize {
-        let total: u64 = weights.clone().map(u64::from).sum();
-        let draw = self.next();
-        if total == 0 {
-            return 0;
-        }
-        let mut left = draw % total;
-        for (place, weight) in weights.enumerate() {
-            match left.checked_sub(u64::from(weight)) {
-                Some(rest) => left = rest,
-                None => return place,
-            }
-        }
-        0
     }
 }

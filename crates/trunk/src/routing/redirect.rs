@@ -148,11 +148,8 @@ impl Redirect {
         if progressed && self.stops_after_progress() {
             return Err(Unfollowed::Progressed);
         }
-        let hops = from
-            .redirected
-            .as_ref()
-            .map_or(0, |before| before.hops)
-            .saturating_add(1);
+        let hops_before = from.redirected.as_ref().map_or(0, |before| before.hops);
+        let hops = hops_before.saturating_add(1);
         let mut max_hops = self.max_hops;
         if planted("redirect-hops-uncounted") {
             max_hops = u8::MAX;
@@ -163,13 +160,19 @@ impl Redirect {
         // Stable: Contacts of the same preference keep their order.
         offered.sort_by_key(|contact| std::cmp::Reverse(contact.q));
         let forwarder = self.forwarder(&from.party);
-        let mut error = forwarder.map_or(Unfollowed::Untrusted, |_| Unfollowed::Unauthorized);
+        let mut error = match forwarder {
+            Some(_) => Unfollowed::Unauthorized,
+            None => Unfollowed::Untrusted,
+        };
         let mut allowed = Vec::new();
         for contact in offered {
+            if allowed.len() >= TARGETS_MAX
+                || self.denies(&contact.host)
+                || self.denies(&contact.uri_host)
+            {
+                continue;
+            }
             match (self.rule(&contact.host), forwarder) {
-                _ if allowed.len() >= TARGETS_MAX
-                    || self.denies(&contact.host)
-                    || self.denies(&contact.uri_host) => {}
                 (Some(rule), _) => {
                     allowed.push(self.target_for(from, contact, rule.to_string(), hops))
                 }
@@ -474,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn ps14_what_is_denied_is_not_followed_though_it_is_trusted() {
+    fn ps14_deny_overrides_trusted() {
         let offered = || vec![contact("193.148.210.22", 1000)];
         let open = policy(&["0.0.0.0/0"], &[]);
         let closed = policy(&["0.0.0.0/0"], &["193.148.0.0/16"]);
@@ -673,7 +676,7 @@ mod tests {
         };
         assert_eq!(follow(&[], &server()), Err(Unfollowed::Unauthorized));
         assert!(follow(&["10.0.0.0/8"], &server()).is_ok());
-        // The twin: a server in a private network may redirect to a private address.
+        // The control case: a server in a private network may redirect to a private address.
         let inside = Target {
             host: Host::parse("10.9.9.9").unwrap(),
             ..server()
@@ -682,7 +685,7 @@ mod tests {
     }
 
     #[test]
-    fn ps5_what_the_forwarding_trunk_may_not_call_is_not_called() {
+    fn ps5_a_number_denied_to_the_forwarding_trunk_is_not_called() {
         let offered = || vec![contact("198.51.100.7", 500)];
         let strict = policy(&[], &[]);
         let follow = |policy: &Redirect, forwards| {

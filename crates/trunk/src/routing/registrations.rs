@@ -59,7 +59,7 @@ mod tests {
         }
     }
 
-    /// RFC 3608 §6.1. The twin registers nowhere.
+    /// RFC 3608 §6.1. The control case registers nowhere.
     #[test]
     fn calls_prefer_registered_targets_and_use_their_service_route() {
         let targets = |register: bool| {

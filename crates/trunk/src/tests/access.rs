@@ -95,7 +95,7 @@ const ADDRESS: &[AuthMethod] = &[AuthMethod::Address];
 const DIGEST: &[AuthMethod] = &[AuthMethod::Digest];
 const PREFIX: &[AuthMethod] = &[AuthMethod::Prefix];
 
-/// EX14: the shared address is accepted on its trunk; the twin comes from another.
+/// EX14: the shared address is accepted on its trunk; the control case comes from another.
 #[test]
 fn ex14_a_shared_address_is_accepted_and_another_is_not() {
     let resources = Set::new()
@@ -125,7 +125,7 @@ fn ex14_a_shared_address_is_accepted_and_another_is_not() {
     );
 }
 
-/// EX16: a port that differs is still matched; the twin's address differs.
+/// EX16: a port that differs is still matched; the control case's address differs.
 #[test]
 fn ex16_the_source_port_does_not_matter() {
     let resources = Set::new()
@@ -153,7 +153,7 @@ fn ex16_the_source_port_does_not_matter() {
     );
 }
 
-/// FL11, EX10, KW16: another port or transport of ours does not serve the trunk; the twin has no such rule.
+/// FL11, EX10, KW16: another port or transport of ours does not serve the trunk; the control case has no such rule.
 #[test]
 fn fl11_ex10_kw16_ports_and_transports_bound_a_trunk() {
     let mut bound = with_auth(trunk("a", "10.0.0.5"), ADDRESS);
@@ -188,7 +188,7 @@ fn fl11_ex10_kw16_ports_and_transports_bound_a_trunk() {
     }
 }
 
-/// FR31: IPv6 is not offered where it is off; the twin has it on.
+/// FR31: IPv6 is not offered where it is off; the control case has it on.
 #[test]
 fn fr31_ipv6_is_served_only_where_it_is_on() {
     let mut six = with_auth(trunk("a", "2001:db8::/32"), ADDRESS);
@@ -258,7 +258,7 @@ fn fr6_fr7_the_tech_prefix_selects_the_account_and_is_stripped() {
     );
 }
 
-/// FR8: a missing, wrong or short prefix is challenged; the twin refuses it.
+/// FR8: a missing, wrong or short prefix is challenged; the control case refuses it.
 #[test]
 fn fr8_a_bad_prefix_is_challenged_or_refused_by_profile() {
     let set = |on_bad| {
@@ -292,7 +292,7 @@ fn fr8_a_bad_prefix_is_challenged_or_refused_by_profile() {
     }
 }
 
-/// FR9: two trunks at one address are distinguished by their prefixes; the twin without prefixes can't be.
+/// FR9: two trunks at one address are distinguished by their prefixes; the control case without prefixes can't be.
 #[test]
 fn fr9_two_trunks_share_an_address_by_prefix() {
     let one = |text: &str, prefix: &str| {
@@ -338,7 +338,7 @@ fn fr9_two_trunks_share_an_address_by_prefix() {
     );
 }
 
-/// EX2, EX3: the account header must be there and agree; the twin does not ask for it.
+/// EX2, EX3: the account header must be there and agree; the control case does not ask for it.
 #[test]
 fn ex2_ex3_the_account_header_must_agree() {
     let mut asks = with_auth(trunk("a", "10.0.0.0/24"), ADDRESS);
@@ -454,7 +454,7 @@ fn an_account_header_that_agrees_decides_before_the_longest_network() {
     );
 }
 
-/// EX18: the From host must be the account's; the twin has no such rule.
+/// EX18: the From host must be the account's; the control case has no such rule.
 #[test]
 fn ex18_the_from_domain_must_be_the_accounts() {
     let mut asks = with_auth(trunk("a", "10.0.0.0/24"), ADDRESS);
@@ -898,7 +898,7 @@ fn the_called_account_selects_among_gateways_at_one_address() {
     assert_eq!(who(&of(true), &calls("two")), "gateway b");
     assert_eq!(who(&of(true), &calls("one")), "gateway a");
     assert_eq!(who(&of(true), &calls("+31201234567")), "gateway a");
-    // The twin registers nowhere; and a name proves nothing about where a call comes from.
+    // The control case registers nowhere; and a name proves nothing about where a call comes from.
     assert_eq!(who(&of(false), &calls("two")), "gateway a");
     assert_eq!(
         who(

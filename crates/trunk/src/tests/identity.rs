@@ -42,7 +42,7 @@ fn caller(change: impl FnOnce(&mut Trunk), received: &Received<'_>) -> Result<Ca
     resources.caller_from_trunk(&trunk, received)
 }
 
-/// FR12: PAI, else RPID, else From; the twin takes only From.
+/// FR12: PAI, else RPID, else From; the control case takes only From.
 #[test]
 fn fr12_pai_then_rpid_then_from() {
     let no_pai = Received { pai: None, ..all() };
@@ -157,7 +157,7 @@ fn without_a_list_a_trunk_shows_its_own_numbers() {
     );
 }
 
-/// KW25: without PAI the call is refused, regardless of From; the twin takes From.
+/// KW25: without PAI the call is refused, regardless of From; the control case takes From.
 #[test]
 fn kw25_a_required_header_must_be_there() {
     let received = Received { pai: None, ..all() };
@@ -192,7 +192,7 @@ fn fl1_a_caller_from_a_gateway_is_shown_unchanged() {
     );
 }
 
-/// KW23: every header with a number must be +E.164 here, and none other is ever sent; the twin is free.
+/// KW23: every header with a number must be +E.164 here, and none other is ever sent; the control case is free.
 #[test]
 fn kw23_every_number_has_the_form_demanded() {
     let strict = |trunk: &mut Trunk| trunk.settings.identity.number_format = NumberFormat::PlusE164;
@@ -251,7 +251,7 @@ fn kw23_every_number_has_the_form_demanded() {
     assert_eq!(Identity::default().present(&odd, false).from_user, "alice");
 }
 
-/// KW26: with `Privacy: id` the called party learns nothing, a carrier does; the twin hides nothing.
+/// KW26: with `Privacy: id` the called party learns nothing, a carrier does; the control case hides nothing.
 #[test]
 fn kw26_privacy_hides_the_number_outside_the_trust_domain() {
     let private = caller(
@@ -287,7 +287,7 @@ fn kw26_privacy_hides_the_number_outside_the_trust_domain() {
     );
 }
 
-/// FR11: the number is in both From and PAI where both are sent; the twin sends From alone.
+/// FR11: the number is in both From and PAI where both are sent; the control case sends From alone.
 #[test]
 fn fr11_the_profile_selects_the_headers_with_the_number() {
     let caller = caller(|_| {}, &all()).unwrap();

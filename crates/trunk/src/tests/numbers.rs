@@ -155,7 +155,7 @@ fn emergency_numbers_are_recognised_in_every_spelling() {
 }
 
 #[test]
-fn what_cannot_be_a_number_is_refused_by_name() {
+fn a_malformed_number_is_named_in_its_rejection() {
     let resources = resources(|_| {});
     let plan = |called: &str| resources.plan(&pbx(), called, 1);
     let refused = |written: &str| {

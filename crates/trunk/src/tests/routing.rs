@@ -245,7 +245,7 @@ fn fl23_a_hairpin_takes_one_slot_or_two() {
     assert_eq!(one.windows, [name("a")], "counted once");
 }
 
-/// FR2: with and without the plus, both route identically; the twin takes numbers as they are.
+/// FR2: with and without the plus, both route identically; the control case takes numbers as they are.
 #[test]
 fn fr2_the_plus_is_optional() {
     let set = |format| {
@@ -273,7 +273,7 @@ fn fr2_the_plus_is_optional() {
     assert_eq!(plan(&any, &from("a"), "12066418000").called, "12066418000");
 }
 
-/// FR1, KW23: a number in the wrong form is refused as such; the twin takes it.
+/// FR1, KW23: a number in the wrong form is refused as such; the control case takes it.
 #[test]
 fn fr1_kw23_a_number_in_the_wrong_form_is_refused() {
     let set = |format| {
@@ -321,7 +321,7 @@ fn escapes_are_undone_for_looking_up_and_done_again_for_sending() {
     assert_eq!(uris(&plan), ["sip:+31201234567%23@192.0.2.1"]);
 }
 
-/// FL9: with the PSTN off another's number is refused, its own is not; the twin has it on.
+/// FL9: with the PSTN off another's number is refused, its own is not; the control case has it on.
 #[test]
 fn fl9_pstn_off_leaves_only_its_own_numbers() {
     let set = |pstn| {
@@ -343,7 +343,7 @@ fn fl9_pstn_off_leaves_only_its_own_numbers() {
     assert!(set(true).plan(&from("a"), &called, 1).is_ok());
 }
 
-/// KW12: refused before any gateway is planned; the twin allows it.
+/// KW12: refused before any gateway is planned; the control case allows it.
 #[test]
 fn kw12_a_destination_is_refused_before_any_gateway() {
     let set = |allowed: &[&str]| {
@@ -407,7 +407,7 @@ fn kw4_kw6_failover_targets_do_not_need_the_trunks_slot() {
 /// FR41: a failed call goes to a host, a number or a URI, but not back to its own trunk by another of its numbers; one
 /// with a delivery of its own leads elsewhere.
 #[test]
-fn fr41_another_number_of_the_same_trunk_is_no_failover() {
+fn fr41_failover_skips_another_number_of_the_same_trunk() {
     let set = |own_delivery: &str| {
         let mut pbx = trunk("a", "10.0.0.0/24");
         pbx.settings.delivery.failover = vec![
@@ -609,7 +609,7 @@ fn kw5_ps23_a_server_error_fails_over_and_busy_stops() {
     assert_eq!(both.after(Outcome::Status(503), false), Next::Stop);
 }
 
-/// KW7: once ringing was relayed nothing else rings; the twin continues.
+/// KW7: once ringing was relayed nothing else rings; the control case continues.
 #[test]
 fn kw7_after_ringing_was_relayed_nothing_else_rings() {
     let stop = Delivery::default();

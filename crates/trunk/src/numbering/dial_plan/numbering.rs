@@ -78,7 +78,7 @@ pub fn calling_code_of(digits: &str) -> Option<&'static str> {
     Some(Numbering::split(digits)?.0.code)
 }
 
-/// The digits that tell a new range of numbers from a service code or a carrier selection code.
+/// The digits that distinguish a new range of numbers from a service code or a carrier selection code.
 const FIRST_DIGITS: usize = 2;
 
 /// In the order of their codes' text.

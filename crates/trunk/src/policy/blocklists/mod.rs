@@ -17,7 +17,7 @@ use crate::value::name::Name;
 use crate::value::party::Party;
 use crate::value::words::words;
 
-pub use pattern::Pattern;
+pub use pattern::{Pattern, PatternError};
 
 /// All block lists. Clones share their memory, and a change costs the logarithm of a list's length.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use thiserror::Error;
 
 use crate::numbering::dial_plan::NationalPlan;
 use crate::numbering::number::{clipped, compact};
@@ -14,14 +15,40 @@ use crate::numbering::number::{clipped, compact};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Pattern(u64);
 
+/// Why a text is not an entry of a block list. Each variant has the text, clipped.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum PatternError {
+    /// It is empty, or has other characters than digits.
+    #[error("`{0}` is not a number or prefix: write +31612345678, or +882* for a prefix")]
+    NotANumber(String),
+    /// It is not international, and no country code was given.
+    #[error(
+        "`{0}` has no +: add it, or give --country-code (+31, or + if the entries have theirs)"
+    )]
+    NoPlus(String),
+    /// Its country code would begin with 0.
+    #[error("`{0}` has no country code: none begins with 0")]
+    NoCountryCode(String),
+    /// It is longer than E.164 allows.
+    #[error("`{0}` has more than 15 digits")]
+    TooLong(String),
+    /// It is too short for a number, and is not marked as a prefix.
+    #[error("`{0}` is too short for a number: end a prefix with *")]
+    TooShort(String),
+}
+
 impl Pattern {
     /// Reads `+31612345678`, or the prefix `+882*`; `00` stands for the plus. `country_code`, such as `+31` or `+` alone, is
     /// put before an entry that has neither, in place of the national prefix.
     ///
     /// # Errors
-    /// A message that says how to write the entry.
+    /// The text is not a number or a prefix.
     pub fn parse(written: &str, country_code: Option<&str>) -> Result<Pattern, String> {
-        let wrong = |why: &str| Err(format!("`{}` {why}", clipped(written)));
+        Pattern::parse_typed(written, country_code).map_err(|error| error.to_string())
+    }
+
+    fn parse_typed(written: &str, country_code: Option<&str>) -> Result<Pattern, PatternError> {
         let text = compact(written);
         let (text, is_prefix) = text
             .strip_suffix('*')
@@ -29,12 +56,10 @@ impl Pattern {
         let global = text.strip_prefix('+').or_else(|| text.strip_prefix("00"));
         let given = global.unwrap_or(text);
         if given.is_empty() || !given.bytes().all(|b| b.is_ascii_digit()) {
-            return wrong("is not a number or prefix: write +31612345678, or +882* for a prefix");
+            return Err(PatternError::NotANumber(clipped(written)));
         }
-        let number = match (
-            global,
-            country_code.map(|code| code.trim_start_matches('+')),
-        ) {
+        let country_code = country_code.map(|code| code.trim_start_matches('+'));
+        let number = match (global, country_code) {
             (Some(_), _) | (None, Some("")) => given.to_owned(),
             (None, Some(code)) => match NationalPlan::of_code(code) {
                 Some(plan) if is_prefix => plan.with_code(text),
@@ -43,22 +68,19 @@ impl Pattern {
                     .unwrap_or_else(|| plan.with_code(text)),
                 None => [code, text.strip_prefix('0').unwrap_or(text)].concat(),
             },
-            (None, None) => {
-                return wrong(
-                    "has no +: add it, or give --country-code (+31, or + if the entries have theirs)",
-                );
-            }
+            (None, None) => return Err(PatternError::NoPlus(clipped(written))),
         };
-        match number.len() {
-            _ if number.starts_with('0') => wrong("has no country code: none begins with 0"),
-            length if length > DIGITS_MAX => wrong("has more than 15 digits"),
-            length if length < DIGITS_MIN && !is_prefix => {
-                wrong("is too short for a number: end a prefix with *")
-            }
-            _ => Ok(Pattern(
-                packed_prefixes(number.bytes()).last().unwrap_or_default() | u64::from(is_prefix),
-            )),
+        if number.starts_with('0') {
+            return Err(PatternError::NoCountryCode(clipped(written)));
         }
+        if number.len() > DIGITS_MAX {
+            return Err(PatternError::TooLong(clipped(written)));
+        }
+        if number.len() < DIGITS_MIN && !is_prefix {
+            return Err(PatternError::TooShort(clipped(written)));
+        }
+        let packed = packed_prefixes(number.bytes()).last().unwrap_or_default();
+        Ok(Pattern(packed | u64::from(is_prefix)))
     }
 
     /// The entries that would match a number of these digits: each of its prefixes, and itself.
