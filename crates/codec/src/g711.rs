@@ -86,7 +86,8 @@ fn to_a_law(sample: i16) -> u8 {
 
 const fn from_a_law(octet: u8) -> i16 {
     let code = octet ^ 0x55;
-    let (segment, step) = (code >> 4 & 7, ((code & 0xF) as i16) << 4 | 8);
+    let segment = code >> 4 & 7;
+    let step = ((code & 0xF) as i16) << 4 | 8;
     let size = if segment == 0 {
         step
     } else {
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn every_octet_comes_back_as_itself() {
+    fn every_octet_round_trips() {
         for octet in 0..=255u8 {
             assert_eq!(encode(Law::A, decode(Law::A, octet)), octet);
             // Of the two zeros of the µ-law the positive one is written.

@@ -65,15 +65,15 @@ fn pairs(ports: &RangeInclusive<u16>) -> Option<(u16, u16)> {
 pub struct Capacity {
     /// The maximum number of concurrent calls.
     pub at_once: u32,
-    rest: Duration,
+    quarantine: Duration,
 }
 
 impl Capacity {
-    /// That of a range whose ports rest for `rest` after a call.
-    pub fn of(ports: &RangeInclusive<u16>, rest: Duration) -> Capacity {
+    /// That of a range whose ports are quarantined for `quarantine` after a call.
+    pub fn of(ports: &RangeInclusive<u16>, quarantine: Duration) -> Capacity {
         Capacity {
             at_once: pairs(ports).map_or(0, |(_, count)| u32::from(count) / 2),
-            rest,
+            quarantine,
         }
     }
 
@@ -95,9 +95,9 @@ impl Capacity {
         }
     }
 
-    /// The sustainable calls per second, if each lasts `length` and every port rests afterwards.
+    /// The sustainable calls per second, if each lasts `length` and every port is quarantined afterwards.
     pub fn per_second(self, length: Duration) -> u32 {
-        let taken_ms = (length + self.rest).as_millis().max(1);
+        let taken_ms = (length + self.quarantine).as_millis().max(1);
         u32::try_from(u128::from(self.at_once) * 1000 / taken_ms).unwrap_or(u32::MAX)
     }
 }
@@ -119,16 +119,16 @@ enum Use {
     /// Kept for a call that is still to claim it.
     Reserved,
     /// Given back, but a peer may still send to it.
-    Resting,
+    Quarantined,
 }
 
-/// The pairs of a port range. A pair is never handed out twice at a time, and one that is given back rests
+/// The pairs of a port range. A pair is never handed out twice at a time, and one that is released is quarantined
 /// before it is used again, so that a late packet of the last call does not reach the next. Where no other is left, the
-/// one that has rested longest goes to the next call all the same: a stray packet is better than no call.
+/// one that has been quarantined longest goes to the next call all the same: a stray packet is better than no call.
 #[derive(Clone, Debug)]
 pub struct PortPool {
     first: u16,
-    rest: Duration,
+    quarantine: Duration,
     uses: Vec<Use>,
     /// The free pairs, the longest unused first. Pairs that were claimed since stand here too: `Slot` knows.
     queue: VecDeque<u16>,
@@ -137,23 +137,24 @@ pub struct PortPool {
     /// Whether calls are still to claim pairs, and not all of those are known.
     awaits_calls: bool,
     queued: Vec<bool>,
-    resting: VecDeque<(Instant, u16)>,
+    quarantined: VecDeque<(Instant, u16)>,
     reserved: Vec<PortPair>,
     free: usize,
 }
 
 impl PortPool {
-    /// All pairs within `ports`; each rests for `rest` after use. They are handed out in an order drawn from
+    /// All pairs within `ports`; each is quarantined for `quarantine` after use. They are handed out in an order drawn from
     /// `rng`, so that a stranger cannot guess the next one.
     ///
     /// # Errors
     /// The range holds no pair.
     pub fn new(
         ports: RangeInclusive<u16>,
-        rest: Duration,
+        quarantine: Duration,
         rng: &mut Rng,
     ) -> Result<PortPool, PortRangeError> {
-        let (from, to) = (*ports.start(), *ports.end());
+        let from = *ports.start();
+        let to = *ports.end();
         let (first, count) = pairs(&ports).ok_or(PortRangeError::Empty { from, to })?;
         let mut queue: VecDeque<u16> = (0..count).collect();
         for i in (1..usize::from(count)).rev() {
@@ -161,13 +162,13 @@ impl PortPool {
         }
         Ok(PortPool {
             first,
-            rest,
+            quarantine,
             uses: vec![Use::Free; usize::from(count)],
             queue,
             spare: None,
             awaits_calls: false,
             queued: vec![true; usize::from(count)],
-            resting: VecDeque::new(),
+            quarantined: VecDeque::new(),
             reserved: Vec::new(),
             free: usize::from(count),
         })
@@ -185,7 +186,7 @@ impl PortPool {
         }
     }
 
-    /// Takes the pair that has been free for the longest time, or else has rested longest; `None` if all are in use.
+    /// Takes the pair that has been free for the longest time, or else quarantined longest; `None` if all are in use.
     pub fn allocate(&mut self, now: Instant) -> Option<PortPair> {
         self.allocate_within(now, &(0..=u16::MAX))
     }
@@ -206,10 +207,10 @@ impl PortPool {
             }
         }
         let at = self
-            .resting
+            .quarantined
             .iter()
             .position(|(_, index)| fits(self.pair(*index)))?;
-        let (_, index) = self.resting.remove(at)?;
+        let (_, index) = self.quarantined.remove(at)?;
         self.set(index, Use::Taken);
         Some(self.pair(index))
     }
@@ -241,7 +242,7 @@ impl PortPool {
         }
     }
 
-    /// Takes this very pair, for a call that had it before (after a restart or a takeover); resting pairs
+    /// Takes this very pair, for a call that had it before (after a restart or a takeover); quarantined pairs
     /// too. False if it is in use, or not of this range.
     pub fn claim(&mut self, pair: PortPair) -> bool {
         let Some(index) = self.index(pair) else {
@@ -249,7 +250,9 @@ impl PortPool {
         };
         match self.uses.get(usize::from(index)) {
             Some(Use::Free) => self.free -= 1,
-            Some(Use::Resting) => self.resting.retain(|(_, resting)| *resting != index),
+            Some(Use::Quarantined) => self
+                .quarantined
+                .retain(|(_, quarantined)| *quarantined != index),
             Some(Use::Reserved) => {}
             Some(Use::Taken) | None => return false,
         }
@@ -295,20 +298,20 @@ impl PortPool {
             return;
         };
         if self.uses.get(usize::from(index)) == Some(&Use::Taken) {
-            self.set(index, Use::Resting);
-            self.resting.push_back((now + self.rest, index));
+            self.set(index, Use::Quarantined);
+            self.quarantined.push_back((now + self.quarantine, index));
         }
     }
 
-    /// The number of pairs that are unused and have rested.
+    /// The number of pairs that are unused and out of quarantine.
     pub fn free(&mut self, now: Instant) -> usize {
         self.wake(now);
         self.free
     }
 
-    /// The number of pairs, resting ones too, that calls other than emergency calls may still take.
+    /// The number of pairs, quarantined ones too, that calls other than emergency calls may still take.
     pub fn unreserved(&self) -> usize {
-        (self.free + self.resting.len()).saturating_sub(2 * emergency_reserve(self.size() / 2))
+        (self.free + self.quarantined.len()).saturating_sub(2 * emergency_reserve(self.size() / 2))
     }
 
     /// The total number of pairs.
@@ -316,13 +319,13 @@ impl PortPool {
         self.uses.len()
     }
 
-    /// Frees the pairs that have rested enough.
+    /// Frees the pairs whose quarantine is over.
     fn wake(&mut self, now: Instant) {
-        while let Some((until, index)) = self.resting.front().copied() {
+        while let Some((until, index)) = self.quarantined.front().copied() {
             if until > now {
                 break;
             }
-            self.resting.pop_front();
+            self.quarantined.pop_front();
             self.set(index, Use::Free);
             self.free += 1;
             if self.queued.get(usize::from(index)) == Some(&false) {
@@ -365,10 +368,10 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 
-    const REST: Duration = Duration::from_secs(2);
+    const QUARANTINE: Duration = Duration::from_secs(2);
 
     fn pool(ports: RangeInclusive<u16>) -> PortPool {
-        PortPool::new(ports, REST, &mut Rng::from_u64(7)).expect("a range with pairs")
+        PortPool::new(ports, QUARANTINE, &mut Rng::from_u64(7)).expect("a range with pairs")
     }
 
     fn at(s: u64) -> Instant {
@@ -376,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reserved_pair_goes_to_its_own_call_or_to_nobody_until_it_is_given_up() {
+    fn a_reserved_pair_is_only_claimed_until_reservations_end() {
         let mut pool = pool(100..=105);
         let now = Instant::ZERO;
         pool.await_calls([PortPair(100), PortPair(102)]);
@@ -394,7 +397,7 @@ mod tests {
 
     /// Of the 16 pairs from 160 to 191, 174 and 190 are spare.
     #[test]
-    fn spare_pairs_go_last_and_first_while_calls_are_awaited() {
+    fn spare_pairs_are_allocated_last_but_first_while_calls_are_awaited() {
         let draw = |pool: &mut PortPool, second: u64, count: usize| -> BTreeSet<u16> {
             (0..count)
                 .filter_map(|_| pool.allocate(at(second)))
@@ -443,26 +446,28 @@ mod tests {
             65_535..=65_535,
             RangeInclusive::new(20, 10),
         ] {
-            let (from, to) = (*ports.start(), *ports.end());
-            let error = PortPool::new(ports, REST, &mut Rng::from_u64(7)).expect_err("no pair");
+            let from = *ports.start();
+            let to = *ports.end();
+            let error =
+                PortPool::new(ports, QUARANTINE, &mut Rng::from_u64(7)).expect_err("no pair");
             assert_eq!(error, PortRangeError::Empty { from, to });
         }
     }
 
-    /// 10,000 ports are 5,000 pairs. With 2 s of rest, a call of 3 minutes has two of them for 182 s: 2,500 / 182 = 13.7.
+    /// 10,000 ports are 5,000 pairs. With 2 s of quarantine, a call of 3 minutes has two of them for 182 s: 2,500 / 182 = 13.7.
     /// One of half a second has them for 2.5 s: 2,500 / 2.5 = 1,000.
     #[test]
     fn ten_thousand_ports_carry_2500_calls_at_once_and_1000_short_ones_a_second() {
         assert_eq!(pool(10_000..=19_999).size(), 2 * 2_500);
-        let capacity = Capacity::of(&(10_000..=19_999), REST);
+        let capacity = Capacity::of(&(10_000..=19_999), QUARANTINE);
         assert_eq!(capacity.at_once, 2_500);
         assert_eq!(capacity.per_second(Duration::from_secs(180)), 13);
         assert_eq!(capacity.per_second(Duration::from_millis(500)), 1_000);
-        assert_eq!(Capacity::of(&(10_001..=10_002), REST).at_once, 0);
+        assert_eq!(Capacity::of(&(10_001..=10_002), QUARANTINE).at_once, 0);
     }
 
     #[test]
-    fn a_pair_rests_while_there_are_others() {
+    fn a_released_pair_is_quarantined_while_others_are_free() {
         let mut pool = pool(10_000..=10_003);
         let first = pool.allocate(at(0)).expect("free");
         pool.release(at(1), first);
@@ -473,10 +478,10 @@ mod tests {
         assert_eq!(pool.allocate(at(3)), Some(first));
     }
 
-    /// Three pairs, given back in the seconds 1, 2 and 3. In second 3 the first has rested; the others yield, the oldest
+    /// Three pairs, given back in the seconds 1, 2 and 3. In second 3 the first is out of quarantine; the others yield, the oldest
     /// first, before a call is refused.
     #[test]
-    fn the_pair_that_has_rested_longest_is_used_before_a_call_is_refused() {
+    fn the_oldest_quarantined_pair_is_used_before_a_call_is_refused() {
         let mut pool = pool(10_000..=10_005);
         let pairs = [10_004, 10_000, 10_002].map(|port| PortPair::new(port).expect("even"));
         assert!(pairs.iter().all(|pair| pool.claim(*pair)));
@@ -488,14 +493,14 @@ mod tests {
             [(); 4].map(|()| pool.allocate(at(3))),
             [Some(pairs[0]), Some(pairs[1]), Some(pairs[2]), None]
         );
-        // A pair that was reused early counts as taken until it is released, and then rests again.
+        // A pair that was reused early counts as taken until it is released, and is then quarantined again.
         assert_eq!(pool.free(at(60)), 0);
         pool.release(at(60), pairs[1]);
         assert_eq!((pool.free(at(61)), pool.free(at(62))), (0, 1));
     }
 
     #[test]
-    fn a_trunk_whose_own_range_is_short_gets_a_resting_pair_of_it_and_no_other() {
+    fn an_exhausted_trunk_range_reuses_only_its_own_quarantined_pairs() {
         let mut pool = pool(10_000..=10_007);
         let (own, foreign) = (10_004..=10_005, PortPair::new(10_000).expect("even"));
         assert!(pool.claim(foreign));
@@ -507,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restored_call_gets_its_own_ports_and_nobody_else_does() {
+    fn a_restored_call_claims_its_ports_exclusively() {
         let mut pool = pool(10_000..=10_003);
         let pair = PortPair::new(10_002).expect("even");
         assert!(pool.claim(pair));
@@ -515,14 +520,14 @@ mod tests {
         assert!(!pool.claim(PortPair::new(10_004).expect("even")));
         assert_eq!(pool.allocate(at(0)).map(PortPair::rtp), Some(10_000));
         assert_eq!(pool.allocate(at(0)), None);
-        // A resting pair may be claimed by the call that had it.
+        // A quarantined pair may be claimed by the call that had it.
         pool.release(at(0), pair);
         assert!(pool.claim(pair));
         assert_eq!(pool.allocate(at(9)), None);
     }
 
     #[test]
-    fn pairs_whose_rest_is_over_count_as_free_though_nobody_asks_for_one() {
+    fn pairs_out_of_quarantine_count_as_free_without_an_allocation() {
         let mut pool = pool(10_000..=10_003);
         let pair = pool.allocate(at(0)).unwrap();
         pool.release(at(0), pair);
@@ -543,7 +548,7 @@ mod tests {
     }
 
     proptest! {
-        /// Never two owners of a pair, a pair that rests only where no other is left, and nothing gets lost.
+        /// Never two owners of a pair, a quarantined pair only where no other is left, and nothing gets lost.
         #[test]
         fn no_pair_has_two_owners(steps in prop::collection::vec((0..4u8, 0..16u16), 1..200)) {
             let mut pool = pool(10_000..=10_031);
@@ -554,10 +559,10 @@ mod tests {
                 match step {
                     0 | 1 => match pool.allocate(now) {
                         Some(pair) => {
-                            let rests = |(at, p): &&(Instant, PortPair)| now.since(*at) < REST && !owned.contains(p);
-                            let resting: BTreeSet<_> = released.iter().filter(rests).map(|(_, p)| *p).collect();
-                            if resting.contains(&pair) {
-                                prop_assert_eq!(owned.len() + resting.len(), 16);
+                            let is_quarantined = |(at, p): &&(Instant, PortPair)| now.since(*at) < QUARANTINE && !owned.contains(p);
+                            let quarantined: BTreeSet<_> = released.iter().filter(is_quarantined).map(|(_, p)| *p).collect();
+                            if quarantined.contains(&pair) {
+                                prop_assert_eq!(owned.len() + quarantined.len(), 16);
                             }
                             prop_assert!(owned.insert(pair));
                         }

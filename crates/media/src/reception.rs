@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn packets_of_one_telephone_event_are_no_jitter() {
+    fn packets_of_one_telephone_event_add_no_jitter() {
         let mut reception = Reception::default();
         for i in 0..10_u16 {
             // RFC 4733 §2.5.1.2: every packet of an event carries the timestamp of its start.

@@ -113,7 +113,7 @@ impl Router {
         deliver: impl FnMut(EndpointId, Delivery<'_>),
     ) -> Result<(), DropReason> {
         let Some(Endpoint::Udp(source)) = self.endpoints.get_mut(endpoint.index()) else {
-            return Err(DropReason::Stranger);
+            return Err(DropReason::UnknownSource);
         };
         let bytes = buffer.get_mut(..length).ok_or(DropReason::Invalid)?;
         let packet = source.receive(now, component, from, bytes, &mut self.events)?;

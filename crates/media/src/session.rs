@@ -77,13 +77,8 @@ impl RelaySession {
         }
         for (side, config) in sides(&entry) {
             if let Some(endpoint) = self.router.udp_mut(endpoint_of(side)) {
-                endpoint.update(
-                    now,
-                    entry.kind,
-                    config,
-                    entry.silence,
-                    resumed(&entry, side),
-                );
+                let resumed = resumed(&entry, side);
+                endpoint.update(now, entry.kind, config, entry.silence, resumed);
             }
         }
         self.apply_formats(now, entry);
@@ -114,25 +109,29 @@ impl RelaySession {
         length: usize,
     ) -> Verdict {
         // A recorder's RTCP comes to the ports that its streams are sent from.
-        if self
-            .router
-            .processor_mut(PROCESSOR)
-            .is_some_and(|processor| processor.attachments().is_recorder(from))
+        if let Some(processor) = self.router.processor_mut(PROCESSOR)
+            && processor.attachments().is_recorder(from)
         {
-            return Verdict::Drop(DropReason::Stranger);
+            return Verdict::Drop(DropReason::UnknownSource);
         }
         // Each side has one link to a peer, so there is one delivery, and it is in `buffer`.
-        let mut verdict = Verdict::Drop(DropReason::Nowhere);
+        let mut verdict = Verdict::Drop(DropReason::NoDestination);
         let port = (endpoint_of(side), component);
         let received = self
             .router
             .received(now, port, from, buffer, length, |_, delivery| {
-                verdict = delivery.map_or_else(Verdict::Drop, |(to, bytes)| Verdict::Forward {
-                    to,
-                    length: bytes.len(),
-                });
+                verdict = match delivery {
+                    Ok((to, bytes)) => Verdict::Forward {
+                        to,
+                        length: bytes.len(),
+                    },
+                    Err(reason) => Verdict::Drop(reason),
+                };
             });
-        received.map_or_else(Verdict::Drop, |()| verdict)
+        match received {
+            Ok(()) => verdict,
+            Err(reason) => Verdict::Drop(reason),
+        }
     }
 
     /// Queues a DTMF digit that a side sent by SIP INFO.

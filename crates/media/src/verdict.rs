@@ -22,9 +22,9 @@ pub enum DropReason {
     /// It is not valid for its port's protocol.
     Invalid,
     /// Its source was neither signalled nor latched, or belongs to a replaced peer.
-    Stranger,
+    UnknownSource,
     /// The destination has not signalled a media address.
-    Nowhere,
+    NoDestination,
     /// The destination is on hold.
     Held,
     /// Its SRTP authentication tag is wrong.

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 
 use env::{DigitsAs, Law};
 
+use crate::dtmf::renumbering::{Order, Renumbering};
 use crate::dtmf::reports::Omitted;
 use crate::dtmf::segments::Segments;
 use crate::dtmf::tones::{ToneDetector, tone};
@@ -30,8 +31,6 @@ const ENDS: u8 = 3;
 const LOST: u32 = 800;
 /// A timestamp more than a second behind the generated audio means that the stream's clock jumped.
 const PAST_MAX: i32 = 8_000;
-/// A late packet is this far behind at most; one further back starts a new sequence (RFC 3550 A.1).
-const LATE_MAX: i16 = 100;
 /// The maximum number of queued digits, more than a user types ahead.
 const PRESSES_MAX: usize = 32;
 /// The events of the keys (RFC 4733 §3.2, table 3).
@@ -156,17 +155,7 @@ impl Converter {
 
     /// The packets and octets of the current source that were not forwarded.
     pub fn omitted(&self) -> Option<Omitted> {
-        let Renumbering {
-            newest,
-            omitted,
-            octets,
-            ..
-        } = self.numbers;
-        newest.map(|(ssrc, _)| Omitted {
-            ssrc,
-            packets: omitted,
-            octets,
-        })
+        self.numbers.omitted()
     }
 
     /// Queues a digit that was received by SIP INFO.
@@ -541,69 +530,11 @@ fn replace(
     let kind = header.payload | u8::from(is_marked) << 7;
     *head = [0x80, kind, s0, s1, t0, t1, t2, t3, c0, c1, c2, c3];
     let mut length = 0;
-    for (octet, place) in payload.zip(rest) {
-        *place = octet;
+    for (octet, target) in payload.zip(rest) {
+        *target = octet;
         length += 1;
     }
     Action::Replace(header, head.len() + length)
-}
-
-/// Renumbers packets to close the gaps left by omitted ones.
-#[derive(Clone, Copy, Debug, Default)]
-struct Renumbering {
-    /// The source, and its newest number.
-    newest: Option<(u32, u16)>,
-    omitted: u16,
-    /// The payload octets received less those forwarded, modulo 2³².
-    octets: u32,
-    /// The sequence number of the last omitted packet.
-    last: u16,
-}
-
-enum Order {
-    Next(u16),
-    /// A reordered packet. It has no number if a later one was omitted.
-    Late(Option<u16>),
-}
-
-impl Renumbering {
-    fn take(&mut self, header: &RtpHeader) -> Order {
-        let number = header.sequence;
-        let behind = self
-            .newest
-            .filter(|(ssrc, _)| *ssrc == header.ssrc)
-            .map(|(_, newest)| {
-                // The distance behind the newest packet; 0 for a duplicate.
-                newest.wrapping_sub(number).cast_signed()
-            });
-        match behind {
-            Some(0..=LATE_MAX) => {
-                let is_known =
-                    self.omitted == 0 || number.wrapping_sub(self.last).cast_signed() > 0;
-                return Order::Late(is_known.then(|| number.wrapping_sub(self.omitted)));
-            }
-            Some(..0) => {}
-            // A new or restarted source keeps its own numbers.
-            Some(_) | None => {
-                self.omitted = 0;
-                self.octets = 0;
-            }
-        }
-        self.newest = Some((header.ssrc, number));
-        Order::Next(number.wrapping_sub(self.omitted))
-    }
-
-    fn resize(&mut self, received: usize, forwarded: usize) {
-        self.octets = self
-            .octets
-            .wrapping_add(received as u32)
-            .wrapping_sub(forwarded as u32);
-    }
-
-    fn omit(&mut self, number: u16) {
-        self.omitted = self.omitted.wrapping_add(1);
-        self.last = number;
-    }
 }
 
 #[cfg(test)]

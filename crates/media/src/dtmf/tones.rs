@@ -317,7 +317,7 @@ mod tests {
         );
     }
 
-    /// `media.dtmf_relaxed` (EX27), and its twin.
+    /// `media.dtmf_relaxed` (EX27), and its control case.
     #[test]
     fn ex27_tones_outside_q24_are_detected_only_in_relaxed_mode() {
         for sloppy in [
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn a_break_of_10_ms_is_no_pause() {
+    fn a_10_ms_dropout_does_not_end_a_digit() {
         let part = || tones([770.0, 1336.0], [5_000.0; 2], (40, 10));
         assert_eq!(detected(false, &[part(), part()].concat()), "5");
     }
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn other_sounds_are_no_digits() {
+    fn other_sounds_are_not_detected_as_digits() {
         // One tone, a chord with a third tone, noise, and a voice: many tones over a moving pitch.
         assert_eq!(
             detected(true, &tones([770.0, 770.0], [5_000.0; 2], (500, 0))),

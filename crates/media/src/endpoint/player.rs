@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tone_counts_and_not_twice_beside_its_event() {
+    fn a_digit_sent_as_both_tone_and_event_counts_once() {
         let tone = |n: usize| {
             let wave = |hertz: f32| (TAU * hertz * n as f32 / 8_000.0).sin() * 5_000.0;
             encode(Law::A, (wave(770.0) + wave(1336.0)) as i16)

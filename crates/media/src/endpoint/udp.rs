@@ -117,7 +117,7 @@ impl UdpEndpoint {
             self.silence.since(),
             self.srtp.is_enabled(),
         );
-        let admission = admission.ok_or(DropReason::Stranger)?;
+        let admission = admission.ok_or(DropReason::UnknownSource)?;
         let mut length = bytes.len();
         let mut mark = None;
         if let RelayKind::Rtp { clock_rate } = self.kind {
@@ -149,7 +149,7 @@ impl UdpEndpoint {
         events: &mut Events,
     ) -> Result<Packet, DropReason> {
         if !self.latch.admits_rtcp(now, from) {
-            return Err(DropReason::Stranger);
+            return Err(DropReason::UnknownSource);
         }
         let length = match self.kind {
             RelayKind::Rtp { .. } if !is_rtcp(bytes) => return Err(DropReason::Invalid),
@@ -181,7 +181,7 @@ impl UdpEndpoint {
         let to = self
             .latch
             .destination(packet.component())
-            .ok_or(DropReason::Nowhere)?;
+            .ok_or(DropReason::NoDestination)?;
         if packet.component() == Component::Rtp && !self.receives {
             return Err(DropReason::Held);
         }

@@ -7,8 +7,8 @@ use env::{Attachment, AttachmentOutput, BotCommand, RelaySide};
 use machine::Instant;
 
 use super::fork::Fork;
+use super::recording::Recording;
 use super::stream::Stream;
-use super::tape::Tape;
 use super::{Chunk, Generated, of};
 use crate::packet::RtpHeader;
 
@@ -39,7 +39,7 @@ impl Pause {
 #[derive(Debug)]
 enum Attached {
     Forks(Box<[Option<Fork>; 2]>),
-    Tape(Tape),
+    Recording(Recording),
     Stream(Box<Stream>),
 }
 
@@ -73,8 +73,8 @@ impl Attachments {
         let position = self.all.iter().position(|(known, _)| *known == number);
         let known = position.map(|at| self.all.remove(at).1);
         let attached = match (attachment, known) {
-            (None, Some(Attached::Tape(mut tape))) => {
-                self.parts.push_back((number, tape.finish(now)));
+            (None, Some(Attached::Recording(mut recording))) => {
+                self.parts.push_back((number, recording.finish(now)));
                 return;
             }
             (None, _) => return,
@@ -94,7 +94,7 @@ impl Attachments {
             }
             (Some(_), Some(known)) => known,
             (Some(Attachment::Recording(file)), None) => {
-                Attached::Tape(Tape::new(now, file.offset))
+                Attached::Recording(Recording::new(now, file.offset))
             }
             (Some(Attachment::Stream(stream)), None) => {
                 Attached::Stream(Box::new(Stream::new(now, stream)))
@@ -150,7 +150,7 @@ impl Attachments {
                         fork.write(now, chunk, out);
                     }
                 }
-                Attached::Tape(tape) if !is_paused => tape.write(now, from, chunk),
+                Attached::Recording(recording) if !is_paused => recording.write(now, from, chunk),
                 _ => {}
             }
         }
@@ -194,7 +194,7 @@ impl Attachments {
                 Attached::Forks(forks) => of(forks, from)
                     .as_ref()
                     .is_some_and(|fork| !fork.passes(payload)),
-                Attached::Tape(_) => true,
+                Attached::Recording(_) => true,
                 Attached::Stream(stream) => stream.has_track(from),
             };
             if lacks_audio && !self.pause.holds(*number) && !self.failed.contains(number) {
@@ -229,9 +229,9 @@ impl Attachments {
                         fork.tick(now, out);
                     }
                 }
-                Attached::Tape(tape) => self
+                Attached::Recording(recording) => self
                     .parts
-                    .extend(tape.poll(now).map(|part| (*number, part))),
+                    .extend(recording.poll(now).map(|part| (*number, part))),
                 Attached::Stream(stream) => {
                     stream.tick(now);
                     if bot_audio.is_none() && !is_held {

@@ -9,11 +9,11 @@ mod inbound;
 mod keypad;
 mod keys;
 mod outbound;
+mod recording;
 mod reorder;
 mod reports;
 mod source;
 mod stream;
-mod tape;
 #[cfg(test)]
 mod tests;
 
@@ -123,7 +123,7 @@ impl Processor {
         // They have the payload types of the old formats.
         self.release_held(now);
         // A running digit is finished in the formats that it began with, even if the relay needs none any more.
-        if SIDES.into_iter().any(|side| self.sends_keys_to(side)) {
+        if SIDES.into_iter().any(|side| self.sends_digits_to(side)) {
             audio.ingress = audio.ingress.or_else(|| self.audio.ingress.clone());
             audio.egress = audio.egress.or_else(|| self.audio.egress.clone());
         }
@@ -168,10 +168,10 @@ impl Processor {
 
     /// Whether a side gets audio or digits of our own, in place of the other side's RTP.
     pub fn occupies(&self, side: RelaySide) -> bool {
-        self.plays_to(side) || self.sends_keys_to(side)
+        self.plays_to(side) || self.sends_digits_to(side)
     }
 
-    fn sends_keys_to(&self, side: RelaySide) -> bool {
+    fn sends_digits_to(&self, side: RelaySide) -> bool {
         let [ingress, egress] = &self.peers;
         let peer = if side == RelaySide::Ingress {
             ingress
@@ -184,7 +184,7 @@ impl Processor {
     /// Whether a side's audio and digits reach the other side through the processor. While that side is sent a digit of ours,
     /// the link to it is paused, so a digit that is pressed meanwhile queues behind that one.
     fn carries(&self, from: RelaySide) -> bool {
-        (self.transcodes() || self.sends_keys_to(from.other())) && !self.plays_to(from.other())
+        (self.transcodes() || self.sends_digits_to(from.other())) && !self.plays_to(from.other())
     }
 
     fn plays_to(&self, side: RelaySide) -> bool {
@@ -210,10 +210,8 @@ impl Processor {
         let peer = of(&mut self.peers, side);
         if !is_decoded {
             // A digit that has begun on the link must not begin again if the processor takes over.
-            if let Some(events) = self
-                .audio
-                .of(side)
-                .and_then(|format| events_of(format, &header))
+            if let Some(format) = self.audio.of(side)
+                && let Some(events) = events_of(format, &header)
             {
                 peer.keypad.event(now, &header, payload, events.clock_rate);
             }
@@ -225,12 +223,12 @@ impl Processor {
                 .received_rtp(now, &header, format.codec.clock_rate());
         }
         match peer.reorder.receive(now, &header, payload) {
-            Arrival::Passes => self.pass_on(now, side, &header, payload),
+            Arrival::Passes => self.process_rtp(now, side, &header, payload),
             Arrival::Waits => {}
             Arrival::Restarts => {
                 self.release_held_of(now, side);
                 of(&mut self.peers, side).reorder.passed(&header);
-                self.pass_on(now, side, &header, payload);
+                self.process_rtp(now, side, &header, payload);
             }
         }
         self.release_due(now, side);
@@ -245,18 +243,18 @@ impl Processor {
 
     fn release_held_of(&mut self, now: Instant, side: RelaySide) {
         while let Some(held) = of(&mut self.peers, side).reorder.take_next() {
-            self.pass_on(now, side, &held.header, &held.payload);
+            self.process_rtp(now, side, &held.header, &held.payload);
         }
     }
 
     fn release_due(&mut self, now: Instant, side: RelaySide) {
         while let Some(held) = of(&mut self.peers, side).reorder.poll(now) {
-            self.pass_on(now, side, &held.header, &held.payload);
+            self.process_rtp(now, side, &held.header, &held.payload);
         }
     }
 
-    /// Decodes an RTP packet whose turn has come, and passes its audio or digit on.
-    fn pass_on(&mut self, now: Instant, side: RelaySide, header: &RtpHeader, payload: &[u8]) {
+    /// Decodes the next RTP packet in sequence, and passes its audio or digit on.
+    fn process_rtp(&mut self, now: Instant, side: RelaySide, header: &RtpHeader, payload: &[u8]) {
         let is_carried = self.carries(side);
         let feeds_attachments = !self.plays_to(side.other());
         let is_played_to = self.plays_to(side);
@@ -313,13 +311,8 @@ impl Processor {
                 attachments.write(now, side, decoded.narrow, packets);
             }
             if let Some(far) = &mut far {
-                far.write(
-                    now,
-                    decoded.narrow,
-                    decoded.wide,
-                    converts_tones && peer.keypad.suspects_tone(),
-                    packets,
-                );
+                let may_be_tone = converts_tones && peer.keypad.suspects_tone();
+                far.write(now, decoded.narrow, decoded.wide, may_be_tone, packets);
             }
         } else if event.is_none() && feeds_attachments {
             attachments.pass(now, side, header, payload, packets);
@@ -374,15 +367,13 @@ impl Processor {
         }
         let is_sent = !is_from_peer || self.carries(to.other());
         if is_sent && let Some(outbound) = &mut of(&mut self.peers, to).outbound {
-            outbound.key(
-                now,
-                keypad::Key {
-                    key,
-                    ms: ms.into(),
-                    is_new: true,
-                    is_over: true,
-                },
-            );
+            let key = keypad::Key {
+                key,
+                ms: ms.into(),
+                is_new: true,
+                is_over: true,
+            };
+            outbound.key(now, key);
         }
     }
 
@@ -396,11 +387,10 @@ impl Processor {
         }
         while self.next_tick <= now {
             self.next_tick += TICK;
-            let bot_audio = self.attachments.tick(
-                now,
-                self.listener == Some(RelaySide::Ingress),
-                &mut self.packets,
-            );
+            let plays_to_caller = self.listener == Some(RelaySide::Ingress);
+            let bot_audio = self
+                .attachments
+                .tick(now, plays_to_caller, &mut self.packets);
             if let Some(samples) = bot_audio {
                 self.play_samples(now, RelaySide::Ingress, &samples);
             }

@@ -1,4 +1,4 @@
-//! The audio of a WebSocket stream: frames of 20 ms to its peer, and the queue of what a voice bot says.
+//! The audio of a WebSocket stream: frames of 20 ms to its peer, and the queue of a voice bot's audio.
 
 use std::collections::VecDeque;
 

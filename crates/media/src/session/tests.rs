@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::*;
 use crate::packet::read_rtp;
 use crate::srtp::{GROWTH_MAX, Sender};
-use DropReason::{Held, Invalid, Nowhere, Stranger};
+use DropReason::{Held, Invalid, NoDestination, UnknownSource};
 use RelaySide::{Egress, Ingress};
 use env::{Digits, RelayKind, SideFigures, SideKeys, SrtpKey, SrtpSuite};
 use proptest::prelude::*;
@@ -174,7 +174,7 @@ fn a_stream_whose_sides_agree_on_digits_has_no_detector() {
 }
 
 #[test]
-fn media_and_control_flow_between_the_signalled_addresses() {
+fn rtp_and_rtcp_flow_between_the_signalled_addresses() {
     let mut entry = entry();
     entry.egress = side("198.51.100.7:10002", Some("203.0.113.9:5000"), None);
     let mut stream = Stream::new(entry);
@@ -192,8 +192,8 @@ fn media_and_control_flow_between_the_signalled_addresses() {
         stream.rtp(Ingress, "192.0.2.1:4444"),
         to("203.0.113.9:5000")
     );
-    assert_eq!(stream.rtp(Ingress, "192.0.2.2:4000"), Err(Stranger));
-    assert_eq!(stream.rtcp(Ingress, "192.0.2.2:4001"), Err(Stranger));
+    assert_eq!(stream.rtp(Ingress, "192.0.2.2:4000"), Err(UnknownSource));
+    assert_eq!(stream.rtcp(Ingress, "192.0.2.2:4001"), Err(UnknownSource));
     assert_eq!(stream.events(), []);
 }
 
@@ -222,8 +222,8 @@ fn the_first_valid_packet_from_the_sip_source_is_latched_once() {
         to("203.0.113.9:61000")
     );
     // Latched: neither another port nor the signalled address is accepted now.
-    assert_eq!(stream.rtp(Egress, "203.0.113.9:61002"), Err(Stranger));
-    assert_eq!(stream.rtp(Egress, "10.0.0.5:5000"), Err(Stranger));
+    assert_eq!(stream.rtp(Egress, "203.0.113.9:61002"), Err(UnknownSource));
+    assert_eq!(stream.rtp(Egress, "10.0.0.5:5000"), Err(UnknownSource));
     assert_eq!(
         stream.rtp(Ingress, "192.0.2.1:4000"),
         to("203.0.113.9:61000")
@@ -234,7 +234,7 @@ fn the_first_valid_packet_from_the_sip_source_is_latched_once() {
 #[test]
 fn other_sources_and_invalid_packets_are_not_latched() {
     let mut stream = Stream::new(entry());
-    assert_eq!(stream.rtp(Egress, "203.0.113.10:61000"), Err(Stranger));
+    assert_eq!(stream.rtp(Egress, "203.0.113.10:61000"), Err(UnknownSource));
     assert_eq!(
         stream.packet(Egress, Component::Rtp, "203.0.113.9:61000", b"rubbish"),
         Err(Invalid)
@@ -243,20 +243,20 @@ fn other_sources_and_invalid_packets_are_not_latched() {
         stream.packet(Egress, Component::Rtp, "203.0.113.9:61000", &RTCP),
         Err(Invalid)
     );
-    assert_eq!(stream.rtcp(Egress, "203.0.113.9:61001"), Err(Stranger));
+    assert_eq!(stream.rtcp(Egress, "203.0.113.9:61001"), Err(UnknownSource));
     assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("10.0.0.5:5000"));
     assert_eq!(stream.events(), []);
     assert_eq!(stream.0.figures().egress.strange, 2);
     assert_eq!(stream.0.figures().egress.invalid, 2);
 }
 
-/// The twin of the test above it: the same peer, with latching off.
+/// The control case of the test above it: the same peer, with latching off.
 #[test]
 fn without_a_latch_only_the_signalled_address_is_accepted() {
     let mut entry = entry();
     entry.egress.latch = None;
     let mut stream = Stream::new(entry);
-    assert_eq!(stream.rtp(Egress, "203.0.113.9:61000"), Err(Stranger));
+    assert_eq!(stream.rtp(Egress, "203.0.113.9:61000"), Err(UnknownSource));
     assert_eq!(stream.rtp(Egress, "10.0.0.5:5000"), to("192.0.2.1:4000"));
 }
 
@@ -264,12 +264,12 @@ fn without_a_latch_only_the_signalled_address_is_accepted() {
 fn a_media_server_apart_from_its_sip_server_closes_the_latch_where_it_signalled() {
     let mut stream = Stream::new(entry());
     assert_eq!(stream.rtp(Egress, "10.0.0.5:5000"), to("192.0.2.1:4000"));
-    assert_eq!(stream.rtp(Egress, "203.0.113.9:61000"), Err(Stranger));
+    assert_eq!(stream.rtp(Egress, "203.0.113.9:61000"), Err(UnknownSource));
     assert_eq!(stream.events(), []);
 }
 
 #[test]
-fn control_is_learned_after_media_from_the_same_address_once() {
+fn rtcp_latches_once_after_rtp_from_the_same_address() {
     let mut stream = Stream::new(entry());
     let _ = stream.rtp(Egress, "203.0.113.9:61000");
     assert_eq!(stream.rtcp(Ingress, "192.0.2.1:4001"), to("10.0.0.5:5001"));
@@ -281,7 +281,7 @@ fn control_is_learned_after_media_from_the_same_address_once() {
         stream.rtcp(Ingress, "192.0.2.1:4001"),
         to("203.0.113.9:61007")
     );
-    assert_eq!(stream.rtcp(Egress, "203.0.113.9:61008"), Err(Stranger));
+    assert_eq!(stream.rtcp(Egress, "203.0.113.9:61008"), Err(UnknownSource));
     assert_eq!(stream.events().len(), 2);
 }
 
@@ -302,7 +302,7 @@ fn the_next_offer_opens_the_latch_again_and_keeps_the_address_meanwhile() {
         stream.rtp(Ingress, "192.0.2.1:4000"),
         to("203.0.113.9:62000")
     );
-    assert_eq!(stream.rtp(Egress, "203.0.113.9:61000"), Err(Stranger));
+    assert_eq!(stream.rtp(Egress, "203.0.113.9:61000"), Err(UnknownSource));
 }
 
 #[test]
@@ -315,16 +315,16 @@ fn a_peer_that_moves_is_served_only_at_its_new_address() {
     };
     stream.0.update(at(2), moved);
     assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("192.0.2.66:7000"));
-    assert_eq!(stream.rtp(Egress, "203.0.113.9:61000"), Err(Stranger));
+    assert_eq!(stream.rtp(Egress, "203.0.113.9:61000"), Err(UnknownSource));
 }
 
 #[test]
-fn before_the_answer_nothing_goes_to_the_callee_and_hold_stops_media_but_not_control() {
+fn the_callee_gets_nothing_before_the_answer_and_hold_stops_rtp_but_not_rtcp() {
     let mut unanswered = entry();
     unanswered.egress = side("198.51.100.7:10002", None, None);
     let mut stream = Stream::new(unanswered);
-    assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), Err(Nowhere));
-    assert_eq!(stream.rtp(Egress, "203.0.113.9:5000"), Err(Stranger));
+    assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), Err(NoDestination));
+    assert_eq!(stream.rtp(Egress, "203.0.113.9:5000"), Err(UnknownSource));
     let mut held = entry();
     held.egress.receives = false;
     stream.0.update(at(2), held);
@@ -333,7 +333,7 @@ fn before_the_answer_nothing_goes_to_the_callee_and_hold_stops_media_but_not_con
 }
 
 #[test]
-fn datagrams_that_are_no_rtp_pass_where_the_stream_is_none() {
+fn a_non_rtp_stream_relays_any_datagram() {
     let fax = RelayEntry {
         kind: RelayKind::Datagrams,
         ..entry()
@@ -533,7 +533,7 @@ let mut bytes = bytes.to_vec();
                 let known = near.remote.map(|remote| if control { remote.rtcp } else { remote.rtp });
                 prop_assert!(
                     known.map(|known| known.ip()) == Some(from.ip()) || near.latch == Some(from.ip()),
-                    "heard {from}"
+                    "received from {from}"
                 );
             }
         }

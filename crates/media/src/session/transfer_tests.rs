@@ -275,14 +275,14 @@ fn a_new_peer_is_latched_on_the_same_port_and_the_old_one_is_ignored() {
                 ..side(EGRESS_PORT, Some(signalled), latch)
             };
             session.update(at(20), entry.clone());
-            assert_eq!(old.send(session, 20, 8), Err(DropReason::Stranger));
+            assert_eq!(old.send(session, 20, 8), Err(DropReason::UnknownSource));
             assert_eq!(session.remote(Egress), entry.egress.remote);
             for ms in (40..12_000).step_by(500) {
                 new.reaches(&mut caller, session, ms);
                 caller.reaches(&mut new, session, ms);
                 // A later offer opens the latch again, but not for the old peer.
                 session.update(at(ms), entry.clone());
-                assert_eq!(old.send(session, ms, 8), Err(DropReason::Stranger));
+                assert_eq!(old.send(session, ms, 8), Err(DropReason::UnknownSource));
             }
             let latched = events(session);
             assert_eq!(latched.len(), usize::from(latch.is_some()), "{latched:?}");
@@ -306,7 +306,7 @@ fn a_new_peer_on_the_same_host_displaces_the_old_stream_with_its_first_packet() 
         new.reaches(&mut caller, session, 30);
         caller.reaches(&mut new, session, 30);
         for ms in (40..1_000).step_by(20) {
-            assert_eq!(old.send(session, ms, 8), Err(DropReason::Stranger));
+            assert_eq!(old.send(session, ms, 8), Err(DropReason::UnknownSource));
         }
     }
 }
@@ -326,7 +326,7 @@ fn the_old_peers_rtcp_does_not_latch() {
     Phone::new(Egress, "203.0.113.9:62000", 3, false).reaches(&mut caller, session, 20);
     assert_eq!(
         rtcp(session, "203.0.113.9:61001"),
-        Verdict::Drop(DropReason::Stranger)
+        Verdict::Drop(DropReason::UnknownSource)
     );
     rtcp(session, "203.0.113.9:62001");
     assert_eq!(
@@ -342,10 +342,10 @@ fn a_peer_that_changed_only_its_sdp_recovers_and_a_slow_new_peer_still_takes_ove
     old.reaches(&mut caller, session, 0);
     entry.egress = side(EGRESS_PORT, Some("10.0.0.6:5000"), Some("203.0.113.9"));
     session.update(at(0), entry);
-    assert_eq!(old.send(session, 4_999, 8), Err(DropReason::Stranger));
+    assert_eq!(old.send(session, 4_999, 8), Err(DropReason::UnknownSource));
     old.reaches(&mut caller, session, 5_000);
     Phone::new(Egress, "203.0.113.9:62000", 3, false).reaches(&mut caller, session, 5_020);
-    assert_eq!(old.send(session, 5_040, 8), Err(DropReason::Stranger));
+    assert_eq!(old.send(session, 5_040, 8), Err(DropReason::UnknownSource));
 }
 
 #[test]

@@ -127,7 +127,7 @@ mod tests {
     /// A mark m is recorded when the half-round m - 1 is nearly over, and the next one when m is: so a successor
     /// finds its source in one of the two.
     #[test]
-    fn a_successor_finds_the_half_round_again() {
+    fn a_successor_recovers_the_half_of_the_sequence_space() {
         assert_eq!(resume(FIRST_MARK, 0x1234), 0x0_1234);
         assert_eq!(resume(FIRST_MARK, 0xF123), 0x0_F123);
         assert_eq!(resume(2, 0xFFFE), 0x0_FFFE); // recorded at 0xF000, not yet wrapped

@@ -36,7 +36,7 @@ fn convert(converter: &mut Converter, packet: &[u8]) -> Option<Vec<u8>> {
     assert_eq!(
         read_rtp(&buffer),
         Some(header),
-        "what is said of it is true"
+        "the returned header matches the packet"
     );
     Some(buffer)
 }

@@ -8,7 +8,7 @@ use machine::Instant;
 use super::{Chunk, of, samples_in};
 
 #[derive(Debug)]
-pub(super) struct Tape {
+pub(super) struct Recording {
     /// An instant, and the position at that instant. Positions count stereo frames from the recording's start.
     origin: (Instant, u64),
     /// The position of the first frame in `samples`.
@@ -19,10 +19,10 @@ pub(super) struct Tape {
     ends: [u64; 2],
 }
 
-impl Tape {
-    pub fn new(now: Instant, offset: Duration) -> Tape {
+impl Recording {
+    pub fn new(now: Instant, offset: Duration) -> Recording {
         let start = samples_in(offset);
-        Tape {
+        Recording {
             origin: (now, start),
             start,
             samples: Vec::new(),
