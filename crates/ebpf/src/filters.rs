@@ -16,7 +16,7 @@ use crate::lock;
 use crate::obstacles::Obstacle;
 use crate::routes::Interface;
 
-/// Tells a node's filters from those of other nodes on its machine. It is the same in each of its processes.
+/// Distinguishes a node's filters from those of other nodes on its machine. It is the same in each of its processes.
 #[derive(Clone, Copy, Debug)]
 pub struct FilterId(TcHandle);
 

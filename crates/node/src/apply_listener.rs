@@ -79,7 +79,7 @@ impl Applied for ApplyListener {
                     if from.is_some() && *to == Some(parts.site.cluster.node()) {
                         add(&parts.site.metrics.takeovers);
                     }
-                    parts.keeper.wake();
+                    parts.home_controller.wake();
                 }
                 Delta::Evicted(_) => add(&parts.site.metrics.evictions),
                 Delta::CallEnded(record) => ended = Some(record),
@@ -91,12 +91,12 @@ impl Applied for ApplyListener {
                         archive.end(cdr, &parts.site.cluster.resources());
                     }
                 }
-                Delta::Shards => parts.keeper.wake(),
+                Delta::Shards => parts.home_controller.wake(),
                 Delta::HandedOver(record) if parts.calls.has(record.id) => {
                     parts.calls.send(record.id, Msg::Wake);
                 }
                 Delta::Adopted { record, .. } | Delta::HandedOver(record) => {
-                    parts.keeper.adopt(record)
+                    parts.home_controller.adopt(record)
                 }
                 Delta::Removed(node) if *node == parts.site.cluster.node() => {
                     parts.leave();
@@ -120,12 +120,12 @@ impl Applied for ApplyListener {
         if let Some(archive) = parts.site.archive() {
             archive.reconfigure(&resources);
         }
-        parts.keeper.adopt_all();
+        parts.home_controller.adopt_all();
     }
 
     fn frozen_calls_read(&mut self) {
         if let Some(parts) = self.parts() {
-            parts.keeper.adopt_frozen();
+            parts.home_controller.adopt_frozen();
         }
     }
 
@@ -154,11 +154,11 @@ impl FrameSink for ApplyListener {
 
     fn asked(&self, from: NodeId, bytes: Vec<u8>) {
         let Some(parts) = self.parts() else { return };
-        let is_handled = parts.refusals.asked(from, &bytes)
+        let is_handled = parts.refusals.receive(from, &bytes)
             || parts.calls.common.failed_hosts.receive(&bytes)
             || parts.shared_names.receive(&bytes);
         if !is_handled {
-            parts.reporter.asked(from, &bytes);
+            parts.reporter.receive_query(from, &bytes);
         }
     }
 

@@ -124,44 +124,38 @@ impl NodeHandle {
     pub async fn join(&self, node: NodeId, at: SocketAddr) -> Result<bool, MemberError> {
         let before = self.cluster().status().members;
         let known = before.iter().find(|member| member.node == node);
-        let lives = || {
+        let is_alive = || {
             self.cluster()
                 .read(|state| state.node(node).is_some_and(|node| node.alive))
         };
-        if let Some(there) = known
-            .and_then(|member| member.at)
-            .filter(|there| *there != at)
-            && lives()
+        if let Some(there) = known.and_then(|member| member.at)
+            && there != at
+            && is_alive()
         {
             return Err(MemberError::Taken { node, at: there });
         }
-        match self
-            .within(JOIN_MAX, self.cluster().join(node, at))
-            .await
-            .ok_or(MemberError::Learning(node))?
-        {
+        let joined = self.within(JOIN_MAX, self.cluster().join(node, at)).await;
+        match joined.ok_or(MemberError::Learning(node))? {
             Err(ChangeError::Silent(_)) => return Err(MemberError::Unreachable { node, at }),
             joined => joined?,
         }
         // The node that replied may no longer be the leader, and this node may lag, so both may describe an earlier
         // node with that id. Once this tick is applied here, so is everything committed before it.
-        self.order(Command::Tick)
+        self.commit_command(Command::Tick)
             .await
             .map_err(|_| MemberError::Learning(node))?;
         let is_member = || {
-            self.cluster()
-                .status()
-                .members
-                .iter()
-                .any(|member| member.node == node)
+            let members = self.cluster().status().members;
+            members.iter().any(|member| member.node == node)
         };
-        if !self.until(BOOT_MAX, || lives() && is_member()).await {
+        if !self
+            .wait_until(BOOT_MAX, || is_alive() && is_member())
+            .await
+        {
             return Err(MemberError::Learning(node));
         }
-        Ok(self
-            .cluster()
-            .status()
-            .members
+        let members = self.cluster().status().members;
+        Ok(members
             .iter()
             .any(|member| member.node == node && member.is_voter))
     }
@@ -171,7 +165,7 @@ impl NodeHandle {
     /// # Errors
     /// It is the last node that can hold homes, or the command is not committed.
     pub async fn drain_node(&self, node: NodeId) -> Result<(), MemberError> {
-        self.order(Command::Drain {
+        self.commit_command(Command::Drain {
             node,
             until: DrainedUntil::Resume,
         })
@@ -183,7 +177,7 @@ impl NodeHandle {
     /// # Errors
     /// The node is unknown, or the command is not committed.
     pub async fn resume_node(&self, node: NodeId) -> Result<(), MemberError> {
-        self.order(Command::Resume(node)).await
+        self.commit_command(Command::Resume(node)).await
     }
 
     /// Removes a node and all its state from the cluster permanently. It must be drained or, with `force`, dead. If it
@@ -205,16 +199,13 @@ impl NodeHandle {
         if let Some(silent) = self.blocking_voter(node, &members) {
             return Err(MemberError::Needed { node, silent });
         }
-        if let Some((lives, is_drained)) = known {
-            self.retire(node, lives, is_drained, force).await?;
-            self.order(Command::Remove(node)).await?;
+        if let Some((is_alive, is_drained)) = known {
+            self.retire(node, is_alive, is_drained, force).await?;
+            self.commit_command(Command::Remove(node)).await?;
         }
         // Only the leader knows for sure whether the node is a member; the local view may be stale.
-        match self
-            .within(JOIN_MAX, self.cluster().remove(node))
-            .await
-            .ok_or(MemberError::NoQuorum)?
-        {
+        let removed = self.within(JOIN_MAX, self.cluster().remove(node)).await;
+        match removed.ok_or(MemberError::NoQuorum)? {
             Err(ChangeError::Unknown(_)) if known.is_none() => {
                 return Err(MemberError::Unknown(node));
             }
@@ -223,7 +214,7 @@ impl NodeHandle {
         }
         if node != self.cluster().node() {
             // Catches up, so that the next query to this node does not list it. The removal stands even if this fails.
-            let _ = self.order(Command::Tick).await;
+            let _ = self.commit_command(Command::Tick).await;
         }
         Ok(())
     }
@@ -234,8 +225,8 @@ impl NodeHandle {
             .iter()
             .filter(|member| member.is_voter && member.node != node);
         let (alive, down): (Vec<NodeId>, Vec<NodeId>) = self.cluster().read(|state| {
-            let is_alive = |id: &NodeId| state.node(*id).is_some_and(|node| node.alive);
-            rest.map(|member| member.node).partition(is_alive)
+            let is_up = |id: &NodeId| state.node(*id).is_some_and(|node| node.alive);
+            rest.map(|member| member.node).partition(is_up)
         });
         if planted("needed-node-removed") {
             return None;
@@ -251,12 +242,12 @@ impl NodeHandle {
     async fn retire(
         &self,
         node: NodeId,
-        lives: bool,
+        is_alive: bool,
         is_drained: bool,
         force: bool,
     ) -> Result<(), MemberError> {
         let load = self.load_of(node);
-        match (lives, is_drained) {
+        match (is_alive, is_drained) {
             (false, false) if !force => return Err(MemberError::Down(node)),
             (false, _) => return Ok(()),
             (true, false) if !force => return Err(MemberError::NotDrained(node)),
@@ -275,7 +266,7 @@ impl NodeHandle {
                         .find(|(_, shard)| shard.replicas.contains(&node))
                         .map(|(id, shard)| (id, shard.calls))
                 };
-                self.until(RETIRE_MAX, || self.cluster().read(keeps).is_none())
+                self.wait_until(RETIRE_MAX, || self.cluster().read(keeps).is_none())
                     .await;
                 if let Some((shard, calls)) = self.cluster().read(keeps) {
                     return Err(MemberError::Keeps { node, shard, calls });
@@ -289,7 +280,7 @@ impl NodeHandle {
             self.cluster()
                 .read(|state| state.node(node).is_none_or(|node| !node.alive))
         };
-        if self.until(RETIRE_MAX, is_gone).await {
+        if self.wait_until(RETIRE_MAX, is_gone).await {
             Ok(())
         } else {
             Err(MemberError::Lives(node))
@@ -341,13 +332,13 @@ impl NodeHandle {
                 .iter()
                 .any(|member| member.node == own)
         };
-        self.until(RETIRE_MAX, || self.cluster().is_removed() || !is_member())
+        self.wait_until(RETIRE_MAX, || self.cluster().is_removed() || !is_member())
             .await;
-        self.until(EXIT_DELAY, || false).await;
+        self.wait_until(EXIT_DELAY, || false).await;
         self.cluster().removal()
     }
 
-    async fn order(&self, command: Command) -> Result<(), MemberError> {
+    async fn commit_command(&self, command: Command) -> Result<(), MemberError> {
         match self
             .within(ANSWER_MAX, self.cluster().proposer().ask(command))
             .await
@@ -377,7 +368,7 @@ impl NodeHandle {
     }
 
     /// Waits for a condition. False on timeout.
-    async fn until(&self, limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
+    async fn wait_until(&self, limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
         let world = &self.parts.site.world;
         let deadline = world.clock.now() + limit;
         while !condition() {

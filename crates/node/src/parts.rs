@@ -38,8 +38,8 @@ use crate::site::home::Homes;
 use crate::site::lease::Lease;
 use crate::site::passwords;
 use crate::site::signing_key::SigningKey;
-use crate::status::report::Reporter;
-use crate::takeover::home_keeper::{HomeKeeper, Moves};
+use crate::status::reporter::Reporter;
+use crate::takeover::home_controller::{HomeController, Moves};
 use crate::trunks::services::Services;
 use crate::trunks::supervisor::Trunks;
 
@@ -60,7 +60,7 @@ pub(crate) struct Parts {
     pub(crate) calls: Arc<Dispatcher>,
     pub(crate) overload: Arc<Overload>,
     pub(crate) switch: Arc<Switch>,
-    pub(crate) keeper: Arc<HomeKeeper>,
+    pub(crate) home_controller: Arc<HomeController>,
     pub(crate) reporter: Arc<Reporter>,
     pub(crate) refusals: Refusals,
     pub(crate) unmatched: Unmatched,
@@ -76,7 +76,7 @@ impl Parts {
         let site = Arc::new(site);
         let seal = Arc::new(passwords::seal(&site));
         let signing = Arc::new(SigningKey::new(site.clone()));
-        let undialled = ExpiringAddresses::new(site.world.clock.clone());
+        let tcp_failures = ExpiringAddresses::new(site.world.clock.clone());
         let sink = StreamSink::default();
         let base = Base::new(&site, sink.clone());
         let numbers = Arc::new(NumberLookups::new(
@@ -84,7 +84,7 @@ impl Parts {
             base.locator.clone(),
             base.requests.clone(),
         ));
-        let switch = Arc::new(base.switch(&undialled, &numbers));
+        let switch = Arc::new(base.switch(&tcp_failures, &numbers));
         sink.attach(&switch);
         switch.receive_internal_messages();
         let Base {
@@ -115,7 +115,7 @@ impl Parts {
             failed_hosts,
         );
         let trunks = Arc::new(Trunks::new(services));
-        let keeper = Arc::new(HomeKeeper {
+        let home_controller = Arc::new(HomeController {
             site: site.clone(),
             homes: homes.clone(),
             transport: transport.clone(),
@@ -126,10 +126,14 @@ impl Parts {
             trunks: trunks.clone(),
             seal: seal.clone(),
             signing: signing.clone(),
-            undialled,
+            tcp_failures,
             moves: Moves::default(),
         });
-        let reporter = Arc::new(Reporter::new(site.clone(), calls.clone(), keeper.clone()));
+        let reporter = Arc::new(Reporter::new(
+            site.clone(),
+            calls.clone(),
+            home_controller.clone(),
+        ));
         let refusals = Refusals::new(site.clone());
         Parts {
             shared_names: SharedNames::new(site.clone()),
@@ -146,7 +150,7 @@ impl Parts {
             calls,
             overload,
             switch,
-            keeper,
+            home_controller,
             reporter,
             refusals,
             unmatched: Unmatched::default(),
@@ -214,7 +218,7 @@ impl Base {
             failed_hosts: Arc::new(FailedHosts::new(site.clone())),
             silent_contacts: Arc::new(SilentContacts::new(site.world.clock.clone())),
             reconnections: Arc::default(),
-            resting: ExpiringAddresses::new(site.world.clock.clone()),
+            overloaded: ExpiringAddresses::new(site.world.clock.clone()),
         };
         let calls = Arc::new(Dispatcher::new(&site, common, &transport));
         let overload = Overload::new(
@@ -240,7 +244,11 @@ impl Base {
         }
     }
 
-    fn switch(&self, undialled: &Arc<ExpiringAddresses>, numbers: &Arc<NumberLookups>) -> Switch {
+    fn switch(
+        &self,
+        tcp_failures: &Arc<ExpiringAddresses>,
+        numbers: &Arc<NumberLookups>,
+    ) -> Switch {
         let authenticator = Arc::new(Authenticator::new(
             self.site.clone(),
             self.transport.streams.clone(),
@@ -275,7 +283,7 @@ impl Base {
             )),
             authenticator,
             registered_addresses: RegisteredAddresses::new(self.site.clone()),
-            undialled: undialled.clone(),
+            tcp_failures: tcp_failures.clone(),
             connection_calls: Mutex::default(),
             rules: Rules {
                 extensions: Rules::default().extensions.and(Extensions::TRANSFER),

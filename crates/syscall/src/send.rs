@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_to_send_is_no_error() {
+    fn an_empty_batch_is_not_an_error() {
         let (a, _, _) = sockets();
         assert_eq!(send_batch(a.as_fd(), []).expect("send"), 0);
     }

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_call_is_known_by_its_end_and_what_comes_later_belongs_to_it() {
+    fn a_refused_call_is_identified_at_its_end_and_gets_later_messages() {
         let mut picker = Picker::default();
         assert!(picker.pass(head(1), invite("in", "x"), |_| None).is_empty());
         assert_eq!(

@@ -517,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn probes_and_registrations_are_no_calls() {
+    fn probes_and_registrations_are_not_listed_as_calls() {
         let answer = |method: &str| {
             format!(
                 "SIP/2.0 200 OK\r\nCSeq: 102 {method}\r\nAllow: INVITE, REGISTER, OPTIONS\r\n\r\n"

@@ -46,7 +46,7 @@ pub enum Standing {
     /// A trunk or gateway admits it.
     Known,
     /// No trunk or gateway admits it.
-    Stranger,
+    Unknown,
 }
 
 /// Which end has closed a connection.
@@ -72,9 +72,9 @@ pub struct OpenConnection {
 /// The receiver of messages.
 pub trait Sink: Send + Sync + 'static {
     /// The standing of a connecting peer before its TLS handshake; `None` refuses the handshake.
-    fn welcome(&self, peer: Peer) -> Option<Standing> {
+    fn standing_of(&self, peer: Peer) -> Option<Standing> {
         let _ = peer;
-        Some(Standing::Stranger)
+        Some(Standing::Unknown)
     }
     /// Whether a connecting peer is asked for a certificate that not every peer needs.
     fn asks_certificate(&self, peer: Peer) -> bool {
@@ -132,9 +132,9 @@ pub(crate) struct Shared {
 struct DialKey {
     local: SocketAddr,
     remote: SocketAddr,
-    /// Under TLS: one of these its peer must prove to be.
+    /// Under TLS, the names of which the peer's certificate must have one.
     names: Option<Names>,
-    ours: ClientCertificate,
+    certificate: ClientCertificate,
 }
 
 impl DialKey {
@@ -190,10 +190,8 @@ impl Streams {
     /// [`Streams::close_listeners`].
     pub fn serve(&self, listener: Box<dyn Listener>, secure: bool) -> Box<dyn Task> {
         let listener = self.0.listeners.insert(listener);
-        self.0.spawn.spawn(
-            "tcp accept",
-            Box::pin(self.0.clone().accept(listener, secure)),
-        )
+        let task = self.0.clone().accept(listener, secure);
+        self.0.spawn.spawn("tcp accept", Box::pin(task))
     }
 
     /// Drops further connection attempts at these addresses of ours, without refusing them.
@@ -225,13 +223,10 @@ impl Streams {
     pub fn send_or(&self, peer: Peer, message: Bytes, elsewhere: impl FnOnce(&[u8]) -> SocketAddr) {
         match self.find(peer, &message) {
             Some(connection) => connection.push(&self.0, message),
-            None => self.send(
-                Peer {
-                    remote: elsewhere(&message),
-                    ..peer
-                },
-                message,
-            ),
+            None => {
+                let remote = elsewhere(&message);
+                self.send(Peer { remote, ..peer }, message);
+            }
         }
     }
 
@@ -345,10 +340,10 @@ impl Streams {
     fn find(&self, peer: Peer, message: &[u8]) -> Option<Arc<Connection>> {
         let numbered = lock(&self.0.table).numbered(peer, message).cloned();
         numbered.or_else(|| {
-            let ours = self.client_certificate(peer, message);
+            let certificate = self.client_certificate(peer, message);
             let names = self.names(peer, message);
             lock(&self.0.table)
-                .find(peer, message, names.as_ref(), &ours)
+                .find(peer, message, names.as_ref(), &certificate)
                 .cloned()
         })
     }
@@ -373,7 +368,7 @@ impl Streams {
             local: peer.local,
             remote: peer.remote,
             names,
-            ours: self.client_certificate(peer, &message),
+            certificate: self.client_certificate(peer, &message),
         };
         let mut dialling = lock(&self.0.dialling);
         if let Some(waiting) = dialling.get_mut(&key) {
@@ -414,7 +409,7 @@ impl Shared {
                     };
                     if !secure {
                         self.admit(stream, peer, FarEnd::Address);
-                    } else if let Some((stream, verified)) = self.secured(stream, peer).await {
+                    } else if let Some((stream, verified)) = self.accept_tls(stream, peer).await {
                         self.admit(stream, peer, FarEnd::Inbound(verified));
                     }
                 }
@@ -429,7 +424,7 @@ impl Shared {
     }
 
     /// Wraps an accepted connection in TLS. Beyond the handshake rate, known peers wait and others are refused.
-    async fn secured(
+    async fn accept_tls(
         &self,
         stream: Box<dyn Stream>,
         peer: Peer,
@@ -438,23 +433,20 @@ impl Shared {
             Counters::count(&self.counters.evicted);
             None
         };
-        let Some(standing) = self.sink.welcome(peer) else {
+        let Some(standing) = self.sink.standing_of(peer) else {
             return refused();
         };
         let per_second = self.limits.handshakes_per_second;
         while !lock(&self.handshakes).take(self.clock.now(), per_second, standing) {
-            if standing == Standing::Stranger {
+            if standing == Standing::Unknown {
                 return refused();
             }
             self.spawn
                 .sleep_until(self.clock.now() + HANDSHAKE_PAUSE)
                 .await;
         }
-        match self
-            .tls
-            .as_ref()?
-            .accept(stream, self.sink.asks_certificate(peer))
-        {
+        let tls = self.tls.as_ref()?;
+        match tls.accept(stream, self.sink.asks_certificate(peer)) {
             Ok(accepted) => Some(accepted),
             Err(error) => {
                 tracing::warn!(%error, "cannot start a TLS handshake");
@@ -471,16 +463,14 @@ impl Shared {
             table.remove(&connection);
             connection.close();
         }
-        let connection = self.enter(&mut table, peer, stream.local(), far, false);
+        let connection = self.insert_connection(&mut table, peer, stream.local(), far, false);
         drop(table);
-        self.spawn.spawn(
-            "tcp connection",
-            Box::pin(connection.run(self.clone(), stream).map(drop)),
-        );
+        let task = connection.run(self.clone(), stream).map(drop);
+        self.spawn.spawn("tcp connection", Box::pin(task));
     }
 
     /// A new connection in the table, whose end is at `bound`.
-    fn enter(
+    fn insert_connection(
         &self,
         table: &mut Table,
         peer: Peer,
@@ -505,14 +495,12 @@ impl Shared {
 
     /// Opens a connection and sends what waits for it. A peer that refuses us without a certificate gets the node's.
     async fn open(self: Arc<Shared>, key: DialKey) {
-        let Some(mut refusal) = self.connect(&key, &key.ours).await else {
+        let Some(mut refusal) = self.connect(&key, &key.certificate).await else {
             return;
         };
         if is_alert(&refusal.error)
-            && self
-                .tls
-                .as_ref()
-                .is_some_and(|tls| tls.withholds(&key.ours))
+            && let Some(tls) = &self.tls
+            && tls.withholds(&key.certificate)
         {
             match lock(&self.dialling).entry(key.clone()) {
                 Entry::Vacant(entry) => entry.insert(refusal.messages),
@@ -539,20 +527,21 @@ impl Shared {
     async fn connect(
         self: &Arc<Shared>,
         key: &DialKey,
-        ours: &ClientCertificate,
+        certificate: &ClientCertificate,
     ) -> Option<Refusal> {
         let deadline = self.spawn.sleep_until(self.clock.now() + self.limits.dial);
-        let opened = match select(Box::pin(self.reach(key, ours)), deadline).await {
+        let opened = match select(Box::pin(self.establish(key, certificate)), deadline).await {
             Either::Left((result, _)) => result,
             Either::Right(_) => Err(io::ErrorKind::TimedOut.into()),
         };
+        // The entry is gone if its local address was released meanwhile.
         let messages = lock(&self.dialling).remove(key)?;
         let (stream, far) = match opened {
             Ok(opened) => opened,
             Err(error) => return Some(Refusal { error, messages }),
         };
         Counters::count(&self.counters.dialled);
-        let connection = self.enter(
+        let connection = self.insert_connection(
             &mut lock(&self.table),
             key.peer(),
             stream.local(),
@@ -566,10 +555,10 @@ impl Shared {
     }
 
     /// Connects, and under TLS makes the handshake.
-    async fn reach(
+    async fn establish(
         &self,
         key: &DialKey,
-        ours: &ClientCertificate,
+        certificate: &ClientCertificate,
     ) -> io::Result<(Box<dyn Stream>, FarEnd)> {
         let stream = self.network.dial(key.local, key.remote).await?;
         let Some(names) = &key.names else {
@@ -579,15 +568,16 @@ impl Shared {
             .tls
             .as_ref()
             .ok_or_else(|| io::Error::other("[sip.tls] is not set"))?;
-        let (stream, proof) = tls.connect(stream, names, ours).await?;
-        Ok((stream, FarEnd::Outbound(proof, key.ours.clone())))
+        let (stream, proof) = tls.connect(stream, names, certificate).await?;
+        Ok((stream, FarEnd::Outbound(proof, key.certificate.clone())))
     }
 
     /// Logs why a connection can't be opened, as a rate-limited warning if an operator must act.
     fn log_failure(&self, key: &DialKey, error: &io::Error) {
         let remote = key.remote;
         let Some((names, advice)) = key.names.as_ref().zip(advice(error)) else {
-            return tracing::debug!(%remote, %error, "cannot connect");
+            tracing::debug!(%remote, %error, "cannot connect");
+            return;
         };
         Counters::count(&self.counters.handshakes_failed);
         let now = self.clock.now();

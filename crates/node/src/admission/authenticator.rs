@@ -46,10 +46,10 @@ pub(crate) struct Admission {
 }
 
 /// The time for which a correct password marks its source as authenticated.
-const PROVEN: Duration = Duration::from_secs(3_600);
+const AUTHENTICATED_FOR: Duration = Duration::from_secs(3_600);
 
 /// The key for a source address, regardless of port.
-fn anywhere(source: IpAddr) -> SocketAddr {
+fn source_key(source: IpAddr) -> SocketAddr {
     SocketAddr::new(source.to_canonical(), 0)
 }
 
@@ -89,7 +89,7 @@ impl Authenticator {
 
     /// Whether a source has sent a correct password recently. It may then send OPTIONS before it has registered.
     pub(crate) fn has_proven(&self, source: IpAddr) -> bool {
-        self.proven.has(anywhere(source))
+        self.proven.has(source_key(source))
     }
 
     /// Identifies the sender of an INVITE or REGISTER.
@@ -122,22 +122,22 @@ impl Authenticator {
             is_certified_as: &|name| self.streams.is_certified_as(incoming.flow.connection, name),
         };
         let resources = &incoming.context.resources;
-        let ask = |origin: &RequestOrigin<'_>| {
+        let identify = |origin: &RequestOrigin<'_>| {
             if registers {
                 resources.identify_registrant(origin)
             } else {
                 resources.identify(origin)
             }
         };
-        let identified = ask(&origin);
+        let identified = identify(&origin);
         let is_named = is_named(incoming.context, &incoming.flow);
         let is_banned = !is_named && self.is_banned(origin.source.ip());
-        if is_banned && !self.is_spared(incoming, claim.map(|_| &origin)) {
+        if is_banned && !self.is_exempt_from_ban(incoming, claim.map(|_| &origin)) {
             refusals::note(&self.site, incoming, Rule::Banned, "");
             return Identification::Banned;
         }
         let Some(claim) = claim else {
-            return self.unclaimed(incoming, identified, 0);
+            return self.without_credentials(incoming, identified, 0);
         };
         if let Identified::Claimed {
             trunk,
@@ -164,7 +164,7 @@ impl Authenticator {
                         });
                     }
                     add(&self.site.metrics.replays);
-                    self.ask_again(incoming, &ask(&origin.unnamed()), &trunk, true)
+                    self.challenge_again(incoming, &identify(&origin.unnamed()), &trunk, true)
                 }
                 Checked::Right(used) => {
                     self.proved(&origin);
@@ -175,22 +175,24 @@ impl Authenticator {
                         proof: Some(used),
                     })
                 }
-                Checked::Stale => self.ask_again(incoming, &ask(&origin.unnamed()), &trunk, true),
+                Checked::Stale => {
+                    self.challenge_again(incoming, &identify(&origin.unnamed()), &trunk, true)
+                }
                 Checked::Foreign => {
-                    self.ask_again(incoming, &ask(&origin.unnamed()), &trunk, false)
+                    self.challenge_again(incoming, &identify(&origin.unnamed()), &trunk, false)
                 }
                 Checked::Wrong { failed, salt } => {
                     self.count_wrong_password(&origin, is_named, salt);
-                    let offered = offered(&ask(&origin.unnamed()), &trunk);
-                    self.wrong(incoming, &offered, failed)
+                    let offered = offered(&identify(&origin.unnamed()), &trunk);
+                    self.wrong_credentials(incoming, &offered, failed)
                 }
             };
         }
-        self.unadmitted(incoming, &claim, &origin, identified)
+        self.unmatched_credentials(incoming, &claim, &origin, identified)
     }
 
     /// Answers credentials that no trunk takes from this source.
-    fn unadmitted(
+    fn unmatched_credentials(
         &self,
         incoming: &Incoming<'_>,
         claim: &Credentials<'_>,
@@ -218,9 +220,9 @@ impl Authenticator {
                 self.refused(incoming, &Reject::ForeignSource { trunk })
             }
             (Checked::Wrong { failed, .. }, _, Identified::Challenge { candidates }) => {
-                self.wrong(incoming, &common(&candidates), failed)
+                self.wrong_credentials(incoming, &common_algorithms(&candidates), failed)
             }
-            (_, _, identified) => self.unclaimed(incoming, identified, 0),
+            (_, _, identified) => self.without_credentials(incoming, identified, 0),
         }
     }
 
@@ -229,28 +231,28 @@ impl Authenticator {
         let source = origin.source.ip();
         lock(&self.site.refused).proved(source);
         lock(&self.bans).proved(self.site.now(), source, origin.username.unwrap_or_default());
-        self.proven.note(anywhere(source), PROVEN);
+        self.proven.note(source_key(source), AUTHENTICATED_FOR);
     }
 
     /// Whether a request of a banned source is handled. Without credentials it is only challenged, and has no user name
     /// yet: then it is enough that any account has authenticated from there.
-    fn is_spared(
+    fn is_exempt_from_ban(
         &self,
         incoming: &Incoming<'_>,
         with_credentials: Option<&RequestOrigin<'_>>,
     ) -> bool {
         let source = incoming.flow.remote.ip();
         let is_emergency = may_be_emergency(incoming);
-        let spares =
-            |username| lock(&self.bans).spares(self.site.now(), source, username, is_emergency);
+        let is_exempt =
+            |username| lock(&self.bans).is_exempt(self.site.now(), source, username, is_emergency);
         match with_credentials {
-            Some(origin) => spares(origin.username),
+            Some(origin) => is_exempt(origin.username),
             None => {
                 let from = incoming.message.from().ok();
                 let from = from.and_then(|from| from.parse_uri().ok());
                 is_emergency
                     || self.has_proven(source)
-                    || spares(from.and_then(|uri| text(uri.user?)))
+                    || is_exempt(from.and_then(|uri| text(uri.user?)))
             }
         }
     }
@@ -271,7 +273,7 @@ impl Authenticator {
     }
 
     /// Identifies a sender that has no credentials.
-    fn unclaimed(
+    fn without_credentials(
         &self,
         incoming: &Incoming<'_>,
         identified: Identified,
@@ -300,7 +302,7 @@ impl Authenticator {
             ),
             Identified::Challenge { candidates } => {
                 refusals::note(&self.site, incoming, Rule::NoCredentials, "");
-                self.challenged(incoming, &common(&candidates), failed, false)
+                self.challenged(incoming, &common_algorithms(&candidates), failed, false)
             }
             Identified::Refuse(reject) => self.refused(incoming, &reject),
             // Without credentials no account can be claimed.
@@ -323,7 +325,7 @@ impl Authenticator {
         Identification::Refused(answer)
     }
 
-    fn ask_again(
+    fn challenge_again(
         &self,
         incoming: &Incoming<'_>,
         unnamed: &Identified,
@@ -335,7 +337,7 @@ impl Authenticator {
 
     /// Handles wrong credentials: one more challenge, then a rejection. The response does not depend on whether the
     /// username exists.
-    fn wrong(
+    fn wrong_credentials(
         &self,
         incoming: &Incoming<'_>,
         offered: &[DigestAlgorithm],
@@ -356,7 +358,7 @@ impl Authenticator {
     fn count_wrong_password(&self, origin: &RequestOrigin<'_>, is_named: bool, salt: u64) {
         let source = origin.source.ip();
         // During a ban every wrong password counts, or a nonce of another address would lift the limit.
-        if is_named || (salt & MARK != self.mark(source) && !self.is_banned(source)) {
+        if is_named || (salt & SOURCE_BITS != self.source_bits(source) && !self.is_banned(source)) {
             return;
         }
         if lock(&self.bans).wrong_for(self.site.now(), source, origin.username) {
@@ -367,12 +369,12 @@ impl Authenticator {
     }
 
     /// The bits that tie a nonce to the source it was issued to.
-    fn mark(&self, source: IpAddr) -> u64 {
+    fn source_bits(&self, source: IpAddr) -> u64 {
         let source = match source {
             IpAddr::V4(ip) => ip.to_ipv6_mapped(),
             IpAddr::V6(ip) => ip,
         };
-        self.site.secret.digest(&[b"nonce for", &source.octets()]) as u64 & MARK
+        self.site.secret.digest(&[b"nonce for", &source.octets()]) as u64 & SOURCE_BITS
     }
 
     fn challenged(
@@ -397,7 +399,8 @@ impl Authenticator {
         stale: bool,
     ) -> Vec<u8> {
         let issued = self.site.cluster.time();
-        let salt = self.site.random.number() & !MARK | self.mark(incoming.flow.remote.ip());
+        let salt =
+            self.site.random.number() & !SOURCE_BITS | self.source_bits(incoming.flow.remote.ip());
         let is_invite = incoming.message.method() == Some(Method::Invite);
         let salt = self.site.cluster.cluster().shards().salt(salt, is_invite);
         let nonce = self.nonces.write(&Nonce {
@@ -446,7 +449,7 @@ impl Authenticator {
             cnonce: cnonce.as_deref(),
             response: response.as_deref().unwrap_or_default(),
         };
-        let kept = account.and_then(|(trunk, number)| {
+        let ha1 = account.and_then(|(trunk, number)| {
             let account = trunk.accounts.get(usize::from(number).checked_sub(1)?)?;
             account.password.ha1()
         });
@@ -464,7 +467,7 @@ impl Authenticator {
             algorithms: &taken,
             without_qop,
         };
-        auth::check(&self.nonces, self.site.cluster.time(), &claim, kept, taken)
+        auth::check(&self.nonces, self.site.cluster.time(), &claim, ha1, taken)
     }
 }
 
@@ -477,20 +480,20 @@ pub(crate) fn may_be_emergency(incoming: &Incoming<'_>) -> bool {
 }
 
 /// The part of a nonce's number that depends on its source.
-const MARK: u64 = 0xffff;
+const SOURCE_BITS: u64 = 0xffff;
 
 /// The algorithms offered to a sender that claims to be this trunk. They are the same as for any sender at that source,
 /// so that a challenge does not reveal whether a username exists.
 fn offered(unnamed: &Identified, trunk: &Arc<Trunk>) -> Vec<DigestAlgorithm> {
     match unnamed {
-        Identified::Challenge { candidates } => common(candidates),
+        Identified::Challenge { candidates } => common_algorithms(candidates),
         _ => trunk.access.digest.clone(),
     }
 }
 
 /// The algorithms that all candidates accept, in the order of the first; the union if they have none in common. Many
 /// devices fail when SHA-256 is offered at all.
-fn common(candidates: &[Arc<Trunk>]) -> Vec<DigestAlgorithm> {
+fn common_algorithms(candidates: &[Arc<Trunk>]) -> Vec<DigestAlgorithm> {
     let mut all: Vec<DigestAlgorithm> = Vec::new();
     for algorithm in candidates.iter().flat_map(|trunk| &trunk.access.digest) {
         if !all.contains(algorithm) {
@@ -519,7 +522,12 @@ pub(crate) fn challenge_kind(message: &Message<'_>) -> (u16, Name) {
 fn credentials<'a>(message: &Message<'a>, realm: &str) -> Option<Credentials<'a>> {
     let names = [Name::ProxyAuthorization, Name::Authorization];
     let mut all = names.iter().flat_map(|name| message.credentials(*name));
-    all.find(|claim| claim.is_digest() && claim.realm().is_some_and(|r| *r == *realm.as_bytes()))
+    all.find(|claim| {
+        claim.is_digest()
+            && claim
+                .realm()
+                .is_some_and(|given| *given == *realm.as_bytes())
+    })
 }
 
 /// The username in the credentials. Phones write `DOMAIN\user` unescaped, although RFC 3261 §25.1 requires the
@@ -591,9 +599,15 @@ mod tests {
     #[test]
     fn common_algorithms_are_offered_and_else_their_union() {
         use DigestAlgorithm::{Md5, Sha256};
-        assert_eq!(common(&[takes(&[Sha256, Md5])]), [Sha256, Md5]);
-        assert_eq!(common(&[takes(&[Md5]), takes(&[Sha256, Md5])]), [Md5]);
-        assert_eq!(common(&[takes(&[Md5]), takes(&[Sha256])]), [Md5, Sha256]);
-        assert_eq!(common(&[]), []);
+        assert_eq!(common_algorithms(&[takes(&[Sha256, Md5])]), [Sha256, Md5]);
+        assert_eq!(
+            common_algorithms(&[takes(&[Md5]), takes(&[Sha256, Md5])]),
+            [Md5]
+        );
+        assert_eq!(
+            common_algorithms(&[takes(&[Md5]), takes(&[Sha256])]),
+            [Md5, Sha256]
+        );
+        assert_eq!(common_algorithms(&[]), []);
     }
 }

@@ -119,7 +119,7 @@ impl Bans {
     }
 
     /// Whether a request of a banned source is handled all the same.
-    pub(crate) fn spares(
+    pub(crate) fn is_exempt(
         &self,
         now: Instant,
         source: IpAddr,
@@ -252,17 +252,17 @@ mod tests {
     }
 
     #[test]
-    fn a_ban_spares_proven_accounts_and_emergency_calls_and_limits_their_wrong_passwords() {
+    fn a_ban_exempts_authenticated_accounts_and_emergency_calls_within_a_limit() {
         let mut bans = Bans::default();
         let shared = source("192.0.2.9");
         bans.proved(at(0), shared, "doctor");
         bans.proved(at(0), source("192.0.2.10"), "elsewhere");
         assert!((0..11).any(|_| bans.wrong_for(at(1), shared, Some("bakery"))));
-        let spared = |bans: &Bans, now, name| {
-            [false, true].map(|sos| bans.spares(at(now), shared, Some(name), sos))
+        let exempt = |bans: &Bans, now, name| {
+            [false, true].map(|sos| bans.is_exempt(at(now), shared, Some(name), sos))
         };
         assert_eq!(
-            ["doctor", "bakery", "elsewhere"].map(|name| spared(&bans, 2, name)),
+            ["doctor", "bakery", "elsewhere"].map(|name| exempt(&bans, 2, name)),
             [[true; 2], [false, true], [false, true]]
         );
         // Eleven at once, and then one every six seconds.
@@ -270,15 +270,15 @@ mod tests {
             assert!(!bans.wrong_for(at(2), shared, Some(&format!("guess{n}"))));
         }
         assert_eq!(
-            [spared(&bans, 2, "bakery"), spared(&bans, 2, "doctor")],
+            [exempt(&bans, 2, "bakery"), exempt(&bans, 2, "doctor")],
             [[false; 2], [true; 2]]
         );
-        assert_eq!(spared(&bans, 8, "bakery"), [false, true]);
+        assert_eq!(exempt(&bans, 8, "bakery"), [false, true]);
         for _ in 0..11 {
             assert!(!bans.wrong_for(at(8), shared, Some("doctor")));
         }
         assert_eq!(
-            [spared(&bans, 8, "doctor"), spared(&bans, 14, "doctor")],
+            [exempt(&bans, 8, "doctor"), exempt(&bans, 14, "doctor")],
             [[false; 2], [true; 2]]
         );
     }

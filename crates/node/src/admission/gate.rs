@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thread_that_is_far_behind_closes_the_gate_and_one_that_paused_does_not() {
+    fn a_lagging_thread_closes_the_gate_and_a_paused_one_does_not() {
         let full = |items, ms| {
             let lag = Lag {
                 items,

@@ -137,9 +137,9 @@ impl NumberLookups {
     ) -> Result<Listing, Arc<str>> {
         let servers = &query.service.servers;
         let mut result = Err("there is no server".into());
-        for (place, server) in servers.iter().enumerate() {
+        for (index, server) in servers.iter().enumerate() {
             let now = self.site.now();
-            let end = now + end.since(now) / (servers.len() - place) as u32;
+            let end = now + end.since(now) / (servers.len() - index) as u32;
             let (sender, receiver) = oneshot::channel();
             self.site.spawn(
                 "number query",
@@ -200,7 +200,7 @@ impl NumberLookups {
                     let pending = self.requests.clone();
                     let bye = requests(id, 2).after(Method::Bye, response);
                     self.site.spawn("number query", async move {
-                        pending.ask(id, flow, bye).await;
+                        pending.send(id, flow, bye).await;
                     });
                 }
             }

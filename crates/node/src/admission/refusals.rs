@@ -30,19 +30,19 @@ pub struct Refused {
 }
 
 /// One node's reply to a query.
-type Answer = (NodeId, Vec<Refusal>);
+type Reply = (NodeId, Vec<Refusal>);
 
 /// Queries other nodes for their rejected sources, and replies to their queries.
 pub(crate) struct Refusals {
     site: Arc<Site>,
-    questions: Mutex<Questions>,
+    queries: Mutex<Queries>,
 }
 
 /// Queries that wait for replies.
 #[derive(Default)]
-struct Questions {
+struct Queries {
     last: u32,
-    open: BTreeMap<u32, UnboundedSender<Answer>>,
+    open: BTreeMap<u32, UnboundedSender<Reply>>,
 }
 
 impl Refusals {
@@ -50,7 +50,7 @@ impl Refusals {
     pub(crate) fn new(site: Arc<Site>) -> Refusals {
         Refusals {
             site,
-            questions: Mutex::default(),
+            queries: Mutex::default(),
         }
     }
 
@@ -81,7 +81,7 @@ impl Refusals {
     }
 
     /// Collects the rejected sources of all nodes. Nodes that do not reply in time are listed separately.
-    pub(crate) async fn everywhere(&self) -> Refused {
+    pub(crate) async fn collect_from_all(&self) -> Refused {
         let own = self.site.cluster.node();
         let own_refusals = self.own().into_iter().map(|refusal| (own, refusal));
         let mut all = Refused {
@@ -89,35 +89,35 @@ impl Refusals {
             silent: BTreeSet::new(),
         };
         let (sender, mut receiver) = mpsc::unbounded_channel();
-        let question = lock(&self.questions).open(sender);
-        let frame = [&[QUERY][..], &question.to_be_bytes()].concat();
+        let query = lock(&self.queries).open(sender);
+        let frame = [&[QUERY][..], &query.to_be_bytes()].concat();
         let nodes: Vec<NodeId> = self
             .site
             .cluster
             .read(|state| state.nodes().map(|(id, _)| id).collect());
-        let mut asked = BTreeSet::new();
+        let mut pending = BTreeSet::new();
         for node in nodes.into_iter().filter(|node| *node != own) {
-            let is_sent = self.site.cluster.ask(node, frame.clone());
+            let is_sent = self.site.cluster.send_query(node, frame.clone());
             if is_sent {
-                asked.insert(node);
+                pending.insert(node);
             } else {
                 all.silent.insert(node);
             }
         }
-        let mut timeout = self.site.sleep(ANSWER_MAX);
-        while !asked.is_empty() {
+        let mut timeout = self.site.sleep(REPLY_TIMEOUT);
+        while !pending.is_empty() {
             tokio::select! {
                 biased;
                 Some((node, refusals)) = receiver.recv() => {
-                    if asked.remove(&node) {
+                    if pending.remove(&node) {
                         all.refusals.extend(refusals.into_iter().map(|refusal| (node, refusal)));
                     }
                 }
                 () = &mut timeout => break,
             }
         }
-        lock(&self.questions).open.remove(&question);
-        all.silent.append(&mut asked);
+        lock(&self.queries).open.remove(&query);
+        all.silent.append(&mut pending);
         all
     }
 
@@ -128,22 +128,19 @@ impl Refusals {
     }
 
     /// Handles a frame from another node. False if it is of another kind.
-    pub(crate) fn asked(&self, from: NodeId, bytes: &[u8]) -> bool {
+    pub(crate) fn receive(&self, from: NodeId, bytes: &[u8]) -> bool {
         let Some((kind @ (&QUERY | &REPLY), rest)) = bytes.split_first() else {
             return false;
         };
-        let Some((question, rest)) = rest.split_first_chunk() else {
+        let Some((query, rest)) = rest.split_first_chunk() else {
             return true;
         };
         if *kind == QUERY {
-            let mut answer = [&[REPLY][..], question].concat();
-            answer.extend(write(&self.own()).into_bytes());
+            let mut reply = [&[REPLY][..], query].concat();
+            reply.extend(write(&self.own()).into_bytes());
             // If the reply is lost, this node is listed as silent.
-            self.site.cluster.ask(from, answer);
-        } else if let Some(sender) = lock(&self.questions)
-            .open
-            .get(&u32::from_be_bytes(*question))
-        {
+            self.site.cluster.send_query(from, reply);
+        } else if let Some(sender) = lock(&self.queries).open.get(&u32::from_be_bytes(*query)) {
             // The requester may have gone.
             let _ = sender.send((from, read(rest)));
         }
@@ -151,8 +148,8 @@ impl Refusals {
     }
 }
 
-impl Questions {
-    fn open(&mut self, sender: UnboundedSender<Answer>) -> u32 {
+impl Queries {
+    fn open(&mut self, sender: UnboundedSender<Reply>) -> u32 {
         // Drops queries whose requester has gone.
         self.open.retain(|_, sender| !sender.is_closed());
         self.last = self.last.wrapping_add(1);
@@ -208,11 +205,11 @@ fn read(bytes: &[u8]) -> Vec<Refusal> {
         .collect()
 }
 
-/// The kinds of these frames, beside those of `report.rs`.
+/// The kinds of these frames, beside those of `reporter.rs`.
 const QUERY: u8 = 0x20;
 const REPLY: u8 = 0x21;
 /// The timeout for the other nodes' replies.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of entries in a reply, most recent first: about half a MiB.
 const REPLY_ENTRIES_MAX: usize = 1_000;
 
@@ -250,7 +247,7 @@ mod tests {
         assert_eq!(
             read(text.replace('\n', "\tmore\n").as_bytes()),
             both,
-            "a newer release says more"
+            "a newer release may add fields"
         );
     }
 }

@@ -120,7 +120,7 @@ impl Responder {
     }
 
     /// 401 or 407.
-    pub(crate) fn ask_for_credentials(&self, incoming: &Incoming<'_>, challenges: &[u8]) {
+    pub(crate) fn send_challenge(&self, incoming: &Incoming<'_>, challenges: &[u8]) {
         add(&self.site.metrics.challenges);
         let (status, _) = challenge_kind(&incoming.message);
         let bytes = incoming
@@ -189,7 +189,7 @@ impl Responder {
                 if !incoming.message.is_request() {
                     self.site.metrics.dropped(Drop::Unmatched);
                 }
-                Standing::Stranger
+                Standing::Unknown
             }
         }
     }

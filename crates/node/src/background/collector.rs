@@ -38,14 +38,14 @@ pub fn tell(node: &NodeHandle, to: &str) -> io::Result<()> {
     let (sender, receiver) = sync_channel::<(Head, Vec<u8>)>(WAITING_MAX);
     let agent = u32::try_from(site.config.id.0).unwrap_or(u32::MAX);
     // The thread must not keep the node alive: the last owner of the node has to wait for its pending disk writes.
-    let mut callers = Callers {
+    let mut call_ids = CallIdCache {
         site: Arc::downgrade(site),
         known: BTreeMap::new(),
     };
     let work = move || {
         for (head, mut message) in receiver {
             mask(&mut message);
-            let correlation = callers.call_id(&Line::of(&message));
+            let correlation = call_ids.call_id(&Line::of(&message));
             if let Some(datagram) = hep(&head, agent, &correlation, &message) {
                 target.send(&datagram, head.at_us);
             }
@@ -103,12 +103,12 @@ impl Target {
 }
 
 /// Finds the Call-ID of the caller's leg, which correlates both legs.
-struct Callers {
+struct CallIdCache {
     site: Weak<Site>,
     known: BTreeMap<CallId, String>,
 }
 
-impl Callers {
+impl CallIdCache {
     fn call_id(&mut self, line: &Line) -> String {
         let Some(call) = line.call else {
             return line.call_id.clone();

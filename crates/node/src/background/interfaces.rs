@@ -39,7 +39,7 @@ pub fn watch(node: &NodeHandle, of_homes: BTreeSet<String>) -> io::Result<()> {
         netlink: Netlink::route()?,
         of_homes,
         addresses,
-        places: BTreeMap::new(),
+        link_indexes: BTreeMap::new(),
     };
     // The thread must not keep the node alive: its last owner waits for its pending disk writes.
     let health = Arc::downgrade(&node.parts.site.health);
@@ -76,7 +76,7 @@ struct Watch {
     addresses: BTreeSet<IpAddr>,
     /// The index of each address's interface; `None` if it has left it. An address that was never on one is not judged,
     /// since a local route serves as well.
-    places: BTreeMap<IpAddr, Option<u32>>,
+    link_indexes: BTreeMap<IpAddr, Option<u32>>,
 }
 
 /// The state of an interface.
@@ -124,7 +124,7 @@ impl Findings {
 impl Watch {
     fn check(&mut self, checks_addresses: bool) -> io::Result<Findings> {
         // A list that the kernel changes while it is read may lack an address, so a loss is checked again at once.
-        if checks_addresses || self.places.values().any(Option::is_none) {
+        if checks_addresses || self.link_indexes.values().any(Option::is_none) {
             self.find_addresses()?;
         }
         let mut found = Findings::default();
@@ -137,7 +137,7 @@ impl Watch {
                     .insert(format!("the interface {name} does not exist"));
             }
         }
-        for (address, index) in &self.places {
+        for (address, index) in &self.link_indexes {
             if let Some(index) = index
                 && let Some(link) = link(&mut self.netlink, *index, None)?
             {
@@ -153,12 +153,12 @@ impl Watch {
 
     fn find_addresses(&mut self) -> io::Result<()> {
         let answers = self.netlink.ask(RTM_GETADDR, DUMP, &[0; ADDRESS_HEAD])?;
-        for index in self.places.values_mut() {
+        for index in self.link_indexes.values_mut() {
             *index = None;
         }
         for (address, index) in answers.iter().filter_map(|answer| read_address(answer)) {
             if self.addresses.contains(&address) {
-                self.places.insert(address, Some(index));
+                self.link_indexes.insert(address, Some(index));
             }
         }
         Ok(())
@@ -271,21 +271,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_loopback_interface_is_good_and_what_is_missing_is_named() {
+    fn loopback_is_healthy_and_a_missing_address_is_reported() {
         let [present, never, lost] =
             ["127.0.0.1", "192.0.2.77", "192.0.2.78"].map(|text| text.parse().unwrap());
         let mut watch = Watch {
             netlink: Netlink::route().unwrap(),
             of_homes: ["lo".to_owned(), "no-such-one".to_owned()].into(),
             addresses: [present, never, lost].into(),
-            places: [(lost, Some(1))].into(),
+            link_indexes: [(lost, Some(1))].into(),
         };
         let expected = [
             "the address 192.0.2.78 is on no interface: add it again",
             "the interface no-such-one does not exist",
         ];
         assert_eq!(Vec::from_iter(watch.check(true).unwrap().faults), expected);
-        assert_eq!(watch.places, [(present, Some(1)), (lost, None)].into());
+        assert_eq!(
+            watch.link_indexes,
+            [(present, Some(1)), (lost, None)].into()
+        );
     }
 
     #[test]

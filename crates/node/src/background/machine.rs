@@ -154,7 +154,7 @@ fn memory() -> Option<Headroom> {
     })
 }
 
-/// The bytes that this process can still allocate; `None` if the system does not say.
+/// The bytes that this process can still allocate; `None` if the system does not report that.
 pub fn free_memory() -> Option<u64> {
     let bounds = machine_memory().into_iter().chain(group_memory());
     bounds
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn this_machine_has_room_files_and_memory() {
+    fn this_machine_reports_free_disk_files_and_memory() {
         for (what, left) in [
             ("disk", disk(Path::new("/"))),
             ("files", files()),

@@ -41,7 +41,7 @@ pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
         {
             // Leaves nearly all CPU time and disk bandwidth to calls.
             let after_pause =
-                |began| clock.now() + (clock.now().since(began) * REST).min(6 * PAUSE);
+                |began| clock.now() + (clock.now().since(began) * PAUSE_FACTOR).min(6 * PAUSE);
             let began = clock.now();
             if began >= maintain_at {
                 let age = age_by_own_clock(retention, reporter.clocks().reached(), clock.wall());
@@ -94,7 +94,7 @@ const PAUSE: Duration = Duration::from_secs(10);
 /// The shortest pause.
 const STEP: Duration = Duration::from_secs(1);
 /// The ratio of pause to work.
-const REST: u32 = 10;
+const PAUSE_FACTOR: u32 = 10;
 
 #[cfg(test)]
 mod tests {

@@ -12,7 +12,7 @@ use crate::calls::actor::call::Msg;
 use crate::calls::actor::media::{MediaHandle, Session};
 use crate::calls::actor::passivation::Runner;
 use crate::calls::emergency::Committer;
-use crate::calls::tenant_shares::CallPlaces;
+use crate::calls::tenant_shares::CallPermits;
 use crate::site::home::Home;
 
 /// One live call.
@@ -38,7 +38,7 @@ pub(crate) struct Live {
     /// Those that it holds at the node's own home, if its home is another.
     pub(crate) borrowed: Vec<(Arc<Home>, Vec<PortPair>)>,
     /// Its use of its tenant's shares, if it has a tenant.
-    pub(crate) places: Option<Box<CallPlaces>>,
+    pub(crate) permits: Option<Box<CallPermits>>,
 }
 
 /// All live calls of a thread.

@@ -27,13 +27,13 @@ use crate::site::home::Home;
 pub(crate) struct Dispatcher {
     pub(crate) common: Arc<Common>,
     main: Arc<Calls>,
-    further: Vec<Arc<Calls>>,
+    workers: Vec<Arc<Calls>>,
     shares: Mutex<ThreadShares>,
 }
 
 /// The scheduler turns that actors get to process their pending messages, including a round trip from a call to its
 /// media actor.
-const TURNS: usize = 8;
+const SETTLE_YIELDS: usize = 8;
 
 impl Dispatcher {
     /// Creates an empty call table for each thread of the world.
@@ -50,23 +50,24 @@ impl Dispatcher {
             Outlet::main(transport.clone()),
             None,
         );
-        let further = world
-            .threads
-            .iter()
-            .zip(&transport.further)
-            .map(|(thread, outbox)| {
-                let outlet = Outlet::further(transport.clone(), outbox.clone(), world);
-                Calls::new(site.clone(), common.clone(), outlet, Some(thread.clone()))
-            });
-        let further: Vec<_> = further.collect();
+        let workers =
+            world
+                .threads
+                .iter()
+                .zip(&transport.worker_outboxes)
+                .map(|(thread, outbox)| {
+                    let outlet = Outlet::worker(transport.clone(), outbox.clone(), world);
+                    Calls::new(site.clone(), common.clone(), outlet, Some(thread.clone()))
+                });
+        let workers: Vec<_> = workers.collect();
         let shares = Mutex::new(ThreadShares::new(
-            1 + further.len(),
+            1 + workers.len(),
             site.config.even_threads,
         ));
         Dispatcher {
             common,
             main,
-            further,
+            workers,
             shares,
         }
     }
@@ -76,7 +77,7 @@ impl Dispatcher {
         for calls in self.threads() {
             calls.open();
         }
-        let started = self.ask_all(|calls, done| {
+        let started = self.run_on_all(|calls, done| {
             let _ = done.send(calls.supervisors.start(calls));
         });
         started.await.into_iter().collect()
@@ -137,7 +138,7 @@ impl Dispatcher {
 
     /// The lag of the slowest thread behind the main thread.
     pub(crate) fn lag(&self) -> Lag {
-        self.further
+        self.workers
             .iter()
             .map(|calls| calls.lag())
             .max_by_key(|lag| lag.oldest)
@@ -170,7 +171,7 @@ impl Dispatcher {
             lock(&self.shares).next()
         };
         debug_assert!(
-            thread <= self.further.len(),
+            thread <= self.workers.len(),
             "a call is assigned to an existing thread"
         );
         lock(&self.common.directory).insert(call.id, call.key, thread, call.is_in_setup());
@@ -213,7 +214,7 @@ impl Dispatcher {
     pub(crate) fn leave(&self, home: Arc<Home>) -> impl Future<Output = ()> {
         home.leave();
         let id = home.id;
-        let left = self.ask_all(move |calls, done| {
+        let left = self.run_on_all(move |calls, done| {
             if planted("threads-keep-a-lost-home") && !calls.is_main() {
                 return;
             }
@@ -228,13 +229,13 @@ impl Dispatcher {
 
     /// Waits until calls have processed all pending inputs and their messages have been sent.
     pub(crate) async fn settle(&self) {
-        let settled = self.ask_all(|calls, done| {
-            let there = calls.clone();
+        let settled = self.run_on_all(|calls, done| {
+            let own_calls = calls.clone();
             let task = async move {
-                for _ in 0..TURNS {
+                for _ in 0..SETTLE_YIELDS {
                     tokio::task::yield_now().await;
                 }
-                there.outlet.flush(done);
+                own_calls.outlet.flush(done);
             };
             calls.thread.spawn("settle", Box::pin(task));
         });
@@ -245,9 +246,9 @@ impl Dispatcher {
 
     /// Samples the load of each thread.
     pub(crate) fn tick(&self) {
-        if !self.further.is_empty() {
-            let worked = self.threads().map(|calls| calls.thread.busy()).collect();
-            lock(&self.shares).sample(self.main.site.now(), worked);
+        if !self.workers.is_empty() {
+            let cpu_times = self.threads().map(|calls| calls.thread.busy()).collect();
+            lock(&self.shares).sample(self.main.site.now(), cpu_times);
         }
     }
 
@@ -282,20 +283,20 @@ impl Dispatcher {
     }
 
     fn threads(&self) -> impl Iterator<Item = &Arc<Calls>> {
-        std::iter::once(&self.main).chain(&self.further)
+        std::iter::once(&self.main).chain(&self.workers)
     }
 
     /// Runs `work` on each thread, whether or not the returned future is awaited.
-    fn ask_all<T: Send + 'static>(
+    fn run_on_all<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Arc<Calls>, oneshot::Sender<T>) + Copy + Send + 'static,
     ) -> impl Future<Output = Vec<T>> {
-        let ask = |calls: &Arc<Calls>| {
+        let post = |calls: &Arc<Calls>| {
             let (done, answer) = oneshot::channel();
             calls.run_on_thread(move |calls| work(calls, done));
             answer
         };
-        let answers: Vec<_> = self.threads().map(ask).collect();
+        let answers: Vec<_> = self.threads().map(post).collect();
         async {
             futures::future::join_all(answers)
                 .await

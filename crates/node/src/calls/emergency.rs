@@ -89,7 +89,7 @@ pub(crate) enum Settled {
 
 impl Unrecorded {
     /// Stores a proposal and returns its local outcome, if the call is an unrecorded one.
-    fn note(&mut self, id: CallId, command: &CallCommand) -> Option<Outcome> {
+    fn store(&mut self, id: CallId, command: &CallCommand) -> Option<Outcome> {
         let journal = self.calls.get_mut(&id)?;
         journal.history.push(command.clone());
         Some(match command {
@@ -109,6 +109,10 @@ impl Unrecorded {
             if journal.home != home || journal.awaited > 0 {
                 continue;
             }
+            debug_assert!(
+                journal.proposed <= journal.history.len(),
+                "a journal only grows"
+            );
             let commands = journal
                 .history
                 .get(journal.proposed..)
@@ -208,29 +212,28 @@ impl EmergencyCalls {
     /// The committer for a call that begins or is rebuilt now.
     pub(crate) fn committer(&self, id: CallId) -> Committer {
         let unrecorded = lock(&self.unrecorded);
-        unrecorded
-            .calls
-            .get(&id)
-            .map_or(Committer::Quorum, |journal| {
-                Committer::Node(journal.recorded.clone())
-            })
+        match unrecorded.calls.get(&id) {
+            Some(journal) => Committer::Node(journal.recorded.clone()),
+            None => Committer::Quorum,
+        }
     }
 
     /// Stores a proposal and returns its local outcome, if this node commits the call alone.
-    pub(crate) fn note(&self, id: CallId, command: &CallCommand) -> Option<Outcome> {
-        lock(&self.unrecorded).note(id, command)
+    pub(crate) fn store(&self, id: CallId, command: &CallCommand) -> Option<Outcome> {
+        lock(&self.unrecorded).store(id, command)
     }
 
     /// Proposes the stored commands, now that there is a majority.
-    pub(crate) fn report(&self) {
+    pub(crate) fn propose_stored(&self) {
         if lock(&self.unrecorded).calls.is_empty() {
             return;
         }
         let homes = self.homes.all();
-        if let Some(to) = homes
+        // This node's own home is preferred, since no other node can take it.
+        let preferred = homes
             .iter()
-            .max_by_key(|home| self.site.config.is_own(home.media))
-        {
+            .max_by_key(|home| self.site.config.is_own(home.media));
+        if let Some(to) = preferred {
             let cluster = &self.site.cluster;
             let node = Some(self.site.cluster.node());
             let is_elsewhere =
@@ -300,21 +303,21 @@ mod tests {
     #[test]
     fn an_unrecorded_call_commits_locally_and_others_do_not() {
         let mut solo = solo();
-        assert_eq!(solo.note(id(1), &attempt(2)), Some(Outcome::Target(2)));
-        assert_eq!(solo.note(id(1), &cancel()), Some(Outcome::Done));
-        assert_eq!(solo.note(id(2), &cancel()), None);
+        assert_eq!(solo.store(id(1), &attempt(2)), Some(Outcome::Target(2)));
+        assert_eq!(solo.store(id(1), &cancel()), Some(Outcome::Done));
+        assert_eq!(solo.store(id(2), &cancel()), None);
     }
 
     #[test]
     fn the_journal_is_proposed_once_and_in_order() {
         let mut solo = solo();
-        solo.note(id(1), &attempt(1));
-        solo.note(id(1), &cancel());
+        solo.store(id(1), &attempt(1));
+        solo.store(id(1), &cancel());
         assert!(solo.unproposed(HomeId(9)).is_empty());
         assert_eq!(solo.unproposed(HOME), [(id(1), vec![attempt(1), cancel()])]);
         assert!(solo.unproposed(HOME).is_empty());
         // Commands made meanwhile are proposed once the earlier ones are applied.
-        solo.note(id(1), &attempt(2));
+        solo.store(id(1), &attempt(2));
         assert_eq!(solo.settle(id(1), &Outcome::Done), Settled::Waits);
         assert!(solo.unproposed(HOME).is_empty());
         assert_eq!(solo.settle(id(1), &Outcome::Done), Settled::Waits);
@@ -326,8 +329,8 @@ mod tests {
     #[test]
     fn stale_commands_are_proposed_again_in_the_next_epoch() {
         let mut solo = solo();
-        solo.note(id(1), &attempt(1));
-        solo.note(id(1), &cancel());
+        solo.store(id(1), &attempt(1));
+        solo.store(id(1), &cancel());
         assert_eq!(solo.unproposed(HOME).len(), 1);
         assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Waits);
         assert!(solo.unproposed(HOME).is_empty());
@@ -343,8 +346,8 @@ mod tests {
     #[test]
     fn an_adopted_call_is_given_up() {
         let mut solo = solo();
-        solo.note(id(1), &attempt(1));
-        solo.note(id(1), &cancel());
+        solo.store(id(1), &attempt(1));
+        solo.store(id(1), &cancel());
         assert_eq!(solo.unproposed(HOME).len(), 1);
         assert_eq!(solo.settle(id(1), &Outcome::Target(1)), Settled::Waits);
         assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Lost);
@@ -354,7 +357,7 @@ mod tests {
     #[test]
     fn a_call_of_a_lost_floating_home_is_recorded_at_another() {
         let mut solo = solo();
-        solo.note(id(1), &attempt(1));
+        solo.store(id(1), &attempt(1));
         assert_eq!(solo.unproposed(HOME).len(), 1);
         solo.rehome(|home| home == HOME, HomeId(9));
         assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Waits);

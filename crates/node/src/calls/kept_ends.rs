@@ -1,7 +1,7 @@
 //! The ends of calls whose BYE was received at a kept address (`on_quorum_loss = "keep-floating"`).
 //!
 //! The call proposes its end as usual. If the home has another epoch by the time of the next majority, that proposal is
-//! refused, and the call has been restored from its record. So its holder is told when the call ended, and records that.
+//! refused, and the call has been restored from its record. So its holder is sent the time at which the call ended, and records that.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

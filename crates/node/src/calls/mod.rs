@@ -1,29 +1,29 @@
-//! The calls of one thread, each from its INVITE or record to its end: their actors, and their recovery when an actor
-//! fails.
+//! The calls of one thread, each from its INVITE or record to its end: their table, actors and timers.
 
 pub(crate) mod actor;
 pub(crate) mod call_directory;
 pub(crate) mod call_table;
 pub(crate) mod dispatcher;
 pub(crate) mod emergency;
+mod events;
 pub(crate) mod kept_ends;
-pub(crate) mod lookup_places;
+pub(crate) mod lookup_permits;
 pub(crate) mod paid_calls;
 pub(crate) mod ports;
+mod recovery;
 pub(crate) mod suspended_calls;
 pub(crate) mod tenant_shares;
 pub(crate) mod thread_shares;
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use call::{
-    CachedResponse, CallCommand, CallId, CallRecord, Change, Context, Event, HomeId, Input,
-    InviteKey, Phase,
+    CachedResponse, CallCommand, CallId, CallRecord, Change, Context, HomeId, Input, InviteKey,
+    Phase,
 };
 use env::Spawn;
 use machine::museum::planted;
-use ractor::{ActorId, ActorProcessingErr, ActorRef};
+use ractor::{ActorId, ActorRef};
 use trunk::Name;
 
 use crate::calls::actor::call::{Begin, Msg, State};
@@ -34,7 +34,7 @@ use crate::calls::call_directory::CallDirectory;
 use crate::calls::call_table::{CallTable, Live};
 use crate::calls::emergency::{Committer, EmergencyCalls};
 use crate::lock;
-use crate::observe::metrics::{Drop, Metrics, add, sub};
+use crate::observe::metrics::{Drop, add, sub};
 use crate::runtime::mailbox::{Lag, Mailbox};
 use crate::runtime::wheel::Wheel;
 use crate::sip::expiring_addresses::ExpiringAddresses;
@@ -45,8 +45,7 @@ use crate::sip::reconnections::Reconnections;
 use crate::sip::response_cache::ResponseCache;
 use crate::sip::silent_contacts::SilentContacts;
 use crate::site::Site;
-use crate::site::home::LINGER;
-use crate::site::home::{Home, Homes};
+use crate::site::home::{Home, Homes, LINGER};
 use crate::site::lease::Lease;
 
 /// The state that the calls of all threads share.
@@ -60,9 +59,9 @@ pub(crate) struct Common {
     pub(crate) sessions: MediaSessions,
     pub(crate) directory: Mutex<CallDirectory>,
     pub(crate) pools: tenant_shares::CallPools,
-    pub(crate) lookups: lookup_places::LookupPlaces,
+    pub(crate) lookups: lookup_permits::LookupPermits,
     /// Hosts that have asked for a pause with Retry-After.
-    pub(crate) resting: Arc<ExpiringAddresses>,
+    pub(crate) overloaded: Arc<ExpiringAddresses>,
     pub(crate) failed_hosts: Arc<FailedHosts>,
     pub(crate) silent_contacts: Arc<SilentContacts>,
     pub(crate) reconnections: Arc<Reconnections>,
@@ -124,18 +123,18 @@ enum Job {
 type Work = Box<dyn FnOnce(&Arc<Calls>) + Send>;
 
 impl Calls {
-    /// Creates an empty table for the main thread, or for the thread `further`.
+    /// Creates an empty table for the main thread, or for `own_thread`.
     pub(crate) fn new(
         site: Arc<Site>,
         common: Arc<Common>,
         outlet: Outlet,
-        further: Option<Arc<dyn Spawn>>,
+        own_thread: Option<Arc<dyn Spawn>>,
     ) -> Arc<Calls> {
         Arc::new(Calls {
-            inbox: further
+            inbox: own_thread
                 .is_some()
                 .then(|| Mailbox::new(site.world.clock.clone())),
-            thread: further.unwrap_or_else(|| site.world.spawn.clone()),
+            thread: own_thread.unwrap_or_else(|| site.world.spawn.clone()),
             site,
             common,
             outlet,
@@ -153,14 +152,11 @@ impl Calls {
         let fire = move |call| {
             calls.send(call, Msg::Due);
         };
-        self.thread.spawn(
-            "timers",
-            Box::pin(
-                self.wheel
-                    .clone()
-                    .run(world.clock.clone(), self.thread.clone(), fire),
-            ),
-        );
+        let timers = self
+            .wheel
+            .clone()
+            .run(world.clock.clone(), self.thread.clone(), fire);
+        self.thread.spawn("timers", Box::pin(timers));
         let Some(inbox) = &self.inbox else { return };
         let calls = self.clone();
         inbox.open(&*world.spawn, &*self.thread, move |job| match job {
@@ -226,8 +222,6 @@ impl Calls {
             .is_some_and(|live| live.committer.is_node())
     }
 
-    // The life cycle of a call.
-
     /// Gives a call an actor under the thread's supervisor. While the node stops there is none, and the call is forgotten.
     pub(crate) fn begin(self: &Arc<Calls>, call: NewCall) {
         let NewCall {
@@ -239,16 +233,18 @@ impl Calls {
             begin,
         } = call;
         let committer = self.common.emergencies.committer(id);
-        let runner = self.spawn_actor(State::new(
+        let state = State::new(
             &self.site,
             id,
             home.clone(),
             committer.clone(),
             (context, begin),
-        ));
+        );
+        let runner = self.spawn_actor(state);
         if runner.actor().is_none() {
             self.forget(id, Vec::new());
-            return lock(&self.common.directory).remove(id, &key);
+            lock(&self.common.directory).remove(id, &key);
+            return;
         }
         let mut table = lock(&self.table);
         match table.get_mut(id) {
@@ -270,7 +266,7 @@ impl Calls {
                     restored: false,
                     ports: Vec::new(),
                     borrowed: Vec::new(),
-                    places: None,
+                    permits: None,
                 };
                 table.insert(id, live);
                 add(&self.site.metrics.calls);
@@ -291,7 +287,7 @@ impl Calls {
             self.outlet.flush_before_proposal();
         }
         let known = if by.is_node() {
-            self.common.emergencies.note(id, &command)
+            self.common.emergencies.store(id, &command)
         } else {
             None
         };
@@ -303,37 +299,8 @@ impl Calls {
         }
     }
 
-    /// Handles an event of a call.
-    pub(crate) fn note(&self, id: CallId, event: Event) {
-        match event {
-            Event::Answered => tenant_shares::end_setup(self, id),
-            Event::Ended(_) | Event::Refused(_) => {
-                tenant_shares::end_setup(self, id);
-                let evicted = lock(&self.table).linger(id);
-                // The evicted call's peer never sent its ACK, and newer calls need the room.
-                if let Some(evicted) = evicted {
-                    self.abandon(evicted);
-                }
-            }
-            Event::HostFailed(host, failure) => self.common.failed_hosts.report(host, failure),
-            Event::ContactSilent { host, is_probed } => {
-                self.common.silent_contacts.insert(host, is_probed)
-            }
-            Event::ContactResponded(host) => self.common.silent_contacts.remove(host),
-            Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
-            Event::RetryAfterReceived(host, seconds) => {
-                self.common.resting.note(
-                    host,
-                    Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX),
-                );
-            }
-            _ => {}
-        }
-        log_event(&self.site.metrics, id, event);
-    }
-
     /// Removes a call that has ended, and caches its final responses.
-    pub(crate) fn forget(&self, id: CallId, remains: Vec<CachedResponse>) {
+    pub(crate) fn forget(&self, id: CallId, cached: Vec<CachedResponse>) {
         let Some(live) = lock(&self.table).remove(id) else {
             return;
         };
@@ -361,8 +328,8 @@ impl Calls {
         for (home, ports) in &live.borrowed {
             home.ports.release(now, ports);
         }
-        if !remains.is_empty() {
-            self.common.responses.insert(now, remains);
+        if !cached.is_empty() {
+            self.common.responses.insert(now, cached);
         }
         // Last, so that a retransmission that the main thread reads meanwhile finds either the call or its cached
         // response.
@@ -392,196 +359,11 @@ impl Calls {
         calls.len()
     }
 
-    // Failures.
-
-    /// The supervisor has ended, and its actors with it. Replaces all of them.
-    pub(crate) fn supervisor_lost(self: &Arc<Calls>, supervisor: ActorId) {
-        self.restart_media(supervisor);
-        let calls = lock(&self.table).ids();
-        for call in calls {
-            self.restore(call);
-        }
-    }
-
-    /// Replaces a call actor or media actor that has failed.
-    pub(crate) fn failed(self: &Arc<Calls>, actor: ActorId, error: &ActorProcessingErr) {
-        let call = lock(&self.table).by_actor(actor);
-        let affected = call.or_else(|| self.restart_media(actor));
-        let party = affected.and_then(|id| Some(lock(&self.table).get(id)?.party.clone()));
-        tracing::error!(party = party.as_ref().map(tracing::field::display), %error, "a call or media actor failed and is restarted; please report this bug");
-        if let Some(call) = call {
-            self.restore(call);
-        }
-    }
-
-    /// Starts new actors for the media sessions that had this actor or supervisor. Returns the call of one of them.
-    fn restart_media(&self, failed: ActorId) -> Option<CallId> {
-        let sessions = self.common.sessions.under(failed);
-        for session in &sessions {
-            session.restart();
-        }
-        sessions.first().map(|media| media.session().call)
-    }
-
-    /// Rebuilds a call from its committed record, at most once. Pending proposals are applied first, so that the record
-    /// is current.
-    fn restore(self: &Arc<Calls>, id: CallId) {
-        let (failed, again) = {
-            let mut table = lock(&self.table);
-            let Some(live) = table.get_mut(id) else {
-                return;
-            };
-            // A passivated call has no actor that could have failed.
-            let Some(actor) = live.runner.actor() else {
-                return;
-            };
-            (actor.get_id(), std::mem::replace(&mut live.restored, true))
-        };
-        let calls = self.clone();
-        let task = async move {
-            calls.site.cluster.barrier().await;
-            // Through the main thread's queue, behind the outcomes that were meant for the failed actor.
-            calls.run_on_thread(move |calls| {
-                if calls.is_with(id, failed) && (again || !calls.restart_from_record(id)) {
-                    calls.release(id);
-                }
-            });
-        };
-        self.site.spawn("restore", task);
-    }
-
-    /// The outcome of a call's command is unknown: rebuilds the call from its record as in a takeover, or drops it if
-    /// it has none.
-    pub(crate) fn recall(self: &Arc<Calls>, id: CallId) {
-        if self.actor(id).is_none() {
-            // A passivated call gets an actor to replace.
-            self.send(id, Msg::Wake);
-        }
-        let Some(actor) = self.actor(id) else { return };
-        let calls = self.clone();
-        let task = async move {
-            // The old actor must send nothing more. Its pending command is in the record, or never will be.
-            let _ = actor.stop_and_wait(None, None).await;
-            if calls.is_with(id, actor.get_id()) && !calls.restart_from_record(id) {
-                calls.forget(id, Vec::new());
-            }
-        };
-        self.thread.spawn("recall", Box::pin(task));
-    }
-
     /// Whether a call still belongs to this actor. Its home may have been lost and regained meanwhile.
     pub(crate) fn is_with(&self, id: CallId, actor: ActorId) -> bool {
         self.actor(id).is_some_and(|own| own.get_id() == actor)
-    }
-
-    /// Starts a new actor from the call's record. False if there is no record.
-    fn restart_from_record(self: &Arc<Calls>, id: CallId) -> bool {
-        let Some(record) = self.site.cluster.record(id) else {
-            return false;
-        };
-        let Some(home) = self.common.homes.get(record.home) else {
-            return false;
-        };
-        // An emergency call of a lost floating home is recorded at another home, and needs ports there.
-        let has_moved = lock(&self.table)
-            .get(id)
-            .is_some_and(|live| live.home.id != home.id);
-        if has_moved && let Some(media) = self.release_media(id) {
-            media.send(media::Msg::Remove(None));
-        }
-        tracing::info!(call = %id, "call restored from its record");
-        add(&self.site.metrics.restored);
-        self.begin(NewCall::recorded(home, record));
-        true
-    }
-
-    /// Ends a call that can't be restored, which frees its slots and writes its CDR.
-    fn release(self: &Arc<Calls>, id: CallId) {
-        tracing::error!(call = %id, "call ended because it could not be restored after its actor failed");
-        if let Some(record) = self.site.cluster.record(id)
-            && let Some(home) = self.common.homes.get(record.home)
-        {
-            let end = call::End {
-                status: 500,
-                reason: "the call failed twice".to_owned(),
-                by: call::HangupBy::System,
-                at: self.site.time_of_call(&record),
-                ingress_quality: None,
-                egress_quality: None,
-                events: Vec::new(),
-            };
-            let end = CallCommand::Change(Change::End(Box::new(end)));
-            self.propose(&self.common.emergencies.committer(id), id, &home, end);
-        }
-        self.forget(id, Vec::new());
     }
 }
 
 /// Beyond this queue length, SIP messages for a thread are dropped, as a full socket would drop them.
 const QUEUED_MAX: usize = 65_536;
-/// The upper bound on a host's Retry-After.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
-
-/// Logs and counts an event of a call.
-fn log_event(metrics: &Metrics, id: CallId, event: Event) {
-    match event {
-        Event::Admitted => {
-            add(&metrics.admitted);
-            tracing::debug!(call = %id, "admitted");
-        }
-        Event::Ringing => tracing::debug!(call = %id, "ringing"),
-        Event::Answered => {
-            add(&metrics.answered);
-            tracing::debug!(call = %id, "answered");
-        }
-        Event::Ended(status) => {
-            add(&metrics.ended);
-            tracing::debug!(call = %id, status, "ended");
-        }
-        Event::Refused(status) => {
-            metrics.refused(status);
-            tracing::debug!(call = %id, status, "refused");
-        }
-        Event::PeerError(what) => {
-            add(&metrics.peer_errors);
-            tracing::warn!(call = %id, what, "a peer broke the protocol");
-        }
-        Event::HostFailed(host, failure) => {
-            tracing::debug!(call = %id, %host, ?failure, "a carrier's host has failed")
-        }
-        Event::ContactSilent { host, .. } => {
-            tracing::warn!(call = %id, host = %host.address, "a redirect's Contact does not respond, and calls will skip it");
-        }
-        Event::ContactResponded(host) => {
-            tracing::info!(call = %id, host = %host.address, "a redirect's Contact responds again")
-        }
-        Event::Reconnected { from, to } => {
-            tracing::debug!(call = %id, %from, to = %to.remote, "a registered peer has another connection");
-        }
-        Event::Rehomed => {
-            add(&metrics.rehomed);
-            tracing::info!(call = %id, "both peers accepted the call's new address");
-        }
-        Event::NotRehomed(side) => {
-            add(&metrics.not_rehomed);
-            tracing::warn!(call = %id, ?side, "a peer did not accept the call's new address; check that it allows re-INVITEs");
-        }
-        Event::RetryAfterReceived(host, seconds) => {
-            tracing::info!(call = %id, %host, seconds, "the host sent Retry-After; other hosts are tried first");
-        }
-        Event::RecorderFailed(why) => {
-            lock(&metrics.services).recorders.add(why);
-            tracing::warn!(call = %id, why, "a SIPREC recorder has failed");
-        }
-        Event::BotFailed(why) => lock(&metrics.services).bots.add(why),
-        Event::ListenerFailed(why) => lock(&metrics.services).listeners.add(why),
-        Event::ListenerStalled => {
-            lock(&metrics.services).listener_stalls += 1;
-            tracing::warn!(call = %id, "a listen-only stream is stalled; check its receiver");
-        }
-        Event::OneWayAudio(side) => {
-            add(&metrics.one_way_audio);
-            tracing::warn!(call = %id, ?side, "one-way audio: no RTP from one side; check its NAT and firewall");
-        }
-    }
-}

@@ -46,7 +46,7 @@ pub(crate) fn enforce(site: &Site, calls: &Dispatcher) {
     }
 }
 
-/// Tells the relay when paid time ends, since the kernel goes on forwarding if this process dies.
+/// Gives the relay the end of each call's paid time, since the kernel goes on forwarding if this process dies.
 pub(crate) fn limit_rules(site: &Site, calls: &Dispatcher) {
     if site.world.relay.kernel_rules().is_err() {
         return;

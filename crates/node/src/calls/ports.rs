@@ -49,7 +49,7 @@ impl<'a> PortsOf<'a> {
 
     /// Binds the pairs and gives the call a media session over them; false if another program has one.
     fn open(&self, taken: Vec<PortPair>, ports: &Ports) -> bool {
-        let session = self.calls.common.sessions.name(self.call);
+        let session = self.calls.common.sessions.allocate(self.call);
         if !bind(&self.calls.site, self.home, session, 0, ports) {
             // The pairs are quarantined before they are tried again.
             self.home.ports.release(self.now, &taken);
@@ -266,7 +266,7 @@ impl Calls {
         if let Some(known) = lock(&self.table).get(id)?.media.clone() {
             return Some(known);
         }
-        let session = self.common.sessions.name(id);
+        let session = self.common.sessions.allocate(id);
         Some((session, self.add_media(session)))
     }
 
@@ -294,7 +294,7 @@ impl Calls {
         let (ports, home, media) = {
             let mut table = lock(&self.table);
             let live = table.get_mut(id)?;
-            live.release_media_places();
+            live.release_media_permits();
             (
                 std::mem::take(&mut live.ports),
                 live.home.clone(),

@@ -28,8 +28,8 @@ impl Default for CallPools {
     }
 }
 
-/// The places that one call holds for its tenant.
-pub(crate) struct CallPlaces {
+/// The permits that one call holds for its tenant.
+pub(crate) struct CallPermits {
     tenant: Name,
     _call: Place,
     unanswered: Option<Place>,
@@ -67,8 +67,8 @@ pub(super) fn count_for(calls: &Calls, id: CallId, tenant: &Name) {
         return;
     };
     // A call whose actor has failed is counted already.
-    live.places.get_or_insert_with(|| {
-        Box::new(CallPlaces {
+    live.permits.get_or_insert_with(|| {
+        Box::new(CallPermits {
             tenant: tenant.clone(),
             _call: pools.calls.hold(Some(tenant.clone()), 1),
             unanswered: is_unanswered.then(|| pools.unanswered.hold(Some(tenant.clone()), 1)),
@@ -81,54 +81,54 @@ pub(super) fn count_for(calls: &Calls, id: CallId, tenant: &Name) {
 
 /// The tenant that a call counts for.
 pub(super) fn tenant_of(calls: &Calls, id: CallId) -> Option<Name> {
-    Some(lock(&calls.table).get(id)?.places.as_ref()?.tenant.clone())
+    Some(lock(&calls.table).get(id)?.permits.as_ref()?.tenant.clone())
 }
 
 /// A call is answered, or is over.
 pub(super) fn end_setup(calls: &Calls, id: CallId) {
     lock(&calls.common.directory).end_setup(id);
-    if let Some(places) = lock(&calls.table)
+    if let Some(permits) = lock(&calls.table)
         .get_mut(id)
-        .and_then(|live| live.places.as_mut())
+        .and_then(|live| live.permits.as_mut())
     {
-        places.unanswered = None;
+        permits.unanswered = None;
     }
 }
 
 /// Counts a stream of a call as the relay will, once it has this entry.
 pub(super) fn count_transcoding(calls: &Calls, id: CallId, index: u8, entry: &RelayEntry) {
     let mut table = lock(&calls.table);
-    let Some(places) = table.get_mut(id).and_then(|live| live.places.as_mut()) else {
+    let Some(permits) = table.get_mut(id).and_then(|live| live.permits.as_mut()) else {
         return;
     };
     let bit = 1_u32.checked_shl(index.into()).unwrap_or(0);
     let streams = if entry.audio.as_ref().is_some_and(|audio| audio.is_costly()) {
-        places.transcoded_streams | bit
+        permits.transcoded_streams | bit
     } else {
-        places.transcoded_streams & !bit
+        permits.transcoded_streams & !bit
     };
-    if streams != places.transcoded_streams {
-        let tenant = places.tenant.clone();
+    if streams != permits.transcoded_streams {
+        let tenant = permits.tenant.clone();
         let count = streams.count_ones() as usize;
-        places.transcoded_streams = streams;
-        places.transcoding = Some(calls.common.pools.transcoding.hold(Some(tenant), count));
+        permits.transcoded_streams = streams;
+        permits.transcoding = Some(calls.common.pools.transcoding.hold(Some(tenant), count));
     }
 }
 
 impl Live {
     /// Counts the ports that the call holds now.
     pub(super) fn count_ports(&mut self) {
-        if let Some(places) = &mut self.places {
-            places.ports = Some(self.home.ports.count(&places.tenant, self.ports.len()));
+        if let Some(permits) = &mut self.permits {
+            permits.ports = Some(self.home.ports.count(&permits.tenant, self.ports.len()));
         }
     }
 
-    /// Gives back the places of the call's ports and streams.
-    pub(super) fn release_media_places(&mut self) {
-        if let Some(places) = &mut self.places {
-            places.ports = None;
-            places.transcoding = None;
-            places.transcoded_streams = 0;
+    /// Gives back the permits of the call's ports and streams.
+    pub(super) fn release_media_permits(&mut self) {
+        if let Some(permits) = &mut self.permits {
+            permits.ports = None;
+            permits.transcoding = None;
+            permits.transcoded_streams = 0;
         }
     }
 }

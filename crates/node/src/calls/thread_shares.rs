@@ -15,7 +15,7 @@ pub(crate) struct ThreadShares {
     shares: Vec<u32>,
     is_even: bool,
     /// The position in the current round.
-    turn: u32,
+    position_in_round: u32,
     /// The time of the last sample, and each thread's CPU time until then.
     last_sample: (Instant, Vec<Duration>),
 }
@@ -45,20 +45,21 @@ impl ThreadShares {
         ThreadShares {
             shares: (0..threads).map(share).collect(),
             is_even,
-            turn: 0,
+            position_in_round: 0,
             last_sample,
         }
     }
 
     /// The thread of the next call.
     pub(crate) fn next(&mut self) -> usize {
-        self.turn = (self.turn + 1) % self.shares.iter().sum::<u32>().max(1);
+        self.position_in_round =
+            (self.position_in_round + 1) % self.shares.iter().sum::<u32>().max(1);
         let mut passed = 0;
-        let has_turn = |share: &u32| {
+        let is_next = |share: &u32| {
             passed += share;
-            self.turn < passed
+            self.position_in_round < passed
         };
-        self.shares.iter().position(has_turn).unwrap_or(0)
+        self.shares.iter().position(is_next).unwrap_or(0)
     }
 
     /// Takes a sample of each thread's total CPU time.
@@ -74,7 +75,7 @@ impl ThreadShares {
             .collect();
         self.last_sample = (now, cpu_times);
         if !self.is_even
-            && let Some((from, to, count)) = self.wanted(&loads)
+            && let Some((from, to, count)) = self.next_move(&loads)
             && let Ok([from, to]) = self.shares.get_disjoint_mut([from, to])
         {
             let count = count.min(*from);
@@ -84,14 +85,14 @@ impl ThreadShares {
     }
 
     /// The source thread, the destination thread and the number of shares to move.
-    fn wanted(&self, loads: &[u32]) -> Option<(usize, usize, u32)> {
+    fn next_move(&self, loads: &[u32]) -> Option<(usize, usize, u32)> {
         let all = || loads.iter().copied().enumerate();
         let in_use =
             || all().filter(|(thread, _)| self.shares.get(*thread).is_some_and(|share| *share > 0));
         let (busiest, most) = in_use().max_by_key(|(_, load)| *load)?;
         if most > BUSY {
-            let roomy = all().find(|(_, load)| *load < HAS_ROOM);
-            let (to, load) = roomy.or_else(|| all().min_by_key(|(_, load)| *load))?;
+            let with_room = all().find(|(_, load)| *load < HAS_ROOM);
+            let (to, load) = with_room.or_else(|| all().min_by_key(|(_, load)| *load))?;
             return Some((busiest, to, (most - load) / STEP));
         }
         let (last, _) = in_use().next_back()?;

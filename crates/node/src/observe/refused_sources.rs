@@ -148,7 +148,7 @@ pub(crate) struct RefusedSources {
     rows: BTreeMap<Key, Row>,
     /// The entries in order of last rejection, oldest first.
     order: BTreeMap<u64, Key>,
-    places: u64,
+    last_sequence: u64,
     /// The start of the current minute, and the number of log lines left in it.
     minute: Option<(Instant, usize)>,
     /// The start of the current second, and the number of request summaries left in it.
@@ -157,7 +157,7 @@ pub(crate) struct RefusedSources {
 
 #[derive(Debug)]
 struct Row {
-    place: u64,
+    sequence: u64,
     count: u64,
     first: Instant,
     last: Instant,
@@ -189,14 +189,17 @@ impl RefusedSources {
         if self.rows.len() >= SOURCES_MAX && !self.rows.contains_key(&key) {
             self.forget_oldest();
         }
-        self.places += 1;
-        let place = self.places;
+        self.last_sequence += 1;
+        let sequence = self.last_sequence;
         let second = self.second.filter(|(began, _)| now.since(*began) < SECOND);
         let (began, left) = second.unwrap_or((now, TEXTS_MAX));
-        let row = self.rows.entry(key).or_insert_with(|| Row::new(now, place));
-        self.order.remove(&row.place);
-        self.order.insert(place, key);
-        row.place = place;
+        let row = self
+            .rows
+            .entry(key)
+            .or_insert_with(|| Row::new(now, sequence));
+        self.order.remove(&row.sequence);
+        self.order.insert(sequence, key);
+        row.sequence = sequence;
         row.count += 1;
         row.unlogged += 1;
         row.last = now;
@@ -215,7 +218,7 @@ impl RefusedSources {
             .rows
             .remove(&(source.to_canonical(), Rule::NoCredentials))
         {
-            self.order.remove(&row.place);
+            self.order.remove(&row.sequence);
         }
     }
 
@@ -294,9 +297,9 @@ impl RefusedSources {
 }
 
 impl Row {
-    fn new(now: Instant, place: u64) -> Row {
+    fn new(now: Instant, sequence: u64) -> Row {
         Row {
-            place,
+            sequence,
             count: 0,
             first: now,
             last: now,
@@ -462,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_has_a_line_a_minute_for_a_source_and_counts_what_was_between() {
+    fn a_source_is_logged_once_a_minute_with_its_count() {
         let mut sources = RefusedSources::default();
         let source = ip("192.0.2.7");
         let mut logged_at = Vec::new();

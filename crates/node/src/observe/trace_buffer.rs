@@ -178,7 +178,7 @@ impl TraceBuffer {
     /// The messages of the call that has one of these names, in memory and on disk.
     pub(crate) async fn find(&self, names: Vec<Vec<u8>>) -> Found {
         // It is never closed.
-        let _turn = self.searches.acquire().await;
+        let _permit = self.searches.acquire().await;
         let Some(archive) = self.archive.get() else {
             return self.find_in_memory(names).await;
         };

@@ -47,7 +47,7 @@ impl Consumers {
             Attachment::Stream(stream) if stream.is_two_way => Attached::Bot,
             Attachment::Stream(_) => Attached::Listener,
         };
-        let feedback = Arc::new(Way {
+        let feedback = Arc::new(SessionFeedback {
             shared: Arc::downgrade(shared),
             session: Arc::downgrade(session),
             id,
@@ -63,11 +63,11 @@ impl Consumers {
         }
     }
 
-    /// Hands over what a session has for its files and streams. `is_mute`: another node may have the call, so it is dropped.
-    pub(super) fn deliver(&self, id: RelayId, session: &mut RelaySession, is_mute: bool) {
+    /// Hands over what a session has for its files and streams. `lacks_lease`: another node may have the call, so it is dropped.
+    pub(super) fn deliver(&self, id: RelayId, session: &mut RelaySession, lacks_lease: bool) {
         let outputs: Vec<(u16, AttachmentOutput)> =
             std::iter::from_fn(|| session.poll_attached()).collect();
-        if outputs.is_empty() || is_mute {
+        if outputs.is_empty() || lacks_lease {
             return;
         }
         let open = lock(&self.open);
@@ -104,14 +104,14 @@ impl Consumers {
 }
 
 /// The way from one file or stream back to its session.
-struct Way {
+struct SessionFeedback {
     shared: Weak<Shared>,
     session: Weak<Mutex<Option<Relayed>>>,
     id: RelayId,
     number: u16,
 }
 
-impl Feedback for Way {
+impl Feedback for SessionFeedback {
     fn command(&self, command: BotCommand) -> bool {
         let Some(session) = self.session.upgrade() else {
             return true;

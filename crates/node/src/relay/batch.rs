@@ -95,8 +95,8 @@ impl Batch {
                 (socket, peer, buffer.split_at_mut(PACKET_MAX).0)
             });
         let mut received = [None; BATCH_MAX];
-        for (place, packet) in received.iter_mut().zip(ring.receive(requests)) {
-            *place = packet;
+        for (slot, packet) in received.iter_mut().zip(ring.receive(requests)) {
+            *slot = packet;
         }
 
         let mut pending = Pending::new(now, shared, sockets.len());

@@ -75,7 +75,7 @@ impl Kernel {
 
 fn lease(shared: &Shared, now: Instant, local: IpAddr, is_own: bool) -> Lease {
     let leased = Instant::from_nanos(shared.until.load(Ordering::SeqCst));
-    let until = match (shared.is_mute(now, local), is_own) {
+    let until = match (shared.lacks_lease(now, local), is_own) {
         (true, _) => Instant::ZERO,
         (false, true) => now + RULE_LIFE,
         (false, false) if now < leased => leased.min(now + RULE_LIFE),
@@ -290,7 +290,7 @@ impl Relayed {
             .paid_until(kernel)
             .map(|end| Instant::ZERO + end.since(Instant::ZERO + PAID_MARGIN));
         if self.has_rule(side)
-            || shared.is_mute(now, offload.sender.ip())
+            || shared.lacks_lease(now, offload.sender.ip())
             || until.is_some_and(|end| end <= now)
         {
             return;

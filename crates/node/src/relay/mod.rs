@@ -13,7 +13,6 @@ mod batch;
 mod kernel;
 mod prompts;
 mod rule_table;
-mod shard;
 mod shared;
 mod sockets;
 mod sound;
@@ -21,6 +20,7 @@ mod steps;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod thread;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -38,19 +38,19 @@ use media::RelaySession;
 
 pub use kernel::Relayed;
 use prompts::Prompts;
-pub use prompts::{decode as decode_prompt, read as read_prompt};
+pub use prompts::{PromptError, decode as decode_prompt, read as read_prompt};
 pub use rule_table::RuleTable;
-use shard::{Shard, Slot};
 pub use shared::Shared;
 use sockets::Sockets;
 pub use sound::Sound;
 pub use steps::{PACKET_MAX, PLAYBACK_INTERVAL, SWEEP, SharedSession, Step, next_playback};
+use thread::{RelayThread, Slot};
 
 /// A media relay of one or more threads.
 pub struct SocketRelay {
     clock: Arc<dyn Clock>,
-    shards: Vec<Shard>,
-    codec_shards: Vec<Shard>,
+    threads: Vec<RelayThread>,
+    codec_threads: Vec<RelayThread>,
     /// The number of costly streams, and its limit for new calls.
     costly: AtomicUsize,
     costly_max: usize,
@@ -75,12 +75,12 @@ struct Installed {
 }
 
 impl SocketRelay {
-    /// Starts `shards` threads (at least one).
+    /// Starts this number of relay threads (at least one), and as many codec threads.
     ///
     /// # Errors
-    /// The system gives no thread or no epoll.
-    pub fn start(shards: usize, clock: Arc<dyn Clock>) -> io::Result<SocketRelay> {
-        Self::start_keeping(shards, clock, None)
+    /// A thread or its epoll instance can't be created.
+    pub fn start(threads: usize, clock: Arc<dyn Clock>) -> io::Result<SocketRelay> {
+        Self::start_keeping(threads, clock, None)
     }
 
     /// Like [`SocketRelay::start`], and captures RTP into `sound`.
@@ -88,37 +88,37 @@ impl SocketRelay {
     /// # Errors
     /// As [`SocketRelay::start`].
     pub fn start_keeping(
-        shards: usize,
+        threads: usize,
         clock: Arc<dyn Clock>,
         sound: Option<Arc<Sound>>,
     ) -> io::Result<SocketRelay> {
         let shared = Shared::new(sound);
-        let start = |name: &str| {
+        let start_pool = |name: &str| {
             let start = |number| {
-                Shard::start(
+                RelayThread::start(
                     format!("{name}-{number}"),
                     Arc::clone(&clock),
                     Arc::clone(&shared),
                 )
             };
-            (0..shards.max(1))
+            (0..threads.max(1))
                 .map(start)
                 .collect::<io::Result<Vec<_>>>()
         };
-        let (shards, codec_shards) = (start("rtp")?, start("codec")?);
-        let (entries, floating, prompts, costly) = Default::default();
-        let costly_max = codec_shards.len() * COSTLY_PER_THREAD;
+        let threads = start_pool("rtp")?;
+        let codec_threads = start_pool("codec")?;
+        let costly_max = codec_threads.len() * COSTLY_PER_THREAD;
         Ok(SocketRelay {
             clock,
-            shards,
-            codec_shards,
-            costly,
+            threads,
+            codec_threads,
+            costly: AtomicUsize::new(0),
             costly_max,
             shared,
-            entries,
-            floating,
+            entries: Mutex::default(),
+            floating: BTreeSet::new(),
             traffic_class: 0,
-            prompts,
+            prompts: Arc::default(),
             no_kernel: "it is not set up".to_owned(),
         })
     }
@@ -169,15 +169,14 @@ impl SocketRelay {
         self
     }
 
-    fn shard(&self, id: RelayId, is_processed: bool) -> &Shard {
-        let shards = if is_processed {
-            &self.codec_shards
+    fn thread(&self, id: RelayId, is_processed: bool) -> &RelayThread {
+        let threads = if is_processed {
+            &self.codec_threads
         } else {
-            &self.shards
+            &self.threads
         };
-        shards
-            .get((id.0 % shards.len() as u64) as usize)
-            .expect("there is at least one")
+        let index = (id.0 % threads.len() as u64) as usize;
+        threads.get(index).expect("there is at least one")
     }
 
     /// Binds what an entry needs, keeping sockets that are bound already.
@@ -189,18 +188,12 @@ impl SocketRelay {
             Some(old) if old.sockets.serve(&entry) => Arc::clone(&old.sockets),
             _ => {
                 let old = old.map(|old| &*old.sockets);
-                Arc::new(Sockets::bind(
-                    &entry,
-                    old,
-                    &self.floating,
-                    self.traffic_class,
-                )?)
+                let bound = Sockets::bind(&entry, old, &self.floating, self.traffic_class)?;
+                Arc::new(bound)
             }
         };
-        let (now, is_costly) = (
-            self.clock.now(),
-            entry.audio.as_ref().is_some_and(|audio| audio.is_costly()),
-        );
+        let now = self.clock.now();
+        let is_costly = entry.audio.as_ref().is_some_and(|audio| audio.is_costly());
         let step = sockets.step(now, &self.shared, id);
         let session = match old {
             Some(old) if keep_session => {
@@ -223,10 +216,12 @@ impl SocketRelay {
         match old.filter(|old| keep_session && Arc::ptr_eq(&old.sockets, &sockets)) {
             Some(old) if (old.is_processed, old.is_costly) == (is_processed, is_costly) => {
                 if is_connected {
-                    self.shard(id, is_processed).disconnect(old.slot);
+                    self.thread(id, is_processed).disconnect(old.slot);
                 }
             }
-            _ => drop(self.hand_over(id, old, (session, sockets), is_costly)),
+            _ => {
+                self.hand_over(id, old, (session, sockets), is_costly);
+            }
         }
         Ok(())
     }
@@ -246,16 +241,16 @@ impl SocketRelay {
             .as_ref()
             .map(|session| (session.is_processed(), session.playback_side().is_some()));
         let (is_processed, is_playing) = state.unwrap_or_default();
-        let shard = self.shard(id, is_processed);
+        let thread = self.thread(id, is_processed);
         let installed = Installed {
-            slot: shard.add(id, &session, &sockets),
+            slot: thread.add(id, &session, &sockets),
             session,
             sockets,
             is_processed,
             is_costly,
         };
         if is_processed || is_playing {
-            shard.play(installed.slot);
+            thread.play(installed.slot);
         }
         self.costly
             .fetch_add(usize::from(is_costly), Ordering::Relaxed);
@@ -266,7 +261,7 @@ impl SocketRelay {
     fn withdraw(&self, id: RelayId, installed: &Installed, keeps_sockets: bool) {
         self.costly
             .fetch_sub(usize::from(installed.is_costly), Ordering::Relaxed);
-        self.shard(id, installed.is_processed)
+        self.thread(id, installed.is_processed)
             .remove(installed.slot, keeps_sockets.then_some(&installed.sockets));
     }
 
@@ -308,7 +303,7 @@ impl SocketRelay {
         else {
             return;
         };
-        self.shard(id, installed.is_processed).play(installed.slot);
+        self.thread(id, installed.is_processed).play(installed.slot);
         if let Some((number, name)) = file {
             let session = installed.session;
             self.prompts.fetch(name, uploaded, move |prompt| {

@@ -3,19 +3,41 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use env::{Law, UploadedAudio};
-use media::{Prompt, read_wave};
+use media::{Prompt, WaveError, read_wave};
+use thiserror::Error;
 
 use super::lock;
 
-/// A larger file is no prompt: an hour at the rate of telephones.
+/// The size limit of a prompt's file: an hour of 16-bit audio at 8 kHz.
 const BYTES_MAX: u64 = 64 << 20;
 /// The size of the cache. When it is full, it is cleared.
 const KEPT_MAX: usize = 1_000;
+
+/// Why a prompt's file can't be played.
+#[derive(Debug, Error)]
+pub enum PromptError {
+    /// It can't be read.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// It is a folder or a device.
+    #[error("this is not a file")]
+    NotAFile,
+    /// It is above the size limit.
+    #[error("{} MiB are too much for a prompt", bytes >> 20)]
+    TooLarge {
+        /// Its size.
+        bytes: u64,
+    },
+    /// It is not a WAVE file of a supported format.
+    #[error(transparent)]
+    Wave(#[from] WaveError),
+}
 
 /// The sound files of one folder.
 #[derive(Default)]
@@ -43,9 +65,11 @@ impl Prompts {
         then: impl FnOnce(Option<Prompt>) + Send + 'static,
     ) {
         let prompts = Arc::clone(self);
-        let found = move || {
-            let found =
-                uploaded.map_or_else(|| prompts.find(&name), |audio| Ok(prompts.decode(&audio)));
+        let load = move || {
+            let found = match uploaded {
+                Some(audio) => Ok(prompts.decode(&audio)),
+                None => prompts.find(&name),
+            };
             if let Err(why) = &found {
                 let file = prompts.folder.join(&name);
                 tracing::error!(file = %file.display(), %why, "a prompt can't be played");
@@ -54,9 +78,9 @@ impl Prompts {
         };
         if let Err(error) = std::thread::Builder::new()
             .name("prompt".into())
-            .spawn(found)
+            .spawn(load)
         {
-            tracing::error!(%error, "no thread to read a prompt");
+            tracing::error!(%error, "cannot start a thread to read a prompt");
         }
     }
 
@@ -72,10 +96,10 @@ impl Prompts {
             .clone()
     }
 
-    fn find(&self, name: &str) -> Result<Prompt, String> {
+    fn find(&self, name: &str) -> Result<Prompt, PromptError> {
         let path = self.folder.join(name);
-        let file = fs::metadata(&path).map_err(|error| error.to_string())?;
-        let changed = file.modified().map_err(|error| error.to_string())?;
+        let file = fs::metadata(&path)?;
+        let changed = file.modified()?;
         if let Some((_, prompt)) = lock(&self.known).get(name).filter(|(at, _)| *at == changed) {
             return Ok(prompt.clone());
         }
@@ -103,19 +127,14 @@ pub fn decode(audio: &UploadedAudio) -> Prompt {
 ///
 /// # Errors
 /// It can't be read, or there is no sound in it.
-pub fn read(path: &Path) -> Result<Prompt, String> {
-    let file = fs::metadata(path).map_err(|error| error.to_string())?;
+pub fn read(path: &Path) -> Result<Prompt, PromptError> {
+    let file = fs::metadata(path)?;
     if !file.is_file() {
-        return Err("this is no file".to_owned());
+        return Err(PromptError::NotAFile);
     }
     if file.len() > BYTES_MAX {
-        return Err(format!(
-            "{} MiB are too much for a prompt",
-            file.len() >> 20
-        ));
+        return Err(PromptError::TooLarge { bytes: file.len() });
     }
-    let bytes = fs::read(path).map_err(|error| error.to_string())?;
-    read_wave(&bytes)
-        .map(|samples| Prompt::new(&samples))
-        .map_err(|error| error.to_string())
+    let bytes = fs::read(path)?;
+    Ok(Prompt::new(&read_wave(&bytes)?))
 }

@@ -124,7 +124,7 @@ impl Shared {
     }
 
     /// Whether sockets on this address must not forward packets.
-    pub(super) fn is_mute(&self, now: Instant, local: IpAddr) -> bool {
+    pub(super) fn lacks_lease(&self, now: Instant, local: IpAddr) -> bool {
         now.as_nanos() >= self.until.load(Ordering::Relaxed) && !lock(&self.except).forwards(local)
     }
 

@@ -38,7 +38,9 @@ impl Sound {
     /// Stores a received packet.
     pub(super) fn keep(&self, from: SocketAddr, copy: &CapturedPacket<'_>) {
         let mut local = copy.local;
-        if let Some((_, seen)) = self.advertised.filter(|(bound, _)| *bound == local.ip()) {
+        if let Some((bound, seen)) = self.advertised
+            && bound == local.ip()
+        {
             // The address in our SDP.
             local.set_ip(seen);
         }
@@ -56,7 +58,9 @@ impl Sound {
 
     /// The packets of some calls, oldest first. Of more than fit into an answer, the last ones.
     pub(crate) async fn find(&self, calls: &BTreeSet<CallId>) -> Found {
-        let (mut found, mut piece, mut from) = (Found::default(), Vec::new(), 0);
+        let mut found = Found::default();
+        let mut piece = Vec::new();
+        let mut from = 0;
         loop {
             // The lock ends with this line.
             let span = lock(&self.ring).copy(from, PIECE, &mut piece);

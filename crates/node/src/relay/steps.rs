@@ -160,12 +160,12 @@ impl Step<'_> {
     }
 
     fn deliver(&self, session: &mut RelaySession) {
-        let is_mute = !self.may_forward(session, RelaySide::Ingress);
-        self.shared.consumers.deliver(self.id, session, is_mute);
+        let lacks_lease = !self.may_forward(session, RelaySide::Ingress);
+        self.shared.consumers.deliver(self.id, session, lacks_lease);
     }
 
     fn may_forward(&self, session: &RelaySession, side: RelaySide) -> bool {
-        session.is_unleased() || !self.shared.is_mute(self.now, self.ip(side))
+        session.is_unleased() || !self.shared.lacks_lease(self.now, self.ip(side))
     }
 
     const fn ip(&self, side: RelaySide) -> IpAddr {

@@ -32,7 +32,8 @@ pub(super) struct Stream {
 
 impl Stream {
     pub fn new(id: RelayId, session: &SharedSession, sockets: &Arc<Sockets>) -> Stream {
-        let (session, sockets) = (Arc::clone(session), Arc::downgrade(sockets));
+        let session = Arc::clone(session);
+        let sockets = Arc::downgrade(sockets);
         Stream {
             id,
             is_new: true,

@@ -163,7 +163,7 @@ fn beside(rtp: SocketAddr) -> SocketAddr {
 }
 
 #[test]
-fn media_and_control_arrive_unchanged_from_the_right_ports() {
+fn rtp_and_rtcp_arrive_unchanged_from_the_right_ports() {
     let world = World::new();
     let (ingress, egress) = (world.entry.ingress.local, world.entry.egress.local);
     world.caller.rtp.send_to(&rtp(1), ingress).expect("send");
@@ -188,7 +188,7 @@ fn media_and_control_arrive_unchanged_from_the_right_ports() {
 
 /// The caller uses SRTP and the callee plain RTP, across a sequence number wrap and with forged packets in between.
 #[test]
-fn srtp_becomes_rtp_and_back_over_the_wrap_and_what_is_forged_is_counted() {
+fn srtp_round_trips_across_a_rollover_and_forged_packets_are_counted() {
     let mut world = World::new();
     let key = |fill| SrtpKey::new(SrtpSuite::AesCm80, &[fill; 30]).expect("30 octets");
     world.entry.ingress.keys = Some(SideKeys {
@@ -514,7 +514,7 @@ fn packets_until_forwarded(world: &World, from: &UdpSocket) -> usize {
                 .recv(&mut buffer)
                 .is_ok_and(|_| buffer[3] == 99)
         })
-        .expect("heard in the end")
+        .expect("received in the end")
 }
 
 /// A second of media, so that the caller's socket is connected to it. The sides alternate: otherwise the thread could
@@ -538,13 +538,13 @@ fn exchange_media(world: &World) {
 }
 
 #[test]
-fn a_steady_peer_that_goes_on_from_another_port_is_heard_again() {
+fn a_steady_peer_that_changes_its_port_is_received_again() {
     let world = World::new();
     exchange_media(&world);
     let elsewhere = UdpSocket::bind("127.0.0.1:0").expect("bind");
     // The first packet meets a connected socket. When the peer's own packets stop, the socket is disconnected.
     assert!(packets_until_forwarded(&world, &elsewhere) > 1);
-    // The twin: a peer that is not steady yet may change its port at will.
+    // The control case: a peer that is not steady yet may change its port at will.
     let world = World::new();
     elsewhere
         .send_to(&rtp(1), world.entry.ingress.local)
@@ -553,7 +553,7 @@ fn a_steady_peer_that_goes_on_from_another_port_is_heard_again() {
 }
 
 #[test]
-fn a_steady_peer_that_signals_a_move_is_heard_and_served_there() {
+fn a_steady_peer_that_signals_a_move_is_relayed_at_its_new_address() {
     let mut world = World::new();
     exchange_media(&world);
     let moved = Peer::new();

@@ -1,9 +1,8 @@
 //! A new INVITE: the checks that it passes, in order, until it becomes a call with an actor.
 
-use call::Voucher;
 use std::sync::Arc;
 
-use call::{Arrival, Findings, Input, InviteKey, Proof, route};
+use call::{Arrival, Findings, Input, InviteKey, Proof, Voucher, route};
 use machine::museum::planted;
 use transport::Standing;
 use trunk::{Name, Party, Transport, Trunk};
@@ -45,7 +44,7 @@ enum Emergency {
     /// Not an emergency call, or one that takes the normal path.
     No,
     /// An emergency call whose caller must authenticate first.
-    Asked(Vec<u8>),
+    Challenged(Vec<u8>),
     /// An emergency call that is left to its retransmission, since a successor may be about to take the address.
     Early,
     /// An emergency call from an identified caller.
@@ -75,22 +74,24 @@ impl Invites {
         }
         match self.emergency(incoming) {
             Emergency::Call(admission) => return self.begin(incoming, key, admission, true),
-            Emergency::Asked(challenges) => return self.ask_unleased(incoming, &challenges),
+            Emergency::Challenged(challenges) => {
+                return self.challenge_unleased(incoming, &challenges);
+            }
             Emergency::Early => return self.site.metrics.dropped(Drop::Ignored),
             Emergency::No => {}
         }
         if self.lease.is_cut_off() {
             return self.overload.refuse_unleased(incoming);
         }
-        let no_room = self.no_room(&key);
-        if let Some(why) = no_room
+        let shed_reason = self.shed_reason(&key);
+        if let Some(why) = shed_reason
             && !self.has_room_for_emergency(incoming, &key)
         {
             return self.refuse(incoming, &key, why);
         }
         let caller = self.authenticator.identify(incoming);
         if let Identification::Admitted(admission) = &caller
-            && let Some(why) = no_room.or_else(|| self.flood(incoming, admission))
+            && let Some(why) = shed_reason.or_else(|| self.flood_reason(incoming, admission))
             && !is_emergency(incoming, admission)
         {
             return self.refuse(incoming, &key, why);
@@ -98,7 +99,7 @@ impl Invites {
         match caller {
             Identification::Admitted(admission) => self.begin(incoming, key, admission, false),
             Identification::Challenged(challenges) => {
-                self.responder.ask_for_credentials(incoming, &challenges)
+                self.responder.send_challenge(incoming, &challenges)
             }
             Identification::Refused(answer) => self.responder.refuse_with(incoming, &answer),
             Identification::Unknown => self.site.metrics.dropped(Drop::UnknownSource),
@@ -120,19 +121,25 @@ impl Invites {
         };
         let is_exempt =
             || is_emergency(incoming, &admission) && self.has_room_for_emergency(incoming, &key);
-        match self.no_room(&key) {
-            _ if call::replaced_call(&incoming.message).is_some() => self.replace(incoming),
-            Some(why) if !is_exempt() => self.refuse(incoming, &key, why),
-            _ => self.begin(incoming, key, admission, false),
+        let shed_reason = self.shed_reason(&key);
+        if call::replaced_call(&incoming.message).is_some() {
+            // It adds no call, so it is never shed.
+            self.replace(incoming);
+        } else if let Some(why) = shed_reason
+            && !is_exempt()
+        {
+            self.refuse(incoming, &key, why);
+        } else {
+            self.begin(incoming, key, admission, false);
         }
     }
 
     /// Hands an INVITE with Replaces to the call that it names (RFC 3891 §3).
     fn replace(&self, incoming: &Incoming<'_>) {
+        if !call::has_valid_replaces(&incoming.message) {
+            return self.responder.refuse_with_status(incoming, 400);
+        }
         match call::replaced_call(&incoming.message) {
-            _ if !call::has_valid_replaces(&incoming.message) => {
-                self.responder.refuse_with_status(incoming, 400)
-            }
             Some(call) if self.calls.has(call) => incoming.deliver(&self.calls, call),
             // A live call that can't be reached is about to be restored, and gets the retransmission.
             Some(call)
@@ -154,9 +161,9 @@ impl Invites {
             return self.responder.replay(incoming) == Standing::Known
                 || self.forwarding.forward_retransmission(Some(*key), incoming);
         };
-        let gives_up =
+        let may_refuse =
             self.lease.answers_at(incoming.flow.local.ip()) && !self.calls.is_unrecorded(call);
-        if gives_up && self.lease.is_cut_off() && self.site.cluster.record(call).is_none() {
+        if may_refuse && self.lease.is_cut_off() && self.site.cluster.record(call).is_none() {
             // The caller need not wait any longer. If a majority admits the call after all, it ends.
             self.calls
                 .send(call, Msg::input(Input::Hangup("no quorum")));
@@ -192,13 +199,13 @@ impl Invites {
             Identification::Admitted(admission) if is_emergency(incoming, &admission) => {
                 Emergency::Call(admission)
             }
-            Identification::Challenged(challenges) => Emergency::Asked(challenges),
+            Identification::Challenged(challenges) => Emergency::Challenged(challenges),
             _ => Emergency::No,
         }
     }
 
     /// Sends 407 to an emergency call. It commits to nothing, so it needs no lease.
-    fn ask_unleased(&self, incoming: &Incoming<'_>, challenges: &[u8]) {
+    fn challenge_unleased(&self, incoming: &Incoming<'_>, challenges: &[u8]) {
         let Some(flow) = self.responder.response_flow(incoming) else {
             return;
         };
@@ -211,14 +218,14 @@ impl Invites {
     }
 
     /// The reason to shed this INVITE, now or when it was first received.
-    fn no_room(&self, key: &InviteKey) -> Option<ShedReason> {
+    fn shed_reason(&self, key: &InviteKey) -> Option<ShedReason> {
         self.overload
             .shed_reason()
             .or_else(|| self.overload.has_refused(key).then_some(ShedReason::Busy))
     }
 
     /// The reason to shed this INVITE so that other tenants can still call.
-    fn flood(&self, incoming: &Incoming<'_>, admission: &Admission) -> Option<ShedReason> {
+    fn flood_reason(&self, incoming: &Incoming<'_>, admission: &Admission) -> Option<ShedReason> {
         if !incoming.context.resources.has_shares() {
             return None;
         }
@@ -250,14 +257,17 @@ impl Invites {
         self.overload.refuse(incoming, why);
     }
 
-    /// Applies the last check, the rules of the identified caller's trunk, and begins the call. With `alone` it needs
+    /// Applies the last check, the rules of the identified caller's trunk, and begins the call. With `without_quorum` it needs
     /// no majority.
-    fn begin(&self, incoming: &Incoming<'_>, key: InviteKey, admission: Admission, alone: bool) {
-        if self
-            .site
-            .cluster
-            .call_of(&key)
-            .is_some_and(|call| !self.site.cluster.is_live(call))
+    fn begin(
+        &self,
+        incoming: &Incoming<'_>,
+        key: InviteKey,
+        admission: Admission,
+        without_quorum: bool,
+    ) {
+        if let Some(call) = self.site.cluster.call_of(&key)
+            && !self.site.cluster.is_live(call)
         {
             // A late copy of an answered call's INVITE must not be refused by rules that have changed since.
             return self.site.metrics.dropped(Drop::Ignored);
@@ -269,7 +279,7 @@ impl Invites {
             strip,
             proof,
         } = admission;
-        let proof = proof.map(|used| self.prove(incoming, &party, used));
+        let proof = proof.map(|used| self.build_proof(incoming, &party, used));
         if !incoming.flow.is_internal()
             && let Some(trunk) = trunk_of(incoming, &party)
         {
@@ -281,7 +291,7 @@ impl Invites {
                 return;
             }
         }
-        if !alone
+        if !without_quorum
             && !incoming.flow.is_internal()
             && call::takes_replaces(incoming.context, &party, &incoming.message)
         {
@@ -294,17 +304,17 @@ impl Invites {
                 ..*incoming
             });
         }
-        let home = if alone {
+        let home = if without_quorum {
             incoming.home.clone()
         } else {
             self.home_of(incoming, &party, strip)
         };
         let (id, seed) = self.site.random.call();
-        if alone && !self.emergencies.begin(id, incoming.home.id) {
+        if without_quorum && !self.emergencies.begin(id, incoming.home.id) {
             return self.overload.refuse_unleased(incoming);
         }
         add(&self.site.metrics.invites);
-        let scope = party.name().clone();
+        let party_name = party.name().clone();
         let invite = incoming.message.to_owned();
         let secures = self.site.cluster.secures();
         let has_details = self.site.cluster.has_details();
@@ -325,7 +335,7 @@ impl Invites {
         self.calls.begin(NewCall {
             id,
             key,
-            party: scope,
+            party: party_name,
             context: home.context(),
             home,
             begin,
@@ -345,15 +355,13 @@ impl Invites {
     }
 
     /// Builds a proof, with the challenge to send if its nonce use turns out to be a replay.
-    fn prove(&self, incoming: &Incoming<'_>, party: &Party, used: auth::Use) -> Proof {
+    fn build_proof(&self, incoming: &Incoming<'_>, party: &Party, used: auth::Use) -> Proof {
         let offered = trunk_of(incoming, party).map(|trunk| trunk.access.digest.clone());
         let offered = offered.unwrap_or_default();
-        Proof {
-            used,
-            again: self
-                .authenticator
-                .challenge_lines(incoming, &offered, 0, true),
-        }
+        let again = self
+            .authenticator
+            .challenge_lines(incoming, &offered, 0, true);
+        Proof { used, again }
     }
 }
 
@@ -379,9 +387,7 @@ fn tenant_of<'a>(incoming: &'a Incoming<'_>, admission: &Admission) -> Option<&'
                 resources,
             );
             let called = resources.gateways.get(name)?.identity.number(&called);
-            resources
-                .trunks
-                .get(resources.number(&called)?.trunk.as_ref()?)?
+            resources.trunk_of(resources.number(&called)?)?
         }
     };
     trunk.tenant.as_ref()

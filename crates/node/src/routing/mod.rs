@@ -2,5 +2,6 @@
 
 pub(crate) mod account_registration;
 pub(crate) mod invite;
+mod register_request;
 pub(crate) mod stream_sink;
 pub(crate) mod switch;

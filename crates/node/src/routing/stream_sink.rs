@@ -37,7 +37,7 @@ impl StreamSink {
 impl Sink for StreamSink {
     /// A source that no trunk or gateway admits may connect where there is room, since a peer of a call need not be admitted.
     /// So may a banned one: its request may be an emergency call.
-    fn welcome(&self, peer: Peer) -> Option<Standing> {
+    fn standing_of(&self, peer: Peer) -> Option<Standing> {
         let switch = self.switch()?;
         let context = switch.homes.at(peer.local)?.context();
         let flow = flow(peer);
@@ -45,12 +45,12 @@ impl Sink for StreamSink {
             return Some(Standing::Known);
         }
         if switch.authenticator.is_banned(peer.remote.ip()) {
-            return Some(Standing::Stranger);
+            return Some(Standing::Unknown);
         }
         Some(if is_known(&context, &flow) {
             Standing::Known
         } else {
-            Standing::Stranger
+            Standing::Unknown
         })
     }
 
@@ -83,10 +83,10 @@ impl Sink for StreamSink {
 
     fn message(&self, peer: Peer, message: Bytes) -> Standing {
         let Some(switch) = self.switch() else {
-            return Standing::Stranger;
+            return Standing::Unknown;
         };
         let Some(home) = switch.homes.at(peer.local) else {
-            return Standing::Stranger;
+            return Standing::Unknown;
         };
         switch.received(&home, flow(peer), &message, Framing::Stream)
     }
@@ -95,7 +95,7 @@ impl Sink for StreamSink {
         let Some(switch) = self.switch() else { return };
         if let Some(home) = switch.homes.at(peer.local) {
             let context = home.context();
-            switch.broken(&home, flow(peer), &head, error, &context);
+            switch.malformed(&home, flow(peer), &head, error, &context);
         }
     }
 

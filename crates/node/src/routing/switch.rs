@@ -26,7 +26,7 @@ use crate::routing::account_registration::AccountRegistrations;
 use crate::routing::invite::Invites;
 use crate::sip::client_request::{ClientRequests, RequestEvent};
 use crate::sip::connection_calls::ConnectionCalls;
-use crate::sip::expiring_addresses::{ExpiringAddresses, UNDIALLED};
+use crate::sip::expiring_addresses::{ExpiringAddresses, TCP_FAILURE_TTL};
 use crate::sip::forwarding::{Forwarded, Forwarding};
 use crate::sip::incoming::{Incoming, is_named};
 use crate::sip::registered_addresses::RegisteredAddresses;
@@ -61,7 +61,7 @@ pub(crate) struct Switch {
     pub(crate) registrations: Arc<AccountRegistrations>,
     /// The addresses of registered accounts, for authorising OPTIONS.
     pub(crate) registered_addresses: RegisteredAddresses,
-    pub(crate) undialled: Arc<ExpiringAddresses>,
+    pub(crate) tcp_failures: Arc<ExpiringAddresses>,
     pub(crate) connection_calls: Mutex<ConnectionCalls>,
     /// The protocol rules for requests whose trunk is not known yet.
     pub(crate) rules: Rules,
@@ -91,7 +91,7 @@ impl Switch {
         }
     }
 
-    /// Has the transport layer hand over the messages between calls of the cluster.
+    /// Registers with the transport layer for the messages between calls of the cluster.
     pub(crate) fn receive_internal_messages(self: &Arc<Switch>) {
         let switch = Arc::downgrade(self);
         self.transport.loop_back_to(move |flow, bytes| {
@@ -99,11 +99,8 @@ impl Switch {
                 return;
             };
             // A response has the local address of its request, which may be that of another node.
-            if let Some(home) = switch
-                .homes
-                .at(flow.local)
-                .or_else(|| switch.homes.all().pop())
-            {
+            let homes = &switch.homes;
+            if let Some(home) = homes.at(flow.local).or_else(|| homes.all().pop()) {
                 switch.received(&home, flow, bytes, Framing::Datagram);
             }
         });
@@ -111,11 +108,8 @@ impl Switch {
 
     /// Begins a call that the API places, and gives the key of its INVITE. A floating home is preferred, as it keeps its calls.
     pub(crate) fn place(&self, placing: &call::Placing) -> Option<call::InviteKey> {
-        let home = self
-            .homes
-            .all()
-            .into_iter()
-            .min_by_key(|home| self.site.config.is_own(home.media))?;
+        let homes = self.homes.all().into_iter();
+        let home = homes.min_by_key(|home| self.site.config.is_own(home.media))?;
         let context = home.context();
         let invite = placing.invite(&context)?;
         let local = context.addresses.first()?.1;
@@ -125,16 +119,11 @@ impl Switch {
             remote: Flow::INTERNAL,
             connection: 0,
         };
-        let key = route::invite_key(
-            &context.secret,
-            &Message::parse(&invite, Framing::Datagram).ok()?,
-        )?;
-        if self
-            .site
-            .cluster
-            .read(|state| state.placement(&key))
-            .is_none()
-        {
+        let message = Message::parse(&invite, Framing::Datagram).ok()?;
+        let key = route::invite_key(&context.secret, &message)?;
+        // A repeated request must not start a second call.
+        let placement = self.site.cluster.read(|state| state.placement(&key));
+        if placement.is_none() {
             self.received(&home, flow, &invite, Framing::Datagram);
         }
         Some(key)
@@ -179,12 +168,12 @@ impl Switch {
                     self.response(&incoming)
                 }
             }
-            Err(error) => self.broken(home, flow, bytes, error, &context),
+            Err(error) => self.malformed(home, flow, bytes, error, &context),
         }
     }
 
     /// Handles bytes that do not parse: responds if that is possible and the source is known.
-    pub(super) fn broken(
+    pub(super) fn malformed(
         &self,
         home: &Arc<Home>,
         flow: Flow,
@@ -207,7 +196,7 @@ impl Switch {
         );
         if !is_named {
             self.site.metrics.dropped(Drop::UnknownSource);
-            return Standing::Stranger;
+            return Standing::Unknown;
         }
         let reading = verdict::unreadable(bytes, error);
         match (reading.message, reading.verdict) {
@@ -218,10 +207,8 @@ impl Switch {
                     home,
                     context,
                 };
-                let answer =
-                    incoming
-                        .stateless()
-                        .verdict(&incoming.message, &reject, &Rules::default());
+                let stateless = incoming.stateless();
+                let answer = stateless.verdict(&incoming.message, &reject, &Rules::default());
                 self.responder.refuse(&incoming, reject.status, answer);
             }
             _ => self.site.metrics.dropped(Drop::Malformed),
@@ -233,7 +220,7 @@ impl Switch {
         add(&self.site.metrics.responses_in);
         if verdict::response(&incoming.message) != Verdict::Accept {
             self.site.metrics.dropped(Drop::Malformed);
-            return Standing::Stranger;
+            return Standing::Unknown;
         }
         self.transport.forget_request(&incoming.message);
         if let Some(request) = route::client_request(&incoming.context.secret, &incoming.message)
@@ -263,7 +250,7 @@ impl Switch {
             return self.in_dialog(incoming);
         }
         if !is_known(incoming.context, &incoming.flow) && !incoming.flow.is_internal() {
-            return self.stranger(incoming);
+            return self.unknown_source(incoming);
         }
         if !self.responder.accepts(incoming, &self.rules) {
             return Standing::Known;
@@ -274,7 +261,7 @@ impl Switch {
             Some(Method::Register) => self.registrations.register(incoming),
             // An ACK without our tag matches no response of ours.
             Some(Method::Ack) | None => self.site.metrics.dropped(Drop::Unmatched),
-            Some(method) => self.outside(incoming, method),
+            Some(method) => self.out_of_dialog(incoming, method),
         }
         Standing::Known
     }
@@ -295,55 +282,59 @@ impl Switch {
     /// A request with a tag in To: for the call that the tag names.
     fn in_dialog(&self, incoming: &Incoming<'_>) -> Standing {
         let message = &incoming.message;
-        let is_ack = message.method() == Some(Method::Ack);
         let call = route::request(message);
         self.protect_connection(incoming, call);
         let Some(call) = call.filter(|call| self.calls.has(*call)) else {
-            if call.is_some_and(|call| self.forwarding.forward(call, incoming)) {
-                return Standing::Known;
-            }
-            if self.responder.replay(incoming) == Standing::Known {
-                return Standing::Known;
-            }
-            let is_options = message.method() == Some(Method::Options);
-            // A callee reached through a redirect or DNS may have an address that no gateway admits.
-            let was_called = || {
-                if planted("callee-is-a-stranger") {
-                    return false;
-                }
-                route::is_from_a_callee(&incoming.context.secret, message)
-            };
-            let known = (is_known(incoming.context, &incoming.flow)
-                && (!is_options || self.is_known_source(incoming)))
-                || was_called()
-                || incoming.flow.is_internal();
-            // A call that is live is about to be restored, and gets the retransmission.
-            if is_ack || (known && call.is_some_and(|call| self.site.cluster.is_live(call))) {
-                self.site.metrics.dropped(Drop::Unmatched);
-            } else if known {
-                // RFC 3261 §12.2.2: no such dialog.
-                self.responder.refuse_with_status(incoming, 481);
-            } else {
-                return self.stranger(incoming);
-            }
-            return if known {
-                Standing::Known
-            } else {
-                Standing::Stranger
-            };
+            return self.unmatched_in_dialog(incoming, call);
         };
         // A recorder repeats `Require: siprec` in its own requests (RFC 7866 §6.2).
-        if self.responder.accepts(
-            incoming,
-            &Rules {
-                extensions: self.rules.extensions.and(sip::verdict::Extensions::SIPREC),
-                ..self.rules
-            },
-        ) {
+        let rules = Rules {
+            extensions: self.rules.extensions.and(verdict::Extensions::SIPREC),
+            ..self.rules
+        };
+        if self.responder.accepts(incoming, &rules) {
             self.transport.follow_dialog(call, incoming.flow, message);
             incoming.deliver(&self.calls, call);
         }
         Standing::Known
+    }
+
+    /// Handles an in-dialog request whose call does not run on this node.
+    fn unmatched_in_dialog(&self, incoming: &Incoming<'_>, call: Option<CallId>) -> Standing {
+        let message = &incoming.message;
+        let is_ack = message.method() == Some(Method::Ack);
+        if call.is_some_and(|call| self.forwarding.forward(call, incoming)) {
+            return Standing::Known;
+        }
+        if self.responder.replay(incoming) == Standing::Known {
+            return Standing::Known;
+        }
+        let is_options = message.method() == Some(Method::Options);
+        // A callee reached through a redirect or DNS may have an address that no gateway admits.
+        let was_called = || {
+            if planted("callee-is-a-stranger") {
+                return false;
+            }
+            route::is_from_a_callee(&incoming.context.secret, message)
+        };
+        let known = (is_known(incoming.context, &incoming.flow)
+            && (!is_options || self.is_known_source(incoming)))
+            || was_called()
+            || incoming.flow.is_internal();
+        // A call that is live is about to be restored, and gets the retransmission.
+        if is_ack || (known && call.is_some_and(|call| self.site.cluster.is_live(call))) {
+            self.site.metrics.dropped(Drop::Unmatched);
+        } else if known {
+            // RFC 3261 §12.2.2: no such dialog.
+            self.responder.refuse_with_status(incoming, 481);
+        } else {
+            return self.unknown_source(incoming);
+        }
+        if known {
+            Standing::Known
+        } else {
+            Standing::Unknown
+        }
     }
 
     /// Whether the source is known: a trunk or gateway names it, an account is registered there, or it has
@@ -356,7 +347,7 @@ impl Switch {
     }
 
     /// Handles a request from a source that no party admits.
-    fn stranger(&self, incoming: &Incoming<'_>) -> Standing {
+    fn unknown_source(&self, incoming: &Incoming<'_>) -> Standing {
         refusals::note(&self.site, incoming, Rule::UnknownSource, "");
         let mut rejects = self.site.config.reject_unknown_sources;
         if planted("stranger-answered") {
@@ -367,7 +358,7 @@ impl Switch {
         } else {
             self.site.metrics.dropped(Drop::UnknownSource);
         }
-        Standing::Stranger
+        Standing::Unknown
     }
 
     fn cancel(&self, incoming: &Incoming<'_>) {
@@ -382,7 +373,7 @@ impl Switch {
     }
 
     /// A request that begins no call and belongs to none.
-    fn outside(&self, incoming: &Incoming<'_>, method: Method<'_>) {
+    fn out_of_dialog(&self, incoming: &Incoming<'_>, method: Method<'_>) {
         let Flow {
             remote,
             transport,
@@ -405,7 +396,7 @@ impl Switch {
                             local.port(),
                         ) => {}
                     Identification::Challenged(challenges) => {
-                        return self.responder.ask_for_credentials(incoming, &challenges);
+                        return self.responder.send_challenge(incoming, &challenges);
                     }
                     Identification::Refused(answer) => {
                         return self.responder.refuse_with(incoming, &answer);
@@ -444,10 +435,8 @@ impl Switch {
         match self.forwarding.receive(from, bytes) {
             Some(Forwarded::Send(flow, message)) => self.transport.send(flow, message),
             Some(Forwarded::Unsent(flow, message)) => {
-                if let Some(call) = Message::parse(&message, Framing::Stream)
-                    .ok()
-                    .as_ref()
-                    .and_then(sender_of)
+                if let Ok(message) = Message::parse(&message, Framing::Stream)
+                    && let Some(call) = sender_of(&message)
                 {
                     self.calls.send(call, Msg::input(Input::Unreachable(flow)));
                 }
@@ -492,7 +481,7 @@ impl Switch {
     /// Notifies the call or client transaction whose message could not be sent over a stream.
     pub(super) fn unreachable(&self, flow: Flow, bytes: Bytes) {
         if flow.transport == Transport::Tcp && flow.connection == 0 {
-            self.undialled.note(flow.remote, UNDIALLED);
+            self.tcp_failures.note(flow.remote, TCP_FAILURE_TTL);
         }
         if let Some(trace_buffer) = &self.site.trace_buffer {
             trace_buffer.record_unsent((flow.transport, flow.local, flow.remote), &bytes);

@@ -7,7 +7,7 @@ use trunk::{Name, Share};
 
 use crate::lock;
 
-/// The places in use of one pool, by holder. Clones count together.
+/// The permits in use of one pool, by holder. Clones count together.
 #[derive(Clone)]
 pub struct Pool<K = Name> {
     share: Share,
@@ -31,7 +31,7 @@ impl<K: Ord + Clone> Pool<K> {
         }
     }
 
-    /// The places that a holder has.
+    /// The permits that a holder has.
     pub fn held(&self, holder: &K) -> usize {
         lock(&self.counts)
             .by_holder
@@ -40,18 +40,18 @@ impl<K: Ord + Clone> Pool<K> {
             .unwrap_or(0)
     }
 
-    /// The places that are left of `capacity`, if every user of the pool holds a [`Place`].
+    /// The permits that are left of `capacity`, if every user of the pool holds a [`Place`].
     pub fn free(&self, capacity: usize) -> usize {
         capacity.saturating_sub(lock(&self.counts).total)
     }
 
-    /// Whether `wanted` more places are within a holder's share while `free` are unused.
+    /// Whether `wanted` more permits are within a holder's share while `free` are unused.
     pub fn allows(&self, holder: &K, wanted: usize, free: usize) -> bool {
         self.share
             .allows(self.held(holder) as u64, wanted as u64, free as u64)
     }
 
-    /// Counts places until the result is dropped. Those without a holder are in no share.
+    /// Counts permits until the result is dropped. Those without a holder are in no share.
     pub fn hold(&self, holder: Option<K>, amount: usize) -> Place<K> {
         let mut counts = lock(&self.counts);
         counts.total += amount;
@@ -66,7 +66,7 @@ impl<K: Ord + Clone> Pool<K> {
     }
 }
 
-/// Places that are in use.
+/// Permits that are in use. Dropping it returns them.
 pub struct Place<K: Ord = Name> {
     counts: Arc<Mutex<Counts<K>>>,
     holder: Option<K>,

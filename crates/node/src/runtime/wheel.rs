@@ -58,7 +58,7 @@ impl Wheel {
         fire: impl Fn(CallId) + Send,
     ) {
         loop {
-            let next = self.turn(clock.now(), &fire);
+            let next = self.fire_due(clock.now(), &fire);
             let mut sleep = next.map(|at| spawn.sleep_until(at + SLACK));
             poll_fn(|cx| {
                 self.waker.register(cx.waker());
@@ -84,7 +84,7 @@ impl Wheel {
     }
 
     /// Fires the expired deadlines. Returns the next one.
-    fn turn(&self, now: Instant, fire: &impl Fn(CallId)) -> Option<Instant> {
+    fn fire_due(&self, now: Instant, fire: &impl Fn(CallId)) -> Option<Instant> {
         let mut set = lock(&self.set);
         while let Some(&(at, call)) = set.deadlines.first() {
             if at > now {
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_first_deadline_after_a_long_quiet_fires() {
+    async fn the_first_deadline_after_a_long_idle_time_fires() {
         let (wheel, _, mut receiver) = turning();
         tokio::time::sleep(Duration::from_secs(3_600)).await;
         wheel.set(CallId(7), None, at(3_600_500));

@@ -48,7 +48,12 @@ impl ClientRequests {
     }
 
     /// Sends a request and waits for its final response. `None` on a timeout or transport error.
-    pub(crate) async fn ask(&self, id: CallId, flow: Flow, request: Bytes) -> Option<OwnedMessage> {
+    pub(crate) async fn send(
+        &self,
+        id: CallId,
+        flow: Flow,
+        request: Bytes,
+    ) -> Option<OwnedMessage> {
         let (sender, mut receiver) = unbounded_channel();
         lock(&self.waiting).insert(id, sender);
         let _open = Open { requests: self, id };

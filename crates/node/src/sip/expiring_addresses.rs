@@ -46,5 +46,5 @@ impl ExpiringAddresses {
 }
 
 /// After a failed TCP connection, the time for which a large message alone does not cause another attempt.
-pub(crate) const UNDIALLED: Duration = Duration::from_secs(600);
+pub(crate) const TCP_FAILURE_TTL: Duration = Duration::from_secs(600);
 const ENTRIES_MAX: usize = 4_096;

@@ -1,4 +1,4 @@
-//! Tells the node that keeps a registration when its registrar has failed a call or a probe.
+//! Notifies the node that maintains a registration when its registrar has failed a call or a probe.
 //!
 //! A frame is `HOST_FAILED is_silent(1) address(19)`. Nothing is committed: a frame that is lost is replaced by the next
 //! failure.
@@ -52,7 +52,7 @@ impl FailedHosts {
             } else {
                 let mut frame = vec![HOST_FAILED, u8::from(failure == HostFailure::Silent)];
                 push_address(&mut frame, host);
-                self.site.cluster.ask(node, frame);
+                self.site.cluster.send_query(node, frame);
             }
         }
     }
@@ -109,7 +109,7 @@ impl FailedHosts {
     }
 }
 
-/// The kind of query frame; `status/report.rs` has the others.
+/// The kind of query frame; `status/reporter.rs` has the others.
 const HOST_FAILED: u8 = 26;
 /// The least time between two reports of one failure.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);

@@ -62,7 +62,7 @@ impl Forwarding {
     /// shard has yet to hand over is dropped, and its sender retransmits it.
     pub(crate) fn forward(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
         let Some(holder) = self.site.cluster.holder_of(call) else {
-            return self.site.cluster.is_on_its_way(call);
+            return self.site.cluster.is_in_transit(call);
         };
         let passed = self.site.cluster.forward(
             holder,
@@ -190,7 +190,7 @@ impl Forwarding {
     }
 }
 
-/// Tells a call's holder that a party has hung up here.
+/// Notifies a call's holder that a party has hung up here.
 pub(crate) fn send_end(site: &Site, holder: NodeId, call: CallId, side: Side, at: WallTime) {
     site.cluster.forward(holder, end_frame(call, side, at));
 }

@@ -106,13 +106,13 @@ impl Locator {
         };
         found
             .into_iter()
-            .filter_map(|hop| way(&context, hop))
+            .filter_map(|hop| flow_to_hop(&context, hop))
             .collect()
     }
 }
 
 /// The flow from a home to a host, if the home has a suitable socket.
-pub(crate) fn way(
+pub(crate) fn flow_to_hop(
     context: &Context,
     Hop {
         transport,

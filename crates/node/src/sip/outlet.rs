@@ -44,7 +44,7 @@ impl Outlet {
     }
 
     /// The outlet of another thread.
-    pub(crate) fn further(
+    pub(crate) fn worker(
         transport: Arc<TransportLayer>,
         outbox: Arc<Outbox>,
         world: &World,
@@ -102,7 +102,7 @@ impl Outlet {
         }
     }
 
-    /// Sends the queued datagrams of a further thread, so that they leave before the main thread commits a proposal.
+    /// Sends the queued datagrams of a worker thread, so that they leave before the main thread commits a proposal.
     pub(crate) fn flush_before_proposal(&self) {
         if self.to_main.is_some() {
             self.outbox.flush();

@@ -1,4 +1,4 @@
-//! Tells the other nodes the DNS answers that this one uses, so that they have stale records if they take over its calls while
+//! Sends the other nodes the DNS answers that this one uses, so that they have stale records if they take over its calls while
 //! DNS fails.
 //!
 //! A frame is `NAMES` and a JSON list of questions with their records. Nothing is committed: a frame that is lost is repeated
@@ -14,7 +14,7 @@ use trunk::{Question, Records};
 use crate::lock;
 use crate::site::Site;
 
-/// The names that the nodes have recently told each other.
+/// The names that the nodes have recently sent each other.
 pub(crate) struct SharedNames {
     site: Arc<Site>,
     /// When each question was last sent or received.
@@ -57,7 +57,7 @@ impl SharedNames {
                 .collect()
         });
         for node in others {
-            self.site.cluster.ask(node, frame.clone());
+            self.site.cluster.send_query(node, frame.clone());
         }
     }
 
@@ -76,7 +76,7 @@ impl SharedNames {
     }
 }
 
-/// The kind of query frame; `status/report.rs` has the others.
+/// The kind of query frame; `status/reporter.rs` has the others.
 const NAMES: u8 = 29;
 /// The least time between two frames with the same question.
 const INTERVAL: Duration = Duration::from_secs(60);

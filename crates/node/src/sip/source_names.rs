@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_asked_for_once_a_second_and_at_once_when_resources_change() {
+    fn names_are_resolved_once_a_second_and_when_resources_change() {
         let mut resolved = ResolvedNames::default();
         assert!(resolved.begin(at(0), 1));
         // No second refresh starts while one is running, whatever changes.

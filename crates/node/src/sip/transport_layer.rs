@@ -2,8 +2,7 @@
 //! through the node that holds its address. Messages for streams wait for the lease, since they are not retransmitted.
 
 use std::net::SocketAddr;
-use std::sync::OnceLock;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -30,9 +29,9 @@ const CLOSE_POLL: Duration = Duration::from_millis(1);
 /// Sends all messages of a node.
 pub(crate) struct TransportLayer {
     pub(crate) counters: Arc<Counters>,
-    /// The datagrams of the main thread, and those of each further one.
+    /// The datagrams of the main thread, and those of each worker thread.
     pub(crate) outbox: Arc<Outbox>,
-    pub(crate) further: Vec<Arc<Outbox>>,
+    pub(crate) worker_outboxes: Vec<Arc<Outbox>>,
     pub(crate) streams: Streams,
     site: Arc<Site>,
     homes: Arc<Homes>,
@@ -74,11 +73,11 @@ impl TransportLayer {
             Arc::new(Outbox::new(counters.clone(), Box::new(may_send)).seen_by(witness))
         };
         let main_outbox = outbox();
-        let further = site.world.threads.iter().map(|_| outbox()).collect();
+        let worker_outboxes = site.world.threads.iter().map(|_| outbox()).collect();
         TransportLayer {
             counters,
             outbox: main_outbox,
-            further,
+            worker_outboxes,
             streams,
             homes,
             lease,
@@ -138,7 +137,7 @@ impl TransportLayer {
     }
 
     fn outboxes(&self) -> impl Iterator<Item = &Arc<Outbox>> {
-        std::iter::once(&self.outbox).chain(&self.further)
+        std::iter::once(&self.outbox).chain(&self.worker_outboxes)
     }
 
     /// Sends the held messages that may be sent now, in order.
@@ -264,7 +263,7 @@ impl TransportLayer {
         }
         let elsewhere = |bytes: &[u8]| match Message::parse(bytes, Framing::Stream) {
             // A `CAME` flow is an inbound connection, and its peer has no listener to dial.
-            Ok(message) if flow.connection != Flow::CAME => self.dialled(flow, &message),
+            Ok(message) if flow.connection != Flow::CAME => self.address_to_dial(flow, &message),
             _ => flow.remote,
         };
         self.streams.send_or(peer(flow), bytes, elsewhere);
@@ -272,25 +271,25 @@ impl TransportLayer {
 
     /// The address to dial for a message whose connection is gone. A Contact with `ob` names only that connection
     /// (RFC 5626 §4.3), so its party's target takes its place.
-    fn dialled(&self, flow: Flow, message: &Message<'_>) -> SocketAddr {
-        let address = PeerSource {
+    fn address_to_dial(&self, flow: Flow, message: &Message<'_>) -> SocketAddr {
+        let source = PeerSource {
             flow,
             nat: Nat::Auto,
-        }
-        .dialled(message);
+        };
+        let address = source.dialled(message);
         let names_connection = address == flow.remote
             && message.routes().next().is_none()
             && message
                 .request_uri()
                 .is_ok_and(|uri| uri.param(b"ob").is_some());
-        let target = || {
-            self.homes
-                .at(flow.local)?
+        if names_connection && let Some(home) = self.homes.at(flow.local) {
+            let target = home
                 .context()
                 .resources
-                .target_at(address.ip(), flow.transport)
-        };
-        names_connection.then(target).flatten().unwrap_or(address)
+                .target_at(address.ip(), flow.transport);
+            return target.unwrap_or(address);
+        }
+        address
     }
 
     /// Sends a message regardless of the lease, from this node's own address or a kept one. It must commit to nothing,

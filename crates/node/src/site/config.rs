@@ -34,7 +34,7 @@ pub struct NodeConfig {
     pub advertise: Option<String>,
     /// The host in Via and Contact over TLS.
     pub tls_name: Option<String>,
-    /// Peers in these networks are told the bound addresses.
+    /// The bound addresses are advertised to peers in these networks.
     pub local_networks: Vec<ipnet::IpNet>,
     /// Further interfaces, of the node and of floating homes.
     pub interfaces: Vec<InterfaceConfig>,

@@ -129,12 +129,12 @@ impl HomePorts {
         resources: &Resources,
         pairs: usize,
     ) -> WaitingCaller {
-        let place = self
+        let permit = self
             .waiting
             .hold(Some(Customer::of(trunk, resources)), pairs);
         WaitingCaller {
             trunk: trunk.clone(),
-            place,
+            permit,
         }
     }
 }
@@ -142,13 +142,13 @@ impl HomePorts {
 /// The pairs of one caller in its customer's share.
 pub(crate) struct WaitingCaller {
     trunk: Name,
-    place: Place<Customer>,
+    permit: Place<Customer>,
 }
 
 impl WaitingCaller {
     /// Whether it counts this many pairs for this trunk.
     pub(crate) fn is(&self, trunk: &Name, pairs: usize) -> bool {
-        self.trunk == *trunk && self.place.amount() == pairs
+        self.trunk == *trunk && self.permit.amount() == pairs
     }
 }
 

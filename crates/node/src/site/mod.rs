@@ -74,12 +74,12 @@ impl Site {
 
     /// The present time of a recorded call.
     pub(crate) fn time_of_call(&self, record: &CallRecord) -> WallTime {
-        self.with_time(|keeper, readings| keeper.time_of_call(readings, record))
+        self.with_time(|timekeeper, readings| timekeeper.time_of_call(readings, record))
     }
 
     /// Whether that time still lacks an outage of all nodes.
     pub(crate) fn awaits_outage(&self) -> bool {
-        self.with_time(|keeper, readings| keeper.awaits_outage(readings))
+        self.with_time(|timekeeper, readings| timekeeper.awaits_outage(readings))
     }
 
     /// Elapsed time with outages, by this node's monotonic clock.
@@ -92,7 +92,7 @@ impl Site {
         let cluster = self.cluster.cluster();
         let leads = cluster.leads();
         if let Some(report) =
-            self.with_time(|keeper, readings| keeper.update(readings, survey, leads))
+            self.with_time(|timekeeper, readings| timekeeper.update(readings, survey, leads))
         {
             cluster.report_calendar(report);
         }
@@ -198,7 +198,7 @@ impl Site {
         problems
     }
 
-    /// Tells the cluster whether this node's floating homes should go to other nodes.
+    /// Reports to the cluster whether this node's floating homes should go to other nodes.
     pub(crate) fn report_impairment(&self) {
         let node = self.cluster.node();
         let (first_able, is_needed) = self

@@ -27,7 +27,7 @@ pub struct InterfaceConfig {
     pub media: Option<IpAddr>,
     /// The address in SDP, if it differs from the bound one.
     pub media_advertise: Option<IpAddr>,
-    /// Peers in these networks are told the bound addresses.
+    /// The bound addresses are advertised to peers in these networks.
     pub local_networks: Vec<IpNet>,
 }
 
@@ -84,7 +84,7 @@ pub struct HomeNetwork {
     pub tls_name: Option<String>,
     /// The address in SDP, if it differs.
     pub media_advertise: Option<IpAddr>,
-    /// Peers in these networks are told the home's address.
+    /// The home's address is advertised to peers in these networks.
     pub local_networks: Vec<IpNet>,
     /// Whether a hook moves its addresses, which may take many seconds.
     pub has_hook: bool,
@@ -115,7 +115,7 @@ pub enum Published {
 }
 
 impl HomeConfig {
-    /// The addresses that peers are told. A bound address is listed only where some peers are told that.
+    /// The advertised addresses. A bound address is listed only if it is advertised to some peers.
     pub fn published(&self) -> Vec<Published> {
         let mut all = Vec::new();
         for interface in &self.interfaces {

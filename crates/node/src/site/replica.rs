@@ -4,8 +4,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use call::{CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Incarnation, InviteKey, Phase};
-use call::{NodeId, Secret, Side};
+use call::{
+    CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Incarnation, InviteKey, NodeId, Phase,
+    Secret, Side,
+};
 use cluster::{
     Cluster, Command, DrainedUntil, FloatingHome, Health, Held, Outcome, Seams, State, Urgency,
 };
@@ -51,11 +53,10 @@ impl Replica {
     ) -> Result<Opened, StartError> {
         let secret = match &config.cluster {
             Some(cluster) => cluster.secret,
-            None => Secret::new(
-                secret(&*world.disk, rng)
-                    .await
-                    .map_err(StartError::Secret)?,
-            ),
+            None => {
+                let key = load_or_create_secret(&*world.disk, rng).await;
+                Secret::new(key.map_err(StartError::Secret)?)
+            }
         };
         let name = Name::new(&config.name).map_err(StartError::Name)?;
         let mut settings = cluster::Config::alone(config.id, name.clone());
@@ -145,7 +146,7 @@ impl Replica {
             .propose(home, epoch, call, command, urgency);
     }
 
-    /// Whether a call holds a slot of something that is at least 90 % full: then its end can't wait.
+    /// Whether a call holds a slot of a trunk or gateway that is at least 90 % full. Its end is then urgent.
     fn is_near_limit(&self, call: CallId) -> bool {
         self.cluster.read(|state| {
             let Some(call) = state.live_call(call) else {
@@ -238,7 +239,7 @@ impl Replica {
     }
 
     /// Whether a shard has yet to hand over this call, whose home is held by this node or by none.
-    pub(crate) fn is_on_its_way(&self, call: CallId) -> bool {
+    pub(crate) fn is_in_transit(&self, call: CallId) -> bool {
         self.cluster.read(|state| {
             state
                 .summary(call)
@@ -258,11 +259,10 @@ impl Replica {
                     || (home.address == local.ip()
                         && home.sip.iter().any(|(_, port)| *port == local.port()))
             };
-            state
+            let (_, home) = state
                 .homes()
-                .find(|(_, home)| home.floating().is_some_and(is_there))?
-                .1
-                .holder
+                .find(|(_, home)| home.floating().is_some_and(is_there))?;
+            home.holder
         });
         holder.filter(|holder| *holder != self.cluster.node())
     }
@@ -281,7 +281,7 @@ impl Replica {
         })
     }
 
-    /// The home at this node's own address, if another node is better off to carry its calls.
+    /// The home at this node's own address, if a healthier node can adopt its calls.
     pub(crate) fn to_evacuate(&self) -> Option<Leaving> {
         self.cluster.read(|state| {
             let id = state.own_home_to_evacuate(self.cluster.node())?;
@@ -294,7 +294,7 @@ impl Replica {
     }
 
     /// Which calls of a home another could adopt without loss.
-    pub(crate) fn mobility(&self, home: HomeId) -> Adoptability {
+    pub(crate) fn adoptability(&self, home: HomeId) -> Adoptability {
         let resources = self.resources();
         let records = self.records(home);
         let stays = |record: &&Arc<CallRecord>| {
@@ -317,7 +317,7 @@ impl Replica {
         matches!(outcome, Some(Outcome::Done))
     }
 
-    /// Asks for this node's own address, if it serves and has lost that.
+    /// Requests a home at this node's own address, if the node is in service and has lost that home.
     pub(crate) async fn reclaim(&self) {
         if planted("resumed-without-address") {
             return;
@@ -344,7 +344,7 @@ impl Replica {
     }
 
     /// Whether the state marks this node as drained, or no other node could take its homes.
-    pub(crate) fn gives_up(&self) -> bool {
+    pub(crate) fn is_drain_committed(&self) -> bool {
         let node = self.cluster.node();
         self.cluster.read(|state| {
             state.nodes().len() <= 1 || state.node(node).is_some_and(|node| node.drained.is_some())
@@ -357,7 +357,7 @@ impl Replica {
     }
 
     /// Sends a query or a notification to another node.
-    pub(crate) fn ask(&self, node: NodeId, bytes: Vec<u8>) -> bool {
+    pub(crate) fn send_query(&self, node: NodeId, bytes: Vec<u8>) -> bool {
         self.cluster.send(node, Purpose::Query, bytes)
     }
 
@@ -420,7 +420,7 @@ impl Replica {
 }
 
 /// The key of tags and branches; drawn at the first start.
-async fn secret(disk: &dyn Disk, rng: &mut Rng) -> io::Result<[u8; 16]> {
+async fn load_or_create_secret(disk: &dyn Disk, rng: &mut Rng) -> io::Result<[u8; 16]> {
     match disk.read(SECRET_FILE, 0, 64) {
         Ok(bytes) => {
             return <[u8; 16]>::try_from(bytes.as_slice())

@@ -314,32 +314,38 @@ mod tests {
 
     #[test]
     fn the_own_clock_is_used_while_the_majority_agrees() {
-        let mut keeper = Timekeeper::default();
-        assert_eq!(keeper.date(at(0), WallTime(7)), WallTime(7));
-        keeper.follow(at(0), agreed(100_000));
-        keeper.follow(at(500), Majority::Unknown);
-        assert_eq!(keeper.date(at(1_000), WallTime(103_000)), WallTime(103_000));
-        assert_eq!(keeper.date(at(1_000), WallTime(103_001)), WallTime(101_000));
-        keeper.follow(at(1_000), Majority::Alone);
-        assert_eq!(keeper.date(at(1_000), WallTime(7)), WallTime(7));
+        let mut timekeeper = Timekeeper::default();
+        assert_eq!(timekeeper.date(at(0), WallTime(7)), WallTime(7));
+        timekeeper.follow(at(0), agreed(100_000));
+        timekeeper.follow(at(500), Majority::Unknown);
+        assert_eq!(
+            timekeeper.date(at(1_000), WallTime(103_000)),
+            WallTime(103_000)
+        );
+        assert_eq!(
+            timekeeper.date(at(1_000), WallTime(103_001)),
+            WallTime(101_000)
+        );
+        timekeeper.follow(at(1_000), Majority::Alone);
+        assert_eq!(timekeeper.date(at(1_000), WallTime(7)), WallTime(7));
     }
 
     #[test]
     fn a_lead_of_seconds_is_not_reported_until_the_clocks_have_been_read_for_a_while() {
-        let mut keeper = Timekeeper::default();
-        assert!(keeper.may_be_delay(at(0), 5_000));
-        assert!(!keeper.may_be_delay(at(0), 60_000));
-        keeper.follow(at(1_000), agreed(100_000));
-        assert!(keeper.may_be_delay(at(6_999), 5_000));
-        assert!(!keeper.may_be_delay(at(7_000), 5_000));
+        let mut timekeeper = Timekeeper::default();
+        assert!(timekeeper.may_be_delay(at(0), 5_000));
+        assert!(!timekeeper.may_be_delay(at(0), 60_000));
+        timekeeper.follow(at(1_000), agreed(100_000));
+        assert!(timekeeper.may_be_delay(at(6_999), 5_000));
+        assert!(!timekeeper.may_be_delay(at(7_000), 5_000));
     }
 
     #[test]
     fn calendar_time_steps_only_when_the_majority_stays_at_another_time() {
-        let mut keeper = Timekeeper::default();
+        let mut timekeeper = Timekeeper::default();
         let mut date_after = |ms: u64, offset_ms: i64| {
-            keeper.follow(at(ms), agreed(ms.cast_signed() + offset_ms));
-            keeper.date(at(ms), WallTime(0)).0 - ms.cast_signed()
+            timekeeper.follow(at(ms), agreed(ms.cast_signed() + offset_ms));
+            timekeeper.date(at(ms), WallTime(0)).0 - ms.cast_signed()
         };
         assert_eq!(date_after(0, 100_000), 100_000);
         assert_eq!(date_after(1_000, 90_000), 100_000);

@@ -1,4 +1,4 @@
-//! The frame in which a node tells the others its own addresses: one line of text for each.
+//! The frame in which a node sends the others its own addresses: one line of text for each.
 
 use trunk::Transport;
 

@@ -92,7 +92,7 @@ impl HealthReports {
         all
     }
 
-    /// Tells this node's health which faults of interfaces the other nodes have.
+    /// Passes the other nodes' interface faults to this node's health.
     pub(crate) fn compare_interfaces(&self) {
         let own = self.site.cluster.node();
         let now = self.site.cluster.time();

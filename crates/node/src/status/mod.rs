@@ -7,4 +7,5 @@ pub(crate) mod hooks;
 pub(crate) mod keys;
 pub(crate) mod reachability;
 pub(crate) mod report;
+pub(crate) mod reporter;
 pub(crate) mod traces;

@@ -24,7 +24,7 @@ pub fn is_probe(bytes: &[u8]) -> bool {
     bytes == REQUEST || bytes == REPLY
 }
 
-/// A node's probing socket, as it tells the others.
+/// A node's probing socket, as it reports it to the others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Endpoint {
     /// The name of its `[[interface]]`; empty for the node's first addresses.
@@ -301,7 +301,7 @@ impl Verdict {
 pub(crate) const PROBE_EVERY: Duration = Duration::from_millis(500);
 /// A path has failed after this many probes in a row have had no reply.
 const UNANSWERED_MAX: u32 = 6;
-/// A report of at most this age tells of a reply that came after those probes began to fail.
+/// A report of at most this age shows a reply that came after those probes began to fail.
 const WITNESS_AGE_MAX: Duration = Duration::from_millis(1_500);
 const REQUEST: &[u8] = b"banyan probe?";
 const REPLY: &[u8] = b"banyan probe!";

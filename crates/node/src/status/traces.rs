@@ -189,7 +189,7 @@ impl Traces {
         };
         let frame = write_question(what, number, names);
         for node in &nodes {
-            if !self.site.cluster.ask(*node, frame.clone()) {
+            if !self.site.cluster.send_query(*node, frame.clone()) {
                 self.answered(number, *node, TraceReply::Silent);
             }
         }
@@ -343,7 +343,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn questions_and_answers_read_back() {
+    fn queries_and_replies_round_trip() {
         let names = BTreeSet::from([b"0000010000000007".to_vec(), b"a b@c".to_vec()]);
         let bytes = write_question(TRACE, 7, &names);
         assert_eq!(bytes.first(), Some(&TRACE));

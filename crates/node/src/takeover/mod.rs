@@ -2,4 +2,4 @@
 
 mod connections;
 mod former_holders;
-pub(crate) mod home_keeper;
+pub(crate) mod home_controller;

@@ -217,7 +217,7 @@ async fn a_retransmitted_invite_with_credentials_is_not_challenged_by_a_node_tha
 /// Missing or wrong credentials get 407, 407 again, then 403. Nothing distinguishes an unknown username from an
 /// existing one.
 #[tokio::test]
-async fn wrong_credentials_are_asked_again_then_refused_whoever_they_name() {
+async fn wrong_credentials_are_challenged_once_then_refused_for_any_username() {
     let (bench, shop) = bench().await;
     let mut seen = Vec::new();
     for name in ["shop-1", "nobody"] {
@@ -399,7 +399,7 @@ async fn a_registered_account_gets_the_calls_of_its_trunk() {
 
 /// RFC 3261 §10.2.8: too brief an expiry gets 423, too long a one is reduced, and behind NAT it is a minute at most.
 #[tokio::test]
-async fn bindings_last_as_long_as_the_trunk_lets_them() {
+async fn binding_expiry_follows_the_trunks_limits() {
     let (bench, shop) = bench().await;
     let direct = |expires| format!("Contact: <sip:desk@{}>;expires={expires}\r\n", shop.at);
     let answer = register(&bench, &shop, "brief", &direct(29)).await;
@@ -471,7 +471,7 @@ async fn invalid_and_foreign_registrations_are_refused() {
 
 /// A retransmitted REGISTER gets the same response, and is not a second use of its nonce.
 #[tokio::test]
-async fn a_copy_of_a_register_gets_the_same_answer() {
+async fn a_retransmitted_register_gets_the_same_response() {
     let (bench, shop) = bench().await;
     let contact = format!("Contact: <sip:desk@{}>\r\n", shop.at);
     shop.send(bench.sip, &registration("copy", 1, shop.at, &contact))
@@ -495,7 +495,7 @@ async fn a_copy_of_a_register_gets_the_same_answer() {
 
 /// I-39: the password is not stored in clear, and no output shows it.
 #[tokio::test]
-async fn i39_no_password_is_in_the_state_or_what_is_printed_of_it() {
+async fn i39_no_password_is_in_the_state_or_its_printed_form() {
     let (bench, _) = bench().await;
     let resources = bench.node.cluster().read(|state| state.resources().clone());
     let mut bytes = Vec::new();

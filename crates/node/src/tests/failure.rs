@@ -120,7 +120,7 @@ async fn a_home_that_the_node_no_longer_holds_is_not_opened() {
     let sockets =
         crate::site::home::Sockets::bind(&site.world, &config, false).expect("free ports");
     parts
-        .keeper
+        .home_controller
         .enter(&config, &lost, sockets)
         .await
         .expect("losing a home is no error");
@@ -146,7 +146,7 @@ async fn a_draining_node_takes_no_call_and_ends_those_that_stay() {
 /// A batch of this node reached it only in a snapshot. Its calls continue from their records, a call without one is
 /// dropped, and other calls are unaffected.
 #[tokio::test]
-async fn a_call_whose_outcome_is_lost_goes_on_from_its_record() {
+async fn a_call_whose_outcome_is_lost_is_restored_from_its_record() {
     let bench = Bench::start().await;
     let unsure = bench.answered("unsure").await;
     let other = bench.answered("other").await;

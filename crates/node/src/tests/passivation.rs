@@ -60,7 +60,7 @@ async fn a_passivated_call_keeps_its_deadline_until_it_is_abandoned() {
 }
 
 #[tokio::test]
-async fn a_message_behind_the_decision_to_passivate_is_handled() {
+async fn a_message_after_the_decision_to_passivate_is_handled() {
     let bench = Bench::start().await;
     let call = bench.answered("racing").await.call;
     bench.node.parts.site.cluster.barrier().await;

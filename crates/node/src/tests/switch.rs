@@ -5,7 +5,7 @@ use super::{Bench, Peer};
 use crate::Drop;
 
 #[tokio::test]
-async fn fl25_kw28_options_are_answered_with_what_the_node_can_do() {
+async fn fl25_kw28_options_are_answered_with_the_nodes_capabilities() {
     let bench = Bench::start().await;
     let options = request("OPTIONS", "ping", 1, bench.caller.at, "<sip:127.0.0.1>", "");
     bench.caller.send(bench.sip, &options).await;
@@ -70,7 +70,7 @@ async fn malformed_requests_of_known_sources_get_the_reason() {
 }
 
 #[tokio::test]
-async fn requests_of_no_dialog_are_481_and_methods_not_served_405() {
+async fn unknown_dialogs_get_481_and_unsupported_methods_405() {
     let bench = Bench::start().await;
     let gone = "<sip:127.0.0.1>;tag=0000010000000007i0123456789abcdef";
     // RFC 3261 §12.2.2.
@@ -117,7 +117,7 @@ async fn requests_of_no_dialog_are_481_and_methods_not_served_405() {
 }
 
 #[tokio::test]
-async fn a_copy_of_an_answered_bye_gets_the_same_answer() {
+async fn a_retransmitted_bye_gets_the_same_response() {
     let bench = Bench::start().await;
     let dialog = bench.answered("twice").await;
     bench.hang_up(&dialog).await;

@@ -107,15 +107,15 @@ impl Session {
             && known
                 .as_ref()
                 .is_some_and(|known| known.expires != ClusterTime::default());
-        let way = known
+        let last_route = known
             .as_ref()
             .and_then(|known| Some(&known.way.as_ref()?.0));
-        let target = way.and_then(|way| {
+        let target = last_route.and_then(|route| {
             account
                 .gateway
                 .targets
                 .iter()
-                .position(|target| *target == way.target)
+                .position(|target| *target == route.target)
         });
         Session {
             site: site.clone(),
@@ -130,7 +130,7 @@ impl Session {
             cseq: 0,
             request: None,
             target: target.unwrap_or(0),
-            registrar: way.map(|way| way.address),
+            registrar: last_route.map(|route| route.address),
             failed_hosts: BTreeSet::new(),
             former: known.map(|known| known.former).unwrap_or_default(),
             account,
@@ -205,13 +205,14 @@ impl Session {
 
     pub(super) fn handle_timeout(&mut self, services: &Services) {
         let now = self.site.now();
-        if let Some((binding, flow)) = self.binding.zip(self.flow) {
+        if let Some(binding) = self.binding
+            && let Some(flow) = self.flow
+        {
             // A probe may have opened another connection since, of which the registrar knows nothing.
-            if self
-                .connection
-                .take_if(|id| !services.connections(flow).contains(id))
-                .is_some()
+            if let Some(id) = self.connection
+                && !services.connections(flow).contains(&id)
             {
+                self.connection = None;
                 self.client.handle(now, Input::Disconnected);
             }
             self.check_registrar(services, binding, flow.remote);
@@ -237,7 +238,7 @@ impl Session {
             .is_some_and(|since| binding.down_since != Some(since));
         let next_target = (self.target + 1) % self.account.gateway.targets.len().max(1);
         if has_gone_down && (next_target == self.target || self.down_since(next_target).is_none()) {
-            self.turn_to_next_host();
+            self.advance_to_next_host();
         } else if !is_suspect {
             return;
         }
@@ -255,18 +256,14 @@ impl Session {
     /// Chooses among the hosts of the target: the one that has challenged us, else the one that has our binding, else the first
     /// that has not failed.
     pub(super) fn choose(&mut self, flows: &[Flow]) -> Option<Flow> {
-        // Only that host knows its nonce, whatever DNS says by now.
+        // Only that host knows its nonce, even if DNS has changed since.
         if let Some(last) = self.flow
             && self.request.is_some_and(|request| request.answers)
         {
-            return Some(
-                flows
-                    .iter()
-                    .find(|flow| flow.remote == last.remote)
-                    .copied()
-                    .unwrap_or(last),
-            );
+            let current = flows.iter().find(|flow| flow.remote == last.remote);
+            return Some(current.copied().unwrap_or(last));
         }
+        // When every host has failed, all get another try.
         if flows
             .iter()
             .all(|flow| self.failed_hosts.contains(&flow.remote))
@@ -277,13 +274,8 @@ impl Session {
         let registrar = flows
             .iter()
             .find(|flow| Some(flow.remote) == self.registrar);
-        registrar
-            .or_else(|| {
-                flows
-                    .iter()
-                    .find(|flow| !self.failed_hosts.contains(&flow.remote))
-            })
-            .copied()
+        let is_untried = |flow: &&Flow| !self.failed_hosts.contains(&flow.remote);
+        registrar.or_else(|| flows.iter().find(is_untried)).copied()
     }
 
     /// How long the next REGISTER waits for its response, if not for the whole transaction.
@@ -321,9 +313,10 @@ impl Session {
             }
             _ => None,
         };
-        let mut input = response.map_or(Input::Silent, |response| {
-            self.read(response, request.expires_s)
-        });
+        let mut input = match response {
+            Some(response) => self.read(response, request.expires_s),
+            None => Input::Silent,
+        };
         let has_failed = match input {
             Input::Refused { .. } | Input::Silent => true,
             Input::Challenged { stale } => request.answers && !stale,
@@ -400,7 +393,7 @@ impl Session {
     }
 
     /// Translates a final response into the client's input.
-    fn read(&mut self, response: &OwnedMessage, asked_s: u32) -> Input {
+    fn read(&mut self, response: &OwnedMessage, requested_s: u32) -> Input {
         let response = response.view();
         let status = response.status().unwrap_or(500);
         if (200..300).contains(&status) {
@@ -409,15 +402,15 @@ impl Session {
                 &response,
                 &self.contact,
                 &self.former,
-                asked_s,
+                requested_s,
             ));
         }
         if status == 423 {
-            let least = response
+            let min_expires = response
                 .get(sip::Name::MinExpires)
                 .and_then(|value| std::str::from_utf8(value).ok());
-            if let Some(least) = least.and_then(|value| value.trim().parse().ok()) {
-                return Input::TooBrief(least);
+            if let Some(min_expires) = min_expires.and_then(|value| value.trim().parse().ok()) {
+                return Input::TooBrief(min_expires);
             }
         }
         if let Some((challenge, stale)) =
@@ -454,15 +447,11 @@ impl Session {
         self.former.clear();
         let at = self.site.wall();
         // An older node could not decode the next hop.
-        match self
-            .site
-            .cluster
-            .read(|state| state.version().leads())
-            .then(|| self.next_hop())
-            .flatten()
-        {
-            Some(way) => RegistrationStep::Led {
-                way: Box::new(way),
+        let stores_route = self.site.cluster.read(|state| state.version().leads());
+        let next_hop = if stores_route { self.next_hop() } else { None };
+        match next_hop {
+            Some(route) => RegistrationStep::Led {
+                way: Box::new(route),
                 expires_s,
                 at,
             },
@@ -493,7 +482,7 @@ impl Session {
         if status != 408 {
             self.former.clear();
         }
-        self.turn_to_next_host();
+        self.advance_to_next_host();
         if self.committed.replace(status) == Some(status) {
             return None;
         }
@@ -536,7 +525,7 @@ impl Session {
     }
 
     /// Leaves the last host for the gateway's next target, which may have another realm, or for the next host.
-    fn turn_to_next_host(&mut self) {
+    fn advance_to_next_host(&mut self) {
         self.registrar = None;
         self.failed_hosts.extend(self.flow.map(|flow| flow.remote));
         if self.account.gateway.targets.len() > 1 {

@@ -49,10 +49,9 @@ pub struct Examined {
 
 /// A flow from the address that serves a party.
 fn towards(context: &call::Context, party: &Party, flow: Flow) -> Flow {
+    let local = context.address_towards(party, flow.transport, flow.remote);
     Flow {
-        local: context
-            .address_towards(party, flow.transport, flow.remote)
-            .unwrap_or(flow.local),
+        local: local.unwrap_or(flow.local),
         ..flow
     }
 }
@@ -146,17 +145,17 @@ impl Services {
     /// The Contact of an account at an address. `None` if that has no socket for the carrier's transport.
     pub(super) async fn contact(&self, account: &AccountHome, address: Address) -> Option<String> {
         let context = self.home_of(account, address)?.context();
-        let first = account
-            .gateway
+        let gateway = &account.gateway;
+        let first = gateway
             .outbound
             .proxy
             .as_ref()
-            .or(account.gateway.targets.first())?;
+            .or(gateway.targets.first())?;
         let unresolved = || {
             let (transport, local) = *context
                 .addresses
                 .iter()
-                .find(|(over, _)| *over == first.transport())?;
+                .find(|(transport, _)| *transport == first.transport())?;
             Some(Flow {
                 transport,
                 local,
@@ -164,17 +163,10 @@ impl Services {
                 connection: 0,
             })
         };
-        let flow = self
-            .resolve(account, address, first)
-            .await
-            .first()
-            .copied()
-            .or_else(unresolved)?;
-        Some(client_request::contact(
-            &context,
-            &account.credentials()?.username,
-            flow,
-        ))
+        let flows = self.resolve(account, address, first).await;
+        let flow = flows.first().copied().or_else(unresolved)?;
+        let username = &account.credentials()?.username;
+        Some(client_request::contact(&context, username, flow))
     }
 
     /// Commits the claim that only this node registers the account. Returns the claimed Contact.
@@ -200,7 +192,7 @@ impl Services {
             home,
             epoch,
         } = account.clone();
-        let enrol = RegistrationUpdate {
+        let update = RegistrationUpdate {
             gateway: gateway.name.clone(),
             account,
             home,
@@ -209,7 +201,7 @@ impl Services {
         };
         self.site
             .cluster
-            .commit(Command::RegistrationUpdate(Box::new(enrol)))
+            .commit(Command::RegistrationUpdate(Box::new(update)))
             .await
     }
 
@@ -223,10 +215,8 @@ impl Services {
         let Some(home) = self.home_of(account, from) else {
             return Vec::new();
         };
-        let flows = self
-            .locator
-            .flows_to(&home, account.gateway.outbound.proxy.as_ref().unwrap_or(to))
-            .await;
+        let next_hop = account.gateway.outbound.proxy.as_ref().unwrap_or(to);
+        let flows = self.locator.flows_to(&home, next_hop).await;
         let context = home.context();
         let gateway = Party::Gateway {
             name: account.gateway.name.clone(),
@@ -245,7 +235,7 @@ impl Services {
         request: Bytes,
         timeout: Option<Duration>,
     ) -> Option<OwnedMessage> {
-        let mut response = pin!(self.requests.ask(id, flow, request));
+        let mut response = pin!(self.requests.send(id, flow, request));
         let Some(timeout) = timeout else {
             return response.await;
         };
@@ -351,19 +341,16 @@ impl Services {
         }
     }
 
-    /// Tells the registrations at a target that their registrar has failed a probe.
+    /// Notifies the registrations at a target that their registrar has failed a probe.
     pub(super) fn report_failed_probe(&self, watched: &Watched) {
         let registrar = self.site.cluster.read(|state| {
             // A carrier that is down may just ignore OPTIONS.
             if state.down(&watched.target).is_some() {
                 return None;
             }
-            Some(
-                state
-                    .way_to(watched.home, |target| target.peer() == watched.target)?
-                    .1
-                    .address,
-            )
+            let (_, route) =
+                state.way_to(watched.home, |target| target.peer() == watched.target)?;
+            Some(route.address)
         });
         if let Some(registrar) = registrar {
             self.failed_hosts.report(registrar, HostFailure::Silent);
@@ -385,15 +372,15 @@ impl Services {
             screen(&context, party, target, &mut flows)?;
         }
         let registered = self.site.cluster.read(|state| {
-            let (registration, way) =
+            let (registration, registrar_route) =
                 state.way_to(home.id, |registrar| registrar.peer() == *target)?;
             let hop = Hop {
-                transport: way.transport,
-                address: way.address,
+                transport: registrar_route.transport,
+                address: registrar_route.address,
             };
             Some((
-                locator::way(&context, hop)?,
-                way.route.clone(),
+                locator::flow_to_hop(&context, hop)?,
+                registrar_route.route.clone(),
                 registration.status == Some(200),
             ))
         });
@@ -404,9 +391,9 @@ impl Services {
             flows.insert(0, registrar);
             route = service_route;
         }
-        let route = proxy
-            .map(|proxy| proxy.route_before(&route))
-            .unwrap_or(route);
+        if let Some(proxy) = proxy {
+            route = proxy.route_before(&route);
+        }
         let Some(flow) = flows.get(timeouts % flows.len().max(1)).copied() else {
             return Ok(None);
         };
@@ -423,11 +410,8 @@ impl Services {
         }
         .options(party, &route);
         add(&self.site.metrics.probes);
-        Ok(self
-            .requests
-            .ask(id, flow, request)
-            .await
-            .and_then(|response| response.view().status()))
+        let response = self.requests.send(id, flow, request).await;
+        Ok(response.and_then(|response| response.view().status()))
     }
 }
 

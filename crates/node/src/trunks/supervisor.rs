@@ -38,11 +38,11 @@ struct Work {
     placements: BTreeMap<PartyId, Vec<Placement>>,
     targets: BTreeMap<PartyId, Vec<Watched>>,
     owners: Owners,
-    targets_read: Option<Read>,
+    targets_read: Option<ReadVersions>,
 }
 
 /// The versions of the state from which the targets were read.
-struct Read {
+struct ReadVersions {
     version: (u64, u64),
     bindings: u64,
     is_active: bool,
@@ -167,11 +167,10 @@ impl Work {
             .map(|home| (home.id, home.epoch))
             .collect();
         let is_local = |home, epoch| is_active && held.contains(&(home, epoch));
-        replace(
-            &mut self.placements,
-            site.cluster
-                .read(|state| placement::all(state, node, is_local)),
-        )
+        let placements = site
+            .cluster
+            .read(|state| placement::all(state, node, is_local));
+        replace(&mut self.placements, placements)
     }
 
     /// Reads the targets that this node probes, if they may have changed. Returns the parties for which they have.
@@ -192,7 +191,7 @@ impl Work {
         if is_current {
             return BTreeSet::new();
         }
-        self.targets_read = Some(Read {
+        self.targets_read = Some(ReadVersions {
             version,
             bindings,
             is_active,
@@ -204,11 +203,8 @@ impl Work {
             } else {
                 Vec::new()
             };
-            by_owner(
-                state,
-                &self.owners,
-                all.into_iter().filter(|watched| watched.node == node),
-            )
+            let own = all.into_iter().filter(|watched| watched.node == node);
+            by_owner(state, &self.owners, own)
         });
         replace(&mut self.targets, targets)
     }
@@ -230,11 +226,8 @@ fn by_owner(
     let mut grouped: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for watched in targets {
         let account = || Some(PartyId::Trunk((*registered.get(&watched.target)?).clone()));
-        if let Some(party) = owners
-            .of(&watched.target, state.resources())
-            .cloned()
-            .or_else(account)
-        {
+        let owner = owners.of(&watched.target, state.resources());
+        if let Some(party) = owner.cloned().or_else(account) {
             grouped
                 .entry(party)
                 .or_insert_with(|| Vec::with_capacity(1))
@@ -266,11 +259,10 @@ impl Actors {
         let mut due: BTreeMap<_, _> = std::iter::from_fn(|| self.pending.pop_first())
             .take(BURST)
             .collect();
-        for (_, party) in self
-            .wakeups
-            .iter()
-            .take_while(|(at, _)| *at <= now + WAKE_AHEAD)
-        {
+        for (at, party) in &self.wakeups {
+            if *at > now + WAKE_AHEAD {
+                break;
+            }
             due.entry(party.clone()).or_default();
         }
         due
@@ -301,12 +293,9 @@ impl Actors {
             return;
         };
         let actor = PartyActor::new(self.by_party.len() >= RESIDENT_MAX);
-        if let Ok((actor, _)) = ActorRuntime::spawn_linked_instant(
-            None,
-            actor,
-            (services.clone(), party.party()),
-            supervisor,
-        ) {
+        let arguments = (services.clone(), party.party());
+        let spawned = ActorRuntime::spawn_linked_instant(None, actor, arguments, supervisor);
+        if let Ok((actor, _)) = spawned {
             self.parties.insert(actor.get_id(), party.clone());
             self.by_party.insert(party.clone(), (actor, 0));
         }
@@ -353,10 +342,8 @@ impl Actor for PartySupervisor {
             SupervisionEvent::ActorStarted(_) => add(gauge),
             SupervisionEvent::ActorTerminated(actor, state, _) => {
                 sub(gauge);
-                lock(actors).remove(
-                    actor.get_id(),
-                    state.and_then(|mut state| state.take().ok()),
-                );
+                let state = state.and_then(|mut state| state.take().ok());
+                lock(actors).remove(actor.get_id(), state);
             }
             SupervisionEvent::ActorFailed(actor, error) => {
                 sub(gauge);

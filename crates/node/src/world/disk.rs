@@ -216,11 +216,11 @@ impl DiskWorker {
     }
 
     fn write(&mut self, name: &Arc<str>, at: u64, bytes: &[u8]) -> io::Result<()> {
-        let place = match self.open.iter().position(|(open, _)| open == name) {
-            Some(place) => place,
+        let index = match self.open.iter().position(|(open, _)| open == name) {
+            Some(index) => index,
             None => self.open(name)?,
         };
-        let Some((_, open)) = self.open.get_mut(place) else {
+        let Some((_, open)) = self.open.get_mut(index) else {
             return Err(io::ErrorKind::NotFound.into());
         };
         open.write(at, bytes, &mut self.aligned)
@@ -455,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_belongs_to_one_process_and_loses_what_was_unfinished() {
+    fn a_directory_is_locked_and_its_unfinished_files_are_removed() {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("log.tmp"), b"x").unwrap();
         let disk = FileDisk::open(directory.path()).unwrap();

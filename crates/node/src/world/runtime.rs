@@ -64,7 +64,7 @@ impl Spawn for TokioSpawn {
     }
 }
 
-/// A further thread for calls, with a runtime of its own. Dropped, it ends, and its tasks with it.
+/// A worker thread for calls, with a runtime of its own. Dropped, it ends, and its tasks with it.
 pub struct CallThread {
     spawn: Arc<TokioSpawn>,
     running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,

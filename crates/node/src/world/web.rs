@@ -1,16 +1,16 @@
 //! The production HTTP client and file reader. A URL that a caller supplied can't reach internal machines: it is
 //! fetched only from public addresses, or from hosts that the operator has listed.
 
-use ipnet::IpNet;
 use std::io::{self, Read as _};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use env::{BoxFuture, Hosts};
+use ipnet::IpNet;
 use tokio::sync::Semaphore;
 use ureq::config::Config;
-use ureq::http::Uri;
+use ureq::http::{StatusCode, Uri};
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
@@ -21,7 +21,7 @@ use crate::{Documents, Page};
 /// The web, and the files of this machine.
 pub struct Web {
     /// Connects to any address.
-    ours: Agent,
+    unrestricted: Agent,
     /// Connects to public addresses only.
     public: Agent,
     hosts: Vec<String>,
@@ -62,7 +62,7 @@ impl Web {
             )
         };
         Web {
-            ours: agent(names.clone(), Reach::Any),
+            unrestricted: agent(names.clone(), Reach::Any),
             // Callers choose these names, so they must not displace others.
             public: agent(names.with_own_cache(), Reach::Public),
             tenants: agent(names.clone(), Reach::Tenant(tenant_networks)),
@@ -74,7 +74,7 @@ impl Web {
     fn agent(&self, page: &Page) -> Agent {
         let is_named = self.is_listed(&page.address);
         if page.is_ours || is_named {
-            self.ours.clone()
+            self.unrestricted.clone()
         } else {
             self.public.clone()
         }
@@ -86,12 +86,13 @@ impl Documents for Web {
         let agent = self.agent(&page);
         let threads = self.threads.clone();
         Box::pin(async move {
-            let _one = threads
+            let _permit = threads
                 .acquire_owned()
                 .await
                 .map_err(|error| error.to_string())?;
             let fetched = tokio::task::spawn_blocking(move || get(&agent, &page)).await;
-            fetched.map_err(|error| error.to_string())?
+            let fetched = fetched.map_err(|error| error.to_string())?;
+            fetched.map_err(|error| error.to_string())
         })
     }
 
@@ -99,12 +100,12 @@ impl Documents for Web {
         let agent = if question.url.is_restricted {
             self.tenants.clone()
         } else {
-            self.ours.clone()
+            self.unrestricted.clone()
         };
         Box::pin(async move {
-            tokio::task::spawn_blocking(move || post(&agent, &question))
-                .await
-                .map_err(|error| error.to_string())?
+            let posted = tokio::task::spawn_blocking(move || post(&agent, &question)).await;
+            let posted = posted.map_err(|error| error.to_string())?;
+            posted.map_err(|error| error.to_string())
         })
     }
 
@@ -126,34 +127,44 @@ impl Documents for Web {
     }
 }
 
-fn get(agent: &Agent, page: &Page) -> Result<Option<Vec<u8>>, String> {
+/// Why an HTTP request has failed.
+#[derive(Debug, thiserror::Error)]
+enum HttpError {
+    #[error(transparent)]
+    Request(#[from] Error),
+    #[error(transparent)]
+    Body(#[from] io::Error),
+    #[error("the answer was {0}")]
+    Status(StatusCode),
+    #[error("the answer has more than {bytes_max} bytes")]
+    TooLarge { bytes_max: u64 },
+}
+
+fn get(agent: &Agent, page: &Page) -> Result<Option<Vec<u8>>, HttpError> {
     let request = agent
         .get(&page.address)
         .config()
         .timeout_global(Some(page.patience))
         .build();
-    let mut answer = request.call().map_err(|error| error.to_string())?;
-    let status = answer.status();
+    let mut response = request.call()?;
+    let status = response.status();
     if matches!(status.as_u16(), 204 | 404 | 410) {
         return Ok(None);
     }
     if !status.is_success() {
-        return Err(format!("the answer was {status}"));
+        return Err(HttpError::Status(status));
     }
     let mut body = Vec::new();
-    let whole = answer
-        .body_mut()
-        .as_reader()
-        .take(page.bytes_max + 1)
-        .read_to_end(&mut body);
-    let length = whole.map_err(|error| error.to_string())?;
+    let reader = response.body_mut().as_reader();
+    let length = reader.take(page.bytes_max + 1).read_to_end(&mut body)?;
     if length as u64 > page.bytes_max {
-        return Err(format!("the answer has more than {} bytes", page.bytes_max));
+        let bytes_max = page.bytes_max;
+        return Err(HttpError::TooLarge { bytes_max });
     }
     Ok(Some(body))
 }
 
-fn post(agent: &Agent, question: &call::Question) -> Result<Vec<u8>, String> {
+fn post(agent: &Agent, question: &call::Question) -> Result<Vec<u8>, HttpError> {
     let request = agent
         .post(question.url.address())
         .config()
@@ -162,18 +173,12 @@ fn post(agent: &Agent, question: &call::Question) -> Result<Vec<u8>, String> {
     let request = request
         .content_type("application/json")
         .header("Banyan-Signature", &question.signature);
-    let mut answer = request
-        .send(&question.body[..])
-        .map_err(|error| error.to_string())?;
-    if !answer.status().is_success() {
-        return Err(format!("the answer was {}", answer.status()));
+    let mut response = request.send(&question.body[..])?;
+    if !response.status().is_success() {
+        return Err(HttpError::Status(response.status()));
     }
-    answer
-        .body_mut()
-        .with_config()
-        .limit(64 << 10)
-        .read_to_vec()
-        .map_err(|error| error.to_string())
+    let body = response.body_mut().with_config().limit(64 << 10);
+    Ok(body.read_to_vec()?)
 }
 
 /// A client that trusts these CAs, in PEM form, and has the timeout `patience`.

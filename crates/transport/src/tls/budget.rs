@@ -18,7 +18,7 @@ impl Budget {
     pub(crate) fn take(&mut self, now: Instant, per_second: u32, standing: Standing) -> bool {
         let burst = match standing {
             Standing::Known => SECOND,
-            Standing::Stranger => SECOND / 2,
+            Standing::Unknown => SECOND / 2,
         };
         let paid = self.paid.max(now);
         let granted = paid.since(now) < burst;
@@ -42,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seconds_worth_is_granted_at_once_and_the_rest_over_time() {
+    fn the_budget_allows_a_burst_of_one_second_and_then_refills() {
         let mut budget = Budget::default();
         let start = Instant::ZERO;
         assert_eq!(granted(&mut budget, start, Standing::Known), 10);
@@ -58,7 +58,7 @@ mod tests {
     fn unknown_sources_get_half_of_the_budget() {
         let mut budget = Budget::default();
         let start = Instant::ZERO;
-        assert_eq!(granted(&mut budget, start, Standing::Stranger), 5);
+        assert_eq!(granted(&mut budget, start, Standing::Unknown), 5);
         assert_eq!(granted(&mut budget, start, Standing::Known), 5);
     }
 }

@@ -184,7 +184,7 @@ async fn a_dial_is_aborted_when_its_address_is_released() {
     world.streams.close_where(|local| local == peer.local);
     let mut far = world.accept_dial(true).await.expect("dialled");
     assert_eq!(far.read().await, b"", "closed without a word");
-    // The twin: another address stays.
+    // The control case: another address stays.
     world.streams.send(peer, Bytes::from_static(b"two"));
     world.streams.close_where(|local| local != peer.local);
     let mut far = world.accept_dial(true).await.expect("dialled");
@@ -286,7 +286,7 @@ async fn new_connections_beyond_the_limit_close_those_of_their_own_address() {
 
 /// The reserve has 64 places, so most of the second address's connections need places of the first.
 #[tokio::test(start_paused = true)]
-async fn an_address_that_has_filled_the_table_yields_places_but_not_that_of_an_emergency_call() {
+async fn an_address_that_fills_the_table_loses_connections_except_for_emergency_calls() {
     let mut world = World::start(StreamLimits {
         connections_max: 300,
         ..StreamLimits::default()

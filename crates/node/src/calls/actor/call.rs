@@ -15,7 +15,7 @@ use machine::{Instant, WallTime};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use trunk::{Hop, Wanted};
 
-use crate::calls::actor::kept::AtKept;
+use crate::calls::actor::kept::KeptAddressState;
 use crate::calls::actor::media;
 use crate::calls::emergency::Committer;
 use crate::calls::ports::{self, PortsOf};
@@ -92,7 +92,7 @@ pub(crate) struct State {
     has_missed_deadline: bool,
     open_end: Option<OpenEnd>,
     waiting: Option<Box<WaitingCaller>>,
-    kept: AtKept,
+    kept: KeptAddressState,
     /// While the call is idle and its record is frozen in a shard: its reservations of CSeqs. Proposing them would move the
     /// records of all such calls to the main group at once.
     withheld: Option<Vec<CallCommand>>,
@@ -136,7 +136,7 @@ impl State {
             has_missed_deadline: false,
             open_end: None,
             waiting: None,
-            kept: AtKept::default(),
+            kept: KeptAddressState::default(),
             withheld: None,
             is_idling: false,
             tasks: Arc::default(),
@@ -200,14 +200,14 @@ impl Actor for CallActor {
                 let slow = arrival
                     .findings
                     .is_pending
-                    .then(|| self.calls.site.sleep(SLOW));
+                    .then(|| self.calls.site.sleep(LOOKUP_SLOW_AFTER));
                 state.begin = Some((context, Begin::Arrival(arrival)));
                 self.spawn_task("inquiry", &state.tasks, look_up(me.clone(), findings, slow));
             }
             None => assert!(state.call.is_some(), "a passivated call has its machine"),
             begin => {
                 state.begin = begin;
-                self.make(&me, state);
+                self.create_machine(&me, state);
             }
         }
         Ok(())
@@ -219,9 +219,10 @@ impl Actor for CallActor {
         msg: Msg,
         slot: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
+        // A passivated call has taken its state along, and this actor is stopping.
         let Some(state) = slot else { return Ok(()) };
         match msg {
-            msg if state.begin.is_some() => self.wait(&me, state, msg),
+            msg if state.begin.is_some() => self.buffer_early(&me, state, msg),
             Msg::Passivate(handled) if state.may_passivate() => {
                 self.calls.passivate(state.id, &me, handled, slot)
             }
@@ -267,7 +268,7 @@ async fn look_up(
 
 /// The time after which a call is admitted without the results of its look-ups. It leaves 150 ms for the commit that
 /// precedes the 100 (RFC 3261 §17.2.1).
-const SLOW: Duration = Duration::from_millis(50);
+const LOOKUP_SLOW_AFTER: Duration = Duration::from_millis(50);
 /// The maximum number of inputs that are buffered during the look-ups.
 const EARLY_MAX: usize = 16;
 /// The interval at which an expired deadline is retried without a lease.
@@ -304,10 +305,9 @@ impl CallActor {
         }
         let is_kept = self.is_kept(state);
         if let Some(call) = &mut state.call {
-            let input = if let Msg::Input(input) = &msg {
-                Some(&**input)
-            } else {
-                None
+            let input = match &msg {
+                Msg::Input(input) => Some(&**input),
+                _ => None,
             };
             if call.plans_legs(input) {
                 call.update_resources(self.calls.site.cluster.resources());
@@ -380,7 +380,7 @@ impl CallActor {
     }
 
     /// Creates the state machine.
-    fn make(&self, me: &ActorRef<Msg>, state: &mut State) {
+    fn create_machine(&self, me: &ActorRef<Msg>, state: &mut State) {
         let (now, wall) = self.time(state.since);
         assert!(state.call.is_none(), "a call has one machine");
         let (context, begin) = state.begin.take().expect("a machine is made once");
@@ -391,7 +391,8 @@ impl CallActor {
             is_abandoned = false;
         }
         if is_abandoned {
-            return me.stop(None);
+            me.stop(None);
+            return;
         }
         if planted("call-leaks-memory") {
             std::hint::black_box(vec![1_u8; 2_048].leak());
@@ -409,7 +410,7 @@ impl CallActor {
                 let mut ports = PortsOf::new(&self.calls, &state.home, state.id, now);
                 let time = self.calls.site.cluster.time();
                 let call = Call::restore(now, wall, time, context, &record, &mut ports);
-                let is_frozen = self.calls.site.cluster.is_on_its_way(state.id);
+                let is_frozen = self.calls.site.cluster.is_in_transit(state.id);
                 state.withheld = (is_frozen && call.is_idle()).then(Vec::new);
                 call
             }
@@ -419,7 +420,7 @@ impl CallActor {
     }
 
     /// Buffers inputs until the look-ups about the caller have completed, or are slow.
-    fn wait(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
+    fn buffer_early(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
         match msg {
             Msg::Found(_) | Msg::Slow => {
                 if let (Msg::Found(findings), Some((_, Begin::Arrival(arrival)))) =
@@ -427,7 +428,7 @@ impl CallActor {
                 {
                     arrival.findings = *findings;
                 }
-                self.make(me, state);
+                self.create_machine(me, state);
                 for input in std::mem::take(&mut state.early) {
                     let (now, wall) = self.time(state.since);
                     let Some(call) = &mut state.call else { return };
@@ -526,13 +527,13 @@ impl CallActor {
                 Output::Relay(RelayChange::LastPacket) => {
                     self.report_last_packet(state.id, call, self.time(state.since));
                 }
-                Output::Ask(question) => self.ask(me, &state.tasks, *question),
+                Output::Ask(question) => self.send_lookup(me, &state.tasks, *question),
                 Output::Relay(change) => self.relay(me, state.id, &state.committer, change),
-                Output::Event(event) => self.calls.note(state.id, event),
-                Output::Ended(remains) => {
+                Output::Event(event) => self.calls.handle_event(state.id, event),
+                Output::Ended(cached) => {
                     assert!(ended.is_none(), "a call ends once");
                     assert_eq!(call.poll_timeout(), None, "an ended call has no deadline");
-                    ended = Some(remains);
+                    ended = Some(cached);
                 }
             }
         }
@@ -549,10 +550,8 @@ impl CallActor {
         let mut next = call.poll_timeout();
         if is_kept && state.kept.is_hanging_up(call) && !self.calls.common.lease.is_cut_off() {
             // The BYE is answered once the node is cut off, and over a stream no retransmission prompts that.
-            next = next
-                .into_iter()
-                .chain([self.calls.site.now() + LEASE_RETRY])
-                .min();
+            let retry_at = self.calls.site.now() + LEASE_RETRY;
+            next = Some(next.map_or(retry_at, |next| next.min(retry_at)));
         }
         self.arm(me, state, next, ended);
     }
@@ -560,11 +559,8 @@ impl CallActor {
     fn report_last_packet(&self, id: CallId, call: &mut Call, (now, wall): (Instant, WallTime)) {
         // Without a lease, the peers may be sending to another node.
         if self.calls.site.cluster.may_send() {
-            call.handle(
-                now,
-                wall,
-                media::last_packet(&self.calls.site, self.calls.session(id)),
-            );
+            let input = media::last_packet(&self.calls.site, self.calls.session(id));
+            call.handle(now, wall, input);
         } else {
             call.resume_after_stall(now);
         }
@@ -610,9 +606,9 @@ impl CallActor {
         if is_open != state.open_end.is_some() {
             state.open_end = is_open.then(|| OpenEnd::at(&state.home));
         }
-        if let Some(remains) = ended {
+        if let Some(cached) = ended {
             state.call = None;
-            self.calls.forget(state.id, remains);
+            self.calls.forget(state.id, cached);
             me.stop(None);
         }
     }
@@ -625,36 +621,26 @@ impl CallActor {
         input: impl FnOnce(Vec<Hop>) -> Input + Send + 'static,
     ) {
         let me = me.clone();
-        let found = self
-            .calls
-            .common
-            .locator
-            .clone()
-            .locate(home.context(), wanted, draw);
+        let locator = self.calls.common.locator.clone();
+        let found = locator.locate(home.context(), wanted, draw);
         self.spawn_task("locate", tasks, async move {
             let _ = me.send_message(Msg::input(input(found.await)));
         });
     }
 
-    fn ask(&self, me: &ActorRef<Msg>, tasks: &Arc<()>, question: call::Question) {
+    fn send_lookup(&self, me: &ActorRef<Msg>, tasks: &Arc<()>, question: call::Question) {
         let me = me.clone();
         let attempt = question.attempt;
         let site = &self.calls.site;
         let url = question.url.shown();
-        let place = self
-            .calls
-            .common
-            .lookups
-            .take(&question, site.cluster.resources().has_shares());
-        let request = site
-            .world
-            .documents
-            .as_ref()
-            .map(|web| place.map(|place| (place, web.post(question))));
+        let has_shares = site.cluster.resources().has_shares();
+        let permit = self.calls.common.lookups.take(&question, has_shares);
+        let web = site.world.documents.as_ref();
+        let request = web.map(|web| permit.map(|permit| (permit, web.post(question))));
         self.spawn_task("lookup", tasks, async move {
             let answer = match request {
-                Some(Ok((_place, answer))) => answer.await.map(Some),
-                Some(Err(why)) => Err(why),
+                Some(Ok((_permit, answer))) => answer.await.map(Some),
+                Some(Err(limit)) => Err(limit.to_string()),
                 None => Ok(None),
             };
             let body = match answer {
@@ -688,12 +674,8 @@ impl CallActor {
                     let unleased = committer.is_node()
                         && self.calls.site.config.is_own(entry.ingress.local.ip());
                     tenant_shares::count_transcoding(&self.calls, id, index, &entry);
-                    media::set(
-                        &self.calls.site,
-                        session,
-                        index,
-                        RelayEntry { unleased, ..*entry },
-                    );
+                    let entry = RelayEntry { unleased, ..*entry };
+                    media::set(&self.calls.site, session, index, entry);
                 }
             }
             RelayChange::Add(..)
@@ -733,12 +715,12 @@ impl CallActor {
             RelayChange::Remove => match self.calls.release_media(id) {
                 Some(media) => media.send(media::Msg::Remove(Some(me.clone()))),
                 // Nothing was relayed, so nothing was measured.
-                None => self.unmeasured(me),
+                None => self.report_no_quality(me),
             },
         }
     }
 
-    fn unmeasured(&self, me: &ActorRef<Msg>) {
+    fn report_no_quality(&self, me: &ActorRef<Msg>) {
         let _ = me.send_message(Msg::input(Input::Quality {
             ingress: None,
             egress: None,

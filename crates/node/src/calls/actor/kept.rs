@@ -10,7 +10,7 @@ use sip::Method;
 
 /// The state of one call for that.
 #[derive(Debug, Default)]
-pub(super) struct AtKept {
+pub(super) struct KeptAddressState {
     /// Whether a BYE has arrived at the kept address.
     has_bye: bool,
     /// Whether the input that is being handled is a message that arrived there.
@@ -19,7 +19,7 @@ pub(super) struct AtKept {
     end: Option<(Side, WallTime)>,
 }
 
-impl AtKept {
+impl KeptAddressState {
     /// Notes an input at the kept address, and returns it as the call is to take it.
     pub(super) fn receive(&mut self, input: Input, is_cut_off: bool) -> Input {
         let Input::Received { message, flow } = input else {

@@ -29,7 +29,7 @@ pub(crate) enum Msg {
     /// An SRTP index mark that the relay requested is committed.
     Recorded(Mark),
     /// An event of the relay.
-    Noticed(RelayEvent),
+    Event(RelayEvent),
     /// Removes all streams and sends their statistics to this call actor.
     Remove(Option<ActorRef<call::Msg>>),
     /// Makes the handler panic, for the supervision tests.
@@ -133,15 +133,15 @@ impl Session {
 #[derive(Default)]
 pub(crate) struct MediaSessions {
     handles: Mutex<BTreeMap<u64, MediaHandle>>,
-    named: AtomicU64,
+    last_number: AtomicU64,
 }
 
 impl MediaSessions {
     /// Allocates the id of a new session.
-    pub(crate) fn name(&self, call: ::call::CallId) -> Session {
+    pub(crate) fn allocate(&self, call: ::call::CallId) -> Session {
         Session {
             call,
-            number: self.named.fetch_add(1, Ordering::Relaxed) + 1,
+            number: self.last_number.fetch_add(1, Ordering::Relaxed) + 1,
         }
     }
 
@@ -178,7 +178,7 @@ impl MediaSessions {
     }
 
     /// Routes an event of the relay to its session.
-    pub(crate) fn noticed(&self, event: RelayEvent) {
+    pub(crate) fn handle_event(&self, event: RelayEvent) {
         use RelayEvent::{
             Attachment, Digit, Forged, InfoDigit, Latched, Mark, PlaybackFinished, Silent,
         };
@@ -198,7 +198,7 @@ impl MediaSessions {
         if let Some(handle) = handle
             && let Some(calls) = { lock(&handle.0).calls.upgrade() }
         {
-            calls.run_on_thread(move |_| handle.send(Msg::Noticed(event)));
+            calls.run_on_thread(move |_| handle.send(Msg::Event(event)));
         }
     }
 
@@ -253,7 +253,7 @@ impl Actor for MediaActor {
                 Msg::Recorded(mark) => {
                     relay.recorded(session.stream(mark.stream), mark.side.into(), mark.into())
                 }
-                Msg::Noticed(event) => self.noticed(session, event),
+                Msg::Event(event) => self.handle_event(session, event),
                 Msg::Remove(call) => {
                     self.remove(session, call);
                     // Later commands have no streams, and stay in the queue.
@@ -268,7 +268,7 @@ impl Actor for MediaActor {
     }
 }
 
-/// Installs or replaces the entry of a stream, by the index of its `m=` line. It runs in the call's own turn, because the relay
+/// Installs or replaces the entry of a stream, by the index of its `m=` line. The call's actor runs it directly, because the relay
 /// must have the change before the SIP message that announces it is sent.
 pub(crate) fn set(site: &Site, session: Session, index: u8, entry: RelayEntry) {
     if let Err(error) = site.world.relay.update(session.stream(index), entry) {
@@ -291,11 +291,9 @@ pub(crate) fn counted(site: &Site, session: Option<Session>) -> Input {
 /// When the last packet of a session arrived, on any stream and from either peer.
 pub(crate) fn last_packet(site: &Site, session: Option<Session>) -> Input {
     let streams = (0..16u8).filter_map(|index| site.world.relay.figures(session?.stream(index)));
-    Input::LastPacket(
-        streams
-            .filter_map(|figures| figures.ingress.last_at.max(figures.egress.last_at))
-            .max(),
-    )
+    let arrivals =
+        streams.filter_map(|figures| figures.ingress.last_at.max(figures.egress.last_at));
+    Input::LastPacket(arrivals.max())
 }
 
 impl MediaActor {
@@ -304,24 +302,20 @@ impl MediaActor {
         let uploaded = match playback.as_ref().map(|playback| &playback.sound) {
             Some(Sound::Prompt { name, tenant, .. } | Sound::Music { name, tenant, .. }) => {
                 site.cluster.read(|state| {
-                    state
-                        .prompts()
-                        .played(tenant.as_deref(), name)
-                        .map(|prompt| prompt.audio().clone())
+                    let prompt = state.prompts().played(tenant.as_deref(), name)?;
+                    Some(prompt.audio().clone())
                 })
             }
             _ => None,
         };
+        let relay = &site.world.relay;
         match (playback, uploaded) {
-            (Some(playback), Some(audio)) => site
-                .world
-                .relay
-                .set_uploaded_playback(stream, playback, audio),
-            (playback, _) => site.world.relay.set_playback(stream, playback),
+            (Some(playback), Some(audio)) => relay.set_uploaded_playback(stream, playback, audio),
+            (playback, _) => relay.set_playback(stream, playback),
         }
     }
 
-    fn noticed(&self, session: Session, event: RelayEvent) {
+    fn handle_event(&self, session: Session, event: RelayEvent) {
         let input = match event {
             RelayEvent::Latched { id, side, remote } => {
                 Input::Latched(side_of(side), Session::index_of(id), remote.rtp)

@@ -29,12 +29,12 @@ pub(super) enum SignIn {
 
 /// The operator's files and URLs: a key, and CNAM services, one of which is slow.
 #[derive(Default)]
-struct Papers {
+struct FakeDocuments {
     /// Whether the key file has been read.
     is_read: AtomicBool,
 }
 
-impl Documents for Papers {
+impl Documents for FakeDocuments {
     fn fetch(&self, page: Page) -> BoxFuture<'static, Result<Option<Vec<u8>>, String>> {
         Box::pin(async move {
             if page.address.contains("slow") {
@@ -64,7 +64,7 @@ pub(super) fn play(text: &str, then: impl AsyncFnOnce(&Bench, &Peer) -> String) 
         .enable_all()
         .build();
     runtime.expect("a runtime").block_on(async {
-        let papers = Arc::new(Papers::default());
+        let papers = Arc::new(FakeDocuments::default());
         let bench = Bench::beside(Some(papers.clone())).await;
         bench
             .until("all keys are taken", || {

@@ -3,7 +3,7 @@
 use trunk::Kind;
 
 use super::Table;
-use super::ladder::{CALLER, World, from_caller, picked_up, response};
+use super::ladder::{CALLER, World, from_caller, response, unacknowledged};
 use super::pure::{asked, call, formats, to_it};
 use super::subject::Subject;
 
@@ -92,7 +92,7 @@ fn streams() -> Table {
 }
 
 fn connect(w: &mut World) {
-    let (_, ok) = picked_up(w);
+    let (_, ok) = unacknowledged(w);
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
 }
 

@@ -1,23 +1,20 @@
-//! The start-up order, the public handle and the shutdown of a node.
+//! The start-up order of a node, and its public handle.
+
+mod periodic;
+mod shutdown;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use call::reject::Answer;
-use call::{CallId, Context, Input, NodeId};
-
+use call::{CallId, Context, NodeId};
 use env::BoxFuture;
 use machine::Rng;
-use machine::museum::planted;
 use trunk::{Party, Plan, Resource, SipTarget, Transport};
 
 use crate::apply_listener::ApplyListener;
-use crate::calls::actor::call::Msg;
-use crate::calls::paid_calls;
-use crate::calls::suspended_calls::SuspendedCalls;
 use crate::observe::call_watch::{CallChange, CallWatch};
 use crate::observe::ended_calls::{Audience, EndedCalls};
 use crate::observe::shed_reason::ShedReason;
@@ -42,17 +39,6 @@ pub struct NodeHandle {
     pub(crate) parts: Arc<Parts>,
 }
 
-/// The interval at which relay events are polled and scheduling delay is measured.
-const TICK: Duration = Duration::from_millis(40);
-/// The interval of periodic maintenance.
-const HOUSEKEEPING: Duration = Duration::from_millis(250);
-/// The interval at which a draining node checks whether its calls have ended.
-const DRAIN_POLL: Duration = Duration::from_millis(100);
-/// The time limit for moving homes.
-const MOVE_MAX: Duration = Duration::from_secs(10);
-/// The time that calls get to complete their BYE when a drain hangs them up.
-const HANGUP_TIMEOUT: Duration = Duration::from_secs(4);
-
 impl Node {
     /// Starts a node: binds its addresses, opens its log, announces itself, restores the calls of its previous process,
     /// and only then reads from its sockets.
@@ -64,10 +50,10 @@ impl Node {
         config: NodeConfig,
     ) -> BoxFuture<'static, Result<NodeHandle, StartError>> {
         // Boxed, so that the crates that start nodes don't each compile one.
-        Box::pin(Self::started(world, config))
+        Box::pin(Self::start_unboxed(world, config))
     }
 
-    async fn started(world: World, config: NodeConfig) -> Result<NodeHandle, StartError> {
+    async fn start_unboxed(world: World, config: NodeConfig) -> Result<NodeHandle, StartError> {
         let own = config.own_home().map_err(StartError::Name)?;
         let sockets = Sockets::bind(&world, &own, config.tls.is_some())?;
         let mut seed = [0; 32];
@@ -80,12 +66,10 @@ impl Node {
             incarnation,
             secret,
         } = opened;
-        for (held, _) in cluster
-            .held()
-            .iter()
-            .filter(|(_, floating)| floating.is_none())
-        {
-            cluster.cluster().shards().handed_over(held.home).await;
+        for (held, floating) in cluster.held() {
+            if floating.is_none() {
+                cluster.cluster().shards().handed_over(held.home).await;
+            }
         }
         let metrics = Metrics::default();
         let readiness = Readiness::new();
@@ -122,29 +106,22 @@ impl Node {
         parts.calls.start().await?;
         parts.trunks.start()?;
         listener.attach(&parts);
-        let node = NodeHandle { parts };
-        node.parts
-            .site
-            .follow_clocks(node.parts.reporter.clocks().survey());
-        node.run_background();
-        let held = node.parts.site.cluster.held();
+        let site = &parts.site;
+        site.follow_clocks(parts.reporter.clocks().survey());
+        periodic::spawn_all(&parts);
+        let held = site.cluster.held();
         let fixed = held
             .iter()
             .find(|(held, floating)| held.name == own.name && floating.is_none());
         let (held, _) = fixed.ok_or(StartError::NoHome)?;
-        node.parts.keeper.enter(&own, held, sockets).await?;
-        let keeper = node.parts.keeper.clone();
-        keeper.wake();
-        node.parts
-            .site
-            .spawn("homes", async move { keeper.keep_homes(own).await });
+        let controller = parts.home_controller.clone();
+        controller.enter(&own, held, sockets).await?;
+        controller.wake();
+        site.spawn("homes", async move { controller.run(own).await });
         // An operator's drain outlasts a restart.
-        node.parts
-            .site
-            .readiness
-            .set_drained(node.parts.site.cluster.is_drained());
-        node.parts.site.readiness.start();
-        Ok(node)
+        site.readiness.set_drained(site.cluster.is_drained());
+        site.readiness.start();
+        Ok(NodeHandle { parts })
     }
 }
 
@@ -179,7 +156,7 @@ impl NodeHandle {
         })
     }
 
-    /// The way to the spools of the other nodes.
+    /// A function that sends frames to the spools of the other nodes.
     pub fn spool_link(&self) -> attachments::SendFrame {
         let node = self.clone();
         Arc::new(move |to, frame| {
@@ -242,11 +219,8 @@ impl NodeHandle {
         if parts.site.health.is_disconnected() {
             return "a network for SIP and media does not work: `banyan node status` says which";
         }
-        parts
-            .site
-            .metrics
-            .system
-            .out()
+        let exhausted = parts.site.metrics.system.out();
+        exhausted
             .and_then(ShedReason::lacks)
             .unwrap_or("the node starts")
     }
@@ -406,18 +380,14 @@ impl NodeHandle {
 
     /// The key that signs a trunk's look-ups.
     pub fn lookup_key(&self, trunk: &trunk::Trunk) -> String {
-        self.parts.site.secret.lookup_key(
-            trunk,
-            &self.cluster().read(|state| state.resources().clone()),
-        )
+        let resources = self.cluster().read(|state| state.resources().clone());
+        self.parts.site.secret.lookup_key(trunk, &resources)
     }
 
     /// The key that signs a trunk's streams, and with which a bot ends the trunk's calls.
     pub fn stream_key(&self, trunk: &trunk::Trunk) -> String {
-        self.parts.site.secret.stream_key(
-            trunk,
-            &self.cluster().read(|state| state.resources().clone()),
-        )
+        let resources = self.cluster().read(|state| state.resources().clone());
+        self.parts.site.secret.stream_key(trunk, &resources)
     }
 
     /// The From tag of a call's attempt, by which a trace tells its legs apart.
@@ -427,7 +397,7 @@ impl NodeHandle {
 
     /// The sources that the cluster's nodes have rejected.
     pub async fn refused(&self) -> Refused {
-        self.parts.refusals.everywhere().await
+        self.parts.refusals.collect_from_all().await
     }
 
     /// Checks a target now: resolves its name and sends it OPTIONS. `party`: the trunk whose tenant has named it.
@@ -437,13 +407,8 @@ impl NodeHandle {
 
     /// Why the tenant of a party may not name an address. A node that holds no address leaves that to the call.
     pub fn barred(&self, party: &Party, at: SocketAddr) -> Option<trunk::Barred> {
-        self.parts
-            .homes
-            .all()
-            .first()?
-            .context()
-            .check_owner(party, at)
-            .err()
+        let context = self.parts.homes.all().first()?.context();
+        context.check_owner(party, at).err()
     }
 
     /// The addresses that a name in `access.hosts` admits.
@@ -461,22 +426,15 @@ impl NodeHandle {
         let Some(first) = self.parts.homes.all().into_iter().next() else {
             return Vec::new();
         };
-        let home = self.parts.homes.serving(
-            &first,
-            &call::concerned(caller, called, &first.context().resources),
-        );
+        let parties = call::concerned(caller, called, &first.context().resources);
+        let home = self.parts.homes.serving(&first, &parties);
         let context = home.context();
         let queries = {
-            let routing = context.routing(0, self.wall());
-            trunk::NumberQuery::of_call(
-                &context.resources,
-                caller,
-                called,
-                trunk::Routing {
-                    caller: caller_id,
-                    ..routing
-                },
-            )
+            let routing = trunk::Routing {
+                caller: caller_id,
+                ..context.routing(0, self.wall())
+            };
+            trunk::NumberQuery::of_call(&context.resources, caller, called, routing)
         };
         match self.parts.numbers.start(&home, queries) {
             futures::future::Either::Left(cached) => cached,
@@ -542,209 +500,5 @@ impl NodeHandle {
     /// Counters, for tests.
     pub fn counters(&self) -> &crate::Metrics {
         &self.parts.site.metrics
-    }
-
-    /// Stops accepting calls, waits at most `limit` for the live ones to end, then hangs up those that no other node
-    /// can adopt.
-    pub async fn drain(&self, limit: Duration) {
-        let parts = &self.parts;
-        // Homes move first, with their calls. Each accepts new calls until it has moved.
-        if self.move_homes(limit).await.is_none() {
-            tracing::warn!("the homes could not be moved; is there a majority of the nodes?");
-        }
-        parts.site.readiness.drain();
-        while parts.keeper.lingers() {
-            parts.site.sleep(DRAIN_POLL).await;
-        }
-        if self.wait_for_calls(limit).await {
-            return;
-        }
-        let cluster = &parts.site.cluster;
-        let own = cluster
-            .to_yield()
-            .filter(|home| home.is_own && cluster.may_send());
-        let calls = own
-            .map(|home| cluster.mobility(home.id))
-            .unwrap_or_default();
-        if calls.movable == 0 || !self.end_calls(calls.staying).await {
-            self.end_calls(parts.calls.ids()).await;
-        }
-    }
-
-    /// Gives the floating homes away, after a wait of at most `limit` for ringing calls. `None` if a commit is overdue.
-    async fn move_homes(&self, limit: Duration) -> Option<()> {
-        let cluster = &self.parts.site.cluster;
-        let keeper = &self.parts.keeper;
-        self.within(MOVE_MAX, cluster.drain()).await?;
-        keeper.limit_ringing_wait(limit);
-        while let Some(home) = cluster.to_yield().filter(|home| !home.is_own) {
-            if keeper.waits_for_ringing(home.id) {
-                self.parts.site.sleep(DRAIN_POLL).await;
-            } else if !self.within(MOVE_MAX, keeper.share_homes()).await?
-                && !keeper.waits_for_ringing(home.id)
-            {
-                break;
-            }
-        }
-        Some(())
-    }
-
-    /// Hangs up the given calls. Returns whether the node has no calls at all shortly afterwards.
-    async fn end_calls(&self, calls: Vec<CallId>) -> bool {
-        if !calls.is_empty() {
-            tracing::warn!(calls = calls.len(), "drain: ending the calls that are left");
-        }
-        for call in calls {
-            self.parts
-                .calls
-                .send(call, Msg::input(Input::Hangup("node drains")));
-        }
-        self.wait_for_calls(HANGUP_TIMEOUT).await
-    }
-
-    /// Ends the node: actors stop, the log is closed.
-    pub async fn stop(&self) {
-        self.parts.site.readiness.stop();
-        self.parts.transport.flush();
-        self.parts.keeper.leave_cluster().await;
-        self.parts.site.cluster.cluster().close().await;
-        self.parts.transport.streams.close();
-        self.parts.calls.stop();
-        self.parts.trunks.stop();
-    }
-
-    async fn wait_for_calls(&self, limit: Duration) -> bool {
-        let world = &self.parts.site.world;
-        let deadline = world.clock.now() + limit;
-        while self.parts.calls.len() > 0 {
-            // There may have been no majority, or an operator has resumed this node since.
-            let mut is_requested = self.parts.site.cluster.gives_up();
-            if planted("drain-requested-once") {
-                is_requested = true;
-            }
-            if !is_requested {
-                self.within(MOVE_MAX, self.parts.site.cluster.drain()).await;
-            }
-            // The node's own address moves last, when none of its calls is ringing any more.
-            if self.parts.site.cluster.to_yield().is_some() {
-                self.within(MOVE_MAX, self.parts.keeper.share_homes()).await;
-            }
-            if world.clock.now() >= deadline {
-                return false;
-            }
-            world
-                .spawn
-                .sleep_until(world.clock.now() + DRAIN_POLL)
-                .await;
-        }
-        true
-    }
-
-    /// Starts the background tasks.
-    fn run_background(&self) {
-        let spawn = &self.parts.site.world.spawn;
-        spawn.spawn("lease", Box::pin(keep_lease(self.parts.clone())));
-        spawn.spawn("tick", Box::pin(tick(self.parts.clone())));
-        spawn.spawn("report", Box::pin(self.parts.reporter.clone().report()));
-        spawn.spawn("housekeeping", Box::pin(housekeeping(self.parts.clone())));
-        spawn.spawn("evacuate", Box::pin(self.parts.keeper.clone().evacuate()));
-        let reporter = self.parts.reporter.clone();
-        spawn.spawn(
-            "reachability",
-            Box::pin(async move { reporter.health.probe().await }),
-        );
-        let streams = self.parts.transport.streams.clone();
-        spawn.spawn("tcp sweep", Box::pin(async move { streams.sweep().await }));
-    }
-}
-
-/// Enforces the lease periodically. Never returns.
-async fn keep_lease(parts: Arc<Parts>) {
-    loop {
-        // This runs before the lease restores the addresses, so held messages are sent one check later.
-        parts.transport.check_held();
-        if parts.lease.propagate() {
-            parts.emergencies.report();
-        }
-        parts
-            .site
-            .world
-            .spawn
-            .sleep_until(parts.site.now().next_tick(parts.lease.every()))
-            .await;
-    }
-}
-
-async fn tick(parts: Arc<Parts>) {
-    let mut events = Vec::new();
-    loop {
-        let due = parts.site.now().next_tick(TICK);
-        parts.site.world.spawn.sleep_until(due).await;
-        parts.overload.tick(due);
-        parts.calls.tick();
-        if !parts.calls.common.sessions.is_empty() {
-            parts.site.world.relay.poll_events(&mut events);
-            for event in events.drain(..) {
-                parts.calls.common.sessions.noticed(event);
-            }
-            for call in parts.site.cluster.read(cluster::State::queue_turns) {
-                parts.calls.send(call, Msg::input(Input::Turn));
-            }
-        }
-    }
-}
-
-async fn housekeeping(parts: Arc<Parts>) {
-    let mut suspended_calls = SuspendedCalls::default();
-    loop {
-        parts
-            .site
-            .world
-            .spawn
-            .sleep_until(parts.site.now().next_tick(HOUSEKEEPING))
-            .await;
-        parts.site.follow_clocks(parts.reporter.clocks().survey());
-        parts.responses.expire(parts.site.now());
-        parts.transport.expire();
-        parts.keeper.share_homes().await;
-        if !parts.keeper.has_departed() {
-            parts.site.report_impairment();
-            if !parts.site.health.is_disconnected() {
-                parts.site.cluster.reclaim().await;
-            }
-            parts
-                .site
-                .cluster
-                .cluster()
-                .set_placement(&parts.site.config.seat);
-        }
-        parts.keeper.end_reservations();
-        parts.keeper.note_holders();
-        parts.trunks.reconcile();
-        parts
-            .trunks
-            .probe_contacts(&parts.calls.common.silent_contacts);
-        parts.source_names.refresh();
-        parts.shared_names.share();
-        parts.signing.refresh();
-        parts.refusals.report();
-        paid_calls::enforce(&parts.site, &parts.calls);
-        suspended_calls.tick(&parts.site, &parts.calls);
-        parts
-            .calls
-            .common
-            .kept_ends
-            .report(&parts.site, &parts.calls);
-        parts
-            .site
-            .readiness
-            .set_drained(parts.site.cluster.is_drained());
-        if parts.site.cluster.cluster().is_removed() && !parts.site.cluster.may_send() {
-            parts.leave();
-        }
-        let writable = parts.site.cluster.is_writable();
-        if parts.site.readiness.set_writable(writable) {
-            tracing::warn!(writable, health = ?parts.site.cluster.cluster().health(), "the log's writability changed; new calls are accepted only while it is writable");
-        }
     }
 }

@@ -4,40 +4,52 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
 use call::Question;
-use trunk::Share;
+use thiserror::Error;
+use trunk::{Name, Share};
 
 use crate::lock;
 use crate::runtime::pool::{Place, Pool};
 
 /// The look-ups in progress at this node.
-pub(crate) struct LookupPlaces {
+pub(crate) struct LookupPermits {
     all: Pool,
     /// A slow host must not take the threads of the others.
     by_host: Mutex<BTreeMap<String, Weak<Pool>>>,
 }
 
 /// Counts a look-up until it is dropped.
-pub(crate) struct LookupPlace {
+pub(crate) struct LookupPermit {
     _host: Arc<Pool>,
-    _places: [Place; 2],
+    _permits: [Place; 2],
 }
 
-impl Default for LookupPlaces {
-    fn default() -> LookupPlaces {
-        LookupPlaces {
+/// Why a look-up is not sent.
+#[derive(Debug, Error)]
+pub(crate) enum LookupLimit {
+    /// Too many requests to this host are in progress.
+    #[error("{PER_HOST_MAX} look-ups at this host have no answer yet")]
+    Host,
+    /// The tenant would exceed its share, at the host or at the node.
+    #[error("the tenant {0} has its share of the look-ups without an answer")]
+    Tenant(Name),
+}
+
+impl Default for LookupPermits {
+    fn default() -> LookupPermits {
+        LookupPermits {
             all: Pool::new(Share::THREE_QUARTERS),
             by_host: Mutex::default(),
         }
     }
 }
 
-impl LookupPlaces {
-    /// Takes a place for a look-up, or gives the reason for the log.
+impl LookupPermits {
+    /// Takes a permit for a look-up.
     pub(crate) fn take(
         &self,
         question: &Question,
         has_shares: bool,
-    ) -> Result<LookupPlace, String> {
+    ) -> Result<LookupPermit, LookupLimit> {
         let mut by_host = lock(&self.by_host);
         by_host.retain(|_, pool| pool.strong_count() > 0);
         let name = question
@@ -53,23 +65,19 @@ impl LookupPlaces {
 
         let free_at_host = host.free(PER_HOST_MAX);
         if free_at_host == 0 {
-            return Err(format!(
-                "{PER_HOST_MAX} look-ups at this host have no answer yet"
-            ));
+            return Err(LookupLimit::Host);
         }
         if has_shares
             && let Some(tenant) = &question.tenant
             && !(host.allows(tenant, 1, free_at_host)
                 && self.all.allows(tenant, 1, self.all.free(THREADS)))
         {
-            return Err(format!(
-                "the tenant {tenant} has its share of the look-ups without an answer"
-            ));
+            return Err(LookupLimit::Tenant(tenant.clone()));
         }
-        let places = [&*host, &self.all].map(|pool| pool.hold(question.tenant.clone(), 1));
-        Ok(LookupPlace {
+        let permits = [&*host, &self.all].map(|pool| pool.hold(question.tenant.clone(), 1));
+        Ok(LookupPermit {
             _host: host,
-            _places: places,
+            _permits: permits,
         })
     }
 }
@@ -82,12 +90,17 @@ const THREADS: usize = 448;
 mod tests {
     use std::time::Duration;
 
-    use trunk::{Name, ServiceUrl};
+    use trunk::ServiceUrl;
 
     use super::*;
 
-    /// Takes places for a tenant's look-ups at a host until one is refused.
-    fn fill(places: &LookupPlaces, tenant: &str, host: &str, has_shares: bool) -> Vec<LookupPlace> {
+    /// Takes permits for a tenant's look-ups at a host until one is refused.
+    fn fill(
+        permits: &LookupPermits,
+        tenant: &str,
+        host: &str,
+        has_shares: bool,
+    ) -> Vec<LookupPermit> {
         let question = Question {
             attempt: 0,
             tenant: Name::new(tenant).ok(),
@@ -96,21 +109,21 @@ mod tests {
             signature: String::new(),
             timeout: Duration::ZERO,
         };
-        std::iter::from_fn(|| places.take(&question, has_shares).ok()).collect()
+        std::iter::from_fn(|| permits.take(&question, has_shares).ok()).collect()
     }
 
     #[test]
     fn a_tenant_leaves_look_ups_to_others_at_its_host_and_at_the_node() {
-        let places = LookupPlaces::default();
-        assert_eq!(fill(&places, "shop", "crm.example", false).len(), 64);
+        let permits = LookupPermits::default();
+        assert_eq!(fill(&permits, "shop", "crm.example", false).len(), 64);
         let shop: Vec<_> = (0..9)
-            .map(|n| fill(&places, "shop", &format!("crm{n}.example"), true))
+            .map(|n| fill(&permits, "shop", &format!("crm{n}.example"), true))
             .collect();
         assert_eq!(
             shop.iter().map(Vec::len).collect::<Vec<_>>(),
             [48, 48, 48, 48, 48, 48, 48, 0, 0]
         );
-        assert_eq!(fill(&places, "cafe", "crm0.example", true).len(), 12);
-        assert_eq!(fill(&places, "cafe", "other.example", true).len(), 48);
+        assert_eq!(fill(&permits, "cafe", "crm0.example", true).len(), 12);
+        assert_eq!(fill(&permits, "cafe", "other.example", true).len(), 48);
     }
 }

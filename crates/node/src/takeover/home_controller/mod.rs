@@ -1,6 +1,9 @@
 //! Acquires and releases homes. Acquiring binds the sockets, rebuilds the calls with relayed audio, adds the address, rebuilds
 //! the other calls, and then starts receiving SIP.
 
+mod handover;
+mod rebuild;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -9,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ::media::PortPool;
-use call::{CallId, CallRecord, Context, HomeId, NodeId, Phase, Ports};
+use call::{CallId, Context, HomeId, NodeId, Ports};
 use cluster::Held;
 use futures::TryFutureExt;
 use futures::future::{join_all, select};
@@ -17,6 +20,7 @@ use machine::Instant;
 use machine::museum::planted;
 use tokio::sync::Notify;
 
+use self::rebuild::rebuild_order;
 use crate::admission::overload::Overload;
 use crate::calls::dispatcher::Dispatcher;
 use crate::calls::paid_calls;
@@ -30,41 +34,23 @@ use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
 use crate::site::home::{Home, Homes, LINGER, Sockets};
 use crate::site::home_ports::HomePorts;
-use crate::site::replica::Leaving;
 use crate::site::signing_key::SigningKey;
 use crate::takeover::connections::HomeConnections;
 use crate::takeover::former_holders::{FormerHolder, FormerHolders};
 use crate::trunks::supervisor::Trunks;
 use crate::{HomeConfig, StartError, lock};
 
-/// The number of calls rebuilt before yielding to other tasks.
-const RESTORE_BURST: usize = 32;
 /// The retry interval for an address that could not be bound.
-const BIND_AGAIN: Duration = Duration::from_millis(50);
+const BIND_RETRY: Duration = Duration::from_millis(50);
 /// The time that the previous holder may take to release an address before a warning is logged.
 const BIND_WARN_AFTER: Duration = Duration::from_secs(1);
-/// Before a home is released, the time to wait for abandoned INVITEs whose callee may still ring.
-const OPEN_ENDS_MAX: Duration = Duration::from_secs(1);
-const OPEN_ENDS_POLL: Duration = Duration::from_millis(20);
-/// The number of rounds of waiting for its calls' proposals.
-const LAST_ROUNDS: usize = 2;
-/// The time for which an unacknowledged rejection delays releasing an address: it has been sent three times by then
-/// (RFC 3261 §17.2.1).
-const REFUSALS_MAX: Duration = Duration::from_secs(2);
-/// How long a planned move waits for calls that ring over TCP or TLS. Many PBXs give these up with their connection.
-const RINGING_MAX: Duration = Duration::from_secs(15);
-
-/// The time in which other nodes commit that the same failure of a network has hit them too. Calls at a node's own address
-/// stay until then, since a move can lose those that ring.
-const OTHERS_REPORT_WITHIN: Duration = Duration::from_millis(200);
-
 /// The time after which the calls of a dead node stop waiting for a hook, and are offered the node's own address.
 const HOOK_WAIT: Duration = Duration::from_millis(500);
 /// The pause before a hook that has failed is run again.
-const HOOK_AGAIN: Duration = Duration::from_secs(2);
+const HOOK_RETRY: Duration = Duration::from_secs(2);
 
 /// Acquires and releases homes as the cluster assigns them.
-pub(crate) struct HomeKeeper {
+pub(crate) struct HomeController {
     pub(crate) site: Arc<Site>,
     pub(crate) homes: Arc<Homes>,
     pub(crate) transport: Arc<TransportLayer>,
@@ -75,7 +61,7 @@ pub(crate) struct HomeKeeper {
     pub(crate) trunks: Arc<Trunks>,
     pub(crate) seal: Arc<auth::Seal>,
     pub(crate) signing: Arc<SigningKey>,
-    pub(crate) undialled: Arc<ExpiringAddresses>,
+    pub(crate) tcp_failures: Arc<ExpiringAddresses>,
     pub(crate) moves: Moves,
 }
 
@@ -89,11 +75,11 @@ pub(crate) struct Moves {
     /// The home for which this node has stopped sending, so that another node can take it.
     yielding: Mutex<Option<HomeId>>,
     /// Held while a home is being given away.
-    sharing: tokio::sync::Mutex<()>,
+    handover: tokio::sync::Mutex<()>,
     /// Since when every recorded call at its own address could be adopted.
     movable_since: Mutex<Option<Instant>>,
     /// Whether a home waits for calls that a shard has.
-    awaits: AtomicBool,
+    awaits_shard: AtomicBool,
     /// Whether the node has announced that it stops.
     departed: AtomicBool,
     /// Until when a move waits for calls that ring on streams.
@@ -112,22 +98,22 @@ enum Release {
     Lost,
 }
 
-impl HomeKeeper {
+impl HomeController {
     /// Triggers a check of the assignment of homes.
     pub(crate) fn wake(&self) {
         self.moves.changed.notify_one();
     }
 
     /// Acquires the homes that the cluster assigns to this node, and releases the others. Never returns.
-    pub(crate) async fn keep_homes(self: Arc<HomeKeeper>, own: HomeConfig) {
+    pub(crate) async fn run(self: Arc<HomeController>, own: HomeConfig) {
         loop {
             let changed = pin!(self.moves.changed.notified());
-            if self.moves.awaits.swap(false, Ordering::Relaxed) {
-                select(changed, self.site.sleep(BIND_AGAIN)).await;
+            if self.moves.awaits_shard.swap(false, Ordering::Relaxed) {
+                select(changed, self.site.sleep(BIND_RETRY)).await;
             } else {
                 changed.await;
             }
-            self.take_adopted().await;
+            self.rebuild_adopted().await;
             let mut logged = None;
             let began = self.site.now();
             while let Err(error) = self.reconcile_homes(&own).await {
@@ -139,152 +125,11 @@ impl HomeKeeper {
                     tracing::warn!(error = message, "cannot acquire a home yet; retrying");
                     logged = Some(message);
                 }
-                self.site.sleep(BIND_AGAIN).await;
-                self.take_adopted().await;
+                self.site.sleep(BIND_RETRY).await;
+                self.rebuild_adopted().await;
             }
             self.trunks.reconcile();
         }
-    }
-
-    /// Hands a home to the node that should have it: stops sending first, then commits that it is free. Calls of a
-    /// floating home are unaffected; those of this node's own address are adopted by other nodes, which send a
-    /// re-INVITE. False if the home stays.
-    pub(crate) async fn share_homes(&self) -> bool {
-        let _one_at_a_time = self.moves.sharing.lock().await;
-        let mut leaving = self.site.cluster.to_yield();
-        if leaving.is_none()
-            && self.site.health.disconnected_for(self.site.now()) >= Some(OTHERS_REPORT_WITHIN)
-        {
-            leaving = self.site.cluster.to_evacuate();
-        }
-        let Some(Leaving { id, epoch, is_own }) = leaving else {
-            *lock(&self.moves.movable_since) = None;
-            *lock(&self.moves.ringing_until) = None;
-            return false;
-        };
-        let must_wait = if is_own {
-            !self.may_close(id)
-        } else {
-            self.waits_for_ringing(id)
-        };
-        if must_wait {
-            return false;
-        }
-        self.site.cluster.cluster().shards().gather(id).await;
-        if planted("yielding-home-left-early") {
-            *lock(&self.moves.yielding) = Some(id);
-        }
-        self.quiesce(id).await;
-        // Not sooner: `reconcile_homes` leaves such a home whenever any other moves.
-        *lock(&self.moves.yielding) = Some(id);
-        if let Some(home) = self.homes.get(id)
-            && home.has_hook
-        {
-            home.linger();
-        }
-        self.leave(id, Release::Planned).await;
-        let moved = self.site.cluster.yield_home(id, epoch).await;
-        *lock(&self.moves.yielding) = None;
-        if !moved {
-            tracing::info!("no other node can take the home, so it stays here");
-        }
-        self.wake();
-        moved
-    }
-
-    /// Gives the homes away as soon as a network fails, since their calls are silent meanwhile. Never returns.
-    pub(crate) async fn evacuate(self: Arc<HomeKeeper>) {
-        loop {
-            self.site.health.disconnected.notified().await;
-            if self.has_departed() {
-                continue;
-            }
-            self.site.report_impairment();
-            self.site.cluster.barrier().await;
-            while self.share_homes().await {}
-            self.site.sleep(OTHERS_REPORT_WITHIN).await;
-            while self.share_homes().await {}
-        }
-    }
-
-    /// Whether the move of a floating home waits for calls that ring on its connections.
-    pub(crate) fn waits_for_ringing(&self, id: HomeId) -> bool {
-        let Some(home) = self.homes.get(id) else {
-            return false;
-        };
-        // A node that refuses new calls must not keep the address.
-        if self.site.is_impaired()
-            || self.site.readiness.is_draining()
-            || self.site.now() >= self.limit_ringing_wait(RINGING_MAX)
-        {
-            return false;
-        }
-        let connections = lock(&self.switch.connection_calls);
-        connections
-            .at(|local| home.listens_at(local))
-            .any(|call| self.calls.is_in_setup(call))
-    }
-
-    /// Ends that wait within `limit`. Returns when it ends.
-    pub(crate) fn limit_ringing_wait(&self, limit: Duration) -> Instant {
-        let latest = self.site.now() + limit.min(RINGING_MAX);
-        let mut until = lock(&self.moves.ringing_until);
-        let end = until.map_or(latest, |until| until.min(latest));
-        *until = Some(end);
-        end
-    }
-
-    /// Whether this node's own address may be released: no call begins or rings there, and every party accepts the
-    /// re-INVITE of an adopting node. Until then its calls are left to end by themselves, unless its link is dead.
-    fn may_close(&self, home: HomeId) -> bool {
-        let readiness = &self.site.readiness;
-        let cluster = &self.site.cluster;
-        let now = self.site.now();
-        if self.site.health.is_disconnected() {
-            return true;
-        }
-        let may_move = (readiness.is_drained() || readiness.is_draining())
-            && cluster.mobility(home).staying.is_empty();
-        // A call in set-up without a record is about to get one, or was rejected and waits for its ACK.
-        let mut since = lock(&self.moves.movable_since);
-        *since = (may_move && cluster.may_send()).then(|| since.unwrap_or(now));
-        let has_waited = since.is_some_and(|at| now.since(at) >= REFUSALS_MAX);
-        if planted("refusal-holds-the-home") {
-            return may_move && self.calls.in_setup() == 0;
-        }
-        may_move && (self.calls.in_setup() == 0 || has_waited)
-    }
-
-    /// Stops receiving at a home, waits for pending proposals to be applied, and sends the resulting messages.
-    /// Otherwise a BYE whose end is committed would get 481 from the next holder.
-    async fn quiesce(&self, id: HomeId) {
-        if planted("sentences-cut-short") {
-            return;
-        }
-        let Some(home) = self.homes.get(id) else {
-            return;
-        };
-        let deadline = self.site.now() + OPEN_ENDS_MAX;
-        while home.has_open_ends()
-            && self.site.now() < deadline
-            && !self.site.health.is_disconnected()
-        {
-            if planted("abandoned-callee-left") {
-                break;
-            }
-            self.site.sleep(OPEN_ENDS_POLL).await;
-        }
-        self.transport
-            .streams
-            .ignore_attempts(|local| home.listens_at(local));
-        // Connections that are established already are accepted, so that they are closed with the others.
-        tokio::task::yield_now().await;
-        home.stop_receiving();
-        for _ in 0..LAST_ROUNDS {
-            self.calls.settle().await;
-            self.site.cluster.barrier().await;
-        }
-        self.calls.settle().await;
     }
 
     /// Releases lost homes, then acquires new ones.
@@ -319,7 +164,7 @@ impl HomeKeeper {
         for (held, floating) in held.iter().filter(|(held, _)| is_missing(held)) {
             let lingers = lock(&self.moves.lingering).contains(&held.home);
             if lingers || self.site.cluster.cluster().shards().awaits(held.home) {
-                self.moves.awaits.store(true, Ordering::Relaxed);
+                self.moves.awaits_shard.store(true, Ordering::Relaxed);
                 continue;
             }
             let config = floating
@@ -382,7 +227,7 @@ impl HomeKeeper {
         let home = Arc::new(Home::new(config, context, ports));
         self.transport.bind(&sockets);
         self.homes.insert(home.clone());
-        let (relayed, direct) = in_order_of_rebuilding(self.site.cluster.records(home.id));
+        let (relayed, direct) = rebuild_order(self.site.cluster.records(home.id));
         let mut count = self.rebuild_all(relayed).await;
         if self.site.world.addresses.is_some() {
             // Rebuilt calls must bind their media ports before the address attracts their packets.
@@ -432,11 +277,13 @@ impl HomeKeeper {
         awaited: Arc<Mutex<Option<Duration>>>,
         former: FormerHolder,
     ) -> Context {
-        let own = || {
-            self.homes
-                .all()
-                .into_iter()
-                .find(|home| home.name.as_str() == self.site.config.name)
+        // While a hook has not yet moved the address, the home's calls can use this node's own.
+        let fallback = if config.has_hook {
+            let mut homes = self.homes.all().into_iter();
+            let own = homes.find(|home| home.name.as_str() == self.site.config.name);
+            own.map(|own| own.context())
+        } else {
+            None
         };
         let may_be_kept = !config.has_hook && config.name.as_str() != self.site.config.name;
         let cluster = self.site.cluster.cluster();
@@ -453,8 +300,8 @@ impl HomeKeeper {
             }),
             health: Arc::new(NodeHealth {
                 cluster: cluster.clone(),
-                tcp_failures: self.undialled.clone(),
-                overloaded: self.calls.common.resting.clone(),
+                tcp_failures: self.tcp_failures.clone(),
+                overloaded: self.calls.common.overloaded.clone(),
                 silent_contacts: self.calls.common.silent_contacts.clone(),
             }),
             known_addresses: Arc::new(NodeAddresses {
@@ -491,7 +338,7 @@ impl HomeKeeper {
             domain: self.site.config.domain.as_str().into(),
             addresses: sockets.addresses.clone(),
             interfaces: config.interfaces.clone(),
-            fallback: config.has_hook.then(own).flatten().map(|own| own.context()),
+            fallback,
             times: self.site.config.times,
             keeps_regions: self.site.config.region.is_some(),
         }
@@ -506,7 +353,7 @@ impl HomeKeeper {
     ) {
         while let Err(error) = self.add_addresses(&home).await {
             tracing::warn!(home = %home.name, %error, "the home's hook failed; retrying");
-            self.site.sleep(HOOK_AGAIN).await;
+            self.site.sleep(HOOK_RETRY).await;
         }
         *lock(&awaited) = None;
         self.transport.open(&sockets);
@@ -616,105 +463,21 @@ impl HomeKeeper {
         !lock(&self.moves.lingering).is_empty()
     }
 
-    /// Queues a call of a lost home for rebuilding, if this node holds the home that adopted it.
-    pub(crate) fn adopt(&self, record: &CallRecord) {
-        if self.homes.get(record.home).is_some() {
-            lock(&self.moves.adopted).push(record.id);
-            self.wake();
-        }
-    }
-
-    /// The same for all calls of this node's homes.
-    pub(crate) fn adopt_all(&self) {
-        for home in self.homes.all() {
-            self.adopt_calls_of(home.id);
-        }
-        self.wake();
-    }
-
-    /// The same for homes that were entered before their frozen calls were read.
-    pub(crate) fn adopt_frozen(&self) {
-        let shards = self.site.cluster.cluster().shards();
-        for home in self.homes.all() {
-            if shards.has_read_frozen_calls(home.id) {
-                self.adopt_calls_of(home.id);
-            }
-        }
-        self.wake();
-    }
-
-    fn adopt_calls_of(&self, home: HomeId) {
-        let records = self.site.cluster.records(home);
-        lock(&self.moves.adopted).extend(records.iter().map(|record| record.id));
-    }
-
-    /// Rebuilds the calls that were adopted into homes which this node holds already. Those of a home that it enters
-    /// are rebuilt with it.
-    async fn take_adopted(&self) {
-        let adopted = std::mem::take(&mut *lock(&self.moves.adopted));
-        let records = adopted
-            .into_iter()
-            .filter_map(|call| self.site.cluster.record(call))
-            .collect();
-        let (relayed, direct) = in_order_of_rebuilding(records);
-        let count = self.rebuild_all(relayed).await + self.rebuild_all(direct).await;
-        if count > 0 {
-            tracing::info!(calls = count, "calls of a lost home adopted");
-        }
-    }
-
-    /// Frees a home's reserved ports once the shards have handed over all its calls.
-    pub(crate) fn end_reservations(&self) {
-        if !lock(&self.moves.adopted).is_empty() {
-            return; // These calls have not claimed their ports yet.
-        }
-        for home in self.homes.all() {
-            if self
-                .site
-                .cluster
-                .read(|state| state.shards().claimed_at(home.id).is_none())
-            {
-                home.ports.end_reservations(self.site.now());
-            }
-        }
-    }
-
-    /// Rebuilds the calls that have no actor yet, in bursts. Returns their number.
-    async fn rebuild_all(&self, mut records: Vec<Arc<CallRecord>>) -> usize {
-        if planted("ringing-left-behind") {
-            records.retain(|record| matches!(record.phase, Phase::Answered { .. }));
-        }
-        let mut count = 0;
-        for record in records {
-            let Some(home) = self.homes.get(record.home) else {
-                continue;
-            };
-            if self.calls.has(record.id) {
-                continue;
-            }
-            self.calls.rebuild(home, record);
-            count += 1;
-            if count % RESTORE_BURST == RESTORE_BURST - 1 {
-                tokio::task::yield_now().await;
-            }
-        }
-        count
-    }
-
     /// Starts receiving at a home's addresses.
     fn listen(&self, home: &Arc<Home>, sockets: Sockets) {
         for socket in sockets.datagrams {
             let site = self.site.clone();
             let switch = self.switch.clone();
             let overload = self.overload.clone();
-            let home_of = home.clone();
+            let receiving_home = home.clone();
             let counters = self.transport.counters.clone();
             let task = async move {
                 let local = socket.local();
-                let take =
-                    |from: SocketAddr, bytes: &[u8]| switch.datagram(&home_of, local, from, bytes);
+                let on_datagram = |from: SocketAddr, bytes: &[u8]| {
+                    switch.datagram(&receiving_home, local, from, bytes)
+                };
                 let mut junk_before = 0;
-                let done = |count: usize| {
+                let on_batch = |count: usize| {
                     // Junk is cheap to drop: a flood of it is no reason to refuse calls.
                     let junk = site.metrics.junk();
                     let mostly_junk = (junk - junk_before) * 2 > count as u64;
@@ -722,7 +485,9 @@ impl HomeKeeper {
                     overload.batch(count >= transport::BATCH_FULL && !mostly_junk);
                 };
                 let timers = (site.world.clock.clone(), site.world.spawn.clone());
-                if let Err(error) = transport::receive(socket, timers, counters, take, done).await {
+                if let Err(error) =
+                    transport::receive(socket, timers, counters, on_datagram, on_batch).await
+                {
                     tracing::error!(%local, %error, "a socket failed; the node is not ready any more");
                     site.readiness.stop();
                 }
@@ -741,55 +506,4 @@ impl HomeKeeper {
             home.add_receiver(self.transport.streams.serve(listener, secure));
         }
     }
-
-    /// Handles the removal of this node: it stops sending and gives up its homes.
-    pub(crate) fn depart(self: &Arc<HomeKeeper>) {
-        self.site.readiness.leave();
-        let keeper = self.clone();
-        let task = async move {
-            tracing::info!(
-                "this node is being removed from the cluster: it takes no calls any more"
-            );
-            keeper.leave_cluster().await;
-        };
-        self.site.spawn("depart", task);
-    }
-
-    /// Whether this node has announced that it stops, and so requests no more homes.
-    pub(crate) fn has_departed(&self) -> bool {
-        self.moves.departed.load(Ordering::Relaxed)
-    }
-
-    /// Releases all homes and announces that this node stops. Only the first call has an effect.
-    pub(crate) async fn leave_cluster(&self) {
-        self.site.readiness.drain();
-        if self.moves.departed.swap(true, Ordering::Relaxed) {
-            return;
-        }
-        let has_others = self.site.cluster.read(|state| state.nodes().len() > 1);
-        if !has_others {
-            return;
-        }
-        for home in self.homes.all() {
-            self.leave(home.id, Release::Planned).await;
-        }
-        if !self.site.cluster.cluster().leave().await {
-            tracing::info!(
-                "could not announce the shutdown; the other nodes will detect it by timeout"
-            );
-        }
-    }
-}
-
-/// Splits records into those with media ports, answered calls first, and those without, ringing calls first.
-fn in_order_of_rebuilding(
-    records: Vec<Arc<CallRecord>>,
-) -> (Vec<Arc<CallRecord>>, Vec<Arc<CallRecord>>) {
-    let is_answered = |record: &Arc<CallRecord>| matches!(record.phase, Phase::Answered { .. });
-    let (mut relayed, mut direct): (Vec<_>, Vec<_>) = records
-        .into_iter()
-        .partition(|record| record.admit.ports.is_some());
-    relayed.sort_by_key(|record| !is_answered(record));
-    direct.sort_by_key(is_answered);
-    (relayed, direct)
 }

@@ -51,7 +51,7 @@ enum Change {
 pub(super) struct Slot(usize);
 
 /// The control side's end of a thread.
-pub(super) struct Shard {
+pub(super) struct RelayThread {
     mailbox: Arc<Mailbox>,
     thread: Option<JoinHandle<()>>,
 }
@@ -71,12 +71,12 @@ struct Posted {
     vacant: Vec<Slot>,
 }
 
-impl Shard {
+impl RelayThread {
     pub(super) fn start(
         name: String,
         clock: Arc<dyn Clock>,
         shared: Arc<Shared>,
-    ) -> io::Result<Shard> {
+    ) -> io::Result<RelayThread> {
         let wake = eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?;
         let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         epoll::add(
@@ -100,7 +100,7 @@ impl Shard {
         let thread = std::thread::Builder::new()
             .name(name)
             .spawn(move || relay.run(&*clock))?;
-        Ok(Shard {
+        Ok(RelayThread {
             mailbox,
             thread: Some(thread),
         })
@@ -164,7 +164,7 @@ impl Shard {
     }
 }
 
-impl Drop for Shard {
+impl Drop for RelayThread {
     fn drop(&mut self) {
         self.post(Change::Stop);
         self.wake();

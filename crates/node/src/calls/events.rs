@@ -1,0 +1,105 @@
+//! Acts on the events that calls report, and logs and counts them.
+
+use std::time::Duration;
+
+use call::{CallId, Event};
+
+use crate::calls::{Calls, tenant_shares};
+use crate::lock;
+use crate::observe::metrics::{Metrics, add};
+
+/// The upper bound on a host's Retry-After.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
+
+impl Calls {
+    /// Handles an event of a call.
+    pub(crate) fn handle_event(&self, id: CallId, event: Event) {
+        match event {
+            Event::Answered => tenant_shares::end_setup(self, id),
+            Event::Ended(_) | Event::Refused(_) => {
+                tenant_shares::end_setup(self, id);
+                let evicted = lock(&self.table).linger(id);
+                // The evicted call's peer never sent its ACK, and newer calls need the room.
+                if let Some(evicted) = evicted {
+                    self.abandon(evicted);
+                }
+            }
+            Event::HostFailed(host, failure) => self.common.failed_hosts.report(host, failure),
+            Event::ContactSilent { host, is_probed } => {
+                self.common.silent_contacts.insert(host, is_probed)
+            }
+            Event::ContactResponded(host) => self.common.silent_contacts.remove(host),
+            Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
+            Event::RetryAfterReceived(host, seconds) => {
+                let pause = Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX);
+                self.common.overloaded.note(host, pause);
+            }
+            _ => {}
+        }
+        log_event(&self.site.metrics, id, event);
+    }
+}
+
+/// Logs and counts an event of a call.
+fn log_event(metrics: &Metrics, id: CallId, event: Event) {
+    match event {
+        Event::Admitted => {
+            add(&metrics.admitted);
+            tracing::debug!(call = %id, "admitted");
+        }
+        Event::Ringing => tracing::debug!(call = %id, "ringing"),
+        Event::Answered => {
+            add(&metrics.answered);
+            tracing::debug!(call = %id, "answered");
+        }
+        Event::Ended(status) => {
+            add(&metrics.ended);
+            tracing::debug!(call = %id, status, "ended");
+        }
+        Event::Refused(status) => {
+            metrics.refused(status);
+            tracing::debug!(call = %id, status, "refused");
+        }
+        Event::PeerError(what) => {
+            add(&metrics.peer_errors);
+            tracing::warn!(call = %id, what, "a peer broke the protocol");
+        }
+        Event::HostFailed(host, failure) => {
+            tracing::debug!(call = %id, %host, ?failure, "a carrier's host has failed")
+        }
+        Event::ContactSilent { host, .. } => {
+            tracing::warn!(call = %id, host = %host.address, "a redirect's Contact does not respond, and calls will skip it");
+        }
+        Event::ContactResponded(host) => {
+            tracing::info!(call = %id, host = %host.address, "a redirect's Contact responds again")
+        }
+        Event::Reconnected { from, to } => {
+            tracing::debug!(call = %id, %from, to = %to.remote, "a registered peer has another connection");
+        }
+        Event::Rehomed => {
+            add(&metrics.rehomed);
+            tracing::info!(call = %id, "both peers accepted the call's new address");
+        }
+        Event::NotRehomed(side) => {
+            add(&metrics.not_rehomed);
+            tracing::warn!(call = %id, ?side, "a peer did not accept the call's new address; check that it allows re-INVITEs");
+        }
+        Event::RetryAfterReceived(host, seconds) => {
+            tracing::info!(call = %id, %host, seconds, "the host sent Retry-After; other hosts are tried first");
+        }
+        Event::RecorderFailed(why) => {
+            lock(&metrics.services).recorders.add(why);
+            tracing::warn!(call = %id, why, "a SIPREC recorder has failed");
+        }
+        Event::BotFailed(why) => lock(&metrics.services).bots.add(why),
+        Event::ListenerFailed(why) => lock(&metrics.services).listeners.add(why),
+        Event::ListenerStalled => {
+            lock(&metrics.services).listener_stalls += 1;
+            tracing::warn!(call = %id, "a listen-only stream is stalled; check its receiver");
+        }
+        Event::OneWayAudio(side) => {
+            add(&metrics.one_way_audio);
+            tracing::warn!(call = %id, ?side, "one-way audio: no RTP from one side; check its NAT and firewall");
+        }
+    }
+}

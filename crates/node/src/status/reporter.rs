@@ -1,0 +1,442 @@
+//! Sends this node's status report to the other nodes, stores theirs, and dispatches their queries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use call::{CallId, Control, Input, NodeId};
+use cluster::Mark;
+use cluster::log::{SYNC_BOUNDS_US, SyncSample};
+use machine::Instant;
+
+use crate::calls::actor::call::Msg;
+use crate::calls::dispatcher::Dispatcher;
+use crate::lock;
+use crate::site::Site;
+use crate::site::networks::Published;
+use crate::status::addresses::{self, ADDRESSES};
+use crate::status::clocks::{Clocks, ReportedClocks};
+use crate::status::health::{HEALTH, HealthReports};
+use crate::status::hooks::{HOOKS, Hooks};
+use crate::status::keys::{KEYS, KeyReports};
+use crate::status::report::{self, REPORT, Report, Reports};
+use crate::status::traces::{SOUND, TRACE, TRACED, Traces};
+use crate::takeover::home_controller::HomeController;
+
+/// The reports that a node has stored.
+#[derive(Default)]
+struct NodeReports {
+    received: BTreeMap<NodeId, (Report, Instant)>,
+    /// The addresses of each node's own home. Those of a dead node stay.
+    addresses: BTreeMap<NodeId, Vec<Published>>,
+    comparison: StateComparison,
+    /// The commit histogram at the start of the current window.
+    window_start: SyncSample,
+    /// The same for the previous window.
+    previous_window_start: SyncSample,
+    window_began_at: Instant,
+}
+
+/// The kinds of query frames between nodes; `report.rs`, `refusals.rs`, `failed_hosts.rs` and `shared_names.rs` have more.
+const HANG_UP: u8 = 1;
+const DEPART: u8 = 2;
+const CONTROL: u8 = 16;
+/// The interval between reports.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which a node repeats its addresses.
+const ADDRESSES_INTERVAL: Duration = Duration::from_secs(60);
+/// The window for commit times; a report covers one to two of these.
+const COMMIT_WINDOW: Duration = Duration::from_secs(10);
+
+/// Sends this node's report to the other nodes, and receives theirs.
+pub(crate) struct Reporter {
+    site: Arc<Site>,
+    calls: Arc<Dispatcher>,
+    home_controller: Arc<HomeController>,
+    reports: Mutex<NodeReports>,
+    pub(crate) traces: Arc<Traces>,
+    pub(crate) hooks: Hooks,
+    pub(crate) health: HealthReports,
+    pub(crate) keys: KeyReports,
+}
+
+impl Reporter {
+    /// Creates it with no reports.
+    pub(crate) fn new(
+        site: Arc<Site>,
+        calls: Arc<Dispatcher>,
+        home_controller: Arc<HomeController>,
+    ) -> Reporter {
+        let traces = Arc::new(Traces::new(site.clone()));
+        let hooks = Hooks::new(site.clone());
+        let health = HealthReports::new(site.clone());
+        let keys = KeyReports::new(site.clone());
+        Reporter {
+            site,
+            calls,
+            home_controller,
+            reports: Mutex::default(),
+            traces,
+            hooks,
+            health,
+            keys,
+        }
+    }
+
+    /// Sends the report periodically. Never returns.
+    pub(crate) async fn report(self: Arc<Reporter>) {
+        let began = self.site.now();
+        let mut informed = BTreeMap::new();
+        let published = self
+            .site
+            .config
+            .own_home()
+            .map(|home| home.published())
+            .unwrap_or_default();
+        lock(&self.reports)
+            .addresses
+            .insert(self.site.cluster.node(), published.clone());
+        loop {
+            let now = self.site.now();
+            let report = self.own_report(now.since(began));
+            self.health.compare_interfaces();
+            let frames = [
+                Some(report::write(&report)),
+                self.hooks.frame(),
+                self.health.frame(),
+                self.keys.frame(),
+            ];
+            let own = self.site.cluster.node();
+            lock(&self.reports).received.insert(own, (report, now));
+            let others = self
+                .site
+                .cluster
+                .read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
+            for node in others.into_iter().filter(|node| *node != own) {
+                for frame in frames.iter().flatten() {
+                    self.site.cluster.send_query(node, frame.clone());
+                }
+                // A node that has just started, or has missed the frame, gets it soon.
+                let is_new = lock(&self.reports)
+                    .received
+                    .get(&node)
+                    .is_some_and(|(report, _)| report.up_s < 3);
+                let is_due = informed
+                    .get(&node)
+                    .is_none_or(|at| now.since(*at) >= ADDRESSES_INTERVAL);
+                if (is_new || is_due)
+                    && self
+                        .site
+                        .cluster
+                        .send_query(node, addresses::write(&published))
+                {
+                    informed.insert(node, now);
+                }
+            }
+            let due = now.next_tick(REPORT_INTERVAL);
+            self.site.world.spawn.sleep_until(due).await;
+        }
+    }
+
+    fn own_report(&self, up: Duration) -> Report {
+        let status = self.site.cluster.cluster().status();
+        let now = self.site.now();
+        let recent = lock(&self.reports).recent(status.commits, now);
+        Report {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            up_s: up.as_secs(),
+            ready: self.site.is_ready(),
+            lease: self.site.cluster.may_send(),
+            applied: status.applied,
+            commit_p50_us: quantile_us(&recent, 500),
+            commit_p99_us: quantile_us(&recent, 990),
+            waiting: status.backlog.commands as u64,
+            lights: self.site.cluster.cluster().standing().lights,
+            marks: self.site.cluster.cluster().marks(),
+            wall: Some(self.site.world.clock.wall()),
+            counted: self.site.counted_time(),
+        }
+    }
+
+    /// Compares another node's state with this one's at the indexes that both know. A node that differs from a majority
+    /// exits and sets its files aside.
+    fn compare(self: &Arc<Reporter>, with: NodeId, marks: &[Mark]) {
+        let cluster = self.site.cluster.cluster();
+        let nodes = cluster.read(|state| state.nodes().count());
+        let same = marks
+            .iter()
+            .filter_map(|mark| Some((mark.index, cluster.digest_at(mark.index)? == mark.digest)));
+        let same: Vec<(u64, bool)> = same.collect();
+        let condemned = lock(&self.reports).comparison.note(with, &same, nodes);
+        if let Some(agreed) = condemned {
+            tracing::error!(
+                agreed,
+                "this node's state differs from the majority's, so it exits; its files are kept"
+            );
+            let site = self.site.clone();
+            let task = async move { site.cluster.cluster().condemn(agreed).await };
+            self.site.spawn("condemn", task);
+        }
+    }
+
+    /// Drops the report of a removed node.
+    pub(crate) fn forget(&self, node: NodeId) {
+        lock(&self.reports).forget(node);
+        self.health.forget(node);
+    }
+
+    /// The number of nodes whose state differs from this one's.
+    pub(crate) fn differing(&self) -> usize {
+        lock(&self.reports).comparison.differing.len()
+    }
+
+    /// The addresses of the nodes' own homes.
+    pub(crate) fn published(&self) -> BTreeSet<Published> {
+        lock(&self.reports)
+            .addresses
+            .values()
+            .flatten()
+            .cloned()
+            .collect()
+    }
+
+    /// The newest reports of all nodes.
+    pub(crate) fn reports(&self) -> Reports {
+        let now = self.site.now();
+        let reports = lock(&self.reports);
+        reports
+            .received
+            .iter()
+            .map(|(node, (report, at))| (*node, (report.clone(), now.since(*at))))
+            .collect()
+    }
+
+    /// The wall clocks in those reports.
+    pub(crate) fn clocks(&self) -> Clocks {
+        let now = self.site.now();
+        let mut reported = BTreeMap::new();
+        for (node, (report, at)) in &lock(&self.reports).received {
+            if let Some(wall) = report.wall {
+                reported.insert(
+                    *node,
+                    ReportedClocks {
+                        wall,
+                        counted: report.counted,
+                        age: now.since(*at),
+                    },
+                );
+            }
+        }
+        Clocks::read(&self.site, &reported)
+    }
+
+    /// Ends a call, wherever it is; false if no node carries it.
+    pub(crate) fn hang_up_anywhere(&self, call: CallId) -> bool {
+        if self.calls.hang_up(call) {
+            return true;
+        }
+        let Some(holder) = self.site.cluster.holder_of(call) else {
+            return false;
+        };
+        let mut frame = vec![HANG_UP];
+        frame.extend(call.0.to_be_bytes());
+        self.site.cluster.send_query(holder, frame)
+    }
+
+    /// Gives an order to a call on any node; false if no node carries it.
+    pub(crate) fn control_anywhere(&self, call: CallId, order: &Control) -> bool {
+        if self.calls.has(call) {
+            return self
+                .calls
+                .send(call, Msg::input(Input::Control(Box::new(order.clone()))));
+        }
+        let Some(holder) = self.site.cluster.holder_of(call) else {
+            return false;
+        };
+        let json = serde_json::to_vec(order).unwrap_or_default();
+        let frame = [&[CONTROL][..], &call.0.to_be_bytes(), &json].concat();
+        self.site.cluster.send_query(holder, frame)
+    }
+
+    /// Notifies a node, which may be this one, that it is being removed.
+    pub(crate) fn notify_removal(self: &Arc<Reporter>, node: NodeId) {
+        if node == self.site.cluster.node() {
+            self.home_controller.depart();
+        } else {
+            // If the frame is lost, the node that runs the removal sees that the target stays.
+            self.site.cluster.send_query(node, vec![DEPART]);
+        }
+    }
+
+    /// Handles a query frame from another node.
+    pub(crate) fn receive_query(self: &Arc<Reporter>, from: NodeId, bytes: &[u8]) {
+        match bytes.split_first() {
+            Some((&REPORT, rest)) => {
+                if let Some(report) = report::read(rest) {
+                    self.home_controller.note_report(from);
+                    self.compare(from, &report.marks);
+                    lock(&self.reports)
+                        .received
+                        .insert(from, (report, self.site.now()));
+                }
+            }
+            Some((&HANG_UP, rest)) => {
+                if let Some(call) = rest.first_chunk().map(|id| CallId(u64::from_be_bytes(*id))) {
+                    self.calls.hang_up(call);
+                }
+            }
+            Some((&CONTROL, rest)) => {
+                if let Some((id, json)) = rest.split_first_chunk()
+                    && let Ok(order) = serde_json::from_slice::<Control>(json)
+                {
+                    let call = CallId(u64::from_be_bytes(*id));
+                    self.calls
+                        .send(call, Msg::input(Input::Control(Box::new(order))));
+                }
+            }
+            Some((&ADDRESSES, rest)) => {
+                lock(&self.reports)
+                    .addresses
+                    .insert(from, addresses::read(rest));
+            }
+            Some((&DEPART, _)) => self.home_controller.depart(),
+            Some((&HEALTH, rest)) => self.health.receive(from, rest),
+            Some((&HOOKS, rest)) => self.hooks.receive(from, rest),
+            Some((&KEYS, rest)) => self.keys.receive(from, rest),
+            Some((&what @ (TRACE | SOUND), rest)) => {
+                let Some(answer) = self.traces.question(what, rest) else {
+                    return;
+                };
+                let site = self.site.clone();
+                // If the reply is lost, the requester lists this node as silent.
+                let task = async move {
+                    site.cluster.send_query(from, answer.await);
+                };
+                self.site.spawn("trace", task);
+            }
+            Some((&TRACED, rest)) => self.traces.answer(from, rest),
+            // An unknown query from a newer release.
+            _ => {}
+        }
+    }
+}
+
+impl NodeReports {
+    fn forget(&mut self, node: NodeId) {
+        self.received.remove(&node);
+        self.addresses.remove(&node);
+        self.comparison.differing.remove(&node);
+    }
+
+    /// The histogram of recent commits.
+    fn recent(&mut self, sample: SyncSample, now: Instant) -> SyncSample {
+        if now.since(self.window_began_at) >= COMMIT_WINDOW {
+            self.previous_window_start = self.window_start;
+            self.window_start = sample;
+            self.window_began_at = now;
+        }
+        let mut recent = sample;
+        for (bucket, before) in recent
+            .buckets
+            .iter_mut()
+            .zip(self.previous_window_start.buckets)
+        {
+            *bucket = bucket.saturating_sub(before);
+        }
+        recent.count = recent.buckets.iter().sum();
+        recent
+    }
+}
+
+/// The comparison of this node's state with the others'.
+#[derive(Debug, Default)]
+struct StateComparison {
+    /// The last index at which some other node had the same.
+    agreed: u64,
+    differing: BTreeSet<NodeId>,
+    is_condemned: bool,
+}
+
+impl StateComparison {
+    /// Records for some indexes whether both nodes had the same state. Returns the last agreed index once a majority of
+    /// the nodes differs from this one.
+    fn note(&mut self, with: NodeId, same: &[(u64, bool)], nodes: usize) -> Option<u64> {
+        let mut differs = false;
+        for &(index, is_same) in same {
+            if is_same {
+                self.agreed = self.agreed.max(index);
+            } else {
+                differs = true;
+            }
+        }
+        if differs {
+            self.differing.insert(with);
+        } else if !same.is_empty() {
+            self.differing.remove(&with);
+        }
+        let is_outvoted = self.differing.len() * 2 > nodes && !self.is_condemned;
+        self.is_condemned |= is_outvoted;
+        is_outvoted.then_some(self.agreed)
+    }
+}
+
+/// A quantile in microseconds, as the upper bound of its bucket.
+fn quantile_us(sample: &SyncSample, permille: u64) -> u64 {
+    let wanted = (sample.count * permille).div_ceil(1000);
+    let mut seen = 0;
+    for (index, count) in sample.buckets.iter().enumerate() {
+        seen += count;
+        if seen >= wanted && wanted > 0 {
+            return SYNC_BOUNDS_US
+                .get(index)
+                .or(SYNC_BOUNDS_US.last())
+                .copied()
+                .unwrap_or(0);
+        }
+    }
+    0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_differs_from_a_majority_is_condemned() {
+        let two = NodeId(2);
+        let three = NodeId(3);
+        let mut good = StateComparison::default();
+        assert_eq!(good.note(two, &[(32, true), (48, true)], 3), None);
+        assert_eq!(
+            good.note(three, &[(48, false)], 3),
+            None,
+            "one of three is not most of them"
+        );
+        assert_eq!(good.differing.len(), 1);
+        let mut bad = StateComparison::default();
+        bad.note(two, &[(48, true), (64, false)], 3);
+        assert_eq!(bad.note(three, &[(64, false)], 3), Some(48));
+        assert_eq!(bad.note(two, &[(80, false)], 3), None, "once is enough");
+    }
+
+    #[test]
+    fn percentiles_are_the_bounds_of_their_buckets_over_the_last_spans() {
+        let at = |s| Instant::ZERO + Duration::from_secs(s);
+        let mut sample = SyncSample::default();
+        // 98 commits within 200 us, two within 8 ms: by hand, the 50th of 100 is in the fourth bucket, the 99th
+        // in the eleventh.
+        sample.buckets[3] = 98;
+        sample.buckets[10] = 2;
+        sample.count = 100;
+        let mut reports = NodeReports::default();
+        let recent = reports.recent(sample, at(1));
+        assert_eq!(
+            (quantile_us(&recent, 500), quantile_us(&recent, 990)),
+            (200, 8_000)
+        );
+        // Commits older than two windows no longer count.
+        reports.recent(sample, at(11));
+        reports.recent(sample, at(22));
+        assert_eq!(quantile_us(&reports.recent(sample, at(33)), 500), 0);
+    }
+}

@@ -1,0 +1,112 @@
+//! Rebuilds calls from their records: those of a home that this node acquires, and those adopted from a lost home.
+
+use std::sync::Arc;
+
+use call::{CallRecord, HomeId, Phase};
+use machine::museum::planted;
+
+use super::HomeController;
+use crate::lock;
+
+/// The number of calls rebuilt before yielding to other tasks.
+const RESTORE_BURST: usize = 32;
+
+impl HomeController {
+    /// Queues a call of a lost home for rebuilding, if this node holds the home that adopted it.
+    pub(crate) fn adopt(&self, record: &CallRecord) {
+        if self.homes.get(record.home).is_some() {
+            lock(&self.moves.adopted).push(record.id);
+            self.wake();
+        }
+    }
+
+    /// Queues all calls of this node's homes for rebuilding.
+    pub(crate) fn adopt_all(&self) {
+        for home in self.homes.all() {
+            self.adopt_calls_of(home.id);
+        }
+        self.wake();
+    }
+
+    /// Queues the calls of homes that were acquired before their frozen calls were read.
+    pub(crate) fn adopt_frozen(&self) {
+        let shards = self.site.cluster.cluster().shards();
+        for home in self.homes.all() {
+            if shards.has_read_frozen_calls(home.id) {
+                self.adopt_calls_of(home.id);
+            }
+        }
+        self.wake();
+    }
+
+    fn adopt_calls_of(&self, home: HomeId) {
+        let records = self.site.cluster.records(home);
+        lock(&self.moves.adopted).extend(records.iter().map(|record| record.id));
+    }
+
+    /// Rebuilds the calls that were adopted into homes which this node holds already. Those of a home that it enters
+    /// are rebuilt with it.
+    pub(super) async fn rebuild_adopted(&self) {
+        let adopted = std::mem::take(&mut *lock(&self.moves.adopted));
+        let records = adopted
+            .into_iter()
+            .filter_map(|call| self.site.cluster.record(call))
+            .collect();
+        let (relayed, direct) = rebuild_order(records);
+        let count = self.rebuild_all(relayed).await + self.rebuild_all(direct).await;
+        if count > 0 {
+            tracing::info!(calls = count, "calls of a lost home adopted");
+        }
+    }
+
+    /// Frees a home's reserved ports once the shards have handed over all its calls.
+    pub(crate) fn end_reservations(&self) {
+        if !lock(&self.moves.adopted).is_empty() {
+            return; // These calls have not claimed their ports yet.
+        }
+        for home in self.homes.all() {
+            if self
+                .site
+                .cluster
+                .read(|state| state.shards().claimed_at(home.id).is_none())
+            {
+                home.ports.end_reservations(self.site.now());
+            }
+        }
+    }
+
+    /// Rebuilds the calls that have no actor yet, in bursts. Returns their number.
+    pub(super) async fn rebuild_all(&self, mut records: Vec<Arc<CallRecord>>) -> usize {
+        if planted("ringing-left-behind") {
+            records.retain(|record| matches!(record.phase, Phase::Answered { .. }));
+        }
+        let mut count = 0;
+        for record in records {
+            let Some(home) = self.homes.get(record.home) else {
+                continue;
+            };
+            if self.calls.has(record.id) {
+                continue;
+            }
+            self.calls.rebuild(home, record);
+            count += 1;
+            if count % RESTORE_BURST == RESTORE_BURST - 1 {
+                tokio::task::yield_now().await;
+            }
+        }
+        count
+    }
+}
+
+/// Splits records into those with media ports, answered calls first, and those without, ringing calls first.
+pub(super) fn rebuild_order(
+    records: Vec<Arc<CallRecord>>,
+) -> (Vec<Arc<CallRecord>>, Vec<Arc<CallRecord>>) {
+    let is_answered = |record: &Arc<CallRecord>| matches!(record.phase, Phase::Answered { .. });
+    let (mut relayed, mut direct): (Vec<_>, Vec<_>) = records
+        .into_iter()
+        .partition(|record| record.admit.ports.is_some());
+    relayed.sort_by_key(|record| !is_answered(record));
+    direct.sort_by_key(is_answered);
+    (relayed, direct)
+}
