@@ -15,7 +15,7 @@ use node::NodeHandle;
 use trunk::{Kind, Money, Word as _};
 
 use crate::api::{Api, Request, Response};
-use crate::fault::Site;
+use crate::fault::Injector;
 use crate::plan::{self, FIRST, Plan};
 use crate::{Guards, Latency, Members, Trace, Wire, World};
 
@@ -167,16 +167,18 @@ impl Backup {
 }
 
 /// Restores the world's backup, if it has one, and checks the result.
-pub(crate) async fn judge(site: &mut Site<'_>) {
-    let Some(backup) = site.backup.take() else {
+pub(crate) async fn judge(injector: &mut Injector<'_>) {
+    let Some(backup) = injector.backup.take() else {
         return;
     };
-    let mut fresh = fresh_cluster(site.plan, site.world).await;
+    let mut fresh = fresh_cluster(injector.plan, injector.world).await;
     if let Err(found) = backup.restore(&fresh).await {
-        site.oracle.found(site.world.clock.now(), CLAUSE, found);
+        injector
+            .oracle
+            .found(injector.world.clock.now(), CLAUSE, found);
     }
     for id in FRESH {
-        fresh.take_away(site.world, id);
+        fresh.decommission(injector.world, id);
     }
 }
 

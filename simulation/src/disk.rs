@@ -13,7 +13,7 @@ use machine::Rng;
 #[derive(Clone)]
 pub struct MemDisk {
     shared: Arc<Mutex<Shared>>,
-    /// Which process's handle this is; those of dead ones do nothing.
+    /// The process that owns this handle. The handles of dead processes do nothing.
     life: u64,
 }
 
@@ -21,7 +21,7 @@ struct Shared {
     files: BTreeMap<String, Vec<u8>>,
     lanes: [VecDeque<(DiskOp, DiskDone)>; 2],
     capacity: u64,
-    /// Whether nothing can be written, be there room in a file or not.
+    /// Whether all writes fail, including overwrites.
     full: bool,
     /// Lanes whose next write fails partway.
     failing: [Option<Rng>; 2],
@@ -46,11 +46,11 @@ pub struct DiskCounts {
     pub performed: u64,
     /// Operations refused because the disk was full.
     pub refused: u64,
-    /// Operations that a crash left in part.
+    /// Operations that a crash has torn.
     pub torn: u64,
-    /// Operations that the device failed at.
+    /// Operations that failed with an I/O error.
     pub failed: u64,
-    /// Reads that the device failed at.
+    /// Reads that failed with an I/O error.
     pub unread: u64,
 }
 
@@ -80,7 +80,7 @@ impl Default for MemDisk {
 }
 
 impl MemDisk {
-    /// Performs the next operation of a lane; gives whether there was one.
+    /// Performs the next operation of a lane; returns whether there was one.
     pub fn step(&self, lane: Lane) -> bool {
         let mut shared = self.lock();
         if shared.life != self.life {
@@ -108,8 +108,8 @@ impl MemDisk {
         self.lock().lane(lane).len()
     }
 
-    /// The process dies. Of each lane's first operation a part may survive, of the others nothing. Gives the
-    /// disk as the next process finds it.
+    /// Simulates a crash: each lane's first operation may survive in part, and the others are lost. Returns the disk as
+    /// the next process finds it.
     pub fn crash(&self, rng: &mut Rng) -> MemDisk {
         let mut shared = self.lock();
         for lane in [Lane::Log, Lane::Bulk] {
@@ -127,24 +127,23 @@ impl MemDisk {
         }
     }
 
-    /// From now on the directory holds at most so many bytes.
+    /// From now on the directory holds at most this many bytes.
     pub fn limit(&self, capacity: u64) {
         self.lock().capacity = capacity;
     }
 
-    /// From now on nothing can be written, or everything again: a copying file system that is full refuses
-    /// even what overwrites.
+    /// Makes all writes fail, or succeed again. A full copy-on-write file system refuses even overwrites.
     pub fn set_full(&self, full: bool) {
         self.lock().full = full;
     }
 
-    /// The next write of a lane fails, as an fsync does on a bad device: any part of it may be there. With `None` it
-    /// does not, if it has not yet.
+    /// Makes the next write of a lane fail, as an fsync does on a bad device: any part of it may be stored. `None`
+    /// cancels a failure that has not happened yet.
     pub fn fail_next(&self, lane: Lane, rng: Option<Rng>) {
         self.lock().failing[index(lane)] = rng;
     }
 
-    /// From now on nothing can be read, or everything again.
+    /// Makes all reads fail, or succeed again.
     pub fn set_unreadable(&self, unreadable: bool) {
         self.lock().unreadable = unreadable;
     }
@@ -162,7 +161,7 @@ impl MemDisk {
         Some((file.to_owned(), place))
     }
 
-    /// From now on an operation takes this long, at least and at most; without, as long as usual.
+    /// Sets the minimum and maximum duration of an operation; `None` restores the usual ones.
     pub fn set_pace(&self, pace: Option<(Duration, Duration)>) {
         self.lock().pace = pace.unwrap_or(PACE);
     }
@@ -199,7 +198,7 @@ impl MemDisk {
         self.lock().files.get(name).cloned()
     }
 
-    /// Puts a file there, or takes it away.
+    /// Writes a file, or with `None` deletes it.
     pub fn set_file(&self, name: &str, bytes: Option<Vec<u8>>) {
         let mut shared = self.lock();
         match bytes {
@@ -348,7 +347,7 @@ impl Shared {
         (result, bytes)
     }
 
-    /// The device fails amid an operation.
+    /// The device fails during an operation.
     fn fail(&mut self, op: DiskOp, mut rng: Rng) -> (io::Result<()>, Vec<u8>) {
         self.failed += 1;
         let torn = self.torn;
@@ -361,7 +360,7 @@ impl Shared {
         (Err(io_error()), bytes)
     }
 
-    /// Leaves what a crash amid an operation may leave: of a write any blocks, and any part of its last one;
+    /// Leaves what a crash during an operation may leave: of a write any blocks, and any part of its last one;
     /// of the others all or nothing.
     fn tear(&mut self, op: DiskOp, rng: &mut Rng) {
         let DiskOp::Write { file, at, bytes } = op else {

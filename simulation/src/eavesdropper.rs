@@ -14,7 +14,7 @@ use crate::plan::{self, Plan};
 use crate::sip_text::{SipText, Start, header};
 use crate::variety::Variety;
 
-pub(crate) const CLAUSE: &str = "I-54 credentials that were shown once let nobody else in";
+pub(crate) const CLAUSE: &str = "I-54 replayed credentials admit no call";
 
 /// The captured INVITEs, and the nodes to replay them to.
 pub(crate) struct Eavesdropper {
@@ -36,16 +36,16 @@ impl Eavesdropper {
     }
 
     /// Whether a message is its own, or for it. Those belong to no call of the plan.
-    pub(crate) fn is_party(way: Hop) -> bool {
-        way.from == address() || way.to == address()
+    pub(crate) fn is_party(hop: Hop) -> bool {
+        hop.from == address() || hop.to == address()
     }
 
     /// Observes a message sent by a node or a peer, and returns the violation, if any.
-    pub(crate) fn sees(
+    pub(crate) fn observe(
         &mut self,
         at: Instant,
         sender: u64,
-        way: Hop,
+        hop: Hop,
         (message, bytes): (&SipText<'_>, &[u8]),
     ) -> Option<String> {
         // An emergency call is admitted regardless of its credentials (I-27).
@@ -53,10 +53,10 @@ impl Eavesdropper {
             .number
             .filter(|number| !self.variety.is_emergency(*number) && message.cseq.1 == "INVITE")?;
         match message.start {
-            Start::Response(..300) if way.to == address() => {
+            Start::Response(..300) if hop.to == address() => {
                 return Some(format!("node {sender} lets in a copy of call #{number}"));
             }
-            Start::Response(..300) if plan::is_caller(way.to.ip()) => {
+            Start::Response(..300) if plan::is_caller(hop.to.ip()) => {
                 let copy = self.copies.get_mut(&(number, message.cseq.0))?.take()?;
                 let other = (sender + u64::from(number) % self.nodes.saturating_sub(1).max(1))
                     % self.nodes
@@ -68,7 +68,7 @@ impl Eavesdropper {
                     Box::new(move || wire.send(&Life::of_peers(), address(), server, copy)),
                 );
             }
-            Start::Request(_) if plan::is_caller(way.from.ip()) && way.from != address() => {
+            Start::Request(_) if plan::is_caller(hop.from.ip()) && hop.from != address() => {
                 self.copies
                     .entry((number, message.cseq.0))
                     .or_insert_with(|| copy_of(number, bytes));

@@ -15,8 +15,8 @@ use cluster::fence::{Act, Fence};
 use env::{Addresses, BoxFuture, Clock as _, Keeping};
 use machine::Instant;
 
-use crate::frames::Links;
 use crate::life::Life;
+use crate::links::Links;
 use crate::time::{NodeClock, VirtualClock};
 
 /// All guards of a world, and the interfaces that they keep.
@@ -37,7 +37,7 @@ struct State {
     announcers: BTreeMap<IpAddr, u64>,
     /// Until when a machine has no guard.
     unguarded: BTreeMap<u64, Instant>,
-    /// Two machines that had one address under a lease at a time, in words.
+    /// Two machines that had one address under a lease at a time, as text.
     doubles: Vec<String>,
     /// The time that an address takes to arrive at a machine.
     delay: Duration,
@@ -49,7 +49,7 @@ struct Guard {
     fence: Fence,
     /// The end of the server's last lease.
     until: Instant,
-    /// The addresses that it has put and not taken.
+    /// The addresses that it has added and not removed.
     put: BTreeMap<IpAddr, Observed>,
 }
 
@@ -136,7 +136,7 @@ impl State {
             } else if guard.life.is_halted()
                 || links
                     .as_ref()
-                    .is_none_or(|links| links.are_joined(from, *node))
+                    .is_none_or(|links| links.are_connected(from, *node))
             {
                 // A pause closes the server's links, and not its guard's socket.
                 observed.is_claimed = true;
@@ -156,7 +156,7 @@ impl State {
 }
 
 impl Guards {
-    /// Guards of these addresses; of none, every machine has every address.
+    /// Creates the guards of these addresses. Without any, every machine has every address.
     pub(crate) fn new(
         clock: Arc<VirtualClock>,
         floats: impl IntoIterator<Item = IpAddr>,
@@ -178,8 +178,8 @@ impl Guards {
         self.current().1.links = Arc::downgrade(links);
     }
 
-    /// Whether there are any.
-    pub fn are_there(&self) -> bool {
+    /// Whether any address floats between interfaces.
+    pub fn is_enabled(&self) -> bool {
         !self.floats.is_empty()
     }
 
@@ -226,7 +226,7 @@ impl Guards {
         all
     }
 
-    /// The guard of a machine is killed; its server, if it lives, starts another.
+    /// Kills a machine's guard. Its server, if it is running, starts another.
     pub fn kill(&self, node: u64) {
         let (now, mut state) = self.current();
         state.unguarded.insert(node, now + SPAWN_AGAIN);
@@ -251,7 +251,7 @@ impl Guards {
     /// Whether a machine has a running guard, which notifies other nodes when its server ends.
     pub fn guards(&self, node: u64) -> bool {
         let (now, state) = self.current();
-        self.are_there() && state.unguarded.get(&node).is_none_or(|until| *until <= now)
+        self.is_enabled() && state.unguarded.get(&node).is_none_or(|until| *until <= now)
     }
 
     /// Two machines that had one address under a lease at a time, if that was seen.
@@ -259,11 +259,11 @@ impl Guards {
         self.current().1.doubles.first().cloned()
     }
 
-    /// Gives a server's order to its guard. Returns the addresses that stay without a lease.
+    /// Passes a server's request to its guard. Returns the addresses that stay without a lease.
     fn hold(&self, life: &Arc<Life>, order: &Order) -> BTreeSet<IpAddr> {
         let (now, mut state) = self.current();
         let node = life.node();
-        // Without a guard nothing is put and nothing is taken.
+        // Without a guard no address is added or removed.
         if life.is_over() || state.unguarded.get(&node).is_some_and(|until| *until > now) {
             return BTreeSet::new();
         }
@@ -308,7 +308,7 @@ impl Guards {
     }
 }
 
-/// A server's order to its guard.
+/// A server's request to its guard.
 #[derive(Default)]
 pub(crate) struct Order {
     addresses: BTreeSet<IpAddr>,
@@ -370,7 +370,7 @@ impl Addresses for MemoryAddresses {
 
 /// The kernel's lifetime of an address that is not renewed: `valid_lft` in `banyan guard`.
 const LIFETIME: Duration = Duration::from_secs(3);
-/// The longest interval between two orders of a server to its guard.
+/// The longest interval between two requests of a server to its guard.
 const RENEWAL_MAX: Duration = Duration::from_millis(40);
 /// When a server starts another guard.
 const SPAWN_AGAIN: Duration = Duration::from_secs(1);
@@ -382,7 +382,7 @@ mod tests {
     const HOME: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 9, 1));
 
     fn server(guards: &Arc<Guards>, life: &Arc<Life>) -> MemoryAddresses {
-        let clock = Arc::new(NodeClock::right(guards.clock.clone()));
+        let clock = Arc::new(NodeClock::exact(guards.clock.clone()));
         MemoryAddresses {
             guards: guards.clone(),
             clock,
@@ -433,7 +433,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_server_s_end_takes_its_addresses_away_unless_its_guard_was_killed() {
+    async fn a_dead_servers_addresses_are_removed_unless_its_guard_was_killed() {
         let guards = Arc::new(Guards::new(Arc::new(VirtualClock::start()), [HOME]));
         let life = Life::new(1, 1);
         let one = server(&guards, &life);

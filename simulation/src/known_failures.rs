@@ -1,6 +1,6 @@
 //! Defects of the product that the simulation finds and that are not fixed yet.
 //!
-//! A run reports them and still passes, so that a sweep goes on to find new ones. A new entry states the wrong value
+//! A run reports them and still passes, so that a sweep can find new ones. A new entry states the wrong value
 //! that it expects, so that it hides no other defect. The commit that fixes a cause deletes its entry.
 
 use crate::fault::Kind;

@@ -1,5 +1,5 @@
-//! The world in a seed: whole production nodes, callers and callees in one thread and in virtual time, over a
-//! network, a disk and a relay in memory. One seed fixes everything; one seed per process.
+//! Deterministic simulation: production nodes, callers and callees in one thread and in virtual time, over a network,
+//! disks and a relay in memory. The seed determines everything, and each seed runs in its own process.
 //!
 //! Nothing but tests and xtask uses this crate.
 
@@ -16,13 +16,13 @@ mod eavesdropper;
 mod entropy;
 mod export;
 pub mod fault;
-mod frames;
 mod guards;
-mod healing;
 pub mod invariants;
 pub mod known_failures;
 mod life;
 pub mod limits;
+mod links;
+mod liveness;
 pub mod manners;
 mod members;
 mod names;
@@ -34,13 +34,13 @@ pub mod plan;
 pub mod prepaid;
 pub mod redirects;
 mod relay;
+pub mod rtp;
+mod run;
 pub mod runner;
-mod scenario;
 pub mod services;
 pub mod sip_text;
 pub mod stored;
 mod streams;
-pub mod talk;
 mod threads;
 mod time;
 mod trace;
@@ -49,16 +49,16 @@ mod world;
 
 pub use disk::{DiskCounts, MemDisk};
 pub use entropy::{SeededEntropy, interpose};
-pub use frames::{Links, MemoryFrames};
 pub use guards::Guards;
 pub use life::Life;
+pub use links::{Links, MemoryFrames};
 pub use members::Members;
 pub use names::Names;
 pub use network::{Handler, Hop, Latency, MemoryNetwork, Tap, Wire};
 pub use packet_faults::PacketFault;
 pub use plan::{Cut, Plan};
 pub use relay::MemoryRelay;
-pub use scenario::{Figures, Run};
+pub use run::{Figures, Run};
 pub use time::{NodeClock, VirtualClock, VirtualSpawn};
 pub use trace::Trace;
 pub use world::World;

@@ -1,5 +1,5 @@
-//! One life of a node: from its start to its death. Everything that the world hands to a node carries its life,
-//! and goes dead with it, so that nothing of a killed process can act any more.
+//! The lifetime of one process of a node, from its start until it is killed. Each simulated socket, task and handle
+//! belongs to a [`Life`] and stops working with it, so that a killed process has no further effects.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -7,7 +7,7 @@ use std::task::Waker;
 
 use tokio::task::AbortHandle;
 
-/// One life of a node, or of the peers, which live for ever.
+/// One life of a node, or of the peers, which live forever.
 #[derive(Debug, Default)]
 pub struct Life {
     node: u64,
@@ -24,7 +24,7 @@ impl Life {
         Arc::default()
     }
 
-    /// A node's life, the `number`th from 1.
+    /// A node's `number`th process, counted from 1.
     pub fn new(node: u64, number: u64) -> Arc<Life> {
         Arc::new(Life {
             node,
@@ -57,13 +57,13 @@ impl Life {
         }
     }
 
-    /// Stops it, as SIGSTOP stops a process: its tasks do nothing until it goes on.
+    /// Stops it, as SIGSTOP stops a process: its tasks do nothing until it continues.
     pub fn halt(&self) {
         self.halted.store(true, Ordering::Relaxed);
     }
 
     /// Resumes it, and returns the number of tasks that were woken meanwhile.
-    pub fn go_on(&self) -> usize {
+    pub fn resume(&self) -> usize {
         self.halted.store(false, Ordering::Relaxed);
         let waiting =
             std::mem::take(&mut *self.waiting.lock().expect("no holder of this lock panics"));
@@ -74,12 +74,12 @@ impl Life {
         tasks
     }
 
-    /// Whether it stands still.
+    /// Whether it is paused.
     pub fn is_halted(&self) -> bool {
         self.halted.load(Ordering::Relaxed)
     }
 
-    /// Whether a task of it must wait; it is woken when the life goes on.
+    /// Whether a task of it must wait; it is woken when the life continues.
     pub(crate) fn halts(&self, waker: &Waker) -> bool {
         if !self.is_halted() {
             return false;

@@ -17,18 +17,18 @@ use crate::world::World;
 /// The nodes of a cluster.
 #[derive(Default)]
 pub struct Members {
-    seats: BTreeMap<u64, NodeSetup>,
+    machines: BTreeMap<u64, Machine>,
 }
 
 /// A node's machine and configuration, kept across restarts.
-struct NodeSetup {
+struct Machine {
     config: NodeConfig,
     links: SocketAddr,
     clock: Arc<NodeClock>,
     disk: MemDisk,
     spool: MemorySpool,
     life: Arc<Life>,
-    /// `None` while it is down or starts.
+    /// `None` while it is down or starting.
     handle: Option<NodeHandle>,
     /// Whether an operator task holds the machine, which prevents automatic restarts.
     is_held: bool,
@@ -37,15 +37,15 @@ struct NodeSetup {
     api: OnceLock<Api>,
 }
 
-impl NodeSetup {
+impl Machine {
     fn new(
         world: &World,
         config: NodeConfig,
         links: SocketAddr,
         clock: Arc<NodeClock>,
         life: Arc<Life>,
-    ) -> NodeSetup {
-        NodeSetup {
+    ) -> Machine {
+        Machine {
             config,
             links,
             clock,
@@ -63,18 +63,18 @@ impl NodeSetup {
     fn start(&mut self, world: &mut World) -> Starting {
         self.api = OnceLock::new();
         self.config.recordings = Some(self.services.open_recordings(self.config.id.0, &self.spool));
-        let seams = world.node_by(
+        let environment = world.node_with_clock(
             self.clock.clone(),
             &self.life,
             &self.disk,
             Some(self.links),
             &self.config,
         );
-        Box::pin(Node::start(seams, self.config.clone()))
+        Box::pin(Node::start(environment, self.config.clone()))
     }
 
     fn started(&mut self, handle: NodeHandle) {
-        self.services.start_tending(&self.spawn(), &handle);
+        self.services.start_tasks(&self.spawn(), &handle);
         self.handle = Some(handle);
     }
 
@@ -86,12 +86,12 @@ impl NodeSetup {
     }
 }
 
-/// A start under way: gives the node's handle.
+/// A start in progress, which yields the node's handle.
 pub type Starting = BoxFuture<'static, Result<NodeHandle, StartError>>;
 
 impl Members {
-    /// Starts nodes that found a cluster, each with the address of its links and parts in a million that its
-    /// clocks run too fast. They wait for each other.
+    /// Starts nodes that found a cluster, each with the address of its links and its clock drift in parts per
+    /// million. They wait for each other.
     ///
     /// # Errors
     /// One can't start.
@@ -103,104 +103,105 @@ impl Members {
         let mut starts = Vec::new();
         for (links, ppm, config) in configs {
             let node = config.id.0;
-            let clock = Arc::new(NodeClock::right(world.clock.clone()).drifting(ppm));
-            let mut seat = NodeSetup::new(world, config, links, clock, Life::new(node, 1));
-            starts.push(seat.start(world));
-            members.seats.insert(node, seat);
+            let clock = Arc::new(NodeClock::exact(world.clock.clone()).drifting(ppm));
+            let mut machine = Machine::new(world, config, links, clock, Life::new(node, 1));
+            starts.push(machine.start(world));
+            members.machines.insert(node, machine);
         }
         let started = futures::future::join_all(starts).await;
-        for (seat, handle) in members.seats.values_mut().zip(started) {
-            seat.started(handle?);
+        for (machine, handle) in members.machines.values_mut().zip(started) {
+            machine.started(handle?);
         }
         Ok(members)
     }
 
-    /// The nodes that are up, by their ids; halted ones among them.
+    /// The nodes that are up, in the order of their ids, including halted ones.
     pub fn alive(&self) -> Vec<NodeHandle> {
-        self.seats
+        self.machines
             .values()
-            .filter_map(|seat| seat.handle.clone())
+            .filter_map(|machine| machine.handle.clone())
             .collect()
     }
 
     /// The ids of the nodes that are up or starting, and not halted.
     pub fn up(&self) -> Vec<u64> {
         let up = self
-            .seats
+            .machines
             .iter()
-            .filter(|(_, seat)| !seat.life.is_over() && !seat.life.is_halted());
+            .filter(|(_, machine)| !machine.life.is_over() && !machine.life.is_halted());
         up.map(|(node, _)| *node).collect()
     }
 
     /// The status messages of the nodes that are starting.
     pub fn waiting(&self) -> Vec<(u64, String)> {
         let starting = self
-            .seats
+            .machines
             .iter()
-            .filter(|(_, seat)| seat.handle.is_none() && !seat.life.is_over());
+            .filter(|(_, machine)| machine.handle.is_none() && !machine.life.is_over());
         starting
-            .map(|(node, seat)| (*node, seat.config.waiting.words()))
+            .map(|(node, machine)| (*node, machine.config.waiting.words()))
             .collect()
     }
 
     /// All nodes.
     pub fn ids(&self) -> Vec<u64> {
-        self.seats.keys().copied().collect()
+        self.machines.keys().copied().collect()
     }
 
     /// A node that is up.
     pub fn handle(&self, node: u64) -> Option<&NodeHandle> {
-        self.seats.get(&node)?.handle.as_ref()
+        self.machines.get(&node)?.handle.as_ref()
     }
 
     /// The API of a node that is up.
     pub fn api(&self, node: u64) -> Option<Api> {
-        let seat = self.seats.get(&node)?;
-        let handle = seat.handle.as_ref()?;
+        let machine = self.machines.get(&node)?;
+        let handle = machine.handle.as_ref()?;
         Some(
-            seat.api
-                .get_or_init(|| Api::new(handle.clone(), seat.spawn()))
+            machine
+                .api
+                .get_or_init(|| Api::new(handle.clone(), machine.spawn()))
                 .clone(),
         )
     }
 
     /// The present, last or next life of a node.
     pub fn life(&self, node: u64) -> Option<&Arc<Life>> {
-        self.seats.get(&node).map(|seat| &seat.life)
+        self.machines.get(&node).map(|machine| &machine.life)
     }
 
     /// Empties the spool of a node that is down, as the loss of its disk does.
     pub fn wipe_spool(&mut self, node: u64) {
-        if let Some(seat) = self.seats.get_mut(&node) {
-            seat.spool = seat.services.new_spool();
+        if let Some(machine) = self.machines.get_mut(&node) {
+            machine.spool = machine.services.new_spool();
         }
     }
 
     /// The disk of a node, as its present life sees it.
     pub fn disk(&self, node: u64) -> Option<&MemDisk> {
-        self.seats.get(&node).map(|seat| &seat.disk)
+        self.machines.get(&node).map(|machine| &machine.disk)
     }
 
     /// The clocks of a node.
     pub fn clock(&self, node: u64) -> Option<&Arc<NodeClock>> {
-        self.seats.get(&node).map(|seat| &seat.clock)
+        self.machines.get(&node).map(|machine| &machine.clock)
     }
 
-    /// Kills a node; gives whether it was up or starting.
+    /// Kills a node; returns whether it was up or starting.
     pub fn kill(&mut self, world: &mut World, node: u64) -> bool {
         let others: Vec<NodeHandle> = self
             .alive()
             .into_iter()
             .filter(|handle| handle.cluster().node().0 != node)
             .collect();
-        let Some(seat) = self
-            .seats
+        let Some(machine) = self
+            .machines
             .get_mut(&node)
-            .filter(|seat| !seat.life.is_over())
+            .filter(|machine| !machine.life.is_over())
         else {
             return false;
         };
-        if let Some(handle) = &seat.handle
+        if let Some(handle) = &machine.handle
             && world.guards.guards(node)
         {
             world.send_death_notice(
@@ -209,9 +210,9 @@ impl Members {
                 others,
             );
         }
-        seat.disk = world.kill(&seat.life, &seat.disk);
+        machine.disk = world.kill(&machine.life, &machine.disk);
         // Tasks that libraries spawned do not end with the life. Their I/O handles are dead; let them shut down.
-        if let Some(handle) = seat.handle.take() {
+        if let Some(handle) = machine.handle.take() {
             tokio::spawn(async move { handle.stop().await });
         }
         true
@@ -219,17 +220,17 @@ impl Members {
 
     /// Starts a node that is down, with what its disk has kept. [`Members::started`] takes the outcome.
     pub fn start(&mut self, world: &mut World, node: u64) -> Option<Starting> {
-        let seat = self
-            .seats
+        let machine = self
+            .machines
             .get_mut(&node)
-            .filter(|seat| seat.life.is_over() && !seat.is_held)?;
-        seat.life = Life::new(node, seat.life.number() + 1);
+            .filter(|machine| machine.life.is_over() && !machine.is_held)?;
+        machine.life = Life::new(node, machine.life.number() + 1);
         world.trace.note(
             world.clock.now(),
-            &format!("node {node} begins its life {}", seat.life.number()),
+            &format!("node {node} begins its life {}", machine.life.number()),
         );
-        let starting = seat.start(world);
-        if seat
+        let starting = machine.start(world);
+        if machine
             .config
             .cluster
             .as_ref()
@@ -240,27 +241,30 @@ impl Members {
         Some(starting)
     }
 
-    /// A node has started, in this of its lives; gives whether that life still lasts.
+    /// Records that this life of a node has started. Returns whether that life is still the current one.
     pub fn started(&mut self, node: u64, life: u64, handle: NodeHandle) -> bool {
-        let seat = self.seats.get_mut(&node);
+        let machine = self.machines.get_mut(&node);
         // It may have been killed as it started.
-        let Some(seat) = seat.filter(|seat| seat.life.number() == life && !seat.life.is_over())
+        let Some(machine) =
+            machine.filter(|machine| machine.life.number() == life && !machine.life.is_over())
         else {
             return false;
         };
-        seat.started(handle);
+        machine.started(handle);
         true
     }
     /// Holds a machine for an operator task, or releases it.
     pub fn hold(&mut self, node: u64, is_held: bool) {
-        if let Some(seat) = self.seats.get_mut(&node) {
-            seat.is_held = is_held;
+        if let Some(machine) = self.machines.get_mut(&node) {
+            machine.is_held = is_held;
         }
     }
 
     /// Whether an operator task holds a machine.
     pub fn is_held(&self, node: u64) -> bool {
-        self.seats.get(&node).is_some_and(|seat| seat.is_held)
+        self.machines
+            .get(&node)
+            .is_some_and(|machine| machine.is_held)
     }
 
     /// Sets up a machine for a joining node: an empty disk, and no peers in its configuration.
@@ -269,33 +273,33 @@ impl Members {
             cluster.peers.clear();
         }
         let node = config.id.0;
-        let before = self.seats.remove(&node);
-        let number = before.as_ref().map_or(0, |seat| seat.life.number());
+        let before = self.machines.remove(&node);
+        let number = before.as_ref().map_or(0, |machine| machine.life.number());
         let clock = before.map_or_else(
-            || Arc::new(NodeClock::right(world.clock.clone())),
-            |seat| seat.clock,
+            || Arc::new(NodeClock::exact(world.clock.clone())),
+            |machine| machine.clock,
         );
         let life = Life::new(node, number);
         life.end();
-        self.seats
-            .insert(node, NodeSetup::new(world, config, links, clock, life));
+        self.machines
+            .insert(node, Machine::new(world, config, links, clock, life));
     }
 
-    /// A machine is taken away, with its disk.
-    pub fn take_away(&mut self, world: &mut World, node: u64) {
+    /// Kills a node, and removes its machine and disk.
+    pub fn decommission(&mut self, world: &mut World, node: u64) {
         self.kill(world, node);
-        self.seats.remove(&node);
+        self.machines.remove(&node);
     }
 
     /// A node's configuration.
     pub fn config(&self, node: u64) -> Option<&NodeConfig> {
-        self.seats.get(&node).map(|seat| &seat.config)
+        self.machines.get(&node).map(|machine| &machine.config)
     }
 
-    /// The next life of a node is of a program that knows commands up to this version.
+    /// Sets the highest `apply_version` that a node supports from its next start on.
     pub fn set_program(&mut self, node: u64, supports: u32) {
-        if let Some(seat) = self.seats.get_mut(&node) {
-            seat.config.supports = supports;
+        if let Some(machine) = self.machines.get_mut(&node) {
+            machine.config.supports = supports;
         }
     }
 }

@@ -80,19 +80,19 @@ impl Names {
                 addresses,
             );
         }
-        let Some(place) = callee_of(host) else {
+        let Some(index) = callee_of(host) else {
             return (Duration::ZERO, Vec::new());
         };
         state.asked += 1;
         let mut answer = (
             Duration::from_micros(300 + state.rng.below(8_000)),
-            vec![callee(place).ip()],
+            vec![callee(index).ip()],
         );
         let faults: Vec<(Kind, usize)> = state.faults.values().copied().collect();
         for (kind, whose) in faults {
             match kind {
-                Kind::DnsEmpty if whose == place => answer.1.clear(),
-                // A domain that is gone is found out by asking several servers.
+                Kind::DnsEmpty if whose == index => answer.1.clear(),
+                // NXDOMAIN is slow, because the resolver asks several servers.
                 Kind::DnsNxdomain => {
                     answer = (
                         Duration::from_micros(state.rng.below(1_500_000)),
@@ -100,7 +100,7 @@ impl Names {
                     )
                 }
                 // Change the order each time, and every second time put an unused address first.
-                Kind::DnsFlip if whose == place && state.asked.is_multiple_of(2) => {
+                Kind::DnsFlip if whose == index && state.asked.is_multiple_of(2) => {
                     answer.1.insert(0, nobody().ip())
                 }
                 _ => continue,
@@ -116,9 +116,9 @@ impl Names {
 }
 
 /// The resolver as a node sees it.
-pub(crate) struct Asking(pub(crate) Arc<Names>);
+pub(crate) struct NodeResolver(pub(crate) Arc<Names>);
 
-impl Resolve for Asking {
+impl Resolve for NodeResolver {
     fn look_up(&self, question: Question) -> BoxFuture<'static, Answer> {
         let mut records = Records::default();
         let mut after = Duration::ZERO;

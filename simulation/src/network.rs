@@ -22,7 +22,7 @@ use crate::fault::Effects;
 use crate::guards::Guards;
 use crate::life::Life;
 use crate::packet_faults::{PacketFault, PacketFaults};
-use crate::streams::{Backlog, Lines, MemoryListener, Segment};
+use crate::streams::{Backlog, Connections, MemoryListener, Segment};
 use crate::time::VirtualClock;
 use crate::trace::Trace;
 
@@ -50,7 +50,7 @@ pub struct Wire {
     /// Decides the routes. Without it, every address reaches every other.
     deployment: OnceLock<Deployment>,
     pub(crate) effects: Arc<Effects>,
-    pub(crate) lines: Mutex<Lines>,
+    pub(crate) connections: Mutex<Connections>,
     pub(crate) guards: Arc<Guards>,
 }
 
@@ -64,8 +64,8 @@ pub struct Hop {
     pub from: SocketAddr,
     /// The destination address.
     pub to: SocketAddr,
-    /// On which connection, if on one.
-    pub line: Option<u64>,
+    /// The connection's serial; `None` for a datagram.
+    pub connection: Option<u64>,
 }
 
 impl Hop {
@@ -82,12 +82,12 @@ struct State {
     rng: Option<Rng>,
     sent: u64,
     bound: u64,
-    sockets: Places<Receiver>,
-    listeners: Places<Arc<Mutex<Backlog>>>,
+    sockets: Bindings<Receiver>,
+    listeners: Bindings<Arc<Mutex<Backlog>>>,
     ports: u16,
     /// When the last datagram between two addresses arrives: on a quiet network none overtakes another.
     last: BTreeMap<(SocketAddr, SocketAddr), Instant>,
-    heap: BinaryHeap<Reverse<Flight>>,
+    heap: BinaryHeap<Reverse<Scheduled>>,
 }
 
 impl std::fmt::Debug for Wire {
@@ -95,7 +95,7 @@ impl std::fmt::Debug for Wire {
         let state = lock(&self.state);
         write!(
             f,
-            "{} sockets, {} on their way",
+            "{} sockets, {} in transit",
             state.sockets.len(),
             state.heap.len()
         )
@@ -103,9 +103,9 @@ impl std::fmt::Debug for Wire {
 }
 
 /// The listeners at each address. Hosts may share an address: the last to take it receives its traffic.
-type Places<T> = BTreeMap<SocketAddr, Vec<Place<T>>>;
+type Bindings<T> = BTreeMap<SocketAddr, Vec<Binding<T>>>;
 
-struct Place<T> {
+struct Binding<T> {
     life: Arc<Life>,
     /// Distinguishes the sockets that one life bound.
     number: u64,
@@ -113,45 +113,49 @@ struct Place<T> {
 }
 
 /// The machine and the receiver that get an address's traffic.
-fn receiver_at<T: Clone>(places: &Places<T>, at: SocketAddr, guards: &Guards) -> Option<(u64, T)> {
-    let mut there = places
+fn receiver_at<T: Clone>(
+    bindings: &Bindings<T>,
+    at: SocketAddr,
+    guards: &Guards,
+) -> Option<(u64, T)> {
+    let mut bound = bindings
         .get(&at)?
         .iter()
         .rev()
-        .filter(|place| !place.life.is_over());
+        .filter(|binding| !binding.life.is_over());
     let alive = match guards.receiver_of(at.ip()) {
-        None => there.next(),
-        Some(machine) => there.find(|place| Some(place.life.node()) == machine),
+        None => bound.next(),
+        Some(machine) => bound.find(|binding| Some(binding.life.node()) == machine),
     }?;
     Some((alive.life.node(), alive.receiver.clone()))
 }
 
-/// Takes an address for a life.
-fn take<T>(places: &mut Places<T>, at: SocketAddr, place: Place<T>) -> io::Result<()> {
-    let there = places.entry(at).or_default();
-    there.retain(|other| !other.life.is_over());
-    if there
+/// Binds an address, unless the same host has it already.
+fn bind<T>(bindings: &mut Bindings<T>, at: SocketAddr, binding: Binding<T>) -> io::Result<()> {
+    let bound = bindings.entry(at).or_default();
+    bound.retain(|other| !other.life.is_over());
+    if bound
         .iter()
-        .any(|other| place.life.shares_host(&other.life))
+        .any(|other| binding.life.shares_host(&other.life))
     {
         return Err(io::ErrorKind::AddrInUse.into());
     }
-    there.push(place);
+    bound.push(binding);
     Ok(())
 }
 
 /// Releases an address.
-fn unbind<T>(places: &mut Places<T>, at: SocketAddr, is_owner: impl Fn(&Place<T>) -> bool) {
-    let Some(there) = places.get_mut(&at) else {
+fn unbind<T>(bindings: &mut Bindings<T>, at: SocketAddr, is_owner: impl Fn(&Binding<T>) -> bool) {
+    let Some(bound) = bindings.get_mut(&at) else {
         return;
     };
-    there.retain(|place| !is_owner(place));
-    if there.is_empty() {
-        places.remove(&at);
+    bound.retain(|binding| !is_owner(binding));
+    if bound.is_empty() {
+        bindings.remove(&at);
     }
 }
 
-/// Takes what arrives at a socket.
+/// Handles the datagrams that arrive at a socket.
 pub type Handler = Arc<dyn Fn(SocketAddr, &[u8]) + Send + Sync>;
 
 #[derive(Clone)]
@@ -166,12 +170,12 @@ struct Inbox {
     waker: Option<Waker>,
 }
 
-/// Something on its way.
-struct Flight {
+/// A delivery or an action, with its time.
+struct Scheduled {
     at: Instant,
     tie: u64,
     number: u64,
-    cargo: InTransit,
+    payload: InTransit,
 }
 
 pub(crate) enum InTransit {
@@ -181,33 +185,33 @@ pub(crate) enum InTransit {
         bytes: Bytes,
     },
     Segment(Segment),
-    Turn(Turn),
+    Action(Action),
 }
 
-/// Something that happens at its time, such as the arrival of a frame.
-pub(crate) type Turn = Box<dyn FnOnce() + Send>;
+/// A scheduled action, such as the arrival of a frame.
+pub(crate) type Action = Box<dyn FnOnce() + Send>;
 
-impl PartialEq for Flight {
-    fn eq(&self, other: &Flight) -> bool {
+impl PartialEq for Scheduled {
+    fn eq(&self, other: &Scheduled) -> bool {
         self.key() == other.key()
     }
 }
 
-impl Eq for Flight {}
+impl Eq for Scheduled {}
 
-impl PartialOrd for Flight {
-    fn partial_cmp(&self, other: &Flight) -> Option<std::cmp::Ordering> {
+impl PartialOrd for Scheduled {
+    fn partial_cmp(&self, other: &Scheduled) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Flight {
-    fn cmp(&self, other: &Flight) -> std::cmp::Ordering {
+impl Ord for Scheduled {
+    fn cmp(&self, other: &Scheduled) -> std::cmp::Ordering {
         self.key().cmp(&other.key())
     }
 }
 
-impl Flight {
+impl Scheduled {
     const fn key(&self) -> (Instant, u64, u64) {
         (self.at, self.tie, self.number)
     }
@@ -250,7 +254,7 @@ impl Wire {
             dead_links: Mutex::default(),
             deployment: OnceLock::new(),
             effects,
-            lines: Mutex::default(),
+            connections: Mutex::default(),
             guards,
         })
     }
@@ -276,10 +280,7 @@ impl Wire {
     /// Delivers what is due, for as long as the world lasts.
     pub async fn run(self: Arc<Wire>) {
         loop {
-            let next = lock(&self.state)
-                .heap
-                .peek()
-                .map(|Reverse(flight)| flight.at);
+            let next = lock(&self.state).heap.peek().map(|Reverse(next)| next.at);
             let changed = self.changed.notified();
             match next {
                 None => changed.await,
@@ -298,17 +299,13 @@ impl Wire {
         let now = self.clock.now();
         loop {
             let mut state = lock(&self.state);
-            if state
-                .heap
-                .peek()
-                .is_none_or(|Reverse(flight)| flight.at > now)
-            {
+            if state.heap.peek().is_none_or(|Reverse(next)| next.at > now) {
                 return;
             }
-            let Some(Reverse(flight)) = state.heap.pop() else {
+            let Some(Reverse(next)) = state.heap.pop() else {
                 return;
             };
-            match flight.cargo {
+            match next.payload {
                 InTransit::Datagram { from, to, bytes } => {
                     let receiver = receiver_at(&state.sockets, to, &self.guards);
                     drop(state);
@@ -333,9 +330,9 @@ impl Wire {
                     drop(state);
                     self.receive_segment(segment);
                 }
-                InTransit::Turn(turn) => {
+                InTransit::Action(action) => {
                     drop(state);
-                    turn();
+                    action();
                 }
             }
         }
@@ -353,16 +350,16 @@ impl Wire {
         )
     }
 
-    /// Sends something on its way, to arrive no sooner than this; gives when it does.
-    pub(crate) fn launch(&self, at_least: Instant, cargo: InTransit) -> Instant {
+    /// Schedules a delivery for `at_least` or later. Returns its time.
+    pub(crate) fn launch(&self, at_least: Instant, payload: InTransit) -> Instant {
         let mut state = lock(&self.state);
         let (at, tie) = self.delay(&mut state);
         let at = at.max(at_least);
-        self.push(state, at, tie, cargo);
+        self.push(state, at, tie, payload);
         at
     }
 
-    /// Sends a datagram on its way, behind those before it.
+    /// Schedules the delivery of a datagram, after the earlier ones.
     fn launch_datagram(&self, from: SocketAddr, to: SocketAddr, bytes: Bytes) {
         let mut state = lock(&self.state);
         let (at, tie) = self.delay(&mut state);
@@ -372,27 +369,27 @@ impl Wire {
         self.push(state, at, tie, InTransit::Datagram { from, to, bytes });
     }
 
-    fn push(&self, mut state: MutexGuard<'_, State>, at: Instant, tie: u64, cargo: InTransit) {
+    fn push(&self, mut state: MutexGuard<'_, State>, at: Instant, tie: u64, payload: InTransit) {
         state.sent += 1;
         let number = state.sent;
-        state.heap.push(Reverse(Flight {
+        state.heap.push(Reverse(Scheduled {
             at,
             tie,
             number,
-            cargo,
+            payload,
         }));
         drop(state);
         self.changed.notify_one();
     }
 
-    /// Lets something happen at a time, in one order with all that arrives.
-    pub(crate) fn schedule(&self, at: Instant, turn: Turn) {
+    /// Schedules an action, in one order with the deliveries.
+    pub(crate) fn schedule(&self, at: Instant, action: Action) {
         let mut state = lock(&self.state);
         let tie = state.rng.as_mut().map_or(0, Rng::next_u64);
-        self.push(state, at, tie, InTransit::Turn(turn));
+        self.push(state, at, tie, InTransit::Action(action));
     }
 
-    /// Sends a datagram of a life; nothing, if it is over.
+    /// Sends a datagram, unless its sender is dead.
     pub fn send(&self, life: &Life, from: SocketAddr, to: SocketAddr, bytes: Bytes) {
         if life.is_over() {
             return;
@@ -425,7 +422,7 @@ impl Wire {
                 Hop {
                     from,
                     to,
-                    line: None,
+                    connection: None,
                 },
                 &bytes,
             );
@@ -455,7 +452,7 @@ impl Wire {
             self.launch_datagram(from, to, bytes);
             return;
         }
-        let copies = packet_faults.meet(from.ip(), to.ip(), &bytes, &self.effects);
+        let copies = packet_faults.apply(from.ip(), to.ip(), &bytes, &self.effects);
         drop(packet_faults);
         self.effects
             .transmitted(now, to, &bytes, copies.iter().map(|(late, _)| *late).min());
@@ -467,10 +464,10 @@ impl Wire {
             if late.is_zero() {
                 self.launch_datagram(from, to, bytes);
             } else {
-                let cargo = InTransit::Datagram { from, to, bytes };
+                let payload = InTransit::Datagram { from, to, bytes };
                 let mut state = lock(&self.state);
                 let (at, tie) = self.delay(&mut state);
-                self.push(state, at + late, tie, cargo);
+                self.push(state, at + late, tie, payload);
             }
         }
     }
@@ -485,7 +482,7 @@ impl Wire {
             || receiver.is_some_and(|(node, _)| self.has_dead_link(node))
     }
 
-    /// The NAT before a socket gives it the next outside port.
+    /// Makes the NAT in front of a socket map it to the next external port.
     pub(crate) fn rebind(&self, socket: SocketAddr) {
         *lock(&self.nat).entry(socket).or_insert(socket.port()) += 1;
     }
@@ -503,18 +500,18 @@ impl Wire {
             })
     }
 
-    /// A message leaves on a stream.
-    pub(crate) fn note_stream_message(&self, life: &Life, way: Hop, bytes: &[u8]) {
+    /// Traces and taps a message that is sent on a stream.
+    pub(crate) fn note_stream_message(&self, life: &Life, hop: Hop, bytes: &[u8]) {
         let now = self.clock.now();
         self.trace
-            .datagram(now, ("put", life.node()), way.from, way.to, bytes);
+            .datagram(now, ("put", life.node()), hop.from, hop.to, bytes);
         let tap = lock(&self.tap).clone();
         if let Some(tap) = tap {
-            tap(now, life, way, bytes);
+            tap(now, life, hop, bytes);
         }
     }
 
-    /// When something that leaves now arrives.
+    /// Draws the arrival time of a packet that is sent now.
     pub(crate) fn arrival(&self) -> Instant {
         self.delay(&mut lock(&self.state)).0
     }
@@ -526,7 +523,7 @@ impl Wire {
 
     /// Whether a life's own machine has an address, judging by the listener there: a node that replaces another has its
     /// predecessor's.
-    pub(crate) fn is_at_home(&self, life: &Life, ip: IpAddr) -> bool {
+    pub(crate) fn owns_address(&self, life: &Life, ip: IpAddr) -> bool {
         let state = lock(&self.state);
         [
             crate::plan::sip_of(ip),
@@ -539,8 +536,8 @@ impl Wire {
 
     /// Removes the listener with this number from an address.
     pub(crate) fn unlisten(&self, at: SocketAddr, number: u64) {
-        unbind(&mut lock(&self.state).listeners, at, |place| {
-            place.number == number
+        unbind(&mut lock(&self.state).listeners, at, |binding| {
+            binding.number == number
         });
     }
 
@@ -549,12 +546,12 @@ impl Wire {
         lock(&self.packet_faults).set(id, fault);
     }
 
-    /// Shows each datagram to `tap` as it leaves.
+    /// Passes each message to `tap` as it is sent.
     pub fn watch(&self, tap: Tap) {
         *lock(&self.tap) = Some(tap);
     }
 
-    /// Gives what arrives at an address to a handler.
+    /// Passes the datagrams that arrive at an address to a handler.
     ///
     /// # Errors
     /// The address is taken, or the life over.
@@ -563,10 +560,10 @@ impl Wire {
             .map(drop)
     }
 
-    /// This life does not listen at this address any more.
+    /// Unbinds this life's socket at an address.
     pub fn detach(&self, life: &Arc<Life>, at: SocketAddr) {
-        unbind(&mut lock(&self.state).sockets, at, |place| {
-            Arc::ptr_eq(&place.life, life)
+        unbind(&mut lock(&self.state).sockets, at, |binding| {
+            Arc::ptr_eq(&binding.life, life)
         });
     }
 
@@ -577,10 +574,10 @@ impl Wire {
         let mut state = lock(&self.state);
         state.bound += 1;
         let number = state.bound;
-        take(
+        bind(
             &mut state.sockets,
             at,
-            Place {
+            Binding {
                 life: life.clone(),
                 number,
                 receiver,
@@ -632,12 +629,12 @@ impl Network for MemoryNetwork {
         let mut state = lock(&self.wire.state);
         state.bound += 1;
         let number = state.bound;
-        let place = Place {
+        let binding = Binding {
             life: self.life.clone(),
             number,
             receiver: backlog.clone(),
         };
-        take(&mut state.listeners, at, place)?;
+        bind(&mut state.listeners, at, binding)?;
         let wire = self.wire.clone();
         let life = self.life.clone();
         Ok(Box::new(MemoryListener {
@@ -682,8 +679,8 @@ struct MemorySocket {
 
 impl Drop for MemorySocket {
     fn drop(&mut self) {
-        unbind(&mut lock(&self.wire.state).sockets, self.at, |place| {
-            place.number == self.number
+        unbind(&mut lock(&self.wire.state).sockets, self.at, |binding| {
+            binding.number == self.number
         });
     }
 }

@@ -9,20 +9,20 @@ use machine::Rng;
 
 use crate::fault::{Effects, Kind};
 
-/// Something that may happen to each datagram.
+/// A fault that applies to each datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PacketFault {
-    /// This many in a million meet this kind: loss, duplication, reordering, corruption.
-    Chance(Kind, u64),
+    /// Loss, duplication, reordering or corruption, with its probability in parts per million.
+    Probability(Kind, u64),
     /// Each is late by up to this.
     Late(Duration),
-    /// None beyond this many bytes passes.
+    /// Datagrams above this size are lost.
     Mtu(usize),
     /// Nothing passes to or from this address.
     Cut(IpAddr),
 }
 
-/// All that may happen to datagrams now.
+/// The active packet faults.
 #[derive(Debug)]
 pub(crate) struct PacketFaults {
     faults: BTreeMap<usize, PacketFault>,
@@ -57,7 +57,7 @@ impl PacketFaults {
     }
 
     /// Applies the active faults to a datagram, and returns the copies that arrive.
-    pub(crate) fn meet(
+    pub(crate) fn apply(
         &mut self,
         from: IpAddr,
         to: IpAddr,
@@ -68,10 +68,10 @@ impl PacketFaults {
         let PacketFaults { faults, rng } = self;
         for fault in faults.values() {
             match *fault {
-                PacketFault::Chance(kind, ppm) => {
+                PacketFault::Probability(kind, ppm) => {
                     if rng.below(1_000_000) < ppm {
                         effects.harm(kind, bytes);
-                        strike(kind, &mut copies, rng);
+                        apply_fault(kind, &mut copies, rng);
                     }
                 }
                 PacketFault::Late(up_to) => {
@@ -96,7 +96,7 @@ impl PacketFaults {
     }
 }
 
-fn strike(kind: Kind, copies: &mut Vec<Copy>, rng: &mut Rng) {
+fn apply_fault(kind: Kind, copies: &mut Vec<Copy>, rng: &mut Rng) {
     match kind {
         Kind::Loss => copies.clear(),
         Kind::Duplication => {
@@ -116,7 +116,7 @@ fn strike(kind: Kind, copies: &mut Vec<Copy>, rng: &mut Rng) {
                 *bytes = corrupt(bytes, rng);
             }
         }
-        // The only other kind that strikes datagrams one by one is to be overtaken.
+        // The only remaining probabilistic kind is reordering.
         _ => {
             for (late, _) in copies.iter_mut() {
                 *late += Duration::from_micros(rng.below(OVERTAKEN_US));
@@ -129,8 +129,8 @@ fn strike(kind: Kind, copies: &mut Vec<Copy>, rng: &mut Rng) {
 fn corrupt(bytes: &Bytes, rng: &mut Rng) -> Bytes {
     let mut changed = bytes.to_vec();
     for _ in 0..=rng.below(2) {
-        let place = rng.below(changed.len().max(1) as u64) as usize;
-        if let Some(byte) = changed.get_mut(place) {
+        let index = rng.below(changed.len().max(1) as u64) as usize;
+        if let Some(byte) = changed.get_mut(index) {
             *byte ^= 1 + rng.below(255) as u8;
         }
     }
@@ -144,12 +144,12 @@ const OVERTAKEN_US: u64 = 200_000;
 mod tests {
     use super::*;
 
-    fn meet(fault: PacketFault, bytes: &'static [u8]) -> (Vec<Copy>, BTreeMap<Kind, u64>) {
+    fn apply(fault: PacketFault, bytes: &'static [u8]) -> (Vec<Copy>, BTreeMap<Kind, u64>) {
         let mut packet_faults = PacketFaults::new(Rng::from_u64(1));
         let effects = Effects::default();
         packet_faults.set(0, Some(fault));
         let (from, to): (IpAddr, IpAddr) = ([10, 0, 1, 1].into(), [10, 0, 9, 1].into());
-        let copies = packet_faults.meet(from, to, &Bytes::from_static(bytes), &effects);
+        let copies = packet_faults.apply(from, to, &Bytes::from_static(bytes), &effects);
         (copies, effects.counts())
     }
 
@@ -160,33 +160,33 @@ mod tests {
     #[test]
     fn each_packet_fault_has_its_effect_and_is_counted() {
         const ALL: u64 = 1_000_000;
-        let (copies, counts) = meet(PacketFault::Chance(Kind::Loss, ALL), b"x");
+        let (copies, counts) = apply(PacketFault::Probability(Kind::Loss, ALL), b"x");
         assert_eq!((copies.len(), counts), (0, counted(Kind::Loss)));
-        let (copies, counts) = meet(PacketFault::Chance(Kind::Duplication, ALL), b"x");
+        let (copies, counts) = apply(PacketFault::Probability(Kind::Duplication, ALL), b"x");
         assert_eq!((copies.len(), counts), (2, counted(Kind::Duplication)));
-        let (copies, counts) = meet(PacketFault::Chance(Kind::Corruption, ALL), b"abcdef");
+        let (copies, counts) = apply(PacketFault::Probability(Kind::Corruption, ALL), b"abcdef");
         assert_ne!(&*copies[0].1, b"abcdef");
         assert_eq!(counts, counted(Kind::Corruption));
-        let (copies, counts) = meet(PacketFault::Chance(Kind::Reordering, ALL), b"x");
+        let (copies, counts) = apply(PacketFault::Probability(Kind::Reordering, ALL), b"x");
         assert!(copies[0].0 > Duration::ZERO);
         assert_eq!(counts, counted(Kind::Reordering));
-        let (copies, counts) = meet(PacketFault::Late(Duration::from_secs(5)), b"x");
+        let (copies, counts) = apply(PacketFault::Late(Duration::from_secs(5)), b"x");
         assert!(copies[0].0 > Duration::from_millis(1));
         assert_eq!(counts, counted(Kind::Delay));
-        let (copies, counts) = meet(PacketFault::Mtu(3), b"four");
+        let (copies, counts) = apply(PacketFault::Mtu(3), b"four");
         assert_eq!((copies.len(), counts), (0, counted(Kind::Mtu)));
-        let (copies, counts) = meet(PacketFault::Cut([10, 0, 1, 1].into()), b"x");
+        let (copies, counts) = apply(PacketFault::Cut([10, 0, 1, 1].into()), b"x");
         assert_eq!((copies.len(), counts), (0, counted(Kind::PeerCut)));
     }
 
     #[test]
     fn an_unaffected_packet_passes_unchanged() {
         for fault in [
-            PacketFault::Chance(Kind::Loss, 0),
+            PacketFault::Probability(Kind::Loss, 0),
             PacketFault::Mtu(4),
             PacketFault::Cut([10, 0, 1, 2].into()),
         ] {
-            let (copies, counts) = meet(fault, b"four");
+            let (copies, counts) = apply(fault, b"four");
             assert_eq!(
                 copies,
                 [(Duration::ZERO, Bytes::from_static(b"four"))],

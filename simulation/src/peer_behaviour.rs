@@ -29,13 +29,13 @@ impl PeerBehaviour {
     }
 
     /// A message leaves, of a peer or of a node.
-    pub(crate) fn sees(&mut self, message: &SipText<'_>, of_peer: bool) {
-        if let Some(kind) = self.way(message, of_peer) {
+    pub(crate) fn observe(&mut self, message: &SipText<'_>, of_peer: bool) {
+        if let Some(kind) = self.behaviour(message, of_peer) {
             self.effects.count(kind);
         }
     }
 
-    fn way(&mut self, message: &SipText<'_>, of_peer: bool) -> Option<Kind> {
+    fn behaviour(&mut self, message: &SipText<'_>, of_peer: bool) -> Option<Kind> {
         let id = message.call_id;
         match (message.start, message.cseq.1, of_peer) {
             (Start::Response(200), "INVITE", false) => {
@@ -93,25 +93,31 @@ mod tests {
         let answer = message(Start::Response(200), "INVITE", "a");
         let ack = message(Start::Request("ACK"), "ACK", "a");
         assert_eq!(
-            (ways.way(&answer, false), ways.way(&ack, true)),
+            (ways.behaviour(&answer, false), ways.behaviour(&ack, true)),
             (None, None)
         );
         assert_eq!(
-            (ways.way(&answer, false), ways.way(&answer, false)),
+            (
+                ways.behaviour(&answer, false),
+                ways.behaviour(&answer, false)
+            ),
             (None, None)
         );
-        assert_eq!(ways.way(&ack, true), Some(Kind::LostAck));
-        assert_eq!(ways.way(&answer, true), None);
+        assert_eq!(ways.behaviour(&ack, true), Some(Kind::LostAck));
+        assert_eq!(ways.behaviour(&answer, true), None);
         assert_eq!(
-            ways.way(&message(Start::Response(200), "CANCEL", "a"), true),
+            ways.behaviour(&message(Start::Response(200), "CANCEL", "a"), true),
             None
         );
-        assert_eq!(ways.way(&answer, true), Some(Kind::LateAnswer));
+        assert_eq!(ways.behaviour(&answer, true), Some(Kind::LateAnswer));
         let bye = |leg| message(Start::Request("BYE"), "BYE", leg);
         assert_eq!(
-            (ways.way(&bye("a"), true), ways.way(&bye("a"), true)),
+            (
+                ways.behaviour(&bye("a"), true),
+                ways.behaviour(&bye("a"), true)
+            ),
             (None, None)
         );
-        assert_eq!(ways.way(&bye("b"), true), Some(Kind::Glare));
+        assert_eq!(ways.behaviour(&bye("b"), true), Some(Kind::Glare));
     }
 }

@@ -12,8 +12,8 @@ use peer::{
 };
 
 use crate::plan::{Placed, sip_of};
+use crate::rtp::{RtpNetwork, RtpSenders};
 use crate::sip_text::{PREFIX, number_in};
-use crate::talk::{RtpNetwork, RtpSenders};
 
 /// One end of a call.
 #[derive(Clone, Debug)]
@@ -31,7 +31,7 @@ pub struct End {
     pub ended: Option<(Instant, Outcome)>,
 }
 
-/// A call, by the account of its ends.
+/// A call as its ends have observed it.
 #[derive(Clone, Debug, Default)]
 pub struct CallHistory {
     /// The caller's end.
@@ -41,7 +41,7 @@ pub struct CallHistory {
 }
 
 impl End {
-    /// An end of a call that began, was answered and ended so.
+    /// An end with these times and this outcome.
     #[cfg(test)]
     pub(crate) const fn of(
         peer: SocketAddr,
@@ -76,7 +76,7 @@ impl CallHistory {
 pub struct CallHistories {
     /// The calls.
     pub calls: BTreeMap<u32, CallHistory>,
-    /// Messages to peers that belong to no call, in words.
+    /// Messages to peers that belong to no call, as text.
     pub strays: Vec<String>,
     /// Ends that began with a number that no caller dialled.
     pub unknown: usize,
@@ -132,7 +132,7 @@ impl CallHistories {
 
 /// An instruction to all peers, beyond their plans.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Wish {
+pub enum Instruction {
     /// No instruction.
     #[default]
     Nothing,
@@ -144,7 +144,7 @@ pub enum Wish {
     CallersHangUp,
     /// Each callee hangs up.
     CalleesHangUp,
-    /// It is over.
+    /// Each peer stops.
     Leave,
 }
 
@@ -154,9 +154,9 @@ pub struct PeerState {
     /// The calls.
     pub histories: RefCell<CallHistories>,
     /// The current instruction.
-    pub wish: Cell<Wish>,
+    pub instruction: Cell<Instruction>,
     /// The established calls, as each peer sees them.
-    talking: RefCell<BTreeMap<SocketAddr, BTreeSet<u32>>>,
+    established: RefCell<BTreeMap<SocketAddr, BTreeSet<u32>>>,
     /// The RTP transport, if calls carry media.
     pub rtp_network: Option<RtpNetwork>,
 }
@@ -171,10 +171,10 @@ impl PeerState {
     }
 
     /// The calls that both ends consider established.
-    pub fn both_talk(&self) -> BTreeSet<u32> {
-        let talking = self.talking.borrow();
+    pub fn established_calls(&self) -> BTreeSet<u32> {
+        let established = self.established.borrow();
         let mut ends: BTreeMap<u32, usize> = BTreeMap::new();
-        for number in talking.values().flatten() {
+        for number in established.values().flatten() {
             *ends.entry(*number).or_default() += 1;
         }
         ends.into_iter()
@@ -197,7 +197,7 @@ pub struct Peer {
     /// The calls that it places.
     pub calls: Vec<Placed>,
     /// Whether its INVITEs carry network-internal headers.
-    pub shows_inside: bool,
+    pub sends_internal_headers: bool,
     /// The account that it accepts, if it challenges requests.
     pub guard: Option<Guard>,
     /// Its credentials for answering challenges.
@@ -215,18 +215,18 @@ impl Peer {
         } else {
             ""
         };
-        // Callers stand behind two proxies, which share their address: the order of a route set shows only so.
+        // Callers are behind two proxies at their own address: it takes two to check the order of a route set.
         local.record_routes = [2, 1]
             .map(|hop| format!("<sip:{address}{over};lr;hop={hop}>"))
             .into();
-        if self.shows_inside {
-            local.lines = &INSIDE;
+        if self.sends_internal_headers {
+            local.lines = &INTERNAL_HEADERS;
         }
         local.guard = self.guard.take();
         local.account = self.account.take();
         if transport != Transport::Udp {
             // These manners apply only to datagrams: a connection has a fixed destination.
-            let placed = [
+            let datagram_only = [
                 Manner::Route,
                 Manner::StrictRoute,
                 Manner::Port,
@@ -236,7 +236,7 @@ impl Peer {
                 self.mix
                     .manners
                     .iter()
-                    .filter(|manner| !placed.contains(manner)),
+                    .filter(|manner| !datagram_only.contains(manner)),
             );
         }
         let manners = self.mix.manners;
@@ -254,7 +254,7 @@ impl Peer {
             local.extra_listeners.extend(PROXIES.map(at_port));
         }
         if manners.has(Manner::Contact) {
-            local.extra_listeners.push(at_port(MOVED));
+            local.extra_listeners.push(at_port(SECOND_CONTACT));
         }
         if manners.has(Manner::Port) {
             local.send_from(at_port(SEND_ONLY));
@@ -264,7 +264,7 @@ impl Peer {
 }
 
 /// Runs a peer until it is instructed to leave.
-pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
+pub async fn run(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
     let local = peer.local();
     let Peer {
         at: address,
@@ -274,7 +274,7 @@ pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
         calls,
         ..
     } = peer;
-    let spells = mix.manners.has(Manner::Number);
+    let uses_separators = mix.manners.has(Manner::Number);
     let (mut rtp_senders, ports) = peer_state
         .rtp_network
         .clone()
@@ -289,12 +289,12 @@ pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
         .expect("peers have addresses of their own")];
     let mut numbers = Vec::new();
     let mut todo = calls.into_iter().peekable();
-    let mut granted = Wish::Nothing;
-    while peer_state.wish.get() != Wish::Leave {
+    let mut followed = Instruction::Nothing;
+    while peer_state.instruction.get() != Instruction::Leave {
         let now = world.clock.now();
         let next = todo
             .peek()
-            .map_or(now + SLICE, |call| call.at.min(now + SLICE));
+            .map_or(now + POLL_INTERVAL, |call| call.at.min(now + POLL_INTERVAL));
         let next = rtp_senders
             .as_ref()
             .and_then(RtpSenders::next)
@@ -316,7 +316,7 @@ pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
             rtp_senders.send_due(now);
         }
         while let Some(call) = todo.next_if(|call| call.at <= now) {
-            let (destination, to) = destination(&call, transport, spells);
+            let (destination, to) = destination(&call, transport, uses_separators);
             let made = endpoint.agent().place_to(now, call.at, destination, to);
             let caller = End {
                 peer: address,
@@ -337,22 +337,25 @@ pub async fn live(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
                 .insert(call.number, history);
             numbers.push(call.number);
         }
-        if peer_state.wish.get() != granted {
-            granted = peer_state.wish.get();
-            grant(
-                granted,
+        if peer_state.instruction.get() != followed {
+            followed = peer_state.instruction.get();
+            follow(
+                followed,
                 endpoint.agent(),
                 peer_state,
                 (address, &numbers),
                 now,
             );
         }
-        let talking = endpoint.agent().talking();
-        let talking = talking
+        let established = endpoint.agent().established_calls();
+        let established = established
             .into_iter()
             .filter_map(|call| number_of(endpoint.agent(), call, &numbers));
-        let talking: BTreeSet<u32> = talking.collect();
-        peer_state.talking.borrow_mut().insert(address, talking);
+        let established: BTreeSet<u32> = established.collect();
+        peer_state
+            .established
+            .borrow_mut()
+            .insert(address, established);
     }
 }
 
@@ -421,35 +424,41 @@ fn number_of(agent: &Agent, call: CallRef, placed: &[u32]) -> Option<u32> {
     }
 }
 
-fn grant(
-    wish: Wish,
+fn follow(
+    instruction: Instruction,
     agent: &mut Agent,
     peer_state: &PeerState,
     (me, placed): (SocketAddr, &[u32]),
     now: Instant,
 ) {
-    match (wish, !placed.is_empty()) {
-        (Wish::CallersProbe, true) | (Wish::CalleesProbe, false) => {
+    match (instruction, !placed.is_empty()) {
+        (Instruction::CallersProbe, true) | (Instruction::CalleesProbe, false) => {
             // Probe only calls established at both ends: an end whose BYE is in flight need not accept.
-            let talking = peer_state.talking.borrow();
-            let others = talking
+            let established = peer_state.established.borrow();
+            let others = established
                 .iter()
                 .filter(|(peer, _)| **peer != me)
                 .flat_map(|(_, numbers)| numbers);
             let both: BTreeSet<u32> = others.copied().collect();
-            for call in agent.talking() {
+            for call in agent.established_calls() {
                 if number_of(agent, call, placed).is_some_and(|number| both.contains(&number)) {
                     agent.probe(now, call);
                 }
             }
         }
-        (Wish::CallersHangUp, true) | (Wish::CalleesHangUp, false) => agent.hang_up(now),
+        (Instruction::CallersHangUp, true) | (Instruction::CalleesHangUp, false) => {
+            agent.hang_up(now)
+        }
         _ => {}
     }
 }
 
 /// The destination and To header of a call. A number in human-readable format has its digits as the display name.
-fn destination(call: &Placed, transport: Transport, spells: bool) -> (Destination, String) {
+fn destination(
+    call: &Placed,
+    transport: Transport,
+    uses_separators: bool,
+) -> (Destination, String) {
     let to = sip_of(call.to);
     let number = call.number;
     let (flow, over) = match transport {
@@ -458,13 +467,13 @@ fn destination(call: &Placed, transport: Transport, spells: bool) -> (Destinatio
         Transport::Tls => (Flow::Dialled(to), ";transport=tls"),
     };
     let plain = format!("{PREFIX}{number:07}");
-    let user = if spells {
+    let user = if uses_separators {
         with_separators(number)
     } else {
         plain.clone()
     };
     let uri = format!("sip:{user}@{to}{over}");
-    let name = if spells {
+    let name = if uses_separators {
         format!("\"{plain}\" ")
     } else {
         String::new()
@@ -494,16 +503,16 @@ fn with_separators(number: u32) -> String {
     }
 }
 
-/// The ports of the proxies before a peer, of a second Contact, and of what only sends.
+/// The ports of the proxies in front of a peer, of a second Contact, and of a send-only socket.
 const PROXIES: [u16; 2] = [5063, 5062];
-const MOVED: u16 = 5066;
+const SECOND_CONTACT: u16 = 5066;
 const SEND_ONLY: u16 = 5064;
 /// Network-internal headers in various spellings. The node must neither relay them nor take them for its own.
-const INSIDE: [&str; 4] = [
+const INTERNAL_HEADERS: [&str; 4] = [
     "P-Charging-Vector : icid-value=inside",
     "x-banyan-call: inside",
     "User-Agent: inside",
     "P-Access-Network-Info\t: inside",
 ];
 /// The interval at which a peer polls for instructions.
-const SLICE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);

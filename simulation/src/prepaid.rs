@@ -1,5 +1,5 @@
-//! Worlds in which the callers' tenant pays in advance: for so many calls of one price, or for so much time that its calls are
-//! paid a minute at a time.
+//! Worlds in which the callers' tenant pays in advance: for a number of calls at one price, or by the second, with
+//! credit reserved a minute at a time.
 
 use cluster::State;
 use machine::Rng;
@@ -9,7 +9,7 @@ use trunk::{Money, Name, Rate, Resource, Tariff, Tenant};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Prepaid {
-    /// An answered call costs [`CALL`], however long it is, and there is money for so many.
+    /// An answered call costs [`CALL`], however long it is, and there is money for this many.
     Calls(u8),
     /// Each second costs [`SECOND`], and there is more than enough money.
     Time,
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_seed_of_six_pays() {
+    fn one_seed_in_six_is_prepaid() {
         let drawn: Vec<Prepaid> = (1_000..1_600).filter_map(Prepaid::of).collect();
         assert!((70..130).contains(&drawn.len()), "{}", drawn.len());
         assert!(

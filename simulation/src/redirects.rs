@@ -1,5 +1,5 @@
-//! Worlds with redirect servers: callees that answer some INVITEs by 302. Some of the Contacts may be followed, some lead to a
-//! stranger, straight or under a name that sounds trusted, and some back to where the call has been.
+//! Worlds with redirect servers: callees that answer some INVITEs by 302. Some Contacts may be followed, some lead to an
+//! untrusted host, directly or under a name that looks trusted, and some form a loop.
 //!
 //! Beyond the gateways' targets there are callees that only redirects lead to.
 
@@ -30,13 +30,13 @@ pub struct Redirects {
 
 /// The class of a Contact under these worlds' settings, computed independently of the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum ContactClass {
     /// It may be called.
     Good,
     /// Its name is trusted but resolves to a denied address, so it is not called.
     Nowhere,
     /// It is not trusted.
-    Strange,
+    Untrusted,
 }
 
 impl Redirects {
@@ -57,7 +57,7 @@ impl Redirects {
         let read = |text: &str| HostPattern::parse(text).expect("a pattern of hosts");
         let mut trusted = vec![read("10.0.2.0/24"), read(&rebound())];
         trusted.extend(
-            (0..CALLEES_MAX).flat_map(|place| [read(&name_of(place)), read(&mixed(place))]),
+            (0..CALLEES_MAX).flat_map(|index| [read(&name_of(index)), read(&mixed(index))]),
         );
         Redirect {
             follow: true,
@@ -108,11 +108,11 @@ pub fn assign_contacts(plan: &mut Plan) {
     };
     let gateways = plan.gateways();
     let lists: Vec<_> = (0..callees(plan))
-        .map(|place| contacts(plan, place))
+        .map(|index| contacts(plan, index))
         .collect();
-    for ((place, mix), lists) in plan.callees.iter_mut().enumerate().zip(lists) {
+    for ((index, mix), lists) in plan.callees.iter_mut().enumerate().zip(lists) {
         // Chains are longer than one now and then.
-        mix.redirect = f64::from(share) / if place < gateways { 100.0 } else { 300.0 };
+        mix.redirect = f64::from(share) / if index < gateways { 100.0 } else { 300.0 };
         mix.contacts = lists;
     }
 }
@@ -124,18 +124,18 @@ fn callees(plan: &Plan) -> usize {
 
 /// The lists of Contacts of which a callee draws.
 fn contacts(plan: &Plan, me: usize) -> Vec<String> {
-    let over = |place| {
-        if plan.variety.is_callee_over_tcp(place) {
+    let over = |index| {
+        if plan.variety.is_callee_over_tcp(index) {
             ";transport=tcp"
         } else {
             ""
         }
     };
     let at = |host: &str, more: &str, q: &str| format!("<sip:{{user}}@{host}{more}>;q={q}");
-    let callee = |place: usize, more: &str, q: &str| {
+    let callee = |index: usize, more: &str, q: &str| {
         at(
-            &plan::callee(place).to_string(),
-            &format!("{}{more}", over(place)),
+            &plan::callee(index).to_string(),
+            &format!("{}{more}", over(index)),
             q,
         )
     };
@@ -147,7 +147,7 @@ fn contacts(plan: &Plan, me: usize) -> Vec<String> {
     };
     let others = (plan.gateways()..callees(plan))
         .chain(0..gateways)
-        .filter(|place| *place != me);
+        .filter(|index| *index != me);
     let others: Vec<usize> = others.collect();
     let near = others.first().copied().unwrap_or(me);
     let far = others.get(1).copied().unwrap_or(near);
@@ -165,7 +165,7 @@ fn contacts(plan: &Plan, me: usize) -> Vec<String> {
     } else {
         "{user}"
     };
-    let strange = |host: &str, q: &str| format!("<sip:{other_user}@{host}>;q={q}");
+    let untrusted = |host: &str, q: &str| format!("<sip:{other_user}@{host}>;q={q}");
     vec![
         // The later one is preferred.
         format!("{}, {}", callee(near, "", "0.3"), callee(far, "", "0.8")),
@@ -174,25 +174,25 @@ fn contacts(plan: &Plan, me: usize) -> Vec<String> {
         under(&name_of(near), "0.5"),
         under(&mixed(near), "0.5"),
         // These are not trusted.
-        strange(&stranger, "1"),
-        format!("{}, {}", callee(near, "", "0.1"), strange(&other, "1")),
+        untrusted(&stranger, "1"),
+        format!("{}, {}", callee(near, "", "0.1"), untrusted(&other, "1")),
         format!(
             "{}, {}",
-            strange(&lookalike_name(near), "0.9"),
+            untrusted(&lookalike_name(near), "0.9"),
             callee(near, "", "0.5")
         ),
         callee(near, &format!(";maddr={stranger}"), "1"),
         // This one is trusted by its name alone.
         at(&rebound(), "", "1"),
         format!("{}, {}", at(&rebound(), "", "0.9"), callee(near, "", "0.5")),
-        // In circles: under the same URI, and under another each time.
+        // Loops: with the same URI, and with a new one each time.
         format!("{myself}, {}", callee(near, "", "0.2")),
         callee(me, ";turn={turn}", "1"),
     ]
 }
 
 /// Classifies a Contact URI.
-pub fn fate(uri: &str) -> Fate {
+pub fn classify(uri: &str) -> ContactClass {
     let host = uri
         .split_once('@')
         .map_or("", |(_, rest)| rest)
@@ -202,18 +202,18 @@ pub fn fate(uri: &str) -> Fate {
     let is_callee = host.parse::<IpAddr>().is_ok_and(plan::is_callee);
     let is_name = callee_of(host)
         .or_else(|| mixed_of(host))
-        .is_some_and(|place| place < CALLEES_MAX);
+        .is_some_and(|index| index < CALLEES_MAX);
     match (uri.contains(";maddr="), is_callee || is_name) {
-        (false, true) => Fate::Good,
-        (false, false) if host == rebound() => Fate::Nowhere,
-        _ => Fate::Strange,
+        (false, true) => ContactClass::Good,
+        (false, false) if host == rebound() => ContactClass::Nowhere,
+        _ => ContactClass::Untrusted,
     }
 }
 
 /// Resolves a name that appears only in redirects.
 pub fn addresses_of(host: &str) -> Option<Vec<IpAddr>> {
-    if let Some(place) = mixed_of(host) {
-        return Some(vec![plan::stranger().ip(), plan::callee(place).ip()]);
+    if let Some(index) = mixed_of(host) {
+        return Some(vec![plan::stranger().ip(), plan::callee(index).ip()]);
     }
     let sounds_trusted = host
         .split_once('.')
@@ -289,7 +289,7 @@ mod tests {
     fn a_node_and_the_oracle_agree_on_which_hosts_are_trusted() {
         let plan = world();
         let settings = plan.variety.redirects.expect("it has them").settings();
-        let mut fates = Vec::new();
+        let mut classes = Vec::new();
         for list in plan.callees.iter().flat_map(|mix| &mix.contacts) {
             for uri in list
                 .split(", ")
@@ -306,19 +306,23 @@ mod tests {
                 // The node ignores any Contact with an maddr.
                 let trusted = settings.trusted.iter().any(|prefix| prefix.covers(&host))
                     && !uri.contains("maddr");
-                assert_eq!(trusted, fate(uri) != Fate::Strange, "{uri}");
-                fates.push(fate(uri));
+                assert_eq!(trusted, classify(uri) != ContactClass::Untrusted, "{uri}");
+                classes.push(classify(uri));
             }
         }
         assert!(
-            [Fate::Good, Fate::Nowhere, Fate::Strange]
-                .iter()
-                .all(|fate| fates.contains(fate))
+            [
+                ContactClass::Good,
+                ContactClass::Nowhere,
+                ContactClass::Untrusted
+            ]
+            .iter()
+            .all(|class| classes.contains(class))
         );
     }
 
     #[test]
-    fn names_of_redirects_resolve_according_to_their_fate() {
+    fn names_of_redirects_resolve_according_to_their_class() {
         let stranger = plan::stranger().ip();
         assert_eq!(addresses_of(&rebound()), Some(vec![stranger]));
         assert_eq!(

@@ -23,20 +23,20 @@ use crate::sip_text::{SipText, Start, message_start};
 /// Connections that wait to be accepted.
 #[derive(Default)]
 pub(crate) struct Backlog {
-    streams: VecDeque<(Arc<Mutex<Line>>, SocketAddr, SocketAddr)>,
+    streams: VecDeque<(Arc<Mutex<Connection>>, SocketAddr, SocketAddr)>,
     waker: Option<Waker>,
     /// Whether further attempts get no response.
     ignores_attempts: bool,
 }
 
-/// A connection: both its directions.
-pub(crate) struct Line {
+/// A connection with both its directions.
+pub(crate) struct Connection {
     serial: u64,
     /// The node at one of its ends.
     node: u64,
     /// The addresses of the dialling and the accepting end.
     ends: [SocketAddr; 2],
-    /// Towards each of them.
+    /// The direction towards each end.
     pipes: [Pipe; 2],
     /// Its fault state.
     state: State,
@@ -66,9 +66,9 @@ struct Pipe {
     partial: Vec<u8>,
 }
 
-/// Bytes of a stream on their way to one side, or with `None` its end.
+/// Bytes in transit to one side; `None` is the FIN.
 pub(crate) struct Segment {
-    line: Arc<Mutex<Line>>,
+    connection: Arc<Mutex<Connection>>,
     side: usize,
     bytes: Option<Bytes>,
 }
@@ -76,18 +76,18 @@ pub(crate) struct Segment {
 impl Segment {
     /// The node whose link it crosses.
     pub(crate) fn node(&self) -> u64 {
-        lock(&self.line).node
+        lock(&self.connection).node
     }
 
     /// Whether its sender still has the connection and its address.
     pub(crate) fn is_retransmitted(&self) -> bool {
-        lock(&self.line).state == State::Intact
+        lock(&self.connection).state == State::Intact
     }
 
     /// Records that it waits for a dead link, and may never arrive.
     pub(crate) fn note_delay(&self, wire: &Wire) {
         wire.effects.count(Kind::DeadLink);
-        lock(&self.line).harm(wire);
+        lock(&self.connection).interrupt_calls(wire);
         if let Some(number) = self
             .bytes
             .as_ref()
@@ -99,25 +99,25 @@ impl Segment {
 
     pub(crate) fn deliver(self, wire: &Wire) {
         match &self.bytes {
-            Some(bytes) => wire.piece(&self.line, self.side, bytes),
-            None => wire.piece_end(&self.line, self.side),
+            Some(bytes) => wire.deliver_bytes(&self.connection, self.side, bytes),
+            None => wire.deliver_fin(&self.connection, self.side),
         }
     }
 }
 
 /// All connections of a world.
 #[derive(Default)]
-pub(crate) struct Lines {
+pub(crate) struct Connections {
     made: u64,
-    all: Vec<Weak<Mutex<Line>>>,
+    all: Vec<Weak<Mutex<Connection>>>,
     /// The call and connection of each pending request, by Call-ID, CSeq and method.
-    asked: BTreeMap<(String, u32, String), (u32, u64)>,
+    pending: BTreeMap<(String, u32, String), (u32, u64)>,
 }
 
-impl Line {
+impl Connection {
     /// Resets the connection: reads and writes fail at both ends.
-    fn breaks(&mut self, wire: &Wire) {
-        wire.effects.broke(self.serial);
+    fn reset(&mut self, wire: &Wire) {
+        wire.effects.record_disconnect(self.serial);
         self.state = State::Broken;
         self.broken = [true; 2];
         for pipe in &mut self.pipes {
@@ -127,15 +127,15 @@ impl Line {
 
     /// Makes it half-open: one end has lost it, and the other's bytes are silently dropped.
     fn make_half_open(&mut self, wire: &Wire, lost: usize) {
-        wire.effects.broke(self.serial);
+        wire.effects.record_disconnect(self.serial);
         self.state = State::Silent(None);
         self.broken[lost] = true;
         wake(&mut self.pipes[lost].waker);
     }
 
     /// Marks the calls with requests pending on it as interrupted.
-    fn harm(&self, wire: &Wire) {
-        let lost = lock(&wire.lines).lost(self.serial);
+    fn interrupt_calls(&self, wire: &Wire) {
+        let lost = lock(&wire.connections).lost(self.serial);
         for number in lost {
             wire.effects.interrupt(number);
         }
@@ -155,18 +155,18 @@ impl Wire {
         to: SocketAddr,
     ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
-            // A node's own address is its own, and a guarded one is its holder's.
-            let another = node_at(from.ip()).is_some() && !self.is_at_home(&life, from.ip());
-            if another || !self.guards.has(life.node(), from.ip()) {
+            // A node can dial only from its own address, or from a guarded one that it holds.
+            let is_foreign = node_at(from.ip()).is_some() && !self.owns_address(&life, from.ip());
+            if is_foreign || !self.guards.has(life.node(), from.ip()) {
                 return Err(io::ErrorKind::AddrNotAvailable.into());
             }
             let Some((source, destination)) = self.route(from, to) else {
                 self.clock
-                    .sleep_until(self.clock.now() + SYN_AGAIN * 31)
+                    .sleep_until(self.clock.now() + SYN_TIMEOUT * 31)
                     .await;
                 return Err(io::ErrorKind::TimedOut.into());
             };
-            let mut again = SYN_AGAIN;
+            let mut syn_timeout = SYN_TIMEOUT;
             let (acceptor, backlog) = loop {
                 self.clock.sleep_until(self.arrival()).await;
                 let listener = self.listener(destination);
@@ -184,16 +184,16 @@ impl Wire {
                 }
                 // A node's own address refuses the connection. An unheld floating address is silent, so the kernel
                 // resends the SYN after 1, 2, 4, 8 and 16 s (RFC 6298 §2, §5.5).
-                if (node_at(to.ip()).is_some() && !is_ignored) || again > SYN_AGAIN * 16 {
+                if (node_at(to.ip()).is_some() && !is_ignored) || syn_timeout > SYN_TIMEOUT * 16 {
                     self.effects.refuse(self.clock.now(), from.ip());
                     return Err(io::ErrorKind::ConnectionRefused.into());
                 }
-                self.clock.sleep_until(self.clock.now() + again).await;
-                again *= 2;
+                self.clock.sleep_until(self.clock.now() + syn_timeout).await;
+                syn_timeout *= 2;
             };
-            let line = lock(&self.lines).add(from, to, acceptor.max(life.node()));
+            let connection = lock(&self.connections).add(from, to, acceptor.max(life.node()));
             let near = MemoryStream {
-                line: line.clone(),
+                connection: connection.clone(),
                 side: 0,
                 local: from,
                 remote: to,
@@ -202,53 +202,58 @@ impl Wire {
                 read_at: None,
             };
             let mut backlog = lock(&backlog);
-            backlog.streams.push_back((line, destination, source));
+            backlog.streams.push_back((connection, destination, source));
             wake(&mut backlog.waker);
             Ok(Box::new(near) as Box<dyn Stream>)
         })
     }
 
-    /// Every stream of a peer, or all, breaks or falls silent; gives how many did.
+    /// Resets a peer's connections, or all, or makes them half-open. Returns their number.
     pub(crate) fn break_streams(&self, kind: Kind, peer: Option<IpAddr>) -> usize {
-        let lines = lock(&self.lines).living();
-        let hit = lines.iter().filter(|line| {
-            let mut line = lock(line);
-            if !line.touches(peer) || line.state != State::Intact {
-                return false;
+        let connections = lock(&self.connections).live();
+        let mut broken = 0;
+        for connection in &connections {
+            let mut connection = lock(connection);
+            if !connection.touches(peer) || connection.state != State::Intact {
+                continue;
             }
-            line.harm(self);
+            connection.interrupt_calls(self);
             if kind == Kind::TcpReset {
-                line.breaks(self);
+                connection.reset(self);
             } else {
-                let peers = usize::from(is_server(line.ends[0].ip()));
-                line.make_half_open(self, peers);
+                let peer_side = usize::from(is_server(connection.ends[0].ip()));
+                connection.make_half_open(self, peer_side);
             }
-            true
-        });
-        hit.count()
+            broken += 1;
+        }
+        broken
     }
 
-    /// A node provokes resets of connections. That reaches those whose other end is gone.
-    pub(crate) fn reset_streams(self: &Arc<Wire>, life: &Life, connections: &[LostConnection]) {
-        let lines = lock(&self.lines).living();
-        for line in lines {
-            let State::Orphaned(lost) = lock(&line).state else {
+    /// Resets those of a node's lost connections that are orphaned.
+    pub(crate) fn reset_streams(
+        self: &Arc<Wire>,
+        life: &Life,
+        lost_connections: &[LostConnection],
+    ) {
+        let connections = lock(&self.connections).live();
+        for connection in connections {
+            let State::Orphaned(lost) = lock(&connection).state else {
                 continue;
             };
-            if connections.contains(&lost)
+            if lost_connections.contains(&lost)
                 && !life.is_over()
                 && self.guards.has(life.node(), lost.local.ip())
             {
-                self.reset_when_held(self.arrival(), Arc::downgrade(&line));
+                self.reset_when_held(self.arrival(), Arc::downgrade(&connection));
             }
         }
     }
 
     /// Resets an orphaned connection at the first retransmission that a machine with its address receives.
-    fn reset_when_held(self: &Arc<Wire>, at: Instant, line: Weak<Mutex<Line>>) {
+    fn reset_when_held(self: &Arc<Wire>, at: Instant, connection: Weak<Mutex<Connection>>) {
         let wire = Arc::downgrade(self);
         let retransmit = move || {
-            let (Some(wire), Some(shared)) = (wire.upgrade(), line.upgrade()) else {
+            let (Some(wire), Some(shared)) = (wire.upgrade(), connection.upgrade()) else {
                 return;
             };
             let mut orphan = lock(&shared);
@@ -256,53 +261,53 @@ impl Wire {
                 return;
             };
             if wire.guards.receiver_of(lost.local.ip()) == Some(None) {
-                wire.reset_when_held(at + RETRANSMISSION, line);
+                wire.reset_when_held(at + RETRANSMISSION, connection);
             } else {
-                orphan.breaks(&wire);
+                orphan.reset(&wire);
             }
         };
         self.schedule(at, Box::new(retransmit));
     }
 
-    /// A piece of a stream arrives.
-    fn piece(&self, line: &Mutex<Line>, side: usize, bytes: &[u8]) {
-        let mut line = lock(line);
+    /// Delivers the bytes of a segment.
+    fn deliver_bytes(&self, connection: &Mutex<Connection>, side: usize, bytes: &[u8]) {
+        let mut connection = lock(connection);
         // Bytes that a node sent before it lost its address still arrive.
         let is_for_peer =
-            matches!(line.state, State::Orphaned(lost) if lost.is_inbound == (side == 0));
-        if line.state != State::Intact && !is_for_peer {
+            matches!(connection.state, State::Orphaned(lost) if lost.is_inbound == (side == 0));
+        if connection.state != State::Intact && !is_for_peer {
             if let Some(number) = SipText::read(bytes).and_then(|message| message.number) {
                 self.effects.lose(number);
             }
             return;
         }
         if let Some(message) = SipText::read(bytes) {
-            lock(&self.lines).passes(&message, line.serial);
+            lock(&self.connections).track(&message, connection.serial);
         }
-        let pipe = &mut line.pipes[side];
+        let pipe = &mut connection.pipes[side];
         pipe.bytes.extend(bytes);
         wake(&mut pipe.waker);
     }
 
     /// Delivers the end of the stream from the other side.
-    fn piece_end(&self, line: &Mutex<Line>, side: usize) {
-        let mut line = lock(line);
-        if line.state == State::Intact {
-            line.harm(self);
-            let pipe = &mut line.pipes[side];
+    fn deliver_fin(&self, connection: &Mutex<Connection>, side: usize) {
+        let mut connection = lock(connection);
+        if connection.state == State::Intact {
+            connection.interrupt_calls(self);
+            let pipe = &mut connection.pipes[side];
             pipe.ended = true;
             wake(&mut pipe.waker);
         }
     }
 }
 
-impl Lines {
-    fn add(&mut self, from: SocketAddr, to: SocketAddr, node: u64) -> Arc<Mutex<Line>> {
+impl Connections {
+    fn add(&mut self, from: SocketAddr, to: SocketAddr, node: u64) -> Arc<Mutex<Connection>> {
         self.made += 1;
         let pipes = <[Pipe; 2]>::default();
         let state = State::Intact;
         let broken = [false; 2];
-        let line = Line {
+        let connection = Connection {
             serial: self.made,
             node,
             ends: [from, to],
@@ -310,30 +315,30 @@ impl Lines {
             state,
             broken,
         };
-        let line = Arc::new(Mutex::new(line));
-        self.all.push(Arc::downgrade(&line));
-        line
+        let connection = Arc::new(Mutex::new(connection));
+        self.all.push(Arc::downgrade(&connection));
+        connection
     }
 
-    fn living(&mut self) -> Vec<Arc<Mutex<Line>>> {
-        self.all.retain(|line| line.strong_count() > 0);
+    fn live(&mut self) -> Vec<Arc<Mutex<Connection>>> {
+        self.all.retain(|connection| connection.strong_count() > 0);
         self.all.iter().filter_map(Weak::upgrade).collect()
     }
 
     /// Tracks a delivered message: a request is pending until its response, an INVITE until its ACK.
-    fn passes(&mut self, message: &SipText<'_>, serial: u64) {
+    fn track(&mut self, message: &SipText<'_>, serial: u64) {
         let Some(number) = message.number else { return };
         let (cseq, method) = message.cseq;
         let key = |method: &str| (message.call_id.to_owned(), cseq, method.to_owned());
         match message.start {
             Start::Request("ACK") => {
-                self.asked.remove(&key("INVITE"));
+                self.pending.remove(&key("INVITE"));
             }
             Start::Request(_) => {
-                self.asked.insert(key(method), (number, serial));
+                self.pending.insert(key(method), (number, serial));
             }
             Start::Response(200..) if method != "INVITE" => {
-                self.asked.remove(&key(method));
+                self.pending.remove(&key(method));
             }
             Start::Response(_) => {}
         }
@@ -342,70 +347,72 @@ impl Lines {
     /// The calls with requests pending on a lost connection.
     fn lost(&mut self, serial: u64) -> Vec<u32> {
         let lost = self
-            .asked
+            .pending
             .values()
             .filter(|(_, on)| *on == serial)
             .map(|(number, _)| *number)
             .collect();
-        self.asked.retain(|_, (_, on)| *on != serial);
+        self.pending.retain(|_, (_, on)| *on != serial);
         lost
     }
 }
 
 /// One end of a connection.
 struct MemoryStream {
-    line: Arc<Mutex<Line>>,
+    connection: Arc<Mutex<Connection>>,
     /// Whether it dialled, 0, or accepted, 1.
     side: usize,
     local: SocketAddr,
     remote: SocketAddr,
     wire: Arc<Wire>,
     life: Arc<Life>,
-    /// When something came last that this end has read.
+    /// The time of the last read.
     read_at: Option<Instant>,
 }
 
 impl MemoryStream {
-    fn launch(&self, line: &mut Line, bytes: Option<Bytes>) {
-        let cargo = InTransit::Segment(Segment {
-            line: self.line.clone(),
+    fn launch(&self, connection: &mut Connection, bytes: Option<Bytes>) {
+        let segment = InTransit::Segment(Segment {
+            connection: self.connection.clone(),
             side: 1 - self.side,
             bytes,
         });
-        let pipe = &mut line.pipes[1 - self.side];
-        pipe.last = self.wire.launch(pipe.last + Duration::from_nanos(1), cargo);
+        let pipe = &mut connection.pipes[1 - self.side];
+        pipe.last = self
+            .wire
+            .launch(pipe.last + Duration::from_nanos(1), segment);
     }
 
-    /// Whether this end is that of a node which lives and has the address.
+    /// Whether this end belongs to a running node that has the address.
     fn holds(&self) -> bool {
         self.life.node() != 0
             && !self.life.is_over()
             && self.wire.guards.has(self.life.node(), self.local.ip())
-            && self.wire.is_at_home(&self.life, self.local.ip())
+            && self.wire.owns_address(&self.life, self.local.ip())
     }
 
-    /// The node has closed a peer's connection for what came on it, unless it gives up the address, too.
-    fn blame(&self) {
+    /// Records that the node closed a peer's connection because of its data, unless the node also releases the address.
+    fn record_close_for_data(&self) {
         let life = self.life.clone();
         let wire = self.wire.clone();
         let local = self.local.ip();
         let remote = self.remote;
         let judge = move || {
             if !life.is_over() && wire.guards.has(life.node(), local) {
-                wire.effects.shut(remote);
+                wire.effects.record_close_for_data(remote);
             }
         };
         self.wire
-            .schedule(self.wire.clock.now() + GIVES_UP, Box::new(judge));
+            .schedule(self.wire.clock.now() + RELEASE_WITHIN, Box::new(judge));
     }
 
     /// Whether this end knows that it is over.
-    fn is_over(&self, line: &Line) -> bool {
-        line.broken[self.side]
+    fn is_over(&self, connection: &Connection) -> bool {
+        connection.broken[self.side]
     }
 
     /// Records dropped bytes. A kernel gives up a connection whose bytes stay unacknowledged.
-    fn record_dropped(&self, line: &mut Line, bytes: &[u8]) {
+    fn record_dropped(&self, connection: &mut Connection, bytes: &[u8]) {
         let message = SipText::read(bytes);
         let number = message.as_ref().and_then(|message| message.number);
         if let Some(number) = number {
@@ -416,14 +423,14 @@ impl MemoryStream {
                 self.wire.effects.lose_bye(number);
             }
         }
-        if matches!(line.state, State::Orphaned(_)) {
+        if matches!(connection.state, State::Orphaned(_)) {
             self.wire
-                .reset_when_held(self.wire.arrival(), Arc::downgrade(&self.line));
+                .reset_when_held(self.wire.arrival(), Arc::downgrade(&self.connection));
             return;
         }
         self.wire.effects.count(Kind::TcpHalfOpen);
         let now = self.wire.clock.now();
-        let silent_since = if let State::Silent(Some(since)) = line.state {
+        let silent_since = if let State::Silent(Some(since)) = connection.state {
             since
         } else {
             now
@@ -431,17 +438,19 @@ impl MemoryStream {
         if let Some(number) = number
             && self.life.node() != 0
         {
-            self.wire.effects.miss(number, silent_since + USER_TIMEOUT);
+            self.wire
+                .effects
+                .record_silent_loss(number, silent_since + USER_TIMEOUT);
         }
-        if line.state == State::Silent(None) {
-            line.state = State::Silent(Some(now));
-            let line = Arc::downgrade(&self.line);
+        if connection.state == State::Silent(None) {
+            connection.state = State::Silent(Some(now));
+            let connection = Arc::downgrade(&self.connection);
             let wire = Arc::downgrade(&self.wire);
             let give_up = move || {
-                if let (Some(line), Some(wire)) = (line.upgrade(), wire.upgrade()) {
-                    let mut line = lock(&line);
-                    line.harm(&wire);
-                    line.breaks(&wire);
+                if let (Some(connection), Some(wire)) = (connection.upgrade(), wire.upgrade()) {
+                    let mut connection = lock(&connection);
+                    connection.interrupt_calls(&wire);
+                    connection.reset(&wire);
                 }
             };
             self.wire.schedule(now + USER_TIMEOUT, Box::new(give_up));
@@ -451,29 +460,33 @@ impl MemoryStream {
 
 impl Drop for MemoryStream {
     fn drop(&mut self) {
-        let line = self.line.clone();
-        let mut line = lock(&line);
+        let connection = self.connection.clone();
+        let mut connection = lock(&connection);
         // A node closes a connection with bad data as soon as it has read it.
         let has_read = self.read_at == Some(self.wire.clock.now());
-        if self.holds() && has_read && line.state == State::Intact && !line.pipes[self.side].ended {
-            self.blame();
+        if self.holds()
+            && has_read
+            && connection.state == State::Intact
+            && !connection.pipes[self.side].ended
+        {
+            self.record_close_for_data();
         }
         // Received but unread bytes are lost with this end.
-        line.harm(&self.wire);
-        self.wire.effects.broke(line.serial);
-        if line.state == State::Intact
+        connection.interrupt_calls(&self.wire);
+        self.wire.effects.record_disconnect(connection.serial);
+        if connection.state == State::Intact
             && (!self.wire.guards.has(self.life.node(), self.local.ip())
                 || self.wire.has_dead_link(self.life.node()))
             && self.life.node() != 0
         {
-            line.state = State::Orphaned(LostConnection {
+            connection.state = State::Orphaned(LostConnection {
                 local: self.local,
                 remote: self.remote,
                 is_inbound: self.side == 1,
             });
             return;
         }
-        self.launch(&mut line, None);
+        self.launch(&mut connection, None);
     }
 }
 
@@ -492,12 +505,12 @@ impl Stream for MemoryStream {
         into: &mut Vec<u8>,
         max: usize,
     ) -> Poll<io::Result<usize>> {
-        let line = self.line.clone();
-        let mut line = lock(&line);
-        if self.is_over(&line) {
+        let connection = self.connection.clone();
+        let mut connection = lock(&connection);
+        if self.is_over(&connection) {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
-        let pipe = &mut line.pipes[self.side];
+        let pipe = &mut connection.pipes[self.side];
         if pipe.bytes.is_empty() && !pipe.ended {
             pipe.waker = Some(cx.waker().clone());
             return Poll::Pending;
@@ -509,33 +522,33 @@ impl Stream for MemoryStream {
     }
 
     fn poll_write(&mut self, _cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let line = self.line.clone();
-        let mut line = lock(&line);
-        if self.life.is_over() || self.is_over(&line) {
+        let connection = self.connection.clone();
+        let mut connection = lock(&connection);
+        if self.life.is_over() || self.is_over(&connection) {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
         if !self.wire.guards.has(self.life.node(), self.local.ip()) {
             return Poll::Ready(Err(io::ErrorKind::NetworkUnreachable.into()));
         }
-        let mut written = std::mem::take(&mut line.pipes[1 - self.side].partial);
+        let mut written = std::mem::take(&mut connection.pipes[1 - self.side].partial);
         written.extend_from_slice(bytes);
         let mut written = Bytes::from(written);
         while let Some(length) = tls_record(&written).or_else(|| message_start(&written)) {
             let piece = written.split_to(length);
-            let serial = line.serial;
-            let way = Hop {
+            let serial = connection.serial;
+            let hop = Hop {
                 from: self.local,
                 to: self.remote,
-                line: Some(serial),
+                connection: Some(serial),
             };
-            self.wire.note_stream_message(&self.life, way, &piece);
-            if line.state == State::Intact {
-                self.launch(&mut line, Some(piece));
+            self.wire.note_stream_message(&self.life, hop, &piece);
+            if connection.state == State::Intact {
+                self.launch(&mut connection, Some(piece));
             } else {
-                self.record_dropped(&mut line, &piece);
+                self.record_dropped(&mut connection, &piece);
             }
         }
-        line.pipes[1 - self.side].partial = written.to_vec();
+        connection.pipes[1 - self.side].partial = written.to_vec();
         Poll::Ready(Ok(bytes.len()))
     }
 }
@@ -575,11 +588,11 @@ impl Listener for MemoryListener {
     fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Box<dyn Stream>>> {
         let mut backlog = lock(&self.backlog);
         match backlog.streams.pop_front() {
-            Some((line, local, remote)) => {
+            Some((connection, local, remote)) => {
                 let wire = self.wire.clone();
                 let life = self.life.clone();
                 Poll::Ready(Ok(Box::new(MemoryStream {
-                    line,
+                    connection,
                     side: 1,
                     local,
                     remote,
@@ -601,11 +614,11 @@ impl Listener for MemoryListener {
 }
 
 /// The initial SYN retransmission timeout.
-const SYN_AGAIN: Duration = Duration::from_secs(1);
+const SYN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval at which a peer retransmits a segment.
 const RETRANSMISSION: Duration = Duration::from_millis(400);
 /// Within this time a node that closes the connections of a home has given up its address.
-const GIVES_UP: Duration = Duration::from_secs(1);
+const RELEASE_WITHIN: Duration = Duration::from_secs(1);
 /// As in production: unacknowledged bytes end a connection after this long.
 const USER_TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -1,4 +1,4 @@
-//! Virtual time: tokio's paused clock, clocks of nodes that run wrong, and tasks on its one thread.
+//! Virtual time: tokio's paused clock, drifting clocks of nodes, and tasks on its one thread.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -13,7 +13,7 @@ use machine::{Instant, WallTime};
 
 use crate::life::Life;
 
-/// The clock of a world: it stands still while anything has work to do, and leaps to the next deadline.
+/// The clock of a world: it does not advance while any task has work to do, and then jumps to the next deadline.
 #[derive(Clone, Copy, Debug)]
 pub struct VirtualClock {
     start: tokio::time::Instant,
@@ -57,19 +57,19 @@ thread_local! {
     static RUNS: Cell<Option<(VirtualClock, u64)>> = const { Cell::new(None) };
 }
 
-/// A node's own clocks: they follow the world's, too fast or too slow, and the civil one may jump.
+/// A node's own clocks: they follow the world's, too fast or too slow, and the wall clock may jump.
 #[derive(Clone, Debug)]
 pub struct NodeClock {
     world: Arc<VirtualClock>,
-    /// Parts in a million that it runs too fast.
+    /// Its drift in parts per million; positive is fast.
     drift_ppm: i64,
-    /// The offset of civil time from its jumps, in milliseconds.
+    /// The offset of wall-clock time from its jumps, in milliseconds.
     wall_ms: Arc<AtomicI64>,
 }
 
 impl NodeClock {
     /// A clock that runs as the world's does.
-    pub fn right(world: Arc<VirtualClock>) -> NodeClock {
+    pub fn exact(world: Arc<VirtualClock>) -> NodeClock {
         NodeClock {
             world,
             drift_ppm: 0,
@@ -77,23 +77,23 @@ impl NodeClock {
         }
     }
 
-    /// A clock that runs so many parts in a million too fast.
+    /// Sets the drift, in parts per million.
     #[must_use]
     pub fn drifting(mut self, ppm: i64) -> NodeClock {
         self.drift_ppm = ppm;
         self
     }
 
-    /// Moves civil time.
+    /// Steps the wall clock.
     pub fn jump(&self, by_ms: i64) {
         self.wall_ms.fetch_add(by_ms, Ordering::Relaxed);
     }
 
     /// This clock's reading when the world's clock reads `at`.
-    fn shown(&self, at: Instant) -> Instant {
+    fn reading(&self, at: Instant) -> Instant {
         let nanos = i128::from(at.as_nanos());
-        let shown = nanos + nanos * i128::from(self.drift_ppm) / MILLION;
-        Instant::from_nanos(u64::try_from(shown).unwrap_or(0))
+        let reading = nanos + nanos * i128::from(self.drift_ppm) / MILLION;
+        Instant::from_nanos(u64::try_from(reading).unwrap_or(0))
     }
 
     /// The first moment of the world's clock at which this one shows `at` or more.
@@ -108,7 +108,7 @@ impl NodeClock {
 
 impl Clock for NodeClock {
     fn now(&self) -> Instant {
-        self.shown(self.world.now())
+        self.reading(self.world.now())
     }
 
     fn wall(&self) -> WallTime {
@@ -117,7 +117,7 @@ impl Clock for NodeClock {
     }
 }
 
-/// Tasks of a world: they end with the life that spawned them, and stand still while it does.
+/// Tasks of a world: they end with the life that spawned them, and pause with it.
 #[derive(Clone, Debug)]
 pub struct VirtualSpawn {
     /// The clock of the tasks.
@@ -134,13 +134,13 @@ impl Task for VirtualTask {
     }
 }
 
-/// A task that is not polled while its life stands still.
-struct Halting {
+/// A task that is not polled while its life is paused.
+struct Pausable {
     life: Arc<Life>,
     task: BoxFuture<'static, ()>,
 }
 
-impl Future for Halting {
+impl Future for Pausable {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
@@ -157,7 +157,7 @@ impl Future for Halting {
 
 impl Spawn for VirtualSpawn {
     fn spawn(&self, _name: &'static str, task: BoxFuture<'static, ()>) -> Box<dyn Task> {
-        let handle = tokio::spawn(Halting {
+        let handle = tokio::spawn(Pausable {
             life: self.life.clone(),
             task,
         })
@@ -181,12 +181,12 @@ mod tests {
     async fn a_sleep_ends_when_the_wrong_clock_shows_its_end_and_no_sooner() {
         let world = Arc::new(VirtualClock::start());
         for ppm in [-10_000, -1, 0, 1, 10_000] {
-            let clock = NodeClock::right(world.clone()).drifting(ppm);
+            let clock = NodeClock::exact(world.clone()).drifting(ppm);
             for at in [1, 999, 1_000_000, 60_000_000_001].map(Instant::from_nanos) {
                 let truly = clock.true_time(at);
-                assert!(clock.shown(truly) >= at, "{ppm} ppm, {at:?}");
+                assert!(clock.reading(truly) >= at, "{ppm} ppm, {at:?}");
                 assert!(
-                    clock.shown(truly) <= at + Duration::from_nanos(3),
+                    clock.reading(truly) <= at + Duration::from_nanos(3),
                     "{ppm} ppm, {at:?}"
                 );
             }
@@ -194,8 +194,8 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn civil_time_jumps_and_the_monotonic_clock_does_not() {
-        let clock = NodeClock::right(Arc::new(VirtualClock::start()));
+    async fn the_wall_clock_jumps_and_the_monotonic_clock_does_not() {
+        let clock = NodeClock::exact(Arc::new(VirtualClock::start()));
         clock.jump(3_600_000);
         assert_eq!(
             (clock.now(), clock.wall()),
@@ -204,9 +204,9 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_halted_life_does_nothing_until_it_resumes() {
+    async fn a_halted_process_does_nothing_until_it_resumes() {
         let life = Life::new(1, 1);
-        let clock = Arc::new(NodeClock::right(Arc::new(VirtualClock::start())));
+        let clock = Arc::new(NodeClock::exact(Arc::new(VirtualClock::start())));
         let spawn = VirtualSpawn {
             clock: clock.clone(),
             life: life.clone(),
@@ -229,7 +229,7 @@ mod tests {
             0,
             "its time came while it stood still"
         );
-        life.go_on();
+        life.resume();
         tokio::time::sleep(Duration::from_millis(1)).await;
         assert_eq!(done.load(Ordering::Relaxed), 1);
     }

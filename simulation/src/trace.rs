@@ -9,7 +9,7 @@ use machine::Instant;
 
 use crate::sip_text::number_in;
 
-/// The record of a run.
+/// The trace of a run.
 #[derive(Debug)]
 pub struct Trace {
     keeps: bool,
@@ -30,7 +30,7 @@ impl Default for Trace {
 }
 
 impl Trace {
-    /// An empty record that keeps its lines, or their digest only.
+    /// An empty trace that keeps its lines, or their digest only.
     pub fn new(keeps: bool) -> Trace {
         Trace {
             keeps,
@@ -141,7 +141,7 @@ fn end(at: SocketAddr) -> u64 {
     host << 16 ^ u64::from(at.port())
 }
 
-/// A cheap digest, eight bytes at a time: for telling runs apart, not for safety.
+/// A cheap digest, eight bytes at a time: it distinguishes runs, and is not cryptographic.
 fn fold(hash: u64, bytes: &[u8]) -> u64 {
     let step = |hash: u64, word: u64| {
         (hash ^ word)

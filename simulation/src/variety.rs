@@ -34,7 +34,7 @@ pub struct Variety {
     pub homes: Homes,
     /// The trunk's party forbids re-INVITEs (`media.reinvite = "never"`).
     pub trunk_forbids: bool,
-    /// The gateways' do.
+    /// The gateways' parties forbid re-INVITEs.
     pub gateways_forbid: bool,
     /// Calls carry RTP.
     pub media: bool,
@@ -48,7 +48,7 @@ pub struct Variety {
     pub redirects: Option<Redirects>,
     /// Whether callers send network-internal headers.
     pub insides: bool,
-    /// Whether carriers are asked by OPTIONS every second: one that is cut off is soon known to be down.
+    /// Whether carriers are probed with OPTIONS every second: one that is cut off is soon known to be down.
     pub watchful: bool,
     /// Whether one call of four is for an emergency number.
     pub emergencies: bool,
@@ -64,7 +64,7 @@ pub struct Variety {
 }
 
 impl Variety {
-    /// The sort that follows from a seed.
+    /// Draws the features of a seed.
     pub fn of(seed: u64) -> Variety {
         let mut rng = Rng::from_u64(seed ^ SALT);
         let homes = match rng.below(10) {
@@ -84,8 +84,8 @@ impl Variety {
         };
         let redirects = Redirects::of(seed);
         let accounts = Accounts::of(seed);
-        let insides = Rng::from_u64(seed ^ INSIDES).below(5) == 0;
-        let watchful = Rng::from_u64(seed ^ WATCHFUL).below(5) == 0;
+        let insides = Rng::from_u64(seed ^ INTERNAL_HEADERS).below(5) == 0;
+        let watchful = Rng::from_u64(seed ^ FAST_PROBES).below(5) == 0;
         let emergencies = Rng::from_u64(seed ^ EMERGENCIES).below(6) == 0;
         let prepaid = Prepaid::of(seed);
         Variety {
@@ -165,13 +165,13 @@ impl Variety {
     }
 
     /// Whether a caller uses TCP.
-    pub const fn is_caller_over_tcp(&self, place: usize) -> bool {
-        place < 4 && self.tcp >> place & 1 == 1
+    pub const fn is_caller_over_tcp(&self, index: usize) -> bool {
+        index < 4 && self.tcp >> index & 1 == 1
     }
 
     /// Whether a callee uses TCP.
-    pub const fn is_callee_over_tcp(&self, place: usize) -> bool {
-        place < 4 && self.tcp >> (4 + place) & 1 == 1
+    pub const fn is_callee_over_tcp(&self, index: usize) -> bool {
+        index < 4 && self.tcp >> (4 + index) & 1 == 1
     }
 
     /// The media settings of the trunk.
@@ -204,7 +204,7 @@ impl fmt::Display for Variety {
         if self.tcp != 0 {
             write!(f, ", TCP {:08b}", self.tcp)?;
         }
-        f.write_str(if self.media { ", who talks speaks" } else { "" })?;
+        f.write_str(if self.media { ", calls carry RTP" } else { "" })?;
         f.write_str(if self.callees_end {
             ", callees hang up"
         } else {
@@ -212,7 +212,7 @@ impl fmt::Display for Variety {
         })?;
         f.write_str(if self.holds { ", callers hold" } else { "" })?;
         f.write_str(if self.emergencies {
-            ", some call for help"
+            ", some calls are emergency calls"
         } else {
             ""
         })?;
@@ -261,8 +261,8 @@ fn media(forbids: bool) -> Media {
 
 /// Separates the variety's random stream from the plan's.
 const SALT: u64 = 0x7A11_E7E5_0FF1_CE00;
-const INSIDES: u64 = 0x1A51_DE00_0000_0038;
-const WATCHFUL: u64 = 0x0971_0450_0000_0024;
+const INTERNAL_HEADERS: u64 = 0x1A51_DE00_0000_0038;
+const FAST_PROBES: u64 = 0x0971_0450_0000_0024;
 const EMERGENCIES: u64 = 0x0112_0112_0000_0027;
 
 #[cfg(test)]

@@ -13,14 +13,14 @@ use tokio::sync::Notify;
 use crate::disk::MemDisk;
 use crate::entropy::SeededEntropy;
 use crate::fault::Effects;
-use crate::frames::Links;
 use crate::guards::{Guards, MemoryAddresses};
 use crate::life::Life;
-use crate::names::{Asking, Names};
+use crate::links::Links;
+use crate::names::{Names, NodeResolver};
 use crate::network::{Latency, MemoryNetwork, Wire};
 use crate::relay::MemoryRelay;
+use crate::rtp::RtpNetwork;
 use crate::services::{NodeServices, Services};
-use crate::talk::RtpNetwork;
 use crate::threads::LateThread;
 use crate::time::{NodeClock, VirtualClock, VirtualSpawn};
 use crate::trace::Trace;
@@ -118,7 +118,7 @@ impl World {
         );
         guards.follow(&links);
         let names = Arc::new(Names::new(effects.clone(), world_rng.fork()));
-        let resolve = Arc::new(Asking(names.clone()));
+        let resolve = Arc::new(NodeResolver(names.clone()));
         World {
             clock,
             wire,
@@ -136,7 +136,7 @@ impl World {
         }
     }
 
-    /// The seams of a life of a node with this disk; with `at`, where others of its cluster find it.
+    /// The environment of a node's process with this disk. `at` is the address of its cluster links.
     pub fn node(
         &mut self,
         life: &Arc<Life>,
@@ -144,12 +144,12 @@ impl World {
         at: Option<SocketAddr>,
         config: &NodeConfig,
     ) -> node::World {
-        let clock = NodeClock::right(self.clock.clone());
-        self.node_by(Arc::new(clock), life, disk, at, config)
+        let clock = NodeClock::exact(self.clock.clone());
+        self.node_with_clock(Arc::new(clock), life, disk, at, config)
     }
 
     /// The same, for a node with a clock of its own.
-    pub fn node_by(
+    pub fn node_with_clock(
         &mut self,
         clock: Arc<NodeClock>,
         life: &Arc<Life>,
@@ -213,7 +213,7 @@ impl World {
             wanted: Arc::default(),
         };
         self.guards
-            .are_there()
+            .is_enabled()
             .then(|| Arc::new(keeper) as Arc<dyn Addresses>)
     }
 
@@ -242,7 +242,7 @@ impl World {
             tokio::spawn(async move {
                 tokio::time::sleep(WORD_TAKES).await;
                 for _ in 0..WORDS_MAX {
-                    if links.are_joined(node.0, to) {
+                    if links.are_connected(node.0, to) {
                         return other.cluster().died(node, life);
                     }
                     tokio::time::sleep(WORD_AGAIN).await;
@@ -251,12 +251,12 @@ impl World {
         }
     }
 
-    /// The seams of callers and callees.
+    /// The environment of callers and callees.
     pub fn peers(&self) -> peer::World {
         peer::World {
             clock: self.clock.clone(),
             spawn: Arc::new(VirtualSpawn {
-                clock: Arc::new(NodeClock::right(self.clock.clone())),
+                clock: Arc::new(NodeClock::exact(self.clock.clone())),
                 life: self.peers.clone(),
             }),
             network: Arc::new(MemoryNetwork {
@@ -276,7 +276,7 @@ impl World {
         self.world_rng.rng.fork()
     }
 
-    /// Lets a disk's lane work: each operation takes its drawn time.
+    /// Drives a disk's lane: each operation takes its drawn time.
     fn turn(&mut self, spawn: &VirtualSpawn, disk: &MemDisk, lane: Lane, submitted: Arc<Notify>) {
         let disk = disk.clone();
         let mut rng = self.world_rng.fork();

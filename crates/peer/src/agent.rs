@@ -71,8 +71,8 @@ impl Agent {
         }
     }
 
-    /// Places a call that was due at `scheduled`; delays are measured from then, so that a late generator
-    /// does not flatter the node.
+    /// Places a call that was due at `scheduled`; delays are measured from then, which avoids
+    /// coordinated omission when the generator is late.
     pub fn place(&mut self, now: Instant, scheduled: Instant, destination: Destination) -> CallRef {
         let to = format!("<{}>", destination.uri);
         self.place_to(now, scheduled, destination, to)
@@ -97,7 +97,7 @@ impl Agent {
             audio,
             scheduled,
         );
-        caller.calls(to);
+        caller.set_to_header(to);
         self.callers.push(Some(Slot {
             machine: Box::new(caller),
             armed: None,
@@ -192,17 +192,17 @@ impl Agent {
     }
 
     /// The calls that are answered and not about to end, as this end sees it.
-    pub fn talking(&self) -> Vec<CallRef> {
+    pub fn established_calls(&self) -> Vec<CallRef> {
         let callers = self
             .callers
             .iter()
             .zip(0..)
-            .filter(|(slot, _)| talks(slot, Caller::talks));
+            .filter(|(slot, _)| is_established(slot, Caller::is_established));
         let callees = self
             .callees
             .iter()
             .zip(0..)
-            .filter(|(slot, _)| talks(slot, Callee::talks));
+            .filter(|(slot, _)| is_established(slot, Callee::is_established));
         callers
             .map(|(_, number)| CallRef::caller(number))
             .chain(callees.map(|(_, number)| CallRef::callee(number)))
@@ -227,12 +227,12 @@ impl Agent {
         Some(slot.as_ref()?.machine.to())
     }
 
-    /// The next thing to do.
+    /// Returns the next output.
     pub fn poll_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()
     }
 
-    /// When `handle_timeout` wants to be called; may be early.
+    /// The time at which to call `handle_timeout`. It may be early.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.timers.peek().map(|Reverse((at, _))| *at)
     }
@@ -336,7 +336,9 @@ impl Agent {
                 }
                 // Safe to drop: its outputs were drained when its outcome was reported.
                 if let Some(entry) = self.callers.get_mut(number)
-                    && entry.as_ref().is_some_and(|slot| slot.machine.is_gone())
+                    && entry
+                        .as_ref()
+                        .is_some_and(|slot| slot.machine.is_terminated())
                 {
                     *entry = None;
                 }
@@ -346,7 +348,7 @@ impl Agent {
                     slot.machine.handle_timeout(now);
                 }
                 if let Some(entry) = self.callees.get_mut(number)
-                    && let Some(slot) = entry.take_if(|slot| slot.machine.is_gone())
+                    && let Some(slot) = entry.take_if(|slot| slot.machine.is_terminated())
                 {
                     let (branch, call_id) = slot.machine.key();
                     self.invites
@@ -392,8 +394,9 @@ fn drain<M: Machine<Output = Output>>(
     slot.armed
 }
 
-fn talks<M>(slot: &Option<Slot<M>>, talks: impl Fn(&M) -> bool) -> bool {
-    slot.as_ref().is_some_and(|slot| talks(&slot.machine))
+fn is_established<M>(slot: &Option<Slot<M>>, is_established: impl Fn(&M) -> bool) -> bool {
+    slot.as_ref()
+        .is_some_and(|slot| is_established(&slot.machine))
 }
 
 /// Whether the queue's entry is the one that the call waits for; an older one is stale.

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use machine::{Instant, Machine, Timers};
 
-use crate::beside::Beside;
 use crate::caller::{Input, LINGER};
 use crate::early::Reliable;
+use crate::fork::SecondFork;
 use crate::local::{CallRef, Event, Flow, Local, Output};
 use crate::manners::Manner;
 use crate::message::{Message, Method, Start};
@@ -15,7 +15,7 @@ use crate::outcome::Outcome;
 use crate::pending::{Pending, earliest};
 use crate::plan::CalleePlan;
 use crate::sdp::Audio;
-use crate::session::{Dialog, Happened, Session};
+use crate::session::{Dialog, Session, SessionEvent};
 use crate::violation::Violation;
 use crate::writer::respond_with;
 
@@ -42,7 +42,7 @@ pub struct Callee {
     /// Whether it has challenged the INVITE.
     challenged: bool,
     /// The second fork, if any.
-    beside: Option<Beside>,
+    fork: Option<SecondFork>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ enum Timer {
     Ring,
     Answer,
     Update,
-    Beside,
+    SecondFork,
     HangUp,
     Linger,
 }
@@ -88,12 +88,12 @@ impl Callee {
         };
         let manners = plan.manners;
         let is_routed = manners.has(Manner::Route) || manners.has(Manner::StrictRoute);
-        let recorded = if is_routed {
+        let record_routes = if is_routed {
             local.record_routes.clone()
         } else {
             Vec::new()
         };
-        let lines = recorded
+        let lines = record_routes
             .iter()
             .map(|route| format!("Record-Route: {route}\r\n"))
             .collect();
@@ -106,9 +106,9 @@ impl Callee {
             target: invite.contact.clone().unwrap_or_default(),
             routes: invite.record_routes.clone(),
             // Only our side's routes: the far side's proxies remove their own.
-            far_routes: recorded.iter().rev().cloned().collect(),
+            remote_routes: record_routes.iter().rev().cloned().collect(),
             contact: local.contact(user),
-            former: None,
+            previous_contact: None,
             cseq: 0,
             cseq_remote: Some(invite.cseq.0),
             flow,
@@ -130,17 +130,17 @@ impl Callee {
             described: false,
             overdue: false,
             challenged: false,
-            beside: None,
+            fork: None,
         }
     }
 
     /// Whether the outcome is reported and no more retransmissions are expected.
-    pub fn is_gone(&self) -> bool {
+    pub fn is_terminated(&self) -> bool {
         self.state == State::Ended && self.timers.is_empty()
     }
 
     /// Whether it is answered, acknowledged and not about to end.
-    pub fn talks(&self) -> bool {
+    pub fn is_established(&self) -> bool {
         self.state == State::Up
     }
 
@@ -184,16 +184,18 @@ impl Callee {
             // RFC 3261 §8.2.6.1: a 100 where the answer takes longer than 200 ms.
             self.respond_to_invite(100, None);
         }
-        self.timers.set(
-            Timer::Ring,
-            now + if is_slow { SLOW } else { self.plan.ring_after },
-        );
+        let ring_after = if is_slow { SLOW } else { self.plan.ring_after };
+        self.timers.set(Timer::Ring, now + ring_after);
         self.handle_timeout(now);
     }
 
     /// Sends a response to the INVITE.
     fn respond_to_invite(&mut self, status: u16, sdp: Option<&[u8]>) -> bytes::Bytes {
-        let moved = if status == MOVED { self.moved() } else { None };
+        let moved = if status == MOVED {
+            self.redirect_contacts()
+        } else {
+            None
+        };
         let ours = (101..300)
             .contains(&status)
             .then_some(self.session.dialog.contact.as_str());
@@ -223,16 +225,15 @@ impl Callee {
     fn ring(&mut self, now: Instant) {
         let manners = self.plan.manners;
         if manners.has(Manner::Fork) {
-            let beside = Beside::new(&self.session.dialog.local_tag, &self.session.dialog.contact);
-            self.session.outputs.push_back(beside.ring(
-                &self.invite,
-                self.invite_flow,
-                &self.lines,
-            ));
-            self.beside = Some(beside);
+            let fork =
+                SecondFork::new(&self.session.dialog.local_tag, &self.session.dialog.contact);
+            self.session
+                .outputs
+                .push_back(fork.ring(&self.invite, self.invite_flow, &self.lines));
+            self.fork = Some(fork);
         }
         let reliable = manners.has(Manner::EarlyAnswer) && self.invite.reliable;
-        // RFC 3261 §13.2.1: an offer may not stand in a response that can be lost.
+        // RFC 3261 §13.2.1: an unreliable response must not carry an offer.
         let plain = manners.has(Manner::PlainAnswer) && self.offer.is_some();
         if !reliable && !plain {
             self.respond_to_invite(180, None);
@@ -254,10 +255,10 @@ impl Callee {
             return;
         }
         let rseq = 1 + self.session.call.number;
-        let recorded = self.lines.clone();
-        self.lines = format!("{recorded}Require: 100rel\r\nRSeq: {rseq}\r\n");
+        let record_routes = self.lines.clone();
+        self.lines = format!("{record_routes}Require: 100rel\r\nRSeq: {rseq}\r\n");
         let bytes = self.respond_to_invite(183, Some(&sdp));
-        self.lines = recorded;
+        self.lines = record_routes;
         let numbers = (rseq, self.invite.cseq.0);
         let sent = (bytes, self.invite_flow);
         self.session.early = Some(Reliable::sent(
@@ -275,8 +276,11 @@ impl Callee {
     }
 
     /// Whether an exchange must complete before a 2xx may be sent (RFC 3262 §3, RFC 3311 §5.1).
-    fn is_unsettled(&self) -> bool {
-        self.session.early.as_ref().is_some_and(Reliable::waits)
+    fn has_pending_exchange(&self) -> bool {
+        self.session
+            .early
+            .as_ref()
+            .is_some_and(Reliable::awaits_prack)
             || self.session.early.is_some() && self.is_updating() && !self.session.agreed
     }
 
@@ -303,7 +307,7 @@ impl Callee {
     }
 
     fn answer(&mut self, now: Instant) {
-        if self.is_unsettled() {
+        if self.has_pending_exchange() {
             self.overdue = true;
             if self.cancelled {
                 self.refuse(now, 487);
@@ -335,21 +339,21 @@ impl Callee {
         self.await_ack(now, status);
     }
 
-    /// The Contacts for a 302, if the call is redirected. After `TURNS_MAX` redirects it is not, so that chains end.
-    fn moved(&self) -> Option<String> {
+    /// The Contacts for a 302, if the call is redirected. After `REDIRECTS_MAX` redirects it is not, so that chains end.
+    fn redirect_contacts(&self) -> Option<String> {
         let Start::Request(_, uri) = &self.invite.start else {
             return None;
         };
         let turn = uri
             .split_once(";turn=")
             .map_or(0, |(_, turn)| turn.parse().unwrap_or(0));
-        if turn >= TURNS_MAX {
+        if turn >= REDIRECTS_MAX {
             return None;
         }
-        let moved = self.plan.redirect.as_ref()?;
+        let redirect = self.plan.redirect.as_ref()?;
         let turn = (turn + 1).to_string();
         Some(
-            moved
+            redirect
                 .contacts
                 .replace("{user}", user_of(uri))
                 .replace("{turn}", &turn),
@@ -358,6 +362,10 @@ impl Callee {
 
     fn await_ack(&mut self, now: Instant, status: u16) {
         let Some(bytes) = self.last_response.clone() else {
+            debug_assert!(
+                false,
+                "the final response is sent before its ACK is awaited"
+            );
             return;
         };
         let local = &self.session.local;
@@ -368,18 +376,18 @@ impl Callee {
 
     fn on_message(&mut self, now: Instant, message: &Message, flow: Flow) {
         let Start::Request(method, _) = &message.start else {
-            let happened = self.session.on_response(message);
-            return self.on_session(now, happened);
+            let event = self.session.on_response(message);
+            return self.on_session(now, event);
         };
         if *method == Method::Cancel {
             return self.on_cancel(now, message, flow);
         }
-        if let Some(beside) = self
-            .beside
+        if let Some(fork) = self
+            .fork
             .as_mut()
-            .filter(|beside| beside.is_asked(message))
+            .filter(|fork| fork.is_addressed_by(message))
         {
-            let output = beside.on_request(message, flow);
+            let output = fork.on_request(message, flow);
             return self.session.outputs.extend(output);
         }
         if *method == Method::Invite && message.branch == self.invite.branch {
@@ -394,8 +402,8 @@ impl Callee {
         if *method == Method::Ack && self.state == State::Refused {
             return self.on_refusal_ack(now, message);
         }
-        let happened = self.session.on_request(now, message, flow);
-        self.on_session(now, happened);
+        let event = self.session.on_request(now, message, flow);
+        self.on_session(now, event);
     }
 
     fn on_cancel(&mut self, now: Instant, message: &Message, flow: Flow) {
@@ -435,58 +443,56 @@ impl Callee {
         self.end(now, outcome);
     }
 
-    fn on_session(&mut self, now: Instant, happened: Happened) {
-        match (self.state, happened) {
-            (State::Ended, _) | (_, Happened::Nothing) => {}
-            (State::Answered, Happened::Acknowledged) => {
+    fn on_session(&mut self, now: Instant, event: SessionEvent) {
+        match (self.state, event) {
+            (State::Ended, _) | (_, SessionEvent::Nothing) => {}
+            (State::Answered, SessionEvent::Acknowledged) => {
                 self.state = State::Up;
                 self.session.emit(Event::Answered);
                 self.session.begin_media();
-                if self.beside.is_some() {
-                    self.timers.set(Timer::Beside, now + BESIDE_AFTER);
+                if self.fork.is_some() {
+                    self.timers.set(Timer::SecondFork, now + FORK_ANSWER_AFTER);
                 }
                 if let Some(after) = self.plan.hang_up_after {
                     self.timers.set(Timer::HangUp, now + after);
                 }
             }
             // The ACK of a re-INVITE's answer.
-            (_, Happened::Acknowledged) => {}
-            (State::Ringing, Happened::Pracked) if self.is_updating() => self.update(now),
-            (State::Ringing, Happened::Updated(491 | 500..)) => {
+            (_, SessionEvent::Acknowledged) => {}
+            (State::Ringing, SessionEvent::Pracked) if self.is_updating() => self.update(now),
+            (State::Ringing, SessionEvent::Updated(491 | 500..)) => {
                 self.timers.set(Timer::Update, now + UPDATE_AGAIN)
             }
-            (State::Ringing, Happened::Updated(status @ 300..)) => {
+            (State::Ringing, SessionEvent::Updated(status @ 300..)) => {
                 self.session.note_violation(Violation::UnexpectedResponse {
                     status,
                     method: "UPDATE",
                 });
                 self.refuse(now, 500);
             }
-            (State::Ringing, Happened::Pracked | Happened::Updated(_)) if self.overdue => {
+            (State::Ringing, SessionEvent::Pracked | SessionEvent::Updated(_)) if self.overdue => {
                 self.answer(now)
             }
-            (_, Happened::Pracked | Happened::Updated(_)) => {}
-            (State::Answered, Happened::ByeReceived) if !self.cancelled => {
+            (_, SessionEvent::Pracked | SessionEvent::Updated(_)) => {}
+            (State::Answered, SessionEvent::ByeReceived) if !self.cancelled => {
                 // RFC 3261 §13.2.2.4: every 2xx is acknowledged, BYE or not.
                 self.end(now, Outcome::TimedOut("ACK before BYE"));
             }
-            (State::Answered | State::Up, Happened::ByeReceived) => {
-                self.end(
-                    now,
-                    if self.cancelled {
-                        Outcome::Cancelled
-                    } else {
-                        Outcome::Completed
-                    },
-                );
+            (State::Answered | State::Up, SessionEvent::ByeReceived) => {
+                let outcome = if self.cancelled {
+                    Outcome::Cancelled
+                } else {
+                    Outcome::Completed
+                };
+                self.end(now, outcome);
             }
             // Glare: our own BYE still waits for its answer.
-            (State::Ending, Happened::ByeReceived) => {}
-            (State::Ringing | State::Refused, Happened::ByeReceived) => {
+            (State::Ending, SessionEvent::ByeReceived) => {}
+            (State::Ringing | State::Refused, SessionEvent::ByeReceived) => {
                 self.session
                     .note_violation(Violation::UnexpectedRequest { method: "BYE" });
             }
-            (_, Happened::ByeAnswered(status)) => {
+            (_, SessionEvent::ByeAnswered(status)) => {
                 // 481: the far side's BYE crossed ours and ended the dialog first.
                 if !(200..300).contains(&status) && status != 481 {
                     self.session.note_violation(Violation::UnexpectedResponse {
@@ -496,17 +502,17 @@ impl Callee {
                 }
                 self.end(now, Outcome::Completed);
             }
-            (State::Ringing, Happened::Unanswered(Method::Prack)) => {
+            (State::Ringing, SessionEvent::Unanswered(Method::Prack)) => {
                 self.session
                     .note_violation(Violation::Missing { header: "PRACK" });
                 self.refuse(now, 504);
             }
-            (_, Happened::Unanswered(Method::Prack)) => {}
-            (_, Happened::Unanswered(_)) => self.end(now, Outcome::TimedOut("answer to BYE")),
-            (State::Refused, Happened::Unacknowledged) => {
+            (_, SessionEvent::Unanswered(Method::Prack)) => {}
+            (_, SessionEvent::Unanswered(_)) => self.end(now, Outcome::TimedOut("answer to BYE")),
+            (State::Refused, SessionEvent::Unacknowledged) => {
                 self.end(now, Outcome::TimedOut("ACK of a refusal"));
             }
-            (_, Happened::Unacknowledged) => self.end(now, Outcome::TimedOut("ACK")),
+            (_, SessionEvent::Unacknowledged) => self.end(now, Outcome::TimedOut("ACK")),
         }
     }
 
@@ -518,15 +524,15 @@ impl Callee {
                     .plan
                     .redirect
                     .as_ref()
-                    .is_some_and(|moved| !moved.rings);
-                if at_once && self.moved().is_some() {
+                    .is_some_and(|redirect| !redirect.rings);
+                if at_once && self.redirect_contacts().is_some() {
                     return self.refuse(now, MOVED);
                 }
                 self.timers.set(Timer::Answer, now + self.plan.answer_after);
                 self.ring(now);
             }
             (Timer::Answer, State::Ringing) => match self.plan.refuse {
-                _ if self.moved().is_some() => self.refuse(now, MOVED),
+                _ if self.redirect_contacts().is_some() => self.refuse(now, MOVED),
                 Some(status) => self.refuse(now, status),
                 None => self.answer(now),
             },
@@ -539,13 +545,13 @@ impl Callee {
                 self.session.send_request(now, Method::Bye);
             }
             (Timer::Update, State::Ringing) => self.update(now),
-            (Timer::Beside, State::Up) => self.answer_beside(now),
+            (Timer::SecondFork, State::Up) => self.answer_from_fork(now),
             // A timer left over from an earlier state.
             (
                 Timer::Ring
                 | Timer::Answer
                 | Timer::Update
-                | Timer::Beside
+                | Timer::SecondFork
                 | Timer::HangUp
                 | Timer::Linger,
                 _,
@@ -554,8 +560,9 @@ impl Callee {
     }
 
     /// Sends the second fork's 2xx.
-    fn answer_beside(&mut self, now: Instant) {
-        let Some(beside) = &mut self.beside else {
+    fn answer_from_fork(&mut self, now: Instant) {
+        let Some(fork) = &mut self.fork else {
+            debug_assert!(false, "the timer is set only with a second fork");
             return;
         };
         let mut audio = self.session.audio.clone();
@@ -570,7 +577,7 @@ impl Callee {
         let cseq = self.invite.cseq.0;
         let flow = self.invite_flow;
         let pending = |bytes| Pending::response(now, local, 200, cseq, bytes, flow);
-        let output = beside.answer(&self.invite, (&sdp, &self.lines), pending);
+        let output = fork.answer(&self.invite, (&sdp, &self.lines), pending);
         self.session.outputs.push_back(output);
     }
 
@@ -582,7 +589,7 @@ impl Callee {
         self.timers.clear_all();
         self.timers.set(Timer::Linger, now + LINGER);
         self.session.close();
-        if let Some(Err(violation)) = self.beside.as_ref().map(Beside::check) {
+        if let Some(Err(violation)) = self.fork.as_ref().map(SecondFork::check) {
             self.session.note_violation(violation);
         }
         let outcome = self
@@ -611,10 +618,10 @@ impl Machine for Callee {
     }
 
     fn handle_timeout(&mut self, now: Instant) {
-        let happened = self.session.tick(now);
-        self.on_session(now, happened);
-        if let Some(beside) = &mut self.beside {
-            beside.tick(now, self.session.call, &mut self.session.outputs);
+        let event = self.session.tick(now);
+        self.on_session(now, event);
+        if let Some(fork) = &mut self.fork {
+            fork.tick(now, self.session.call, &mut self.session.outputs);
         }
         while let Some(timer) = self.timers.expired(now) {
             self.on_timer(now, timer);
@@ -629,7 +636,7 @@ impl Machine for Callee {
         earliest([
             self.session.next(),
             self.timers.next(),
-            self.beside.as_ref().and_then(Beside::next),
+            self.fork.as_ref().and_then(SecondFork::next),
         ])
     }
 }
@@ -647,9 +654,9 @@ fn user_of(uri: &str) -> &str {
 /// Moved Temporarily (RFC 3261 §21.3.3).
 const MOVED: u16 = 302;
 /// A call that was redirected this many times is not redirected again.
-const TURNS_MAX: u32 = 6;
+const REDIRECTS_MAX: u32 = 6;
 /// Delay of the second fork's 2xx.
-const BESIDE_AFTER: std::time::Duration = std::time::Duration::from_millis(20);
+const FORK_ANSWER_AFTER: std::time::Duration = std::time::Duration::from_millis(20);
 /// Delay before retrying an UPDATE that met glare or came too early (RFC 3261 §14.1: up to 2 s).
 const UPDATE_AGAIN: std::time::Duration = std::time::Duration::from_millis(700);
 /// Delay before a slow callee's first response.

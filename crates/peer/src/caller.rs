@@ -14,7 +14,7 @@ use crate::outcome::Outcome;
 use crate::pending::{Pending, earliest, tick};
 use crate::plan::CallerPlan;
 use crate::sdp::Audio;
-use crate::session::{Dialog, Happened, Session};
+use crate::session::{Dialog, Session, SessionEvent};
 use crate::violation::Violation;
 use crate::writer::Request;
 
@@ -69,7 +69,7 @@ pub struct Caller {
     scheduled: Instant,
     progressed: bool,
     acks_lost: u32,
-    /// The INVITE's branch and CSeq, for ACKs of refusals that come again.
+    /// The INVITE's branch and CSeq, for the ACKs of retransmitted refusals.
     invite_branch: String,
     invite_cseq: u32,
     /// The early dialogs of the INVITE.
@@ -119,8 +119,8 @@ impl Caller {
             remote_tag: String::new(),
             target: destination.uri.clone(),
             routes: Vec::new(),
-            far_routes: local.record_routes.clone(),
-            former: None,
+            remote_routes: local.record_routes.clone(),
+            previous_contact: None,
             contact: local.contact(&destination.user),
             cseq: 1,
             cseq_remote: None,
@@ -143,18 +143,18 @@ impl Caller {
         }
     }
 
-    /// Sets a To header that is more than the URI.
-    pub(crate) fn calls(&mut self, to: String) {
+    /// Replaces the To header, which by default has only the Request-URI.
+    pub(crate) fn set_to_header(&mut self, to: String) {
         self.session.dialog.remote = to;
     }
 
     /// Whether the outcome is reported and no more retransmissions are expected.
-    pub fn is_gone(&self) -> bool {
+    pub fn is_terminated(&self) -> bool {
         self.state == State::Ended && self.timers.is_empty()
     }
 
     /// Whether it is answered and not about to end.
-    pub fn talks(&self) -> bool {
+    pub fn is_established(&self) -> bool {
         self.state == State::Up
     }
 
@@ -175,7 +175,9 @@ impl Caller {
         let manners = self.plan.manners;
         let sdp = (!manners.has(Manner::LateOffer)).then(|| self.session.description());
         let mut lines = self.session.local.lines.to_vec();
-        lines.extend(manners.has(Manner::Reliable).then_some(TAKES_RELIABLE));
+        if manners.has(Manner::Reliable) {
+            lines.push(SUPPORTS_100REL);
+        }
         lines.extend(credentials);
         let dialog = &self.session.dialog;
         let bytes = Request {
@@ -229,8 +231,8 @@ impl Caller {
     fn on_message(&mut self, now: Instant, message: &Message, flow: Flow) {
         match message.status() {
             None => {
-                let happened = self.session.on_request(now, message, flow);
-                self.on_session(now, happened);
+                let event = self.session.on_request(now, message, flow);
+                self.on_session(now, event);
             }
             Some(status) if message.branch == self.invite_branch => match message.cseq.1 {
                 Method::Cancel => self.on_cancel_response(message, status),
@@ -240,8 +242,8 @@ impl Caller {
                 if let Some(prack) = self.early_dialogs.answered(message) {
                     return self.on_prack_response(message, &prack, status);
                 }
-                let happened = self.session.on_response(message);
-                self.on_session(now, happened);
+                let event = self.session.on_response(message);
+                self.on_session(now, event);
             }
         }
     }
@@ -266,7 +268,7 @@ impl Caller {
             }
             _ => {
                 self.invite = None;
-                self.refused(message);
+                self.acknowledge_refusal(message);
                 if self.retry_with_credentials(now, message) {
                     return;
                 }
@@ -294,7 +296,7 @@ impl Caller {
             }
             self.progress(now);
             if let Some(rseq) = message.rseq {
-                self.acknowledge_early(now, message, rseq);
+                self.send_prack(now, message, rseq);
             }
             if let (Some(after), State::Calling) = (self.plan.cancel_after, self.state)
                 && self.timers.get(Timer::Cancel).is_none()
@@ -307,22 +309,22 @@ impl Caller {
         }
     }
 
-    /// A reliable provisional response is acknowledged, with our answer where it has the offer (RFC 3262 §4, §5).
-    fn acknowledge_early(&mut self, now: Instant, message: &Message, rseq: u32) {
+    /// Sends the PRACK for a reliable provisional response, with our answer if that has the offer (RFC 3262 §4, §5).
+    fn send_prack(&mut self, now: Instant, message: &Message, rseq: u32) {
         if !self.plan.manners.has(Manner::Reliable) {
             return self.session.note_violation(Violation::Require);
         }
         if !self.early_dialogs.is_next(message, rseq) {
             return;
         }
-        self.session.join(message);
-        let answer = match self.plan.manners.has(Manner::LateOffer) {
-            true => self.session.answer_to(message),
-            false if message.body.is_empty() => None,
-            false => {
+        self.session.establish_dialog(message);
+        let answer = if self.plan.manners.has(Manner::LateOffer) {
+            self.session.answer_to(message)
+        } else {
+            if !message.body.is_empty() {
                 self.session.take_answer(message);
-                None
             }
+            None
         };
         let session = &mut self.session;
         session.dialog.cseq += 1;
@@ -341,7 +343,7 @@ impl Caller {
             flow,
         );
         session.outputs.push_back(prack.send());
-        self.early_dialogs.asks(prack);
+        self.early_dialogs.await_response(prack);
     }
 
     fn on_prack_response(&mut self, message: &Message, prack: &Pending, status: u16) {
@@ -358,37 +360,37 @@ impl Caller {
     }
 
     /// Processes the SDP of the 2xx. Returns our answer if the 2xx carries the offer.
-    fn agree(&mut self, message: &Message) -> Option<Vec<u8>> {
+    fn negotiate(&mut self, message: &Message) -> Option<Vec<u8>> {
         let described = self.early_dialogs.is_described(&message.to_tag);
-        match (
-            self.plan.manners.has(Manner::LateOffer) && !described,
-            message.body.is_empty(),
-        ) {
-            (true, _) => {
-                let answer = self.session.answer_to(message);
-                if answer.is_none() {
-                    self.session.note_violation(Violation::NoSdp);
-                }
-                return answer;
+        if self.plan.manners.has(Manner::LateOffer) && !described {
+            let answer = self.session.answer_to(message);
+            if answer.is_none() {
+                self.session.note_violation(Violation::NoSdp);
             }
-            // The SDP came in a reliable provisional response (RFC 3262 §5, RFC 6337 §3.1.1).
-            (false, true) if described => {}
-            (false, _) => self.session.take_answer(message),
+            return answer;
+        }
+        // The 2xx may omit SDP that came in a reliable provisional response (RFC 3262 §5, RFC 6337 §3.1.1).
+        if !described || !message.body.is_empty() {
+            self.session.take_answer(message);
         }
         None
     }
 
     fn on_answer(&mut self, now: Instant, message: &Message, flow: Flow) {
         self.progress(now);
-        self.session.join(message);
+        self.session.establish_dialog(message);
         self.session.dialog.flow = flow;
         if message.contact.is_none() {
             self.session
                 .note_violation(Violation::Missing { header: "Contact" });
         }
         // A cancelled call needs no session, but an offer must still be answered (§13.2.2.4).
-        let agrees = self.state != State::Cancelling || self.plan.manners.has(Manner::LateOffer);
-        let answer = if agrees { self.agree(message) } else { None };
+        let needs_sdp = self.state != State::Cancelling || self.plan.manners.has(Manner::LateOffer);
+        let answer = if needs_sdp {
+            self.negotiate(message)
+        } else {
+            None
+        };
         self.send_ack(answer.as_deref());
         self.timers.clear(Timer::Patience);
         self.timers.clear(Timer::Cancel);
@@ -411,10 +413,10 @@ impl Caller {
         }
     }
 
-    /// A final response that came again: its ACK was lost.
+    /// Handles a retransmitted final response, whose ACK was lost.
     fn on_repeated_final(&mut self, message: &Message, status: u16) {
         if status >= 300 {
-            self.refused(message);
+            self.acknowledge_refusal(message);
         } else if status >= 200 {
             if message.to_tag != self.session.dialog.remote_tag {
                 self.session.note_violation(Violation::SecondAnswer);
@@ -429,7 +431,7 @@ impl Caller {
         self.session.acknowledge(self.invite_cseq, lost, answer);
     }
 
-    fn refused(&mut self, message: &Message) {
+    fn acknowledge_refusal(&mut self, message: &Message) {
         let uri = &self.destination.uri;
         let branch = &self.invite_branch;
         let cseq = self.invite_cseq;
@@ -477,13 +479,16 @@ impl Caller {
     }
 
     fn on_cancel_response(&mut self, message: &Message, status: u16) {
-        let Some(cancel) = self.cancel.take_if(|_| status >= 200) else {
+        if status < 200 {
+            return;
+        }
+        let Some(cancel) = self.cancel.take() else {
             return;
         };
         if let Err(violation) = self.session.check_response(message, &cancel) {
             self.session.note_violation(violation);
         }
-        // 481 where the final answer was already on its way (§9.2).
+        // 481 where the final answer was already in transit (§9.2).
         if status != 200 && status != 481 {
             self.session.note_violation(Violation::UnexpectedResponse {
                 status,
@@ -517,29 +522,29 @@ impl Caller {
         }
     }
 
-    fn on_session(&mut self, now: Instant, happened: Happened) {
-        match (self.state, happened) {
+    fn on_session(&mut self, now: Instant, event: SessionEvent) {
+        match (self.state, event) {
             (State::Ended, _)
             | (
                 _,
-                Happened::Nothing
-                | Happened::Acknowledged
-                | Happened::Pracked
-                | Happened::Updated(_),
+                SessionEvent::Nothing
+                | SessionEvent::Acknowledged
+                | SessionEvent::Pracked
+                | SessionEvent::Updated(_),
             ) => {}
-            (State::Up, Happened::ByeReceived)
+            (State::Up, SessionEvent::ByeReceived)
                 if self.plan.waits_for_bye || self.plan.allows_bye =>
             {
                 self.end(now, Outcome::Completed);
             }
-            (State::Up, Happened::ByeReceived) => self.end(now, Outcome::HungUp),
+            (State::Up, SessionEvent::ByeReceived) => self.end(now, Outcome::HungUp),
             // Glare: our own BYE still waits for its answer.
-            (State::Ending | State::Cancelling, Happened::ByeReceived) => {}
-            (State::Calling, Happened::ByeReceived) => {
+            (State::Ending | State::Cancelling, SessionEvent::ByeReceived) => {}
+            (State::Calling, SessionEvent::ByeReceived) => {
                 self.session
                     .note_violation(Violation::UnexpectedRequest { method: "BYE" });
             }
-            (state, Happened::ByeAnswered(status)) => {
+            (state, SessionEvent::ByeAnswered(status)) => {
                 // 481 is right if the dialog ended first, by the far side's BYE or by our own 481.
                 let may_have_ended = self.plan.allows_bye || self.session.denied_dialog;
                 let expected = (200..300).contains(&status) || (status == 481 && may_have_ended);
@@ -549,21 +554,20 @@ impl Caller {
                         method: "BYE",
                     });
                 }
-                let cancelled = state == State::Cancelling;
-                self.end(
-                    now,
-                    if cancelled {
-                        Outcome::Cancelled
-                    } else {
-                        Outcome::Completed
-                    },
-                );
+                let outcome = if state == State::Cancelling {
+                    Outcome::Cancelled
+                } else {
+                    Outcome::Completed
+                };
+                self.end(now, outcome);
             }
-            (_, Happened::Unanswered(Method::Bye)) => {
+            (_, SessionEvent::Unanswered(Method::Bye)) => {
                 self.end(now, Outcome::TimedOut("answer to BYE"))
             }
-            (_, Happened::Unanswered(_)) => self.end(now, Outcome::TimedOut("answer to re-INVITE")),
-            (_, Happened::Unacknowledged) => self.end(now, Outcome::TimedOut("ACK")),
+            (_, SessionEvent::Unanswered(_)) => {
+                self.end(now, Outcome::TimedOut("answer to re-INVITE"))
+            }
+            (_, SessionEvent::Unacknowledged) => self.end(now, Outcome::TimedOut("ACK")),
         }
     }
 
@@ -575,13 +579,12 @@ impl Caller {
                 }
                 self.state = State::Cancelling;
                 self.timers.set(Timer::Patience, now + FINAL_GRACE);
-                // RFC 3261 §9.1: no CANCEL before a provisional response.
-                if self.progressed
-                    || self
-                        .invite
-                        .as_ref()
-                        .is_some_and(|invite| invite.next().is_none())
-                {
+                // RFC 3261 §9.1: no CANCEL before a provisional response. A 100 shows in the INVITE's stopped timers.
+                let has_100 = self
+                    .invite
+                    .as_ref()
+                    .is_some_and(|invite| invite.next().is_none());
+                if self.progressed || has_100 {
                     self.send_cancel(now);
                 }
             }
@@ -592,7 +595,7 @@ impl Caller {
                 self.end(now, Outcome::TimedOut("BYE"))
             }
             (Timer::Hold, State::Up) => self.hang_up(now),
-            (Timer::Reinvite, State::Up) => self.change(now),
+            (Timer::Reinvite, State::Up) => self.modify_session(now),
             (Timer::Resume, State::Up) => {
                 if self.session.resume(now) {
                     self.timers.set(Timer::Resume, now + RESUME_AGAIN);
@@ -612,7 +615,7 @@ impl Caller {
     }
 
     /// Modifies the session mid-call.
-    fn change(&mut self, now: Instant) {
+    fn modify_session(&mut self, now: Instant) {
         let manners = self.plan.manners;
         if manners.has(Manner::Contact) {
             self.session.change_contact();
@@ -620,11 +623,11 @@ impl Caller {
         if manners.has(Manner::Streams) {
             self.session.add_stream();
         }
-        let goes_on = manners.has(Manner::ZeroHold) || manners.has(Manner::SameVersion);
-        if goes_on {
+        let resumes = manners.has(Manner::ZeroHold) || manners.has(Manner::SameVersion);
+        if resumes {
             self.timers.set(Timer::Resume, now + self.plan.hold / 3);
         }
-        if goes_on || self.plan.holds {
+        if resumes || self.plan.holds {
             self.session.hold(now);
         } else {
             self.session.send_request(now, Method::Invite);
@@ -632,7 +635,8 @@ impl Caller {
     }
 
     fn progress(&mut self, now: Instant) {
-        if !std::mem::replace(&mut self.progressed, true) {
+        if !self.progressed {
+            self.progressed = true;
             self.session
                 .emit(Event::Progress(now.since(self.scheduled)));
         }
@@ -686,8 +690,8 @@ impl Machine for Caller {
         {
             self.end(now, Outcome::TimedOut("answer to PRACK"));
         }
-        let happened = self.session.tick(now);
-        self.on_session(now, happened);
+        let event = self.session.tick(now);
+        self.on_session(now, event);
         while let Some(timer) = self.timers.expired(now) {
             self.on_timer(now, timer);
         }
@@ -709,7 +713,7 @@ impl Machine for Caller {
 }
 
 /// Header lines that advertise support for reliable provisional responses (RFC 3262 §4).
-const TAKES_RELIABLE: &str = "Supported: 100rel\r\nAllow: PRACK";
+const SUPPORTS_100REL: &str = "Supported: 100rel\r\nAllow: PRACK";
 /// Interval for checking that the far side is off hold, and retrying if it is not.
 const RESUME_AGAIN: Duration = Duration::from_millis(700);
 /// Time for which a finished call still responds to retransmissions: T4 (RFC 3261 §17.1.2.2).

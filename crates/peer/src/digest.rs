@@ -93,7 +93,7 @@ impl Account {
 
 /// The nonce and nonce count of a request's credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Proof {
+pub(crate) struct NonceUse {
     pub(crate) nonce: String,
     pub(crate) count: u32,
 }
@@ -116,7 +116,7 @@ impl Guard {
     ///
     /// # Errors
     /// The credentials are wrong.
-    pub(crate) fn check(&self, request: &Message) -> Result<Option<Proof>, Violation> {
+    pub(crate) fn check(&self, request: &Message) -> Result<Option<NonceUse>, Violation> {
         let Some(claim) = request.credentials.as_deref() else {
             return Ok(None);
         };
@@ -149,7 +149,7 @@ impl Guard {
         }
         let count =
             u32::from_str_radix(get("nc"), 16).map_err(|_| Violation::Credentials("no count"))?;
-        Ok(Some(Proof {
+        Ok(Some(NonceUse {
             nonce: get("nonce").to_owned(),
             count,
         }))
@@ -205,7 +205,7 @@ mod tests {
             )
         };
         let right = "2552867f1eb54ca8357a76970390467d";
-        let proof = Some(Proof {
+        let proof = Some(NonceUse {
             nonce: "n".into(),
             count: 10,
         });

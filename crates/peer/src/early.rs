@@ -8,7 +8,7 @@ use machine::Instant;
 use crate::local::{CallRef, Flow, Output};
 use crate::message::Message;
 use crate::pending::{Pending, earliest, tick};
-use crate::session::{Happened, Session};
+use crate::session::{Session, SessionEvent};
 use crate::violation::Violation;
 
 /// A reliable provisional response of ours.
@@ -20,11 +20,11 @@ pub(crate) struct Reliable {
     /// Whether it has our offer, so that its PRACK must bring the answer (RFC 3262 §5).
     offers: bool,
     /// The response, until its PRACK arrives.
-    waits: Option<Pending>,
+    pending: Option<Pending>,
 }
 
 impl Reliable {
-    /// One that has just been sent over `flow`.
+    /// Creates the state of a response that was just sent over `flow`.
     pub(crate) fn sent(
         now: Instant,
         session: &Session,
@@ -32,7 +32,7 @@ impl Reliable {
         (bytes, flow): (bytes::Bytes, Flow),
         offers: bool,
     ) -> Reliable {
-        let waits = Some(Pending::response(
+        let pending = Some(Pending::response(
             now,
             &session.local,
             183,
@@ -44,13 +44,13 @@ impl Reliable {
             rseq,
             cseq,
             offers,
-            waits,
+            pending,
         }
     }
 
     /// Whether its PRACK has not come.
-    pub(crate) const fn waits(&self) -> bool {
-        self.waits.is_some()
+    pub(crate) const fn awaits_prack(&self) -> bool {
+        self.pending.is_some()
     }
 
     /// Retransmits it if due. Returns whether it went unacknowledged for 64·T1.
@@ -60,17 +60,17 @@ impl Reliable {
         call: CallRef,
         out: &mut impl Extend<Output>,
     ) -> bool {
-        tick(&mut self.waits, now, call, out)
+        tick(&mut self.pending, now, call, out)
     }
 
     pub(crate) fn next(&self) -> Option<Instant> {
-        self.waits.as_ref().and_then(Pending::next)
+        self.pending.as_ref().and_then(Pending::next)
     }
 }
 
 impl Session {
     /// Handles a PRACK for our reliable provisional response.
-    pub(crate) fn on_prack(&mut self, request: &Message, flow: Flow) -> Happened {
+    pub(crate) fn on_prack(&mut self, request: &Message, flow: Flow) -> SessionEvent {
         let named = self
             .early
             .as_ref()
@@ -78,7 +78,7 @@ impl Session {
         let Some(offers) = named.map(|early| early.offers) else {
             self.note_violation(Violation::UnexpectedRequest { method: "PRACK" });
             self.respond(request, flow, 481, None);
-            return Happened::Nothing;
+            return SessionEvent::Nothing;
         };
         let answer = if offers {
             self.take_answer(request);
@@ -90,12 +90,12 @@ impl Session {
         let first = self
             .early
             .as_mut()
-            .and_then(|early| early.waits.take())
+            .and_then(|early| early.pending.take())
             .is_some();
         if first {
-            Happened::Pracked
+            SessionEvent::Pracked
         } else {
-            Happened::Nothing
+            SessionEvent::Nothing
         }
     }
 }
@@ -136,17 +136,17 @@ impl EarlyDialogs {
     }
 
     /// Records a PRACK that was sent.
-    pub(crate) fn asks(&mut self, prack: Pending) {
+    pub(crate) fn await_response(&mut self, prack: Pending) {
         self.pracks.push(prack);
     }
 
     /// Returns the PRACK that this response belongs to, if any.
     pub(crate) fn answered(&mut self, response: &Message) -> Option<Pending> {
-        let place = self
+        let index = self
             .pracks
             .iter()
             .position(|prack| prack.branch == response.branch)?;
-        (response.status() >= Some(200)).then(|| self.pracks.swap_remove(place))
+        (response.status() >= Some(200)).then(|| self.pracks.swap_remove(index))
     }
 
     /// Retransmits the PRACKs that are due. Returns whether one had no response for 64·T1.
@@ -158,9 +158,13 @@ impl EarlyDialogs {
     ) -> bool {
         let mut expired = false;
         self.pracks.retain_mut(|prack| {
-            let mut waits = Some(prack.clone());
-            expired |= tick(&mut waits, now, call, out);
-            waits.map(|waits| *prack = waits).is_some()
+            let mut slot = Some(prack.clone());
+            expired |= tick(&mut slot, now, call, out);
+            let Some(pending) = slot else {
+                return false;
+            };
+            *prack = pending;
+            true
         });
         expired
     }

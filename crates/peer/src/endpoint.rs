@@ -1,4 +1,4 @@
-//! An agent on the network, over the seams of `env`: the same code over real sockets and in the simulation.
+//! An agent on the network, through the traits of `env`: the same code runs over real sockets and in the simulation.
 
 use std::future::poll_fn;
 use std::io;
@@ -45,12 +45,12 @@ pub struct Endpoint {
 /// One stream, open or being opened.
 struct Connection {
     flow: Flow,
-    state: Wire,
+    state: ConnectionState,
     received: Vec<u8>,
     unsent: Vec<u8>,
 }
 
-enum Wire {
+enum ConnectionState {
     Dialling(BoxFuture<'static, io::Result<Box<dyn Stream>>>),
     Open(Box<dyn Stream>),
     Closed,
@@ -105,7 +105,7 @@ impl Endpoint {
         &mut self.agent
     }
 
-    /// Fires the agent's timers, sends what it wants sent, and gives the rest of its outputs to `sink`.
+    /// Fires the agent's timers, sends its messages, and passes its other outputs to `sink`.
     fn pump(&mut self, now: Instant, sink: &mut dyn FnMut(Instant, Output)) {
         self.agent.handle_timeout(now);
         while let Some(output) = self.agent.poll_output() {
@@ -136,11 +136,10 @@ impl Endpoint {
         };
         match (flow, &self.datagrams) {
             (Flow::Datagram(to), Some(_)) => {
-                let ping = pings.then(|| Outgoing {
-                    to,
-                    bytes: Bytes::from_static(EMPTY_LINES),
-                });
-                self.outgoing.extend(ping);
+                if pings {
+                    let bytes = Bytes::from_static(EMPTY_LINES);
+                    self.outgoing.push(Outgoing { to, bytes });
+                }
                 self.outgoing.push(Outgoing { to, bytes });
             }
             (Flow::Datagram(_), None) => {}
@@ -153,7 +152,7 @@ impl Endpoint {
                     Some(connection) => connection.unsent.extend_from_slice(&bytes),
                     None => {
                         let dial = self.network.dial(SocketAddr::new(self.address.ip(), 0), to);
-                        let mut connection = Connection::new(flow, Wire::Dialling(dial));
+                        let mut connection = Connection::new(flow, ConnectionState::Dialling(dial));
                         connection.unsent.extend_from_slice(&bytes);
                         self.connections.push(connection);
                     }
@@ -197,14 +196,14 @@ impl Endpoint {
                 let flow = Flow::Accepted(self.accepted);
                 self.accepted += 1;
                 self.connections
-                    .push(Connection::new(flow, Wire::Open(stream?)));
+                    .push(Connection::new(flow, ConnectionState::Open(stream?)));
             }
         }
         for connection in &mut self.connections {
             busy |= connection.poll(cx, clock, &mut self.agent);
         }
         self.connections
-            .retain(|connection| !matches!(connection.state, Wire::Closed));
+            .retain(|connection| !matches!(connection.state, ConnectionState::Closed));
         if busy {
             Poll::Ready(Ok(()))
         } else {
@@ -228,7 +227,7 @@ fn next_hop(bytes: &[u8]) -> Option<SocketAddr> {
 }
 
 impl Connection {
-    fn new(flow: Flow, state: Wire) -> Connection {
+    fn new(flow: Flow, state: ConnectionState) -> Connection {
         Connection {
             flow,
             state,
@@ -237,16 +236,16 @@ impl Connection {
         }
     }
 
-    /// Whether the agent took a message.
+    /// Dials, writes and reads without blocking. Returns whether the agent received a message.
     fn poll(&mut self, cx: &mut Context<'_>, clock: &dyn Clock, agent: &mut Agent) -> bool {
-        if let Wire::Dialling(dial) = &mut self.state {
+        if let ConnectionState::Dialling(dial) = &mut self.state {
             match dial.as_mut().poll(cx) {
-                Poll::Ready(Ok(stream)) => self.state = Wire::Open(stream),
-                Poll::Ready(Err(_)) => self.state = Wire::Closed,
+                Poll::Ready(Ok(stream)) => self.state = ConnectionState::Open(stream),
+                Poll::Ready(Err(_)) => self.state = ConnectionState::Closed,
                 Poll::Pending => return false,
             }
         }
-        let Wire::Open(stream) = &mut self.state else {
+        let ConnectionState::Open(stream) = &mut self.state else {
             return false;
         };
         while !self.unsent.is_empty() {
@@ -255,7 +254,7 @@ impl Connection {
                     self.unsent.drain(..written);
                 }
                 Poll::Ready(_) => {
-                    self.state = Wire::Closed;
+                    self.state = ConnectionState::Closed;
                     return false;
                 }
                 Poll::Pending => break,
@@ -280,7 +279,7 @@ impl Connection {
         }
         self.received.drain(..used);
         if closed {
-            self.state = Wire::Closed;
+            self.state = ConnectionState::Closed;
         }
         used > 0
     }
@@ -289,14 +288,14 @@ impl Connection {
 /// Runs endpoints until the time `until`. Outputs that are not messages go to `sink`.
 ///
 /// # Errors
-/// A socket is gone for good.
+/// A socket has failed.
 pub async fn drive(
     world: &World,
     endpoints: &mut [Endpoint],
     until: Instant,
     sink: &mut dyn FnMut(Instant, Output),
 ) -> io::Result<()> {
-    let mut last_turn = false;
+    let mut is_last_round = false;
     loop {
         let now = world.clock.now();
         let mut wake = until;
@@ -307,7 +306,7 @@ pub async fn drive(
                 .poll_timeout()
                 .map_or(wake, |at| wake.min(at));
         }
-        if last_turn {
+        if is_last_round {
             return Ok(());
         }
         let mut sleep = None;
@@ -329,7 +328,7 @@ pub async fn drive(
             sleep.as_mut().poll(cx).map(Ok)
         })
         .await?;
-        last_turn = world.clock.now() >= until;
+        is_last_round = world.clock.now() >= until;
     }
 }
 

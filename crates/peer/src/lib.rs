@@ -29,12 +29,12 @@
 //! ```
 
 mod agent;
-mod beside;
 mod callee;
 mod caller;
 mod digest;
 mod early;
 mod endpoint;
+mod fork;
 mod framer;
 pub mod hop;
 pub mod load;

@@ -24,7 +24,7 @@ pub enum Transport {
 }
 
 impl Transport {
-    /// Whether messages arrive as they were sent, or not at all.
+    /// Whether it is a reliable stream transport.
     pub const fn is_stream(self) -> bool {
         !matches!(self, Transport::Udp)
     }
@@ -109,7 +109,7 @@ pub enum Output {
     StopMedia {
         /// Which call.
         call: CallRef,
-        /// Whether it ends for good, and its port may be closed.
+        /// Whether it ends permanently, and its port may be closed.
         ended: bool,
     },
     /// A message that belongs to no call of ours, or is unreadable.

@@ -2,7 +2,7 @@
 
 use machine::Rng;
 
-use crate::plan::chance;
+use crate::plan::with_probability;
 
 /// One unusual behaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,13 +73,10 @@ impl Manner {
         Slow,
     ];
 
-    /// Its name, and what it is, in words.
-    pub const fn words(self) -> (&'static str, &'static str) {
+    /// Its name and description.
+    pub const fn describe(self) -> (&'static str, &'static str) {
         match self {
-            Reliable => (
-                "reliable",
-                "callers take reliable 18x, and acknowledge them",
-            ),
+            Reliable => ("reliable", "callers support 100rel and send PRACK"),
             EarlyAnswer => (
                 "early-answer",
                 "callees answer in a reliable 183, and not in their 200",
@@ -89,41 +86,41 @@ impl Manner {
                 "callees answer in a plain 183, and not in their 200",
             ),
             LateOffer => ("late-offer", "callers leave the offer to the callee"),
-            Fork => ("fork", "callees ring in two places, and both answer"),
+            Fork => ("fork", "the INVITE forks at callees, and both forks answer"),
             Update => (
                 "update",
                 "ends change their session by UPDATE while it rings",
             ),
-            Route => ("route", "proxies record routes: requests must come by them"),
-            StrictRoute => ("strict-route", "proxies record routes as RFC 2543 has them"),
+            Route => (
+                "route",
+                "proxies add Record-Route, which in-dialog requests must follow",
+            ),
+            StrictRoute => ("strict-route", "proxies are strict routers (RFC 2543)"),
             Port => (
                 "port",
-                "ends send from a port at which they do not hear, without rport",
+                "ends send from a port other than their listening port, without rport",
             ),
-            Challenge => (
-                "challenge",
-                "callees want credentials for whatever they are asked",
-            ),
-            Contact => ("contact", "ends move to another Contact as they talk"),
+            Challenge => ("challenge", "callees challenge every request"),
+            Contact => ("contact", "ends change their Contact during the call"),
             Ping => ("ping", "ends send empty lines before their messages"),
-            Lines => ("lines", "descriptions have their lines in another order"),
+            Lines => ("lines", "SDP lines are out of order"),
             Streams => ("streams", "offers have a second stream, which is refused"),
             ZeroHold => (
                 "zero-hold",
-                "callers hold by the address 0.0.0.0, and go on",
+                "callers hold with the address 0.0.0.0, and resume",
             ),
             SameVersion => (
                 "same-version",
-                "callers hold and go on under one o= version",
+                "callers hold and resume without a new o= version",
             ),
-            Number => ("number", "callers spell numbers as people do"),
-            Slow => ("slow", "callees say nothing for a second, and then ring"),
+            Number => ("number", "callers write numbers with separators"),
+            Slow => ("slow", "callees send nothing for a second, and then ring"),
         }
     }
 
     /// Its name.
     pub const fn name(self) -> &'static str {
-        self.words().0
+        self.describe().0
     }
 
     /// The manner of a name.
@@ -165,7 +162,7 @@ impl Manners {
 
     /// Draws the manners of one call, each with probability `SHARE`. An empty set consumes no random numbers.
     pub(crate) fn draw(self, rng: &mut Rng) -> Manners {
-        Manners::of(self.iter().filter(|_| chance(rng, SHARE)))
+        Manners::of(self.iter().filter(|_| with_probability(rng, SHARE)))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! rsip, not the node's own parser, reads every byte that the node sent: one parser's mistake cannot hide
 //! itself. The typed forms of Via, From, To, CSeq and Contact are all asked for, so that rsip's grammar
-//! judges them; what is copied into responses is the text as it came.
+//! judges them; what is copied into responses is the text verbatim.
 
 use rsip::Header;
 use rsip::headers::{ToTypedHeader, UntypedHeader};
@@ -35,7 +35,7 @@ pub enum Method {
 }
 
 impl Method {
-    /// The method as it stands in a message.
+    /// The method as written in a message.
     pub const fn as_str(self) -> &'static str {
         match self {
             Method::Invite => "INVITE",
@@ -81,15 +81,15 @@ pub enum Start {
 pub struct Message {
     /// The first line.
     pub start: Start,
-    /// Every Via value, topmost first, as it came.
+    /// Every Via value, topmost first, verbatim.
     pub vias: Vec<String>,
     /// The topmost Via's branch.
     pub branch: String,
-    /// From, as it came.
+    /// From, verbatim.
     pub from: String,
     /// From's tag; empty if there is none.
     pub from_tag: String,
-    /// To, as it came.
+    /// To, verbatim.
     pub to: String,
     /// To's tag; empty if there is none.
     pub to_tag: String,
@@ -99,13 +99,13 @@ pub struct Message {
     pub cseq: (u32, Method),
     /// The URI of the first Contact.
     pub contact: Option<String>,
-    /// Record-Route values, topmost first, as they came.
+    /// Record-Route values, topmost first, verbatim.
     pub record_routes: Vec<String>,
-    /// Route values, topmost first, as they came.
+    /// Route values, topmost first, verbatim.
     pub routes: Vec<String>,
     /// Whether there is a Max-Forwards.
     pub max_forwards: Option<u32>,
-    /// Require, as it came.
+    /// Require, verbatim.
     pub require: Option<String>,
     /// Whether Supported or Require has 100rel.
     pub reliable: bool,
@@ -113,13 +113,13 @@ pub struct Message {
     pub rseq: Option<u32>,
     /// The RAck of a PRACK: an RSeq and the INVITE's CSeq (§7.2).
     pub rack: Option<(u32, u32)>,
-    /// Authorization or Proxy-Authorization, as it came.
+    /// Authorization or Proxy-Authorization, verbatim.
     pub credentials: Option<String>,
     /// The challenges of a response.
     pub challenges: Vec<String>,
     /// Content-Length, where it is given.
     pub content_length: Option<usize>,
-    /// Content-Type, as it came.
+    /// Content-Type, verbatim.
     pub content_type: Option<String>,
     /// The body.
     pub body: Vec<u8>,
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn broken_rules_are_named() {
+    fn violations_are_identified() {
         let check = |old: &str, new: &str, expected: Violation| {
             let text = BYE.replace(old, new);
             assert_ne!(text, BYE, "{old} is in the message");

@@ -7,7 +7,7 @@ use machine::Instant;
 use crate::local::Output;
 use crate::manners::Manner;
 use crate::message::{Message, Method, Start};
-use crate::sdp::{Audio, Direction, is_orderly, refuses_all};
+use crate::sdp::{Audio, Direction, is_in_rfc_order, refuses_all};
 use crate::session::Session;
 use crate::violation::Violation;
 
@@ -21,14 +21,14 @@ impl Session {
         let session = u64::from(self.call.number) + 1;
         let version = self.sdp_version;
         if self.manners.has(Manner::Lines) {
-            self.audio.write_disorderly(session, version)
+            self.audio.write_out_of_order(session, version)
         } else {
             self.audio.write(session, version)
         }
     }
 
     /// Stores the far side's SDP; our media follows it once the call is answered.
-    pub(crate) fn learn(&mut self, remote_audio: Audio) {
+    pub(crate) fn set_remote_audio(&mut self, remote_audio: Audio) {
         if self.up {
             self.follow_media(&remote_audio);
         }
@@ -83,7 +83,7 @@ impl Session {
     }
 
     /// Marks the streams of our last SDP as negotiated.
-    pub(crate) fn settle(&mut self) {
+    pub(crate) fn mark_negotiated(&mut self) {
         self.streams = self.audio.others.len();
     }
 
@@ -101,7 +101,7 @@ impl Session {
             return None;
         }
         // A peer that writes SDP lines out of order also accepts them out of order.
-        if !self.manners.has(Manner::Lines) && !is_orderly(&message.body) {
+        if !self.manners.has(Manner::Lines) && !is_in_rfc_order(&message.body) {
             self.note_violation(Violation::Lines);
         }
         let audio = Audio::read(&message.body);
@@ -121,8 +121,8 @@ impl Session {
         }
         match self.read_answer(message) {
             Some(remote_audio) if remote_audio.has_codec() => {
-                self.settle();
-                self.learn(remote_audio);
+                self.mark_negotiated();
+                self.set_remote_audio(remote_audio);
             }
             Some(_) => self.note_violation(Violation::NoCodec),
             None => self.note_violation(Violation::NoSdp),
@@ -141,7 +141,7 @@ impl Session {
             }
             None => self.note_violation(Violation::NoCodec),
         }
-        self.learn(remote_audio);
+        self.set_remote_audio(remote_audio);
         Some(self.description())
     }
 

@@ -59,7 +59,7 @@ pub struct CalleePlan {
     /// Answer a CANCEL with 200 to the INVITE, as if the two had crossed.
     pub answers_late: bool,
     /// Redirect the caller instead of answering or refusing.
-    pub redirect: Option<Moved>,
+    pub redirect: Option<Redirect>,
     /// Respond to the far side's BYE with 407, for an unknown realm (RFC 3261 §22.3).
     pub challenges_bye: bool,
     /// The same for its re-INVITEs.
@@ -70,7 +70,7 @@ pub struct CalleePlan {
 
 /// A callee's redirect (RFC 3261 §21.3.3).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Moved {
+pub struct Redirect {
     /// The Contacts of the 302; see [`Mix::contacts`].
     pub contacts: String,
     /// Whether it rings first.
@@ -150,7 +150,7 @@ impl Default for Mix {
 impl Mix {
     /// Draws what the next caller does.
     pub fn caller(&self, rng: &mut Rng) -> CallerPlan {
-        let cancel_after = chance(rng, self.cancel).then(|| {
+        let cancel_after = with_probability(rng, self.cancel).then(|| {
             let span = (self.answer + Duration::from_millis(3)).saturating_sub(self.cancel_from);
             let nanos = u64::try_from(span.as_nanos()).unwrap_or(u64::MAX).max(1);
             self.cancel_from + Duration::from_nanos(rng.below(nanos))
@@ -163,9 +163,9 @@ impl Mix {
             waits_for_bye: false,
             allows_bye: self.glare > 0.0 || self.callee_ends > 0.0,
             cancel_after,
-            acks_lost: u32::from(chance(rng, self.lose_ack)),
-            reinvite_after: chance(rng, self.reinvite).then_some(hold / 2),
-            holds: self.holds > 0.0 && chance(rng, self.holds),
+            acks_lost: u32::from(with_probability(rng, self.lose_ack)),
+            reinvite_after: with_probability(rng, self.reinvite).then_some(hold / 2),
+            holds: self.holds > 0.0 && with_probability(rng, self.holds),
             ..CallerPlan::default()
         };
         let manners = self.manners.draw(rng);
@@ -183,25 +183,25 @@ impl Mix {
         let plan = CalleePlan {
             ring_after: self.ring,
             answer_after: self.answer,
-            refuse: chance(rng, self.refuse).then_some(self.refuse_status),
-            // Both ends count from the answer, so both BYEs are on their way at the same time.
-            hang_up_after: chance(rng, self.glare).then_some(self.hold),
-            answers_late: chance(rng, self.answer_late),
+            refuse: with_probability(rng, self.refuse).then_some(self.refuse_status),
+            // Both ends count from the answer, so both BYEs are in transit at the same time.
+            hang_up_after: with_probability(rng, self.glare).then_some(self.hold),
+            answers_late: with_probability(rng, self.answer_late),
             redirect: None,
             challenges_bye: false,
             challenges_reinvite: self.challenges_reinvite > 0.0
-                && chance(rng, self.challenges_reinvite),
+                && with_probability(rng, self.challenges_reinvite),
             manners: Manners::default(),
         };
         // Draw only if enabled, so that other runs keep their random sequence.
-        let ends = self.callee_ends > 0.0 && chance(rng, self.callee_ends);
+        let ends = self.callee_ends > 0.0 && with_probability(rng, self.callee_ends);
         let spread = u64::try_from(self.hold_spread.as_nanos())
             .unwrap_or(u64::MAX)
             .max(1);
         let ends = ends.then(|| self.hold + Duration::from_nanos(rng.below(spread)));
         let redirect = self.moved(rng);
-        let challenges = self.challenges > 0.0 && chance(rng, self.challenges);
-        let challenges_invite = challenges && chance(rng, 0.5);
+        let challenges = self.challenges > 0.0 && with_probability(rng, self.challenges);
+        let challenges_invite = challenges && with_probability(rng, 0.5);
         CalleePlan {
             hang_up_after: plan.hang_up_after.or(ends),
             refuse: plan.refuse.or(challenges_invite.then_some(407)),
@@ -213,14 +213,14 @@ impl Mix {
     }
 
     /// Draws the redirect of the next call, if any. Consumes no random numbers if redirects are off.
-    fn moved(&self, rng: &mut Rng) -> Option<Moved> {
+    fn moved(&self, rng: &mut Rng) -> Option<Redirect> {
         let lists = self.contacts.len() as u64;
-        if lists == 0 || self.redirect <= 0.0 || !chance(rng, self.redirect) {
+        if lists == 0 || self.redirect <= 0.0 || !with_probability(rng, self.redirect) {
             return None;
         }
         let drawn = usize::try_from(rng.below(lists)).unwrap_or(0);
         let rings = rng.below(8) == 0;
-        self.contacts.get(drawn).map(|contacts| Moved {
+        self.contacts.get(drawn).map(|contacts| Redirect {
             contacts: contacts.clone(),
             rings,
         })
@@ -237,7 +237,7 @@ const CHANGES: [Manner; 4] = [
 
 /// Whether an event with this probability happens. Draws even for 0, so that one fraction does not shift the
 /// others of the same seed.
-pub(crate) fn chance(rng: &mut Rng, fraction: f64) -> bool {
+pub(crate) fn with_probability(rng: &mut Rng, fraction: f64) -> bool {
     const STEPS: u32 = 1 << 24;
     let drawn = u32::try_from(rng.below(u64::from(STEPS))).unwrap_or(0);
     f64::from(drawn) < fraction * f64::from(STEPS)
@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_of_callees_sends_callers_to_one_of_its_lists_and_others_draw_nothing_for_it() {
+    fn only_callees_that_redirect_draw_a_contact_list() {
         let never = Mix {
             contacts: vec!["<sip:{user}@192.0.2.9>".into()],
             ..Mix::default()
@@ -263,7 +263,7 @@ mod tests {
             contacts: lists.to_vec(),
             ..Mix::default()
         };
-        let drawn: Vec<Moved> = (0..40)
+        let drawn: Vec<Redirect> = (0..40)
             .filter_map(|_| always.callee(&mut rng).redirect)
             .collect();
         assert_eq!(drawn.len(), 40);
@@ -278,7 +278,11 @@ mod tests {
     #[test]
     fn fractions_are_met_and_the_bounds_are_exact() {
         let mut rng = Rng::from_u64(7);
-        let share = |rng: &mut Rng, fraction| (0..10_000).filter(|_| chance(rng, fraction)).count();
+        let share = |rng: &mut Rng, fraction| {
+            (0..10_000)
+                .filter(|_| with_probability(rng, fraction))
+                .count()
+        };
         assert_eq!(share(&mut rng, 0.0), 0);
         assert_eq!(share(&mut rng, 1.0), 10_000);
         let third = share(&mut rng, 0.3);
@@ -310,7 +314,7 @@ mod tests {
         let mut other = Rng::from_u64(7);
         assert_eq!(Mix::default().callee(&mut rng), CalleePlan::default());
         for _ in 0..3 {
-            chance(&mut other, 0.0);
+            with_probability(&mut other, 0.0);
         }
         assert_eq!(rng.next_u64(), other.next_u64());
     }

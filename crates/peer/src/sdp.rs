@@ -204,7 +204,7 @@ impl Audio {
     }
 
     /// The same with its lines in an order that some devices have: `t=` before `c=`, and bandwidths behind attributes.
-    pub fn write_disorderly(&self, session: u64, version: u32) -> Vec<u8> {
+    pub fn write_out_of_order(&self, session: u64, version: u32) -> Vec<u8> {
         let text = String::from_utf8(self.write(session, version)).unwrap_or_default();
         let (head, media) = text.split_once("m=audio").unwrap_or((&text, ""));
         let (first, rest) = head.split_once("c=").unwrap_or((head, ""));
@@ -227,8 +227,8 @@ fn refused(line: &str) -> String {
     format!("{kind} 0 {rest}")
 }
 
-/// Whether the lines of a description stand in the order of RFC 8866 §5, within the session's and within each stream's.
-pub(crate) fn is_orderly(body: &[u8]) -> bool {
+/// Whether the lines of a description are in the order of RFC 8866 §5, within the session's and within each stream's.
+pub(crate) fn is_in_rfc_order(body: &[u8]) -> bool {
     let text = std::str::from_utf8(body).unwrap_or_default();
     let mut order = "vosiuepcbtrzka";
     let mut last = 0;
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_keeps_the_offerers_numbers_and_turns_the_direction() {
+    fn an_answer_keeps_the_offered_payload_types_and_reverses_the_direction() {
         // RFC 3264 §6.1: dynamic payload types keep the offer's number; sendonly is answered recvonly.
         let offer = Audio::read(
             b"v=0\r\no=- 1 1 IN IP4 192.0.2.1\r\ns=-\r\nt=0 0\r\nm=audio 4000 RTP/AVP 18 0 8 97\r\n\
@@ -342,9 +342,9 @@ mod tests {
     fn other_streams_are_refused_one_by_one_and_lines_may_be_out_of_order() {
         let mut offer = Audio::ours("127.0.0.5:4000".parse().expect("literal"));
         offer.others = vec!["video 4002 RTP/AVP 96".into()];
-        let text = offer.write_disorderly(7, 1);
+        let text = offer.write_out_of_order(7, 1);
         assert_eq!(Audio::read(&text), Some(offer.clone()));
-        assert!(!is_orderly(&text) && is_orderly(&offer.write(7, 1)));
+        assert!(!is_in_rfc_order(&text) && is_in_rfc_order(&offer.write(7, 1)));
         let text = String::from_utf8(text).expect("text");
         let order: Vec<&str> = text.lines().filter_map(|line| line.get(..2)).collect();
         assert_eq!(order[..6], ["v=", "o=", "s=", "t=", "c=", "m="], "{text}");

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use machine::Instant;
 
-use crate::digest::Proof;
+use crate::digest::NonceUse;
 use crate::early::Reliable;
 use crate::hop::Hop;
 use crate::local::{CallRef, Event, Flow, Local, Output, address_of};
@@ -21,7 +21,7 @@ use crate::writer::{Request, respond_with};
 
 /// The result of a message or a tick, for the call that owns the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Happened {
+pub(crate) enum SessionEvent {
     /// Nothing that the call must know.
     Nothing,
     /// Our 2xx was acknowledged.
@@ -54,18 +54,18 @@ pub(crate) struct Dialog {
     pub(crate) target: String,
     pub(crate) routes: Vec<String>,
     /// The far side's route set, first hop first.
-    pub(crate) far_routes: Vec<String>,
+    pub(crate) remote_routes: Vec<String>,
     /// Our Contact URI.
     pub(crate) contact: String,
     /// Our previous Contact URI.
-    pub(crate) former: Option<String>,
+    pub(crate) previous_contact: Option<String>,
     pub(crate) cseq: u32,
     pub(crate) cseq_remote: Option<u32>,
     /// The flow of the far side's last message.
     pub(crate) flow: Flow,
 }
 
-/// The dialog, our media, and what is unanswered.
+/// The dialog, our media, and the pending transactions.
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) local: Arc<Local>,
@@ -90,7 +90,7 @@ pub(crate) struct Session {
     ack: Option<(u32, Bytes)>,
     pub(crate) sdp_version: u32,
     branches: u32,
-    over: bool,
+    is_closed: bool,
     /// Whether we answered a request with 481, which ends the dialog for the far side (RFC 3261 §12.2.1.2).
     pub(crate) denied_dialog: bool,
     /// This end's unusual behaviours.
@@ -114,9 +114,9 @@ pub(crate) struct Session {
     /// The far side's tag in the dialog of its last request.
     last_requester: String,
     /// The CSeq of the last authenticated INVITE.
-    proved: Option<u32>,
+    authenticated_cseq: Option<u32>,
     /// The nonce and nonce count of the far side's last credentials.
-    proof: Option<Proof>,
+    nonce_use: Option<NonceUse>,
     /// The number of challenges sent.
     challenges: u32,
 }
@@ -146,7 +146,7 @@ impl Session {
             ack: None,
             sdp_version: 0,
             branches: 0,
-            over: false,
+            is_closed: false,
             denied_dialog: false,
             manners,
             remote_audio: None,
@@ -157,13 +157,13 @@ impl Session {
             early: None,
             tags: Vec::new(),
             last_requester: String::new(),
-            proof: None,
-            proved: None,
+            nonce_use: None,
+            authenticated_cseq: None,
             challenges: 0,
         }
     }
 
-    /// Notes the first rule that the far side broke; the call goes on, so that it ends in order.
+    /// Notes the first rule that the far side broke; the call continues, so that it ends cleanly.
     pub(crate) fn note_violation(&mut self, violation: Violation) {
         self.violation.get_or_insert(violation);
     }
@@ -176,7 +176,7 @@ impl Session {
         });
     }
 
-    /// A branch never used before.
+    /// Returns a new Via branch.
     pub(crate) fn next_branch(&mut self) -> String {
         self.branches += 1;
         Local::branch(&self.dialog.local_tag, self.branches)
@@ -189,7 +189,9 @@ impl Session {
         let cseq = self.dialog.cseq;
         let offers = matches!(method, Method::Invite | Method::Update);
         let sdp = offers.then(|| self.description());
-        self.agreed &= !offers;
+        if offers {
+            self.agreed = false;
+        }
         let bytes = self.write(method, &branch, cseq, sdp.as_deref(), "");
         let flow = self.next_hop();
         let pending = Pending::request(now, &self.local, method, cseq, branch, bytes, flow);
@@ -197,19 +199,19 @@ impl Session {
         self.request = Some(pending);
     }
 
-    /// The dialog that a response to our INVITE makes, or confirms (§12.1.2).
-    pub(crate) fn join(&mut self, response: &Message) {
+    /// Establishes or confirms the dialog from a response to our INVITE (§12.1.2).
+    pub(crate) fn establish_dialog(&mut self, response: &Message) {
         let Session { dialog, local, .. } = self;
         dialog.remote.clone_from(&response.to);
         dialog.remote_tag.clone_from(&response.to_tag);
         // The caller's route set is the Record-Route in reverse, without the proxies on our side.
         let ours = &local.record_routes;
-        let beyond = response
+        let routes = response
             .record_routes
             .iter()
             .rev()
             .filter(|route| !ours.contains(route));
-        dialog.routes = beyond.cloned().collect();
+        dialog.routes = routes.cloned().collect();
         if let Some(target) = &response.contact {
             dialog.target.clone_from(target);
         }
@@ -232,10 +234,10 @@ impl Session {
             .nth(1)
             .unwrap_or_default();
         let next = self.local.second_contact(user);
-        self.dialog.former = Some(std::mem::replace(&mut self.dialog.contact, next));
+        self.dialog.previous_contact = Some(std::mem::replace(&mut self.dialog.contact, next));
     }
 
-    /// Offers again what we have, unless a request of ours is unanswered.
+    /// Repeats our offer in a re-INVITE, unless a request of ours is pending.
     pub(crate) fn probe(&mut self, now: Instant) {
         if self.request.is_none() {
             self.send_request(now, Method::Invite);
@@ -290,7 +292,7 @@ impl Session {
 
     /// Stops sending, except for responses to retransmissions.
     pub(crate) fn close(&mut self) {
-        self.over = true;
+        self.is_closed = true;
         self.request = None;
         self.answer = None;
         self.outputs.push_back(Output::StopMedia {
@@ -345,24 +347,29 @@ impl Session {
         }
     }
 
-    /// A request inside the dialog.
-    pub(crate) fn on_request(&mut self, now: Instant, request: &Message, flow: Flow) -> Happened {
+    /// Handles an in-dialog request.
+    pub(crate) fn on_request(
+        &mut self,
+        now: Instant,
+        request: &Message,
+        flow: Flow,
+    ) -> SessionEvent {
         let method = request.cseq.1;
         if method == Method::Ack {
             return self.on_ack(request);
         }
         if self.repeat(request, flow) {
-            return Happened::Nothing;
+            return SessionEvent::Nothing;
         }
         // RFC 3261 §15.1.1: the session ends for the sender of a BYE.
-        let leaving = self
+        let is_bye_pending = self
             .request
             .as_ref()
             .is_some_and(|pending| pending.method == Method::Bye);
-        if self.over || (leaving && method != Method::Bye) {
+        if self.is_closed || (is_bye_pending && method != Method::Bye) {
             self.denied_dialog = true;
             self.respond(request, flow, 481, None);
-            return Happened::Nothing;
+            return SessionEvent::Nothing;
         }
         self.check_request(request);
         // Each early dialog has its own numbers.
@@ -378,12 +385,12 @@ impl Session {
         {
             self.note_violation(Violation::CSeqOrder);
             self.respond(request, flow, 500, None);
-            return Happened::Nothing;
+            return SessionEvent::Nothing;
         }
         self.dialog.cseq_remote = Some(request.cseq.0);
         self.dialog.flow = flow;
         if !self.check_credentials(now, request, flow) {
-            return Happened::Nothing;
+            return SessionEvent::Nothing;
         }
         match method {
             Method::Bye => {
@@ -391,7 +398,7 @@ impl Session {
                 // Challenged or not, the session ends for the sender of a BYE (RFC 3261 §15.1.1).
                 let status = if self.challenges_bye { 407 } else { 200 };
                 self.respond(request, flow, status, None);
-                return Happened::ByeReceived;
+                return SessionEvent::ByeReceived;
             }
             Method::Invite => self.on_reinvite(now, request, flow),
             Method::Update => {
@@ -410,11 +417,11 @@ impl Session {
                 self.respond(request, flow, 481, None);
             }
         }
-        Happened::Nothing
+        SessionEvent::Nothing
     }
 
-    /// A response to our BYE or re-INVITE.
-    pub(crate) fn on_response(&mut self, response: &Message) -> Happened {
+    /// Handles a response to our BYE, UPDATE or re-INVITE.
+    pub(crate) fn on_response(&mut self, response: &Message) -> SessionEvent {
         let status = response.status().unwrap_or_default();
         let cseq = response.cseq.0;
         let Some(pending) = self
@@ -422,18 +429,18 @@ impl Session {
             .as_mut()
             .filter(|pending| pending.branch == response.branch)
         else {
-            // A 2xx that came again because our ACK was lost.
+            // A retransmitted 2xx: our ACK was lost.
             if response.cseq.1 == Method::Invite && (200..300).contains(&status) {
                 self.acknowledge(cseq, false, None);
             }
-            return Happened::Nothing;
+            return SessionEvent::Nothing;
         };
         if status < 200 {
             pending.provisional();
-            return Happened::Nothing;
+            return SessionEvent::Nothing;
         }
         let Some(pending) = self.request.take() else {
-            return Happened::Nothing;
+            return SessionEvent::Nothing;
         };
         if let Err(violation) = self.check_response(response, &pending) {
             self.note_violation(violation);
@@ -448,17 +455,17 @@ impl Session {
                     self.agreed = true;
                     self.take_answer(response);
                 }
-                return Happened::Updated(status);
+                return SessionEvent::Updated(status);
             }
-            _ => return Happened::ByeAnswered(status),
+            _ => return SessionEvent::ByeAnswered(status),
         }
         if status < 300 {
             self.acknowledge(cseq, false, None);
             self.agreed = true;
             match self.read_answer(response) {
                 Some(remote_audio) => {
-                    self.settle();
-                    self.learn(remote_audio);
+                    self.mark_negotiated();
+                    self.set_remote_audio(remote_audio);
                 }
                 None => self.note_violation(Violation::NoSdp),
             }
@@ -474,7 +481,7 @@ impl Session {
                 });
             }
         }
-        Happened::Nothing
+        SessionEvent::Nothing
     }
 
     /// Checks the rules common to all responses to our requests (§8.1.3.3).
@@ -499,23 +506,23 @@ impl Session {
         Ok(())
     }
 
-    /// Sends again what is due.
-    pub(crate) fn tick(&mut self, now: Instant) -> Happened {
+    /// Sends the retransmissions that are due.
+    pub(crate) fn tick(&mut self, now: Instant) -> SessionEvent {
         let method = self.request.as_ref().map(|pending| pending.method);
         if tick(&mut self.request, now, self.call, &mut self.outputs) {
-            return Happened::Unanswered(method.unwrap_or(Method::Other));
+            return SessionEvent::Unanswered(method.unwrap_or(Method::Other));
         }
         if tick(&mut self.answer, now, self.call, &mut self.outputs) {
-            return Happened::Unacknowledged;
+            return SessionEvent::Unacknowledged;
         }
         if self
             .early
             .as_mut()
             .is_some_and(|early| early.tick(now, self.call, &mut self.outputs))
         {
-            return Happened::Unanswered(Method::Prack);
+            return SessionEvent::Unanswered(Method::Prack);
         }
-        Happened::Nothing
+        SessionEvent::Nothing
     }
 
     /// When `tick` has something to do.
@@ -528,22 +535,22 @@ impl Session {
         ])
     }
 
-    fn on_ack(&mut self, request: &Message) -> Happened {
+    fn on_ack(&mut self, request: &Message) -> SessionEvent {
         let Some(answer) = self.answer.take_if(|answer| answer.cseq == request.cseq.0) else {
-            return Happened::Nothing;
+            return SessionEvent::Nothing;
         };
         if answer.is_success() {
-            self.settle();
+            self.mark_negotiated();
         }
         self.check_request(request);
         // RFC 3261 §22.1: an ACK has the credentials of its INVITE.
-        if self.proved == Some(request.cseq.0) && request.credentials.is_none() {
+        if self.authenticated_cseq == Some(request.cseq.0) && request.credentials.is_none() {
             self.note_violation(Violation::Credentials("the ACK has none"));
         }
         if std::mem::take(&mut self.offered_late) {
             self.take_answer(request);
         }
-        Happened::Acknowledged
+        SessionEvent::Acknowledged
     }
 
     /// Whether a request has the required credentials, if any. Otherwise responds with 401.
@@ -571,25 +578,25 @@ impl Session {
             return None;
         }
         let guard = self.local.guard.as_ref()?;
-        let proof = guard.check(request);
-        if let Ok(Some(proof)) = &proof {
+        let nonce_use = guard.check(request);
+        if let Ok(Some(nonce_use)) = &nonce_use {
             let before = self
-                .proof
+                .nonce_use
                 .as_ref()
-                .filter(|before| before.nonce == proof.nonce);
-            let again = before.is_some_and(|before| before.count >= proof.count);
-            self.proved = (request.cseq.1 == Method::Invite)
-                .then_some(request.cseq.0)
-                .or(self.proved);
-            self.proof = Some(proof.clone());
-            if again {
+                .filter(|before| before.nonce == nonce_use.nonce);
+            let is_replay = before.is_some_and(|before| before.count >= nonce_use.count);
+            if request.cseq.1 == Method::Invite {
+                self.authenticated_cseq = Some(request.cseq.0);
+            }
+            self.nonce_use = Some(nonce_use.clone());
+            if is_replay {
                 self.note_violation(Violation::Credentials("their count comes again"));
             }
             return None;
         }
         self.challenges += 1;
         let lines = guard.challenge(&format!("{}.{}", self.dialog.local_tag, self.challenges));
-        if let Err(violation) = proof {
+        if let Err(violation) = nonce_use {
             self.note_violation(violation);
         }
         Some(lines)
@@ -647,13 +654,16 @@ impl Session {
             return;
         };
         let bare = |uri: &str| uri.split(';').next().map(str::to_owned);
-        let places = [Some(&self.dialog.contact), self.dialog.former.as_ref()];
-        let hops = places
+        let contacts = [
+            Some(&self.dialog.contact),
+            self.dialog.previous_contact.as_ref(),
+        ];
+        let hops = contacts
             .into_iter()
             .flatten()
-            .map(|target| Hop::of(target, &self.dialog.far_routes));
+            .map(|target| Hop::of(target, &self.dialog.remote_routes));
         let hops: Vec<Hop> = hops.filter(|hop| bare(&hop.uri) == bare(uri)).collect();
-        let by = |hop: &Hop| {
+        let has_same_routes = |hop: &Hop| {
             hop.routes
                 .iter()
                 .map(|route| uri_of(route))
@@ -668,7 +678,7 @@ impl Session {
             self.note_violation(Violation::CallIdChanged);
         } else if hops.is_empty() {
             self.note_violation(Violation::RequestUri);
-        } else if !hops.iter().any(by) {
+        } else if !hops.iter().any(has_same_routes) {
             self.note_violation(Violation::Route);
         }
     }

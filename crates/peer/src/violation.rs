@@ -48,7 +48,7 @@ pub enum Violation {
     /// A CSeq names another method or number than its transaction's.
     #[error("CSeq of another transaction")]
     CSeqMismatch,
-    /// An in-dialog request does not aim at our Contact (RFC 3261 §12.2.1.1).
+    /// An in-dialog request is not addressed to our Contact (RFC 3261 §12.2.1.1).
     #[error("Request-URI is not our Contact")]
     RequestUri,
     /// The Route values of a request inside the dialog are not the dialog's route set.
@@ -86,10 +86,10 @@ pub enum Violation {
     /// Lines of the SDP are not where strict readers look for them (RFC 8866 §5).
     #[error("SDP lines out of order")]
     Lines,
-    /// An answer lacks a line for each stream of the offer, or a later offer lacks one that stood before (RFC 3264 §6, §8).
+    /// An answer lacks a line for each stream of the offer, or a later offer lacks one of an earlier offer (RFC 3264 §6, §8).
     #[error("streams are missing from the description")]
     Streams,
-    /// Credentials are wrong, come under a count that was used, or in another call than the challenge (RFC 3261 §22.2).
+    /// Credentials are wrong, reuse a nonce count, or answer the challenge of another call (RFC 3261 §22.2).
     #[error("credentials: {0}")]
     Credentials(&'static str),
     /// A second fork answered and received no BYE (RFC 3261 §13.2.2.4).

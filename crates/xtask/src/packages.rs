@@ -40,7 +40,7 @@ pub fn tests() -> Result<(), Failure> {
     charts()
 }
 
-/// Chromium, and what drives and examines it in `tests/browser`. Gives the folder of the modules.
+/// Chromium, and what drives and examines it in `tests/browser`. Returns the folder of the modules.
 pub fn browser() -> Result<PathBuf, Failure> {
     ensure(&[
         ("chromium", "chromium"),
@@ -63,7 +63,7 @@ fn python() -> Result<(), Failure> {
     modules("tools/openapi", &[], &[("openapi-python-client", "0.29.1")]).map(drop)
 }
 
-/// Python's modules in a folder of their own below `target`; gives that folder.
+/// Python's modules in a folder of their own below `target`; returns that folder.
 pub fn modules(
     folder: &str,
     options: &[&str],

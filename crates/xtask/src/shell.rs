@@ -267,7 +267,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// Combines the results of independent steps. Unlike `collect`, it goes on after a failure.
+    /// Combines the results of independent steps. Unlike `collect`, it continues after a failure.
     pub fn combine(results: impl IntoIterator<Item = Result<(), Failure>>) -> Result<(), Failure> {
         let mut failures: Vec<Failure> = results.into_iter().filter_map(Result::err).collect();
         failures.dedup_by(|later, _| matches!(later, Self::EarlierBuild));
@@ -403,7 +403,7 @@ mod tests {
     fn a_command_does_not_inherit_our_package_variables() {
         assert!(
             std::env::var_os("CARGO_PKG_NAME").is_some(),
-            "cargo says it to its tests"
+            "cargo sets it for tests"
         );
         let variables = Run::new("env").read().expect("env runs");
         assert!(

@@ -32,7 +32,7 @@ impl Length {
 /// The rules of ARCHITECTURE.md, as a filterset.
 const ARCHITECTURE: &str = "(package(=tests) & test(/^architecture::/))";
 /// The simulations that only `prove` runs: a hundred seeds, and the worlds that show that each fault takes effect.
-const LONG_SIMULATIONS: &str = "test(/^bites::|::a_hundred_seeds_/)";
+const LONG_SIMULATIONS: &str = "test(/^fault_effects::|::a_hundred_seeds_/)";
 /// The scenarios that need further installations.
 const HOOK_PEERS: &str = "test(/::t70_(hook_peers|service_peers|storage)::/)";
 /// The scenarios with media on loopback, which `prove` runs once more with the kernel path.

@@ -3,8 +3,8 @@
 
 mod pbx;
 mod registrar;
-mod stranger;
 mod text;
+mod unknown_source;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -16,9 +16,9 @@ use trunk::settings::{AuthMethod, Probe};
 use trunk::{Account, Gateway, Name, Number, Resource, Secret, SipTarget, TargetSpec, Trunk};
 
 pub use pbx::Pbx;
-pub use registrar::{Kept, Registrar};
-pub use stranger::NUMBER as STRANGERS_NUMBER;
+pub use registrar::{Binding, Registrar};
 pub use text::field;
+pub use unknown_source::NUMBER as STRANGERS_NUMBER;
 
 use crate::plan::{self, FIRST, Plan};
 use crate::sip_text::PREFIX;
@@ -32,9 +32,9 @@ pub enum Trouble {
     None,
     /// It sends no responses.
     Silent,
-    /// It answers 503, with a Retry-After of so many seconds.
+    /// It answers 503, with a Retry-After of this many seconds.
     Busy(u32),
-    /// It grants no more than so many seconds.
+    /// It grants no more than this many seconds.
     Short(u32),
     /// It also challenges for a foreign realm, and lists that challenge first.
     Foreign,
@@ -151,7 +151,7 @@ impl fmt::Display for Accounts {
 
 /// The extra parties of a world with accounts.
 #[derive(Debug)]
-pub struct Settled {
+pub struct AccountParties {
     /// The drawn parameters.
     pub accounts: Accounts,
     /// The registrar.
@@ -164,20 +164,20 @@ pub struct Settled {
 ///
 /// # Panics
 /// Their addresses are taken.
-pub fn settle(plan: &Plan, world: &World) -> Option<Settled> {
+pub fn settle(plan: &Plan, world: &World) -> Option<AccountParties> {
     let accounts = plan.variety.accounts?;
     let mut rng = Rng::from_u64(plan.seed ^ LIVES);
     let registrar = Registrar::open(accounts, world, rng.fork());
-    let desk = plan.desk().map(|place| {
+    let desk = plan.desk().map(|index| {
         Pbx::open(
-            plan::callee(place).ip(),
+            plan::callee(index).ip(),
             sip_addresses(plan),
             world,
             rng.fork(),
         )
     });
-    stranger::arrive(&sip_addresses(plan), world, rng);
-    Some(Settled {
+    unknown_source::arrive(&sip_addresses(plan), world, rng);
+    Some(AccountParties {
         accounts,
         registrar,
         desk,
@@ -211,9 +211,9 @@ pub fn resources(plan: &Plan, accounts: &Accounts) -> Vec<Resource> {
         up_after: 2,
     };
     let mut all = vec![Resource::Gateway(Box::new(registrar))];
-    if let Some(place) = plan.desk() {
+    if let Some(index) = plan.desk() {
         let mut desk = Trunk::new(Name::new("desk").expect("a name"));
-        let network = format!("{}/32", plan::callee(place).ip());
+        let network = format!("{}/32", plan::callee(index).ip());
         desk.accounts = vec![given(DESK)];
         desk.settings.access.networks = vec![network.parse().expect("a network")];
         desk.settings.access.auth = vec![AuthMethod::Digest];
@@ -259,18 +259,18 @@ pub fn password(username: &str) -> String {
 }
 
 /// Our account at a callee that requires credentials.
-pub fn guard(place: usize) -> peer::Guard {
-    let username = at_callee(place);
+pub fn guard(index: usize) -> peer::Guard {
+    let username = at_callee(index);
     peer::Guard {
-        realm: format!("callee{place}.example"),
+        realm: format!("callee{index}.example"),
         password: password(&username),
         username,
     }
 }
 
 /// The name of our account at a callee.
-pub fn at_callee(place: usize) -> String {
-    format!("callee-{place}")
+pub fn at_callee(index: usize) -> String {
+    format!("callee-{index}")
 }
 
 /// The name of one of our accounts at the registrar, counted from one.
@@ -329,7 +329,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn about_one_world_in_six_has_accounts_and_every_trouble_is_drawn() {
+    fn one_world_in_six_has_accounts_and_every_registrar_fault_is_drawn() {
         let drawn: Vec<Accounts> = (0..600).filter_map(Accounts::of).collect();
         assert!((70..130).contains(&drawn.len()), "{}", drawn.len());
         let any = |is: fn(&Trouble) -> bool| drawn.iter().any(|accounts| is(&accounts.trouble));

@@ -25,10 +25,10 @@ pub struct Pbx {
     wire: Arc<Wire>,
     clock: Arc<VirtualClock>,
     life: Arc<Life>,
-    course: Mutex<Course>,
+    registration: Mutex<Registration>,
 }
 
-struct Course {
+struct Registration {
     rng: Rng,
     cseq: u32,
     /// The challenge that is to be answered.
@@ -45,7 +45,7 @@ impl Pbx {
             wire: world.wire.clone(),
             clock: world.clock.clone(),
             life: Life::of_peers(),
-            course: Mutex::new(Course {
+            registration: Mutex::new(Registration {
                 rng,
                 cseq: 0,
                 challenge: None,
@@ -58,13 +58,13 @@ impl Pbx {
             .wire
             .attach(&desk.life, desk.from(), handler)
             .expect("nobody else is there");
-        desk.clone().ask_at(BEGINS);
+        desk.clone().register_at(BEGINS);
         desk
     }
 
     /// The time at which its registration was confirmed.
     pub fn done(&self) -> Option<Instant> {
-        lock(&self.course).done
+        lock(&self.registration).done
     }
 
     /// Its Contact.
@@ -77,7 +77,7 @@ impl Pbx {
     }
 
     /// Sends a REGISTER at this time, and retries until it is registered.
-    fn ask_at(self: Arc<Pbx>, when: Instant) {
+    fn register_at(self: Arc<Pbx>, when: Instant) {
         let wire = self.wire.clone();
         wire.schedule(
             when,
@@ -85,63 +85,63 @@ impl Pbx {
                 if self.done().is_none() {
                     self.ask();
                     let next = self.clock.now() + AGAIN;
-                    self.ask_at(next);
+                    self.register_at(next);
                 }
             }),
         );
     }
 
     fn ask(&self) {
-        let mut course = lock(&self.course);
-        course.cseq += 1;
-        let place = course.rng.below(self.servers.len() as u64) as usize;
-        let Some(server) = self.servers.get(place).copied() else {
+        let mut registration = lock(&self.registration);
+        registration.cseq += 1;
+        let index = registration.rng.below(self.servers.len() as u64) as usize;
+        let Some(server) = self.servers.get(index).copied() else {
             return;
         };
-        let claim = course
+        let credentials = registration
             .challenge
             .take()
-            .map(|challenge| claim(&challenge))
+            .map(|challenge| credentials(&challenge))
             .unwrap_or_default();
-        let bytes = self.register(course.cseq, &claim);
-        drop(course);
+        let bytes = self.register(registration.cseq, &credentials);
+        drop(registration);
         self.wire.send(&self.life, self.from(), server, bytes);
     }
 
-    fn register(&self, cseq: u32, claim: &str) -> Bytes {
+    fn register(&self, cseq: u32, credentials: &str) -> Bytes {
         let from = self.from();
         let contact = self.contact();
         format!(
             "REGISTER sip:sim.example SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKdesk{cseq}\r\nMax-Forwards: 70\r\n\
              From: <sip:{DESK}@sim.example>;tag=desk\r\nTo: <sip:{DESK}@sim.example>\r\nCall-ID: desk\r\n\
-             CSeq: {cseq} REGISTER\r\nContact: <{contact}>\r\nExpires: {EXPIRES_S}\r\n{claim}Content-Length: 0\r\n\r\n"
+             CSeq: {cseq} REGISTER\r\nContact: <{contact}>\r\nExpires: {EXPIRES_S}\r\n{credentials}Content-Length: 0\r\n\r\n"
         )
         .into_bytes()
         .into()
     }
 
     fn receive(&self, bytes: &[u8]) {
-        let mut course = lock(&self.course);
+        let mut registration = lock(&self.registration);
         let Some(cseq) =
             header(bytes, "CSeq").and_then(|cseq| cseq.split_once(' ')?.0.parse::<u32>().ok())
         else {
             return;
         };
-        if cseq != course.cseq || course.done.is_some() {
+        if cseq != registration.cseq || registration.done.is_some() {
             return;
         }
         if bytes.starts_with(b"SIP/2.0 200") {
-            course.done = Some(self.clock.now());
+            registration.done = Some(self.clock.now());
         } else if bytes.starts_with(b"SIP/2.0 401") {
-            course.challenge = header(bytes, "WWW-Authenticate").map(str::to_owned);
-            drop(course);
+            registration.challenge = header(bytes, "WWW-Authenticate").map(str::to_owned);
+            drop(registration);
             self.ask();
         }
     }
 }
 
 /// The line that answers a challenge.
-fn claim(challenge: &str) -> String {
+fn credentials(challenge: &str) -> String {
     let get = |name| field(challenge, name).unwrap_or_default();
     let realm = get("realm");
     let nonce = get("nonce");

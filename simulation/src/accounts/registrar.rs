@@ -19,7 +19,7 @@ use crate::world::World;
 
 /// A binding.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kept {
+pub struct Binding {
     /// The expiry time.
     pub until: Instant,
     call_id: String,
@@ -39,7 +39,7 @@ struct Database {
     rng: Rng,
     nonces: BTreeSet<String>,
     /// The Contacts of each account.
-    bound: BTreeMap<String, BTreeMap<String, Kept>>,
+    bound: BTreeMap<String, BTreeMap<String, Binding>>,
     /// The Call-IDs under which our realm's challenge was answered.
     series: BTreeSet<String>,
     /// The Call-IDs whose last answer was to a nonce that was too old.
@@ -47,7 +47,7 @@ struct Database {
 }
 
 /// The fields of a REGISTER.
-struct Asked<'a> {
+struct RegisterRequest<'a> {
     username: &'a str,
     call_id: &'a str,
     cseq: u32,
@@ -55,8 +55,8 @@ struct Asked<'a> {
     contacts: Vec<(&'a str, Option<u32>)>,
 }
 
-impl<'a> Asked<'a> {
-    fn read(bytes: &'a [u8]) -> Option<Asked<'a>> {
+impl<'a> RegisterRequest<'a> {
+    fn read(bytes: &'a [u8]) -> Option<RegisterRequest<'a>> {
         let to = header(bytes, "To")?;
         let username = to.split_once("sip:")?.1.split_once('@')?.0;
         let (cseq, _) = header(bytes, "CSeq")?.split_once(' ')?;
@@ -69,7 +69,7 @@ impl<'a> Asked<'a> {
                     .and_then(|(_, value)| value.parse().ok()),
             ))
         });
-        Some(Asked {
+        Some(RegisterRequest {
             username,
             call_id: header(bytes, "Call-ID")?,
             cseq: cseq.parse().ok()?,
@@ -99,7 +99,7 @@ impl Registrar {
     }
 
     /// The bindings of an account that have not run out.
-    pub fn bound(&self, username: &str, now: Instant) -> BTreeMap<String, Kept> {
+    pub fn bound(&self, username: &str, now: Instant) -> BTreeMap<String, Binding> {
         let mut bound = lock(&self.database)
             .bound
             .get(username)
@@ -134,7 +134,7 @@ impl Registrar {
                 &format!("Retry-After: {seconds}\r\n"),
             );
         }
-        let asked = Asked::read(bytes)?;
+        let asked = RegisterRequest::read(bytes)?;
         let mut database = lock(&self.database);
         let is_right =
             header(bytes, "Authorization").is_some_and(|claim| database.takes(&asked, claim));
@@ -176,7 +176,7 @@ impl Database {
     }
 
     /// Whether the credentials are valid.
-    fn takes(&self, asked: &Asked<'_>, claim: &str) -> bool {
+    fn takes(&self, asked: &RegisterRequest<'_>, claim: &str) -> bool {
         let get = |name| field(claim, name).unwrap_or_default();
         let username = get("username");
         let nonce = get("nonce");
@@ -191,7 +191,7 @@ impl Database {
         is_ours && get("response") == expected
     }
 
-    fn challenge(&mut self, asked: &Asked<'_>, trouble: Trouble, stale: bool) -> String {
+    fn challenge(&mut self, asked: &RegisterRequest<'_>, trouble: Trouble, stale: bool) -> String {
         let nonce = format!("{:016x}", self.rng.next_u64());
         let line = |realm: &str| {
             let stale = if stale { ", stale=true" } else { "" };
@@ -212,7 +212,7 @@ impl Database {
     }
 
     /// Updates an account's bindings and returns their Contact lines; `None` if the request is out of order.
-    fn bind(&mut self, now: Instant, asked: &Asked<'_>, at_most: u32) -> Option<String> {
+    fn bind(&mut self, now: Instant, asked: &RegisterRequest<'_>, at_most: u32) -> Option<String> {
         let bound = self.bound.entry(asked.username.to_owned()).or_default();
         bound.retain(|_, kept| kept.until > now);
         let is_late = |uri: &str| {
@@ -230,7 +230,7 @@ impl Database {
                 }
                 wanted => {
                     let until = now + Duration::from_secs(wanted.min(at_most).into());
-                    let kept = Kept {
+                    let kept = Binding {
                         until,
                         call_id: asked.call_id.to_owned(),
                         cseq: asked.cseq,
@@ -239,7 +239,7 @@ impl Database {
                 }
             }
         }
-        let line = |(uri, kept): (&String, &Kept)| {
+        let line = |(uri, kept): (&String, &Binding)| {
             format!(
                 "Contact: <{uri}>;expires={}\r\n",
                 kept.until.since(now).as_secs()
@@ -263,8 +263,8 @@ mod tests {
         Database::new(Rng::from_u64(7))
     }
 
-    fn asked(cseq: u32, contacts: Vec<(&'static str, Option<u32>)>) -> Asked<'static> {
-        Asked {
+    fn asked(cseq: u32, contacts: Vec<(&'static str, Option<u32>)>) -> RegisterRequest<'static> {
+        RegisterRequest {
             username: "acct-1",
             call_id: "c",
             cseq,
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn the_right_answer_is_taken_for_its_realm_alone() {
+    fn valid_credentials_are_accepted_only_for_their_realm() {
         let mut database = database();
         let asks = asked(1, vec![]);
         let challenge = database.challenge(&asks, Trouble::Foreign, false);

@@ -75,7 +75,7 @@ impl Dialog {
         self.cseq
     }
 
-    /// Skips so many CSeq numbers.
+    /// Skips this many CSeq numbers.
     pub const fn skip_cseq(&mut self, count: u32) {
         self.cseq += count;
     }
@@ -171,11 +171,11 @@ impl Dialog {
     pub(super) fn record_sent(&mut self, text: &Text) -> (Message, Option<Message>) {
         let mut message = Message {
             text: text.to_string(),
-            way: self.next_hop,
+            hop: self.next_hop,
         };
         if let Some(status) = message.status() {
             let request = self.open.last().expect("a response has a request").clone();
-            message.way = request.way;
+            message.hop = request.hop;
             if may_offer(&request) && (200..300).contains(&status) {
                 self.audio.learn(&request);
             }
@@ -206,7 +206,7 @@ impl Dialog {
             .iter_mut()
             .filter(|open| open.text == request.text)
         {
-            open.way = request.way;
+            open.hop = request.hop;
         }
     }
 
@@ -283,8 +283,8 @@ impl Dialog {
             .ok();
         contact.clone_into(&mut self.target);
         self.next_hop = Remote {
-            address: address.unwrap_or(message.way.address),
-            connection: message.way.connection,
+            address: address.unwrap_or(message.hop.address),
+            connection: message.hop.connection,
         };
     }
 }

@@ -57,18 +57,18 @@ impl Link {
     }
 
     /// Sends a message. Returns the connection that it takes, if any.
-    pub(super) fn send(&mut self, way: Remote, text: &str) -> Option<usize> {
+    pub(super) fn send(&mut self, hop: Remote, text: &str) -> Option<usize> {
         if let Some(socket) = &self.socket {
             socket.send(&[Outgoing {
-                to: way.address,
+                to: hop.address,
                 bytes: text.as_bytes().to_vec().into(),
             }]);
             return None;
         }
         let is_open = |at: &usize| self.is_open(*at);
         let same_address =
-            (0..self.connections.len()).filter(|at| self.connections[*at].remote == way.address);
-        let at = way
+            (0..self.connections.len()).filter(|at| self.connections[*at].remote == hop.address);
+        let at = hop
             .connection
             .into_iter()
             .chain(same_address)
@@ -76,9 +76,9 @@ impl Link {
             .unwrap_or_else(|| {
                 let connecting = self
                     .network
-                    .dial(SocketAddr::new(self.at.ip(), 0), way.address);
+                    .dial(SocketAddr::new(self.at.ip(), 0), hop.address);
                 self.connections
-                    .push(Connection::new(way.address, State::Connecting(connecting)));
+                    .push(Connection::new(hop.address, State::Connecting(connecting)));
                 self.connections.len() - 1
             });
         self.connections[at]
@@ -110,12 +110,12 @@ impl Link {
         }
     }
 
-    /// Writes what is queued, and gives the messages that have arrived.
+    /// Writes what is queued, and returns the messages that have arrived.
     pub(super) fn poll(&mut self) -> Vec<Message> {
         let mut cx = Context::from_waker(Waker::noop());
-        let message = |bytes: &[u8], way| Message {
+        let message = |bytes: &[u8], hop| Message {
             text: String::from_utf8_lossy(bytes).into_owned(),
-            way,
+            hop,
         };
         let mut messages = Vec::new();
         for (address, bytes) in self

@@ -9,7 +9,7 @@ use super::link::Remote;
 #[derive(Clone)]
 pub struct Message {
     pub(super) text: String,
-    pub(super) way: Remote,
+    pub(super) hop: Remote,
 }
 
 impl Message {
@@ -48,7 +48,7 @@ impl Message {
 
     /// The source of the message.
     pub const fn source(&self) -> SocketAddr {
-        self.way.address
+        self.hop.address
     }
 
     /// Its Request-URI.

@@ -110,7 +110,7 @@ impl Agent {
     /// Whether the connection of a received message is still open. True for a datagram.
     pub fn is_connected(&self, message: &Message) -> bool {
         message
-            .way
+            .hop
             .connection
             .is_none_or(|connection| self.link.is_open(connection))
     }
@@ -178,7 +178,7 @@ impl Agent {
         self.log.push(format!(
             "{} -> {}  {}",
             self.link.at,
-            message.way.address,
+            message.hop.address,
             summary(&message)
         ));
         self.transactions.send(self.now, &mut self.link, message);
@@ -202,7 +202,7 @@ impl Agent {
             self.log.push(format!(
                 "{} <- {}  {}",
                 self.link.at,
-                message.way.address,
+                message.hop.address,
                 summary(&message)
             ));
         }
@@ -262,9 +262,9 @@ impl Agent {
     fn reply(&mut self, received: &Message, text: &Text) {
         let reply = Message {
             text: text.to_string(),
-            way: received.way,
+            hop: received.hop,
         };
-        self.link.send(reply.way, &reply.text);
+        self.link.send(reply.hop, &reply.text);
         self.transactions.set_reply(received, reply);
     }
 
@@ -275,7 +275,7 @@ impl Agent {
             request.header("From").to_owned(),
         ];
         let call_id = request.header("Call-ID").to_owned();
-        let dialog = Dialog::new(call_id, ends, String::new(), request.way, self.open_audio());
+        let dialog = Dialog::new(call_id, ends, String::new(), request.hop, self.open_audio());
         self.new.push_back(self.dialogs.len());
         self.dialogs.push(dialog);
         self.dialogs.len() - 1
@@ -382,16 +382,16 @@ mod tests {
         caller.send(dialog, &invite);
         pass(&world, [&mut caller, &mut proxy], 2).await;
 
-        let way = Remote {
+        let hop = Remote {
             address: local,
             connection: None,
         };
         let invite = Message {
             text: invite.to_string(),
-            way,
+            hop,
         };
         let refusal = Text::response(486, &invite, &format!("{};tag=1", invite.header("To")));
-        proxy.link.send(way, &refusal.to_string());
+        proxy.link.send(hop, &refusal.to_string());
         pass(&world, [&mut caller, &mut proxy], 2).await;
         assert_eq!(
             caller.dialogs[dialog]

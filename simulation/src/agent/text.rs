@@ -92,7 +92,7 @@ impl Text {
         );
     }
 
-    /// Replaces a text wherever it stands.
+    /// Replaces a text wherever it occurs.
     pub fn replace(&mut self, old: &str, new: &str) {
         for part in self
             .fields

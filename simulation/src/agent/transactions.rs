@@ -29,7 +29,7 @@ struct Pending {
 
 impl Transactions {
     pub(super) fn send(&mut self, now: Instant, link: &mut Link, message: Message) {
-        let connection = link.send(message.way, &message.text);
+        let connection = link.send(message.hop, &message.text);
         let expects_reply = match message.status() {
             Some(status) => status >= 200 && message.cseq().1 == "INVITE",
             None => message.name() != "ACK",
@@ -78,7 +78,7 @@ impl Transactions {
                 None => !pending.is_proceeding,
             };
             if is_repeated {
-                pending.connection = link.send(pending.message.way, &pending.message.text);
+                pending.connection = link.send(pending.message.hop, &pending.message.text);
             }
         }
         expired
@@ -92,7 +92,7 @@ impl Transactions {
             return false;
         };
         if let Some(reply) = reply {
-            link.send(message.way, &reply.text);
+            link.send(message.hop, &reply.text);
         }
         true
     }

@@ -23,8 +23,8 @@ use machine::{Instant, WallTime};
 
 pub(crate) use neighbours::NEIGHBOURS_CALL;
 pub(crate) use numbers::conversation_of;
-pub use script::{Feature, Features, Outage, Script, Step, TenantScript};
-pub(crate) use script::{draw, part_count, retain_parts};
+pub use script::{ConversationsError, Feature, Features, Outage, Script, Step, TenantScript};
+pub(crate) use script::{draw, part_count, retain_parts, validate};
 
 use crate::deployment::{self, Deployment};
 use crate::fault::Effects;
@@ -246,7 +246,7 @@ impl Conversations {
             }
             // A call with a corrupted message is counted as an exception. Pauses and balances hold for it too.
             for (at, clause, found) in &verdict.violations {
-                if !world.effects.is_forged(number)
+                if !world.effects.is_corrupted(number)
                     || [oracle::PAUSED, oracle::BALANCE].contains(clause)
                 {
                     oracle.found(*at, clause, format!("call #{number}: {found}"));

@@ -221,7 +221,7 @@ impl Tenant {
     /// A call whose BYE was corrupted may stay in a queue. The operator ends it when all conversations are over.
     fn clear_corrupted_calls(&mut self, tick: &Tick<'_>) {
         let is_corrupted =
-            |conversation: &Conversation| tick.effects.is_forged(conversation.call_number());
+            |conversation: &Conversation| tick.effects.is_corrupted(conversation.call_number());
         if self.is_over() && !self.is_cleared && self.conversations.iter().any(is_corrupted) {
             self.is_cleared = true;
             self.shared

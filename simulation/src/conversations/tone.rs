@@ -31,7 +31,7 @@ pub(crate) enum Speaker {
 }
 
 impl Tone {
-    /// 20 ms in so many samples. They can be repeated, since all frequencies are multiples of 50 Hz.
+    /// 20 ms in this many samples. They can be repeated, since all frequencies are multiples of 50 Hz.
     pub fn frame(self, samples: usize) -> Vec<i16> {
         let hertz = TONES
             .iter()
@@ -44,7 +44,7 @@ impl Tone {
             .collect()
     }
 
-    /// So long a time of it at 8 kHz.
+    /// Its samples at 8 kHz for this duration.
     pub fn samples(self, time: Duration) -> Vec<i16> {
         self.frame(FRAME).repeat(time.as_millis() as usize / 20)
     }

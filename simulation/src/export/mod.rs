@@ -19,7 +19,7 @@ use trunk::{BodyFormat, Destination, Name, Resource, Sink, Start};
 
 use self::host::VirtualHost;
 use self::sink::MemorySink;
-use crate::fault::Site;
+use crate::fault::Injector;
 use crate::invariants::Oracle;
 use crate::network::lock;
 use crate::{Life, Members, Plan, VirtualSpawn, World};
@@ -121,20 +121,20 @@ impl Export {
 }
 
 /// Waits for the last records, once all calls have ended, and compares the sink with the cluster.
-pub(crate) async fn judge(site: &mut Site<'_>) {
-    let deadline = site.world.clock.now() + CATCH_UP_MAX;
-    while let Some(export) = &site.export
-        && let Some(node) = site.members.alive().first()
+pub(crate) async fn judge(injector: &mut Injector<'_>) {
+    let deadline = injector.world.clock.now() + CATCH_UP_MAX;
+    while let Some(export) = &injector.export
+        && let Some(node) = injector.members.alive().first()
     {
-        let now = site.world.clock.now();
+        let now = injector.world.clock.now();
         let unfinished = export.unfinished(node);
         if unfinished.is_none() || now >= deadline {
             if let Some(found) = unfinished.or_else(|| export.difference(node)) {
-                site.oracle.found(now, CLAUSE, found);
+                injector.oracle.found(now, CLAUSE, found);
             }
             return;
         }
-        site.pass(now + Duration::from_millis(100)).await;
+        injector.pass(now + Duration::from_millis(100)).await;
     }
 }
 

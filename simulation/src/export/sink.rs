@@ -76,7 +76,7 @@ impl MemorySink {
         self.violation.take()
     }
 
-    /// Draws the outcome of a request with so many records, and the time that it takes in each direction.
+    /// Draws the outcome of a request with this many records, and the time that it takes in each direction.
     fn draw(&mut self, node: u64, records: usize) -> (Outcome, Duration) {
         let now = self.clock.now();
         let is_faulty = now < self.calm + AFTER_CALM && self.rng.below(100) < self.fault_percent;

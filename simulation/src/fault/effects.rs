@@ -15,10 +15,10 @@ use crate::sip_text::{header, number_in};
 
 /// The number of effects of each kind of fault, and the calls that the network has harmed.
 #[derive(Debug, Default)]
-pub struct Effects(Mutex<Done>);
+pub struct Effects(Mutex<State>);
 
 #[derive(Debug, Default)]
-struct Done {
+struct State {
     counts: BTreeMap<Kind, u64>,
     /// Calls of which a fault has affected a message.
     affected: BTreeMap<u32, Delivery>,
@@ -42,14 +42,14 @@ struct Done {
     /// Connections that are over.
     broken: BTreeSet<u64>,
     /// Peers whose connection a node closed because of the data received on it.
-    shut: BTreeSet<SocketAddr>,
+    closed_for_data: BTreeSet<SocketAddr>,
     /// Calls that a limit has refused.
     limited: BTreeSet<u32>,
     /// Intervals in which no node could reach a majority: from, until.
     no_quorum: Vec<(Instant, Instant)>,
 
     /// When a node took no calls: from, until.
-    idle: BTreeMap<u64, Vec<(Instant, Instant)>>,
+    unavailable: BTreeMap<u64, Vec<(Instant, Instant)>>,
     /// Calls whose home was lost and that another home adopted.
     adopted: BTreeMap<u32, Adoption>,
     /// The exceptions that checks have made, by call.
@@ -66,12 +66,12 @@ pub struct Adoption {
 }
 
 impl Effects {
-    /// A fault took effect.
+    /// Counts an effect of a fault.
     pub fn count(&self, kind: Kind) {
         *self.lock().counts.entry(kind).or_default() += 1;
     }
 
-    /// A fault took effect so many times.
+    /// Counts several effects of a fault.
     pub fn count_many(&self, kind: Kind, times: u64) {
         if times > 0 {
             *self.lock().counts.entry(kind).or_default() += times;
@@ -110,16 +110,17 @@ impl Effects {
             .unwrap_or_default()
     }
 
-    /// A fault has affected this datagram. [`Effects::transmitted`] takes the result.
+    /// Records that a fault has affected this datagram. [`Effects::transmitted`] takes the result.
     pub fn harm(&self, kind: Kind, bytes: &[u8]) {
-        let mut done = self.lock();
-        *done.counts.entry(kind).or_default() += 1;
+        let mut state = self.lock();
+        *state.counts.entry(kind).or_default() += 1;
         if let Some(number) = number_in(bytes) {
-            done.affected.entry(number).or_default();
+            state.affected.entry(number).or_default();
             if kind == Kind::Corruption {
-                done.corrupted.insert(number);
+                state.corrupted.insert(number);
                 // The checks of messages skip the call from here on.
-                done.exceptions
+                state
+                    .exceptions
                     .entry(number)
                     .or_default()
                     .insert(Exception::CorruptedMessage);
@@ -127,10 +128,10 @@ impl Effects {
         }
     }
 
-    /// A datagram was sent. Its first copy arrives later than usual by `delay`, or with `None` not at all.
+    /// Records a sent datagram. Its first copy arrives later than usual by `delay`, or with `None` not at all.
     pub fn transmitted(&self, now: Instant, to: SocketAddr, bytes: &[u8], delay: Option<Duration>) {
-        let mut done = self.lock();
-        if delay.is_some() && done.affected.is_empty() {
+        let mut state = self.lock();
+        if delay.is_some() && state.affected.is_empty() {
             return;
         }
         let Some(number) = number_in(bytes) else {
@@ -143,47 +144,47 @@ impl Effects {
             && header(bytes, "RSeq").is_none();
         match delay {
             None if is_optional => {}
-            None => done.affected.entry(number).or_default().lose(now, bytes),
+            None => state.affected.entry(number).or_default().lose(now, bytes),
             Some(delay) => {
-                if let Some(delivery) = done.affected.get_mut(&number) {
+                if let Some(delivery) = state.affected.get_mut(&number) {
                     delivery.deliver(now, bytes, delay);
                 }
             }
         }
     }
 
-    /// A message of a call was lost with its connection.
+    /// Records that a message of a call was lost with its connection.
     pub fn lose(&self, number: u32) {
         self.lock().disconnected.insert(number);
     }
 
-    /// A party's transaction has timed out in a long outage.
+    /// Records that a party's transaction has timed out in a long outage.
     pub fn time_out(&self, number: u32) {
         self.lock().timed_out.insert(number);
     }
 
-    /// A peer's BYE was lost with its connection.
+    /// Records that a peer's BYE was lost with its connection.
     pub fn lose_bye(&self, number: u32) {
         self.lock().lost_byes.insert(number);
     }
 
     /// Whether a peer's BYE was lost with its connection, and nothing keeps the cluster from finding that out.
     pub fn must_find_hang_up(&self, number: u32) -> bool {
-        let done = self.lock();
-        let is_harmed = done.affected.get(&number).is_some_and(Delivery::is_harmed)
-            || done.corrupted.contains(&number);
-        done.lost_byes.contains(&number)
+        let state = self.lock();
+        let is_harmed = state.affected.get(&number).is_some_and(Delivery::is_harmed)
+            || state.corrupted.contains(&number);
+        state.lost_byes.contains(&number)
             && !is_harmed
-            && !done.silently_lost.contains_key(&number)
-            && !done.adopted.contains_key(&number)
+            && !state.silently_lost.contains_key(&number)
+            && !state.adopted.contains_key(&number)
     }
 
-    /// A peer could not open a connection.
+    /// Records that a peer could not open a connection.
     pub fn refuse(&self, at: Instant, peer: IpAddr) {
         self.lock().refusals.push((at, peer));
     }
 
-    /// Whether that has happened to a peer between these times.
+    /// Whether a peer's connection was refused in this interval.
     pub fn was_refused(&self, peer: IpAddr, from: Instant, until: Instant) -> bool {
         self.lock()
             .refusals
@@ -191,7 +192,7 @@ impl Effects {
             .any(|(at, refused)| *refused == peer && (from..=until).contains(at))
     }
 
-    /// A connection has ended while a request of a call on it had no final response.
+    /// Records that a connection has ended while a request of a call on it had no final response.
     pub fn interrupt(&self, number: u32) {
         self.lock().interrupted.insert(number);
     }
@@ -202,9 +203,9 @@ impl Effects {
     }
 
     /// Records that a node sent a message of a call into a connection that the peer had lost, and when that times out.
-    pub fn miss(&self, number: u32, times_out_at: Instant) {
-        let mut done = self.lock();
-        let until = done.silently_lost.entry(number).or_insert(times_out_at);
+    pub fn record_silent_loss(&self, number: u32, times_out_at: Instant) {
+        let mut state = self.lock();
+        let until = state.silently_lost.entry(number).or_insert(times_out_at);
         *until = times_out_at.max(*until);
     }
 
@@ -218,24 +219,24 @@ impl Effects {
         self.half_open_until(number).is_some()
     }
 
-    /// A connection is over, for one of its ends at least.
-    pub fn broke(&self, line: u64) {
-        self.lock().broken.insert(line);
+    /// Records that a connection has ended, for at least one of its ends.
+    pub fn record_disconnect(&self, connection: u64) {
+        self.lock().broken.insert(connection);
     }
 
     /// Records that a node closed a peer's connection because of the data received on it.
-    pub fn shut(&self, peer: SocketAddr) {
-        self.lock().shut.insert(peer);
+    pub fn record_close_for_data(&self, peer: SocketAddr) {
+        self.lock().closed_for_data.insert(peer);
     }
 
     /// Any peer whose connection a node closed because of the data received on it.
-    pub fn any_shut(&self) -> Option<SocketAddr> {
-        self.lock().shut.first().copied()
+    pub fn any_closed_for_data(&self) -> Option<SocketAddr> {
+        self.lock().closed_for_data.first().copied()
     }
 
     /// Whether a connection is over, for one of its ends at least.
-    pub fn is_broken(&self, line: u64) -> bool {
-        self.lock().broken.contains(&line)
+    pub fn is_broken(&self, connection: u64) -> bool {
+        self.lock().broken.contains(&connection)
     }
 
     /// Whether the network has harmed a call. A duplicate, a delay or a loss that was repaired is no harm.
@@ -245,17 +246,18 @@ impl Effects {
 
     /// The exception for the harm that the network has done to a call so far, if any.
     pub fn harm_to(&self, number: u32) -> Option<Exception> {
-        let done = self.lock();
-        if done.corrupted.contains(&number) {
+        let state = self.lock();
+        if state.corrupted.contains(&number) {
             return Some(Exception::CorruptedMessage);
         }
-        if done.timed_out.contains(&number) {
+        if state.timed_out.contains(&number) {
             return Some(Exception::TimedOutInOutage);
         }
-        if done.disconnected.contains(&number) {
+        if state.disconnected.contains(&number) {
             return Some(Exception::ConnectionLost);
         }
-        done.affected
+        state
+            .affected
             .get(&number)?
             .is_harmed()
             .then_some(Exception::HarmedMessage)
@@ -272,10 +274,10 @@ impl Effects {
 
     /// Whether a fault of the network has affected any message of a call, with or without harm.
     pub fn is_affected(&self, number: u32) -> bool {
-        let done = self.lock();
-        done.affected.contains_key(&number)
-            || done.disconnected.contains(&number)
-            || done.interrupted.contains(&number)
+        let state = self.lock();
+        state.affected.contains_key(&number)
+            || state.disconnected.contains(&number)
+            || state.interrupted.contains(&number)
     }
 
     /// The time that the messages of a call have lost in the network. Checks add it to their deadlines.
@@ -296,9 +298,9 @@ impl Effects {
 
     /// Records that a call got no address for a target, or a wrong one. It counts only after a DNS fault.
     pub fn misresolve(&self, number: u32) {
-        let mut done = self.lock();
-        if done.counts.keys().any(|kind| kind.needs_names()) {
-            done.misresolved.insert(number);
+        let mut state = self.lock();
+        if state.counts.keys().any(|kind| kind.needs_names()) {
+            state.misresolved.insert(number);
         }
     }
 
@@ -308,11 +310,11 @@ impl Effects {
     }
 
     /// Whether the network has changed bytes of a call.
-    pub fn is_forged(&self, number: u32) -> bool {
+    pub fn is_corrupted(&self, number: u32) -> bool {
         self.lock().corrupted.contains(&number)
     }
 
-    /// A limit has refused a call.
+    /// Records that a limit has refused a call.
     pub fn limit(&self, number: u32) {
         self.lock().limited.insert(number);
     }
@@ -327,23 +329,24 @@ impl Effects {
         extend(&mut self.lock().no_quorum, at);
     }
 
-    /// A node takes no calls now: it is down, stands still, is drained, or has no lease.
-    pub fn takes_none(&self, node: u64, at: Instant) {
-        extend(self.lock().idle.entry(node).or_default(), at);
+    /// Records that a node takes no calls now: it is down, paused or drained, or has no lease.
+    pub fn record_unavailable(&self, node: u64, at: Instant) {
+        extend(self.lock().unavailable.entry(node).or_default(), at);
     }
 
     /// Whether at some time between these a node took no calls, or had just begun to.
-    pub fn took_none(&self, node: u64, from: Instant, until: Instant) -> bool {
-        let done = self.lock();
-        done.idle
+    pub fn was_unavailable(&self, node: u64, from: Instant, until: Instant) -> bool {
+        let state = self.lock();
+        state
+            .unavailable
             .get(&node)
             .is_some_and(|times| overlaps(times, from, until))
     }
 
     /// Whether a node took no calls at exactly this moment.
-    pub fn took_none_at(&self, node: u64, at: Instant) -> bool {
-        let done = self.lock();
-        done.idle.get(&node).is_some_and(|times| {
+    pub fn was_unavailable_at(&self, node: u64, at: Instant) -> bool {
+        let state = self.lock();
+        state.unavailable.get(&node).is_some_and(|times| {
             times
                 .iter()
                 .any(|(from, until)| (*from..=*until).contains(&at))
@@ -351,9 +354,9 @@ impl Effects {
     }
 
     /// Whether at some time between these any node took no calls, or had just begun to.
-    pub fn any_took_none(&self, from: Instant, until: Instant) -> bool {
+    pub fn any_unavailable(&self, from: Instant, until: Instant) -> bool {
         self.lock()
-            .idle
+            .unavailable
             .values()
             .any(|times| overlaps(times, from, until))
     }
@@ -365,13 +368,13 @@ impl Effects {
 
     /// Records an adoption. A call that was ringing at any of its adoptions keeps counting as unanswered.
     pub fn adopt(&self, number: u32, adoption: Adoption) {
-        let mut done = self.lock();
-        let answered = done
+        let mut state = self.lock();
+        let answered = state
             .adopted
             .get(&number)
             .is_none_or(|before| before.answered)
             && adoption.answered;
-        done.adopted.insert(
+        state.adopted.insert(
             number,
             Adoption {
                 answered,
@@ -395,7 +398,7 @@ impl Effects {
         self.lock().counts.clone()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Done> {
+    fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().expect("no holder of this lock panics")
     }
 }
@@ -425,7 +428,7 @@ mod tests {
         let at = |second| Instant::ZERO + Duration::from_secs(second);
         let effects = Effects::default();
         for times_out in [25, 48, 25] {
-            effects.miss(1, at(times_out));
+            effects.record_silent_loss(1, at(times_out));
         }
         assert_eq!(effects.half_open_until(1), Some(at(48)));
         assert_eq!(effects.half_open_until(2), None);

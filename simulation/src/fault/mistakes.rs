@@ -4,14 +4,14 @@
 use env::Clock as _;
 use node::{MemberError, NodeHandle};
 
-use super::inject::{Done, Site};
-use super::operator::{AGAIN, OperatorTask, Step, is_gone};
+use super::injector::{Done, Injector};
+use super::operator::{OperatorTask, RETRY_DELAY, Step, is_gone};
 use super::{Fault, Kind};
 use crate::disk::MemDisk;
 
-impl Site<'_> {
+impl Injector<'_> {
     /// Injects an operator mistake on a running node.
-    pub(super) fn err(&mut self, place: usize, fault: &Fault, victim: Option<u64>) {
+    pub(super) fn make_mistake(&mut self, index: usize, fault: &Fault, victim: Option<u64>) {
         let Some(node) = victim.filter(|node| self.members.handle(*node).is_some()) else {
             return;
         };
@@ -20,19 +20,19 @@ impl Site<'_> {
                 self.set_clock(fault, victim);
                 // Every second time, a process starts with the wrong clock.
                 if fault.amount / HOUR_MS % 2 == 0 {
-                    self.end_in_order(node, Kind::Restart);
+                    self.stop_gracefully(node, Kind::Restart);
                 }
             }
             Kind::CopyRestored => {
                 if let Some(copy) = self.members.disk(node).map(MemDisk::copy) {
-                    self.copies.insert(place, (node, copy));
+                    self.copies.insert(index, (node, copy));
                 }
             }
-            _ => self.start_task(place, fault, Some(node)),
+            _ => self.start_task(index, fault, Some(node)),
         }
     }
 
-    /// Civil time of a node jumps, and stays where it is.
+    /// Steps a node's wall clock permanently.
     pub(super) fn set_clock(&self, fault: &Fault, victim: Option<u64>) {
         if let Some(clock) = victim.and_then(|node| self.members.clock(node)) {
             clock.jump(fault.amount);
@@ -62,25 +62,25 @@ impl Site<'_> {
             digits.parse().ok()
         });
         if let (Some(next), Some(operator_task)) = (next, self.operator_task.as_mut()) {
-            operator_task.heir = next;
+            operator_task.new_id = next;
             self.world.effects.count(Kind::DiskWiped);
             return self.finish_task();
         }
-        self.ask_again("it does not say what to do");
+        self.retry_later("it does not say what to do");
     }
 
-    fn ask_again(&mut self, why: &str) {
+    fn retry_later(&mut self, why: &str) {
         let clock = self.world.clock.clone();
         let why = why.to_owned();
-        self.works.push(Box::pin(async move {
-            clock.sleep_until(clock.now() + AGAIN).await;
+        self.pending.push(Box::pin(async move {
+            clock.sleep_until(clock.now() + RETRY_DELAY).await;
             Done::Ordered(Err(why))
         }));
     }
 
     /// Replaces a node's disk with an earlier copy.
-    pub(super) fn put_copy_back(&mut self, place: usize) {
-        let Some((node, copy)) = self.copies.remove(&place) else {
+    pub(super) fn restore_copy(&mut self, index: usize) {
+        let Some((node, copy)) = self.copies.remove(&index) else {
             return;
         };
         let Some(at) = self.members.config(node).map(|config| config.media) else {
@@ -99,11 +99,11 @@ impl Site<'_> {
             .is_some_and(|disk| disk.put_back(&copy))
         {
             let steps = [Step::Verdict, Step::Force, Step::SetUp, Step::Join].into();
-            let heir = self.free_id();
+            let new_id = self.free_id();
             self.operator_task = Some(OperatorTask {
                 kind: Kind::CopyRestored,
                 node,
-                heir,
+                new_id,
                 at,
                 wrong: None,
                 steps,
@@ -137,8 +137,8 @@ impl Site<'_> {
     }
 
     /// Whether a node refuses to start with the required error that its disk is an older copy.
-    pub(super) fn is_known_as_copy(&mut self, node: u64, error_text: &str) -> bool {
-        if !self.is_about(node, Step::Verdict) || !error_text.contains("older copy") {
+    pub(super) fn handle_old_copy_error(&mut self, node: u64, error_text: &str) -> bool {
+        if !self.is_at_step(node, Step::Verdict) || !error_text.contains("older copy") {
             return false;
         }
         self.world.effects.count(Kind::CopyRestored);
@@ -149,31 +149,31 @@ impl Site<'_> {
     }
 
     /// Handles the start of a node that a mistake affected.
-    pub(super) fn has_started_again(&mut self, node: u64) {
-        if self.is_about(node, Step::Advice) {
-            self.is_two_disks(node);
+    pub(super) fn handle_restart(&mut self, node: u64) {
+        if self.is_at_step(node, Step::Advice) {
+            self.report_disk_mismatch(node);
             self.operator_task = None;
         }
-        if self.is_about(node, Step::Verdict) {
+        if self.is_at_step(node, Step::Verdict) {
             self.world.effects.count(Kind::CopyRestored);
             self.operator_task = None;
         }
     }
 
-    fn is_about(&self, node: u64, step: Step) -> bool {
+    fn is_at_step(&self, node: u64, step: Step) -> bool {
         self.operator_task.as_ref().is_some_and(|operator_task| {
             operator_task.node == node && operator_task.steps.front() == Some(&step)
         })
     }
 
     /// Reports that the cluster mistook one disk for another.
-    pub(super) fn is_two_disks(&self, node: u64) {
-        let found = format!("node {node} is let in with another disk than it had");
+    pub(super) fn report_disk_mismatch(&self, node: u64) {
+        let found = format!("node {node} was admitted with a different disk");
         self.oracle.found(self.world.clock.now(), ONE_DISK, found);
     }
 
     /// Requests the removal of a live node, once the others have detected the dead one.
-    pub(super) fn order_wrongly(&mut self, dead: u64) {
+    pub(super) fn remove_wrong_node(&mut self, dead: u64) {
         let mut alive = self.members.alive();
         let newest = alive.iter().max_by_key(|node| node.cluster().applied());
         let misses = |newest: &NodeHandle| {
@@ -184,7 +184,7 @@ impl Site<'_> {
             })
         };
         if alive.len() < 2 || !newest.is_some_and(misses) {
-            return self.ask_again("nobody misses it yet");
+            return self.retry_later("nobody misses it yet");
         }
         let named = self
             .operator_task
@@ -205,7 +205,7 @@ impl Site<'_> {
             operator_task.wrong = Some(wrong.0);
         }
         let clock = self.world.clock.clone();
-        self.works.push(Box::pin(async move {
+        self.pending.push(Box::pin(async move {
             if !is_forced {
                 let _ = asked.drain_node(wrong).await;
             }
@@ -216,7 +216,7 @@ impl Site<'_> {
                 Err(error) => Err(error.to_string()),
             };
             if answer.is_err() {
-                clock.sleep_until(clock.now() + AGAIN).await;
+                clock.sleep_until(clock.now() + RETRY_DELAY).await;
             }
             Done::Ordered(answer)
         }));
@@ -243,9 +243,9 @@ impl Site<'_> {
         })
     }
 
-    /// Handles the node that was named by mistake: it keeps serving, or its machine is taken away. `is_told`: the order
+    /// Handles the node that was named by mistake: it keeps serving, or its machine is taken away. `is_reported`: the order
     /// succeeded, whether or not the running nodes know that.
-    pub(super) fn see_what_was_removed(&mut self, is_reported: bool) {
+    pub(super) fn handle_wrong_removal(&mut self, is_reported: bool) {
         let Some(wrong) = self
             .operator_task
             .as_mut()
@@ -260,7 +260,7 @@ impl Site<'_> {
             return self.resume(wrong);
         }
         let at = self.members.config(wrong).map(|config| config.media);
-        self.members.take_away(self.world, wrong);
+        self.members.decommission(self.world, wrong);
         // The machine that was meant comes back, and that of the removed node joins as a new one.
         if let (Some(at), Some(operator_task)) = (at, self.operator_task.as_mut()) {
             let dead = std::mem::replace(&mut operator_task.node, wrong);
@@ -272,7 +272,7 @@ impl Site<'_> {
     }
 }
 
-const ONE_DISK: &str = "I-48 an id is that of one disk for ever";
+const ONE_DISK: &str = "I-48 a node id belongs to one disk forever";
 const HOUR_MS: i64 = 3_600_000;
 /// The entries that a healthy follower may not have applied yet.
 const IN_TRANSIT: u64 = 4;

@@ -1,21 +1,23 @@
 //! The kinds of fault, and each fault's time, target and size. All of it is drawn from the seed.
 
 mod delivery;
-mod distance;
 mod effects;
 mod inject;
+mod injector;
 mod mistakes;
 mod operator;
 mod schedule;
 mod shards;
 mod sites;
+mod wan;
 
 use std::fmt;
 
 use machine::Instant;
 
 pub use effects::{Adoption, Effects};
-pub use inject::{Site, perform};
+pub use inject::perform;
+pub use injector::Injector;
 pub use schedule::{draw, draw_only, is_busy};
 
 /// A kind of fault.
@@ -23,7 +25,7 @@ pub use schedule::{draw, draw_only, is_busy};
 pub enum Kind {
     /// Datagrams are lost.
     Loss,
-    /// Datagrams come twice.
+    /// Datagrams are duplicated.
     Duplication,
     /// Some datagrams are overtaken by later ones.
     Reordering,
@@ -65,9 +67,9 @@ pub enum Kind {
     PowerCut,
     /// All processes die, and stay down for longer than transactions and most windows last.
     LongOutage,
-    /// A process stands still for less than its lease.
+    /// A process is paused for less than its lease.
     ShortPause,
-    /// A process stands still for longer than its lease, and goes on.
+    /// A process is paused for longer than its lease.
     LongPause,
     /// A process is stopped gracefully, hands over, and is started again.
     Restart,
@@ -75,9 +77,9 @@ pub enum Kind {
     DrainAndResume,
     /// Writes take 5 to 80 ms.
     SlowDisk,
-    /// A disk holds no more.
+    /// A disk is full.
     DiskFull,
-    /// Civil time of a node jumps by up to an hour.
+    /// A node's wall clock jumps by up to an hour.
     ClockJump,
     /// A node's clocks run up to 1 % too fast or too slow.
     ClockDrift,
@@ -85,7 +87,7 @@ pub enum Kind {
     LeaderDeposed,
     /// A limit is set below what is in use.
     LimitLowered,
-    /// Resources are put in place again every second.
+    /// Resources are applied again every second.
     Reapplication,
     /// Ten times the calls that were planned.
     Overload,
@@ -99,7 +101,7 @@ pub enum Kind {
     DiskLost,
     /// A bit of a dead node's log flips.
     BitFlip,
-    /// A disk fails amid a write.
+    /// A disk fails during a write.
     FsyncError,
     /// A disk can't be read.
     ReadError,
@@ -121,21 +123,21 @@ pub enum Kind {
     DiskWiped,
     /// A new machine gets the id of one that is gone.
     IdReused,
-    /// A living node is removed in the place of a dead one.
+    /// A live node is removed instead of a dead one.
     WrongRemoved,
     /// An older copy of a whole data directory is put back.
     CopyRestored,
-    /// The clock of a machine is wrong by hours or days, for good.
+    /// The clock of a machine is wrong by hours or days, permanently.
     ClockWrong,
     /// Links inside a shard, or between it and the others, are cut.
     ShardSplit,
-    /// Most nodes of a shard die, with what it has borrowed.
+    /// Most nodes of a shard die while it holds quota.
     ShardCrash,
     /// The same, between the write of an admission and its commit: no other node knows of the call, nor its caller.
     ShardCrashAtInvite,
     /// A shard is closed, and another founded.
     ShardMoved,
-    /// Callers give up while it rings.
+    /// Callers send CANCEL during ringing.
     Cancel,
     /// Callees answer the INVITE when they receive its CANCEL.
     LateAnswer,
@@ -166,7 +168,7 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         Duplication,
         "duplication",
-        "1-30 % of SIP datagrams come twice",
+        "1-30 % of SIP datagrams are duplicated",
     ),
     (
         Reordering,
@@ -193,17 +195,17 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         TcpHalfOpen,
         "tcp-half-open",
-        "a peer loses its connections, and nodes are not told for 20 s",
+        "a peer loses its connections, and nodes get no reset for 20 s",
     ),
     (
         Isolation,
         "isolation",
-        "a node and the others do not hear each other for 0.1-10 s",
+        "a node is partitioned from the others for 0.1-10 s",
     ),
     (
         OneWay,
         "one-way",
-        "one node does not hear another for 0.1-10 s",
+        "a link between nodes is blocked in one direction for 0.1-10 s",
     ),
     (
         Flapping,
@@ -230,11 +232,7 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
         "dead-link",
         "a node's link for SIP and media passes nothing for 0.5-12 s",
     ),
-    (
-        Crash,
-        "crash",
-        "a process dies without a word; back after 0.2-8 s",
-    ),
+    (Crash, "crash", "a process is killed; back after 0.2-8 s"),
     (
         CrashAtSync,
         "crash-at-sync",
@@ -243,7 +241,7 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         TornWrite,
         "torn-write",
-        "of the write that a crash met, a part is on disk",
+        "a write that a crash interrupts is only partly stored",
     ),
     (
         CrashOfTwo,
@@ -263,17 +261,13 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         ShortPause,
         "short-pause",
-        "a process stands still for 10-200 ms",
+        "a process is paused for 10-200 ms",
     ),
-    (
-        LongPause,
-        "long-pause",
-        "a process stands still for 0.25-12 s, and goes on",
-    ),
+    (LongPause, "long-pause", "a process is paused for 0.25-12 s"),
     (
         Restart,
         "restart",
-        "a process is told to stop, ends in order, and is started again",
+        "a process is stopped gracefully and restarted",
     ),
     (
         DrainAndResume,
@@ -281,20 +275,16 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
         "a node is drained, and resumed after 0.5-6 s",
     ),
     (SlowDisk, "slow-disk", "a node's writes take 5-80 ms"),
-    (
-        DiskFull,
-        "disk-full",
-        "a node's disk takes no more for 0.2-6 s",
-    ),
+    (DiskFull, "disk-full", "a node's disk is full for 0.2-6 s"),
     (
         ClockJump,
         "clock-jump",
-        "civil time of a node jumps by up to an hour, either way",
+        "a node's wall clock jumps forward or back by up to an hour",
     ),
     (
         ClockDrift,
         "clock-drift",
-        "a node's clocks run up to 1 % wrong all the time",
+        "a node's clocks drift by up to 1 %",
     ),
     (
         LeaderDeposed,
@@ -309,7 +299,7 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         Reapplication,
         "reapplication",
-        "all resources are put in place again every second",
+        "all resources are applied again every second",
     ),
     (
         Overload,
@@ -319,7 +309,7 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         MemberAdded,
         "member-added",
-        "a fresh node joins, and may go again",
+        "a new node joins, and may be removed again",
     ),
     (
         MemberRemoved,
@@ -344,7 +334,7 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         FsyncError,
         "fsync-error",
-        "a node's disk fails amid a write, of the log or of CDR files",
+        "a write to a node's log or CDR files fails",
     ),
     (
         ReadError,
@@ -359,17 +349,17 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         GuardMute,
         "guard-mute",
-        "a process dies, its guard takes the addresses off, its word is lost",
+        "a process dies, and its guard removes the addresses but the notification is lost",
     ),
     (
         RollingUpgrade,
         "rolling-upgrade",
-        "nodes that know the last version of commands are upgraded one by one",
+        "nodes of an older release are upgraded one by one",
     ),
     (
         OldProgram,
         "old-program",
-        "a node comes back with an older program: taken among such, else refused",
+        "a node restarts with an older release, which an upgraded cluster refuses",
     ),
     (
         DnsEmpty,
@@ -384,7 +374,7 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         DnsNxdomain,
         "dns-nxdomain",
-        "no name has an address, and that is found out after up to 1.5 s",
+        "all DNS queries fail with NXDOMAIN after up to 1.5 s",
     ),
     (
         DiskWiped,
@@ -399,17 +389,17 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         WrongRemoved,
         "wrong-removed",
-        "a node is dead, and one that lives is ordered to be removed",
+        "the operator removes a live node instead of the dead one",
     ),
     (
         CopyRestored,
         "copy-restored",
-        "a data directory is put back as it was 1-14 s before",
+        "a data directory is replaced by a copy that is 1-14 s old",
     ),
     (
         ClockWrong,
         "clock-wrong",
-        "civil time of a node is wrong by hours or weeks from then on",
+        "a node's wall clock is set wrong by hours or weeks",
     ),
     (
         ShardSplit,
@@ -419,12 +409,12 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         ShardCrash,
         "shard-crash",
-        "most of a shard dies with its loans, maybe amid a write; back after 0.2-6 s",
+        "most of a shard dies with its quota, perhaps during a write; back after 0.2-6 s",
     ),
     (
         ShardCrashAtInvite,
         "shard-crash-at-invite",
-        "most of a shard dies as it lets a call in; back after 4-9 s",
+        "most of a shard dies while it admits a call; back after 4-9 s",
     ),
     (
         ShardMoved,
@@ -434,7 +424,7 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         Cancel,
         "cancel",
-        "callers give up while it rings, or as it is answered",
+        "callers send CANCEL during ringing, or crossing the 200",
     ),
     (
         LateAnswer,
@@ -447,7 +437,7 @@ static CATALOGUE: [(Kind, &str, &str); 63] = [
     (
         Reinvite,
         "reinvite",
-        "callers send a re-INVITE amid the call",
+        "callers send a re-INVITE during the call",
     ),
 ];
 
@@ -457,18 +447,18 @@ impl Kind {
         CATALOGUE.iter().map(|(kind, ..)| *kind)
     }
 
-    /// Its name, and what it does, in words.
-    pub const fn words(self) -> (&'static str, &'static str) {
+    /// Its name and description.
+    pub const fn describe(self) -> (&'static str, &'static str) {
         let (_, name, what) = CATALOGUE[self as usize];
         (name, what)
     }
 
     /// Whether it is a peer behaviour rather than a timed fault.
-    pub const fn is_way(self) -> bool {
+    pub const fn is_peer_behaviour(self) -> bool {
         self as u8 >= Cancel as u8
     }
 
-    /// Whether a process ends by it, at once or later.
+    /// Whether it kills a process, at once or later.
     pub const fn kills(self) -> bool {
         matches!(
             self,
@@ -522,7 +512,7 @@ impl Kind {
 
     /// Its name.
     pub const fn name(self) -> &'static str {
-        self.words().0
+        self.describe().0
     }
 
     /// The kind of a name.
@@ -548,7 +538,7 @@ pub enum Who {
     Leader,
     /// The holder of the first home at that time.
     Holder,
-    /// A caller or callee, by its place among them.
+    /// A caller or callee, by its index.
     Peer(usize),
 }
 
@@ -597,8 +587,8 @@ mod tests {
 
     #[test]
     fn each_kind_is_in_the_catalogue_once_and_found_by_its_name() {
-        for (place, kind) in Kind::all().enumerate() {
-            assert_eq!(kind as usize, place);
+        for (index, kind) in Kind::all().enumerate() {
+            assert_eq!(kind as usize, index);
             assert_eq!(Kind::named(kind.name()), Some(kind));
         }
         assert_eq!(Kind::named("bad luck"), None);

@@ -10,17 +10,16 @@ use cluster::{APPLY_VERSION, Refused};
 use env::{Clock as _, Disk as _};
 use node::{MemberError, NodeHandle, StartError};
 
-use super::inject::{Done, Site};
+use super::injector::{Done, Injector};
 use super::{Fault, Kind};
-use crate::plan;
-use crate::scenario::config;
+use crate::plan::{self, config};
 
 /// An operator task.
 pub(super) struct OperatorTask {
     pub(super) kind: Kind,
     pub(super) node: u64,
-    /// The id of the node that joins, as a replacement or an addition: an id belongs to one disk for ever.
-    pub(super) heir: u64,
+    /// The id of the node that joins, as a replacement or an addition: an id belongs to one disk forever.
+    pub(super) new_id: u64,
     /// The machine's address, which is independent of the node id.
     pub(super) at: IpAddr,
     /// The node that an order names by mistake.
@@ -33,11 +32,11 @@ pub(super) struct OperatorTask {
 pub(super) enum Step {
     /// The node does not start: its log is damaged.
     Refusal,
-    /// The node does not start, for its disk is an older copy; or it has lost nothing by that.
+    /// The node refuses to start because its disk is an older copy, unless that copy lacks nothing.
     Verdict,
     /// The node waits, and its status gives the remedy.
     Advice,
-    /// A living node is to be removed, by mistake.
+    /// A live node is to be removed, by mistake.
     Wrong,
     /// It is drained, then removed.
     Remove,
@@ -49,25 +48,25 @@ pub(super) enum Step {
     Join,
 }
 
-impl Site<'_> {
+impl Injector<'_> {
     /// Starts an operator task unless one is running, or injects a machine fault that needs one.
-    pub(super) fn start_task(&mut self, place: usize, fault: &Fault, victim: Option<u64>) {
+    pub(super) fn start_task(&mut self, index: usize, fault: &Fault, victim: Option<u64>) {
         use Step::{Advice, Force, Join, Refusal, Remove, SetUp, Wrong};
         if self.operator_task.is_some() {
             return;
         }
-        let heir = self.free_id();
+        let new_id = self.free_id();
         let at = victim
             .and_then(|node| self.members.config(node))
-            .map_or(plan::node(heir), |config| config.media);
+            .map_or(plan::node(new_id), |config| config.media);
         let known = victim.filter(|node| self.members.ids().contains(node));
         let (node, steps) = match (fault.kind, known) {
             (Kind::MemberAdded, _) => {
-                if self.members.ids().len() as u64 >= self.plan.nodes + GUESTS_MAX {
+                if self.members.ids().len() as u64 >= self.plan.nodes + ADDED_NODES_MAX {
                     return;
                 }
-                self.met.insert(place, vec![heir]);
-                (heir, vec![SetUp, Join])
+                self.affected.insert(index, vec![new_id]);
+                (new_id, vec![SetUp, Join])
             }
             (Kind::MemberRemoved, Some(node)) => (node, vec![Remove, SetUp, Join]),
             (
@@ -97,20 +96,20 @@ impl Site<'_> {
             _ => return,
         };
         let at = if fault.kind == Kind::MemberAdded {
-            plan::node(heir)
+            plan::node(new_id)
         } else {
             at
         };
-        let heir = if fault.kind == Kind::IdReused {
+        let new_id = if fault.kind == Kind::IdReused {
             node
         } else {
-            heir
+            new_id
         };
         let wrong = None;
         self.operator_task = Some(OperatorTask {
             kind: fault.kind,
             node,
-            heir,
+            new_id,
             at,
             wrong,
             steps: steps.into(),
@@ -126,7 +125,7 @@ impl Site<'_> {
             self.operator_task = Some(OperatorTask {
                 kind,
                 node,
-                heir: node,
+                new_id: node,
                 at: plan::node(node),
                 wrong: None,
                 steps,
@@ -138,14 +137,14 @@ impl Site<'_> {
     /// The next id that no node ever had.
     pub(super) fn free_id(&self) -> u64 {
         let alive = self.members.alive();
-        let lived = alive
+        let last_ids = alive
             .iter()
             .filter_map(|node| node.cluster().read(cluster::State::last_id));
-        let last = lived.map(|id| id.0).chain(self.members.ids()).max();
+        let last = last_ids.map(|id| id.0).chain(self.members.ids()).max();
         1 + last.unwrap_or_default().max(self.plan.nodes)
     }
 
-    /// A bit of a log flips.
+    /// Flips a random bit of a node's log. Returns whether there was one.
     fn flip(&mut self, node: u64) -> bool {
         let Some(disk) = self.members.disk(node) else {
             return false;
@@ -173,27 +172,27 @@ impl Site<'_> {
             return;
         };
         let node = operator_task.node;
-        let heir = operator_task.heir;
+        let new_id = operator_task.new_id;
         let step = operator_task.steps.front().copied();
         match step {
             None => self.operator_task = None,
             Some(Step::Refusal | Step::Verdict) => {}
             Some(Step::Advice) => self.follow_advice(node),
-            Some(Step::Wrong) => self.order_wrongly(node),
+            Some(Step::Wrong) => self.remove_wrong_node(node),
             Some(Step::SetUp) => {
-                let mut config = config(self.plan, heir, operator_task.at);
+                let mut config = config(self.plan, new_id, operator_task.at);
                 config.supports = APPLY_VERSION;
-                self.members.set_up(self.world, links(heir), config);
-                self.start(heir);
+                self.members.set_up(self.world, links(new_id), config);
+                self.start(new_id);
                 self.finish_task();
             }
-            Some(Step::Join) => self.order(heir, Step::Join),
-            Some(step @ (Step::Remove | Step::Force)) => self.order(node, step),
+            Some(Step::Join) => self.send_command(new_id, Step::Join),
+            Some(step @ (Step::Remove | Step::Force)) => self.send_command(node, step),
         }
     }
 
-    /// Gives an order to some node.
-    fn order(&mut self, node: u64, step: Step) {
+    /// Sends the command of a step to a random running node.
+    fn send_command(&mut self, node: u64, step: Step) {
         let mut others = self.members.alive();
         others.retain(|other| {
             let id = other.cluster().node().0;
@@ -209,63 +208,63 @@ impl Site<'_> {
             .max_by_key(|node| node.cluster().applied());
         let leaving = self.members.handle(node).cloned();
         let clock = self.world.clock.clone();
-        self.works.push(Box::pin(async move {
-            let granted = match &asked {
-                Some(asked) => granted(asked, node, step, (leaving, newest)).await,
+        self.pending.push(Box::pin(async move {
+            let result = match &asked {
+                Some(asked) => execute(asked, node, step, (leaving, newest)).await,
                 None => Err("nobody is there to take the order".to_owned()),
             };
-            if granted.is_err() {
-                clock.sleep_until(clock.now() + AGAIN).await;
+            if result.is_err() {
+                clock.sleep_until(clock.now() + RETRY_DELAY).await;
             }
-            Done::Ordered(granted)
+            Done::Ordered(result)
         }));
     }
 
-    /// An order was granted, or is given again.
-    pub(super) fn ordered(&mut self, granted: Result<(), String>) {
+    /// Handles the result of a command: advances the task, or retries.
+    pub(super) fn handle_command_result(&mut self, result: Result<(), String>) {
         let Some(operator_task) = &self.operator_task else {
             return;
         };
         let node = operator_task.node;
-        let heir = operator_task.heir;
+        let new_id = operator_task.new_id;
         let kind = operator_task.kind;
         let step = operator_task.steps.front().copied();
-        let error_text = match &granted {
-            Ok(()) => format!("operator: {step:?} of node {node}, heir {heir}: done"),
-            Err(why) => format!("operator: {step:?} of node {node}, heir {heir}: {why}"),
+        let note = match &result {
+            Ok(()) => format!("operator: {step:?} of node {node}, heir {new_id}: done"),
+            Err(why) => format!("operator: {step:?} of node {node}, heir {new_id}: {why}"),
         };
-        self.world.trace.note(self.world.clock.now(), &error_text);
-        if granted.is_ok() {
+        self.world.trace.note(self.world.clock.now(), &note);
+        if result.is_ok() {
             match step {
                 Some(Step::Remove) => {
                     self.world.effects.count(Kind::MemberRemoved);
-                    self.members.take_away(self.world, node);
+                    self.members.decommission(self.world, node);
                 }
                 Some(Step::Force) => {
                     self.world.effects.count(Kind::ForcedRemoval);
-                    self.members.take_away(self.world, node);
+                    self.members.decommission(self.world, node);
                 }
                 Some(Step::Join) => {
                     self.world.effects.count(Kind::MemberAdded);
                     if kind == Kind::DiskLost {
                         self.world.effects.count(kind);
                     }
-                    if heir == node && kind == Kind::IdReused {
-                        self.is_two_disks(node);
+                    if new_id == node && kind == Kind::IdReused {
+                        self.report_disk_mismatch(node);
                     }
                 }
-                Some(Step::Wrong) => self.see_what_was_removed(false),
+                Some(Step::Wrong) => self.handle_wrong_removal(false),
                 Some(Step::SetUp | Step::Refusal | Step::Verdict | Step::Advice) | None => {}
             }
             return self.finish_task();
         }
         // The cluster refuses an id that was used before: join with another one.
         if step == Some(Step::Join)
-            && granted
+            && result
                 .as_ref()
                 .is_err_and(|why| why.contains("was used before"))
         {
-            if heir == node {
+            if new_id == node {
                 self.world.effects.count(kind);
             }
             return self.take_another_id();
@@ -273,11 +272,11 @@ impl Site<'_> {
         // Only a running node can report the effect of the order.
         let is_over = self.world.clock.now() >= plan::CALM && !self.members.alive().is_empty();
         if step == Some(Step::Wrong) && is_over && !self.is_half_removed() {
-            self.see_what_was_removed(false);
+            self.handle_wrong_removal(false);
             return self.finish_task();
         }
         let waits = step == Some(Step::Remove) && self.world.clock.now() >= plan::CALM;
-        if waits && granted.is_err_and(|why| why.contains("still holds")) {
+        if waits && result.is_err_and(|why| why.contains("still holds")) {
             self.operator_task = None;
             return self.resume(node);
         }
@@ -288,9 +287,9 @@ impl Site<'_> {
     fn take_another_id(&mut self) {
         let next = self.free_id();
         if let Some(operator_task) = self.operator_task.as_mut() {
-            let before = std::mem::replace(&mut operator_task.heir, next);
+            let before = std::mem::replace(&mut operator_task.new_id, next);
             operator_task.steps = [Step::SetUp, Step::Join].into();
-            self.members.take_away(self.world, before);
+            self.members.decommission(self.world, before);
         }
         self.advance_task();
     }
@@ -306,32 +305,31 @@ impl Site<'_> {
         self.advance_task();
     }
 
-    /// A node has started, of whatever program.
-    pub(super) fn has_started(&mut self, node: u64) {
+    /// Handles the successful start of a node.
+    pub(super) fn handle_started(&mut self, node: u64) {
         let flipped = |operator_task: &OperatorTask| {
             operator_task.node == node && operator_task.steps.front() == Some(&Step::Refusal)
         };
         if self.operator_task.as_ref().is_some_and(flipped) {
-            let found =
-                format!("node {node} starts, and a bit of its log is another than it wrote");
+            let found = format!("node {node} starts although a bit of its log is flipped");
             self.oracle.found(self.world.clock.now(), DAMAGED, found);
             self.operator_task = None;
         }
-        self.has_started_again(node);
+        self.handle_restart(node);
         if self.older.contains(&node) {
             self.world.effects.count(Kind::OldProgram);
         }
     }
 
     /// Handles a failed start. Returns whether the failure was expected and is handled.
-    pub(super) fn does_not_start(&mut self, node: u64, error: &StartError) -> bool {
+    pub(super) fn handle_start_failure(&mut self, node: u64, error: &StartError) -> bool {
         let error_text = error.to_string();
         let flipped = |operator_task: &OperatorTask| {
             operator_task.node == node && operator_task.steps.front() == Some(&Step::Refusal)
         };
         if self.operator_task.as_ref().is_some_and(flipped) && error_text.contains("damaged") {
             if !error_text.contains("banyan node join") {
-                let found = format!("node {node} does not say what to do: {error_text}");
+                let found = format!("node {node} names no remedy: {error_text}");
                 self.oracle.found(self.world.clock.now(), DAMAGED, found);
             }
             self.world.effects.count(Kind::BitFlip);
@@ -340,7 +338,7 @@ impl Site<'_> {
             self.finish_task();
             return true;
         }
-        if self.is_known_as_copy(node, &error_text) {
+        if self.handle_old_copy_error(node, &error_text) {
             return true;
         }
         let too_old = |error: &StartError| {
@@ -370,16 +368,16 @@ impl Site<'_> {
             .find(|node| is_old(node) && !self.older.contains(node));
         if let Some(node) = next.filter(|node| self.members.handle(*node).is_some()) {
             self.members.set_program(node, APPLY_VERSION);
-            self.end_in_order(node, Kind::RollingUpgrade);
+            self.stop_gracefully(node, Kind::RollingUpgrade);
         }
     }
 
-    /// A node comes back with an older program.
-    pub(super) fn downgrade(&mut self, place: usize, node: u64) {
+    /// Restarts a node with an older program.
+    pub(super) fn downgrade(&mut self, index: usize, node: u64) {
         if !self.members.is_held(node) && self.members.kill(self.world, node) {
             self.members.set_program(node, self.plan.old_version);
             self.older.insert(node);
-            self.met.insert(place, vec![node]);
+            self.affected.insert(index, vec![node]);
             self.start(node);
         }
     }
@@ -389,7 +387,7 @@ impl Site<'_> {
         if self.older.remove(&node) {
             self.members.set_program(node, APPLY_VERSION);
             if self.members.handle(node).is_some() {
-                self.end_in_order(node, Kind::Restart);
+                self.stop_gracefully(node, Kind::Restart);
             } else if self.members.kill(self.world, node) {
                 // The older program was still starting, so there was nothing to drain.
                 self.start(node);
@@ -398,8 +396,8 @@ impl Site<'_> {
     }
 }
 
-/// Executes an order and returns its result.
-async fn granted(
+/// Executes a step's command at a node.
+async fn execute(
     asked: &NodeHandle,
     node: u64,
     step: Step,
@@ -423,7 +421,7 @@ async fn granted(
         Err(error) => return Err(error.to_string()),
     }
     if let (Step::Remove, Some(leaving)) = (step, leaving) {
-        // It ends by itself once it knows; one that was killed meanwhile does not.
+        // A node exits once it learns of its removal, unless it was killed meanwhile.
         let _ = tokio::time::timeout(LEAVES_WITHIN, leaving.removed()).await;
     }
     Ok(())
@@ -447,6 +445,6 @@ fn links(node: u64) -> SocketAddr {
 
 const DAMAGED: &str = "I-31 a damaged log is refused, with its reason";
 /// The maximum number of nodes beyond those that found the cluster.
-const GUESTS_MAX: u64 = 2;
-pub(super) const AGAIN: Duration = Duration::from_millis(300);
+const ADDED_NODES_MAX: u64 = 2;
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(300);
 const LEAVES_WITHIN: Duration = Duration::from_secs(8);

@@ -1,18 +1,17 @@
 //! The fault schedule of a run, drawn from its seed: a few kinds of fault, each repeated several times. So many pairs
 //! of kinds overlap, and each kind has several chances to take effect.
 
-use super::distance;
 use std::time::Duration;
 
 use machine::{Instant, Rng};
 
-use super::{Fault, Kind, Who};
+use super::{Fault, Kind, Who, wan};
 use crate::plan::{CALM, FIRST, Plan};
 
 /// The fault profile of a run. Many faults excuse nearly any failed call; a calm run excuses none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Profile {
-    /// Many troubles, of any kinds.
+    /// Many faults, of any kinds.
     Stormy,
     /// A few.
     Calm,
@@ -35,8 +34,8 @@ impl Profile {
 
 /// The faults of a run, by their beginning.
 pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
-    if distance::is_far_apart(plan) {
-        return distance::far_apart(plan);
+    if wan::is_far_apart(plan) {
+        return wan::far_apart(plan);
     }
     let mut faults = Vec::new();
     let (drawn, rare): (u64, &[Kind]) = match Profile::of(plan) {
@@ -64,7 +63,7 @@ pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
     }
     faults.extend(of_streams(plan));
     faults.extend(mistakes(plan));
-    faults.extend(distance::rebindings(plan, false));
+    faults.extend(wan::rebindings(plan, false));
     faults.extend(of_shards(plan));
     faults.extend(of_sites(plan));
     faults.sort_by_key(|fault| (fault.from, fault.kind));
@@ -80,10 +79,10 @@ pub fn is_busy(plan: &Plan) -> bool {
 pub fn draw_only(rng: &mut Rng, plan: &Plan, kind: Kind) -> Vec<Fault> {
     let mut faults = Vec::new();
     if kind == Kind::FarApart {
-        faults = distance::far_apart(plan);
+        faults = wan::far_apart(plan);
     } else if kind == Kind::NatRebinding {
-        faults = distance::rebindings(plan, true);
-    } else if !kind.is_way() {
+        faults = wan::rebindings(plan, true);
+    } else if !kind.is_peer_behaviour() {
         // A torn write is what a crash may leave.
         let kind = if kind == Kind::TornWrite {
             Kind::CrashAtSync
@@ -109,9 +108,9 @@ fn kind(rng: &mut Rng) -> Kind {
     found.next().unwrap_or(Kind::Loss)
 }
 
-/// Those of connections are drawn where there are any, and mistakes apart; a torn write is what a crash may leave.
+/// Connection faults and operator mistakes are drawn separately, and torn writes result from crashes.
 fn is_drawn(kind: Kind) -> bool {
-    !kind.is_way()
+    !kind.is_peer_behaviour()
         && !kind.is_mistake()
         && !kind.needs_shards()
         && !matches!(
@@ -184,7 +183,7 @@ const fn repeats_max(kind: Kind) -> u64 {
 fn trouble(rng: &mut Rng, plan: &Plan, kind: Kind, faults: &mut Vec<Fault>) {
     let count = 1 + rng.below(repeats_max(kind));
     let storm_ms = CALM.since(FIRST).as_millis() as u64 - 1_000;
-    // Spread the faults over the storm, so that one need not overlap the aftermath of the last.
+    // Spread the faults over the fault phase, so that one need not overlap the aftermath of the last.
     let share = storm_ms / count;
     for turn in 0..count {
         let from = FIRST + Duration::from_millis(share * turn + rng.below(share));
@@ -378,7 +377,7 @@ fn amount(kind: Kind, rng: &mut Rng, plan: &Plan) -> i64 {
         Kind::Loss | Kind::Duplication => within(10_000, 300_000),
         Kind::Reordering => within(50_000, 500_000),
         Kind::Corruption => within(10_000, 100_000),
-        // Most delays are small, some are terrible.
+        // Most delays are short, a few are very long.
         Kind::Delay => {
             let most = [200_000, 1_000_000, 5_000_000][within(0, 2) as usize];
             within(50_000, most)

@@ -8,12 +8,12 @@ use cluster::Command;
 use cluster::shard::ShardCommand;
 use env::Clock as _;
 
-use super::{Fault, Kind, Site};
+use super::{Fault, Injector, Kind};
 use crate::Links;
 
-/// A fault begins, if its victim has a shard.
-pub(super) fn begin(site: &mut Site<'_>, place: usize, fault: &Fault, victim: u64) {
-    let newest = site
+/// Begins a fault, if its victim has a shard.
+pub(super) fn begin(injector: &mut Injector<'_>, index: usize, fault: &Fault, victim: u64) {
+    let newest = injector
         .members
         .alive()
         .into_iter()
@@ -43,31 +43,31 @@ pub(super) fn begin(site: &mut Site<'_>, place: usize, fault: &Fault, victim: u6
     if is_crash {
         inside.truncate(inside.len() / 2 + 1);
         if fault.amount & 1 != 0 || fault.kind == Kind::ShardCrashAtInvite {
-            return site.armed.push((place, inside));
+            return injector.armed.push((index, inside));
         }
-        return site.met_all(place, fault.kind, inside);
+        return injector.kill_all(index, fault.kind, inside);
     }
-    site.world.effects.count(fault.kind);
+    injector.world.effects.count(fault.kind);
     if fault.kind == Kind::ShardMoved {
-        return site.ask(Command::Shard(Box::new(ShardCommand::Close(shard))));
+        return injector.ask(Command::Shard(Box::new(ShardCommand::Close(shard))));
     }
-    // The victim or all of its shard, from the others of it or from everybody else.
+    // Bit 0 cuts off the victim alone instead of its whole shard; bit 1 cuts from the other nodes instead of the shard's.
     let near = inside
         .iter()
         .filter(|node| fault.amount & 1 == 0 || **node == victim);
-    let mut far = site.members.ids();
+    let mut far = injector.members.ids();
     far.retain(|node| inside.contains(node) == (fault.amount & 2 == 0));
     let pairs: Vec<u64> = near
         .flat_map(|a| far.iter().filter(move |b| a != *b).flat_map(|b| [*a, *b]))
         .collect();
-    turn(&site.world.links, &pairs, Links::cut);
-    site.met.insert(place, pairs);
+    set_links(&injector.world.links, &pairs, Links::cut);
+    injector.affected.insert(index, pairs);
 }
 
 /// Whether a node was just called, and has written something to a shard's log that it has not applied.
-pub(super) fn is_admitting_call(site: &Site<'_>, id: u64) -> bool {
-    let now = site.world.clock.now();
-    let Some(node) = site
+pub(super) fn is_admitting_call(injector: &Injector<'_>, id: u64) -> bool {
+    let now = injector.world.clock.now();
+    let Some(node) = injector
         .members
         .alive()
         .into_iter()
@@ -75,7 +75,7 @@ pub(super) fn is_admitting_call(site: &Site<'_>, id: u64) -> bool {
     else {
         return false;
     };
-    let mut lately = site
+    let mut lately = injector
         .plan
         .calls
         .iter()
@@ -92,7 +92,7 @@ pub(super) fn is_admitting_call(site: &Site<'_>, id: u64) -> bool {
 const ADMISSION: Duration = Duration::from_millis(70);
 
 /// Cuts, or heals, the links between each two of these nodes.
-pub(super) fn turn(links: &Arc<Links>, pairs: &[u64], how: fn(&Arc<Links>, u64, u64)) {
+pub(super) fn set_links(links: &Arc<Links>, pairs: &[u64], how: fn(&Arc<Links>, u64, u64)) {
     for [a, b] in pairs.as_chunks().0 {
         how(links, *a, *b);
         how(links, *b, *a);

@@ -1,37 +1,37 @@
 //! Faults of the site where nodes run: a dead link for SIP and media, and a long loss of power.
 
 use super::Kind;
-use super::inject::Site;
+use super::injector::Injector;
 
-pub(super) fn break_service_links(site: &mut Site<'_>, place: usize, nodes: Vec<u64>) {
+pub(super) fn break_service_links(injector: &mut Injector<'_>, index: usize, nodes: Vec<u64>) {
     for node in &nodes {
-        site.world.wire.set_service_link(*node, false);
+        injector.world.wire.set_service_link(*node, false);
     }
-    site.met.insert(place, nodes);
+    injector.affected.insert(index, nodes);
 }
 
-pub(super) fn restore_service_links(site: &Site<'_>, nodes: &[u64]) {
+pub(super) fn restore_service_links(injector: &Injector<'_>, nodes: &[u64]) {
     for node in nodes {
-        site.world.wire.set_service_link(*node, true);
+        injector.world.wire.set_service_link(*node, true);
     }
 }
 
 /// Kills all nodes, and keeps anything from starting them.
-pub(super) fn switch_off(site: &mut Site<'_>, place: usize) {
+pub(super) fn switch_off(injector: &mut Injector<'_>, index: usize) {
     let mut held = Vec::new();
-    for node in site.members.ids() {
-        site.kill(Kind::LongOutage, node);
-        if !site.members.is_held(node) {
-            site.members.hold(node, true);
+    for node in injector.members.ids() {
+        injector.kill(Kind::LongOutage, node);
+        if !injector.members.is_held(node) {
+            injector.members.hold(node, true);
             held.push(node);
         }
     }
-    site.met.insert(place, held);
+    injector.affected.insert(index, held);
 }
 
-pub(super) fn switch_on(site: &mut Site<'_>, nodes: &[u64]) {
+pub(super) fn switch_on(injector: &mut Injector<'_>, nodes: &[u64]) {
     for node in nodes {
-        site.members.hold(*node, false);
-        site.start(*node);
+        injector.members.hold(*node, false);
+        injector.start(*node);
     }
 }

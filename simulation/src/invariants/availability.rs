@@ -30,7 +30,7 @@ impl NodesAreAvailable {
             } else {
                 reported
             };
-            format!("node {node} hears a leader, does not serve, and says: {reported}")
+            format!("node {node} reaches a leader but does not serve, and reports: {reported}")
         })
     }
 }
@@ -48,10 +48,10 @@ fn holds(reason: &str) -> bool {
 
 impl Invariant for NodesAreAvailable {
     fn clause(&self) -> &'static str {
-        "I-47 no node is alive and deaf for over 5 s"
+        "I-47 no running node is unavailable for over 5 s"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let leads = |handle: &&NodeHandle| handle.cluster().leads().is_some() && handle.is_ready();
         let leading = view.nodes.iter().find(leads).map(NodeHandle::cluster);
         let leader = leading.map(|cluster| cluster.node().0);
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn i47_silence_is_found_after_five_seconds_and_a_reason_that_holds_is_not() {
+    fn i47_unavailability_without_a_valid_reason_is_found_after_five_seconds() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         let mut invariant = NodesAreAvailable::default();
         assert_eq!(invariant.sees(at(0), 1, Some("")), None);

@@ -1,4 +1,4 @@
-//! I-30: no bill is negative, whatever civil time does: a call starts, rings, is answered and ends in this order.
+//! I-30: no bill is negative, whatever wall-clock time does: a call starts, rings, is answered and ends in this order.
 
 use call::Cdr;
 
@@ -31,8 +31,8 @@ impl Invariant for NoNegativeBill {
         "I-30 no bill is negative"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().find_map(|node| {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        view.changed.iter().find_map(|node| {
             node.cluster()
                 .read(|state| state.cdrs().find_map(|(_, cdr)| wrong(cdr)))
         })

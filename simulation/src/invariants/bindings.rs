@@ -12,16 +12,16 @@ use crate::plan::FIRST;
 
 /// The PBX's binding, in every copy that has come so far.
 #[derive(Debug)]
-pub struct Bound {
+pub struct BindingReplicated {
     desk: Arc<Pbx>,
     /// The least index at which any copy had it.
     since: Option<u64>,
 }
 
-impl Bound {
+impl BindingReplicated {
     /// Watches this PBX.
-    pub const fn new(desk: Arc<Pbx>) -> Bound {
-        Bound { desk, since: None }
+    pub const fn new(desk: Arc<Pbx>) -> BindingReplicated {
+        BindingReplicated { desk, since: None }
     }
 
     fn has(&self, state: &State) -> bool {
@@ -34,16 +34,16 @@ impl Bound {
     }
 }
 
-impl Invariant for Bound {
+impl Invariant for BindingReplicated {
     fn clause(&self) -> &'static str {
         "I-8 an account that was registered stays so on every node"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         if self.desk.done().is_none() && view.at > FIRST {
             return Some("the PBX could not register while nothing was wrong".to_owned());
         }
-        for node in view.moved {
+        for node in view.changed {
             let applied = node.cluster().applied();
             if node.cluster().read(|state| self.has(state)) {
                 self.since = Some(self.since.map_or(applied, |since| since.min(applied)));
@@ -55,6 +55,6 @@ impl Invariant for Bound {
             }
         }
         (self.desk.done().is_some() && self.since.is_none())
-            .then(|| "the PBX heard 200, and no node has its binding".to_owned())
+            .then(|| "the PBX received 200, and no node has its binding".to_owned())
     }
 }

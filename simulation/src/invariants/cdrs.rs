@@ -50,8 +50,8 @@ impl Invariant for OneCdrPerCall {
         "I-28 exactly one CDR per admitted call"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().find_map(|node| {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        view.changed.iter().find_map(|node| {
             let own = in_shards(node);
             node.cluster().shards().read(|shard, _, copy| {
                 for record in own.iter().filter(|record| copy.call(record.id).is_some()) {
@@ -87,7 +87,7 @@ impl Invariant for OneCdrPerCall {
     }
 
     fn end(&mut self, view: &View<'_>) -> Option<String> {
-        if let Some(found) = self.look(view) {
+        if let Some(found) = self.inspect(view) {
             return Some(found);
         }
         for (call, (shard, number)) in &self.of_shards {
@@ -99,7 +99,7 @@ impl Invariant for OneCdrPerCall {
                 self.effects.except(*number, Exception::ShardLost);
             }
         }
-        view.moved.iter().find_map(|node| {
+        view.changed.iter().find_map(|node| {
             for (number, cdr) in unseen_cdrs(node, |number| self.by_number.contains_key(&number)) {
                 let call = cdr["id"]
                     .as_str()

@@ -32,10 +32,10 @@ fn is_evicted(state: &State, node: call::NodeId) -> bool {
 
 impl Invariant for OneClaimant {
     fn clause(&self) -> &'static str {
-        "I-7 no two may speak for a home"
+        "I-7 at most one node may send for a home"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let may =
             |node: &&NodeHandle| view.up.contains(&node.cluster().node().0) && node.is_ready();
         let claims: Vec<_> = view
@@ -53,7 +53,7 @@ impl Invariant for OneClaimant {
                 let wrong = newer.cluster().read(|state| is_evicted(state, id));
                 wrong.then(|| {
                     format!(
-                        "node {} may speak for home {}, and node {id} too",
+                        "node {} may send for home {}, and node {id} too",
                         newer.cluster().node(),
                         home.0.0
                     )

@@ -31,7 +31,7 @@ impl NoLeak {
         if plan.has_accounts_at_callees() {
             let callees = 0..plan.gateways();
             owners.extend(
-                callees.map(|place| (accounts::at_callee(place), plan::callee(place).ip())),
+                callees.map(|index| (accounts::at_callee(index), plan::callee(index).ip())),
             );
         }
         NoLeak {
@@ -56,7 +56,7 @@ impl NoLeak {
     fn leaks(&self, to: IpAddr, proof: &str) -> Option<String> {
         let username = field(proof, "username").unwrap_or_default();
         let realm = field(proof, "realm").unwrap_or_default();
-        // The name of a callee may lead there: a successor looks it up anew, and it is that gateway's target then.
+        // The name of a callee may lead there: a successor looks it up again, and it is that gateway's target then.
         let is_own_name = |at: &IpAddr| plan::is_callee(*at) && to == plan::nobody().ip();
         if !self
             .owners
@@ -88,7 +88,7 @@ impl Invariant for NoLeak {
             .windows(CANARY.len())
             .any(|window| window == CANARY.as_bytes())
         {
-            return Some(format!("{} is told a password", sent.to));
+            return Some(format!("{} is sent a password", sent.to));
         }
         let number = sent.message?.number;
         let proofs = ["Authorization", "Proxy-Authorization"]

@@ -92,7 +92,7 @@ impl Invariant for LeavesDeadLink {
         "I-79 a home leaves a dead link, and no other"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         if view.at < self.next {
             return None;
         }

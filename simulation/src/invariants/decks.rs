@@ -37,8 +37,8 @@ impl Invariant for DeckIsWhole {
         "I-60 a large change is seen whole or not at all"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().find_map(|node| {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        view.changed.iter().find_map(|node| {
             let deck = node
                 .cluster()
                 .read(|state| state.resources().tariffs.get(NAME).cloned())?;

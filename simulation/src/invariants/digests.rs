@@ -26,8 +26,8 @@ impl Invariant for EqualDigests {
         "I-31 equal state at equal index"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().find_map(|node| {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        view.changed.iter().find_map(|node| {
             let cluster = node.cluster();
             let index = cluster.applied();
             // Before its first entry, a new life has what its last snapshot held.
@@ -42,11 +42,11 @@ impl Invariant for EqualDigests {
     }
 
     fn end(&mut self, view: &View<'_>) -> Option<String> {
-        if let Some(found) = self.look(view) {
+        if let Some(found) = self.inspect(view) {
             return Some(found);
         }
         let full: Vec<(u64, u64, u64)> = view
-            .moved
+            .changed
             .iter()
             .map(|node| {
                 let cluster = node.cluster();
@@ -58,7 +58,7 @@ impl Invariant for EqualDigests {
             })
             .collect();
         let mut at: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
-        // Whether all have come equally far is asked while they heal; one may just be a batch ahead.
+        // The liveness check requires equal indexes. Here one replica may be a batch ahead.
         full.into_iter().find_map(|(node, index, digest)| {
             let (first, known) = *at.entry(index).or_insert((node, digest));
             (known != digest).then(|| {

@@ -21,7 +21,7 @@ pub struct LiveFirst {
 }
 
 /// A gateway's target, under the name by which the state knows it.
-fn place(target: &Target) -> Option<SipTarget> {
+fn sip_target(target: &Target) -> Option<SipTarget> {
     // The Contacts of a 3xx are tried in the order that their server gave (I-25).
     let is_gateways = matches!(target.party, Party::Gateway { .. }) && target.redirected.is_none();
     is_gateways.then(|| SipTarget::at(target.host.clone(), target.port, target.transport))
@@ -33,12 +33,12 @@ impl LiveFirst {
         if *since < asked { *is_down } else { None }
     }
 
-    /// A target that was down stands before one that was up.
+    /// A target that was down precedes one that was up.
     fn wrong(&self, record: &CallRecord) -> Option<String> {
         let asked = *self.asked.get(&number_of(record)?)?;
-        let mut places = record.admit.plan.targets.iter().filter_map(place);
-        let down = places.find(|place| self.knew(place, asked) == Some(true))?;
-        let up = places.find(|place| self.knew(place, asked) == Some(false))?;
+        let mut targets = record.admit.plan.targets.iter().filter_map(sip_target);
+        let down = targets.find(|target| self.knew(target, asked) == Some(true))?;
+        let up = targets.find(|target| self.knew(target, asked) == Some(false))?;
         Some(format!(
             "call {} tries {down}, which is down, before {up}",
             record.id
@@ -48,7 +48,7 @@ impl LiveFirst {
 
 impl Invariant for LiveFirst {
     fn clause(&self) -> &'static str {
-        "I-24 what is down is tried last"
+        "I-24 targets that are down are tried last"
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
@@ -61,13 +61,13 @@ impl Invariant for LiveFirst {
         None
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        for node in view.moved {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        for node in view.changed {
             let mut fresh = super::records(node);
             fresh.retain(|record| !self.judged.contains(&record.id));
             for record in fresh {
                 self.judged.insert(record.id);
-                for target in record.admit.plan.targets.iter().filter_map(place) {
+                for target in record.admit.plan.targets.iter().filter_map(sip_target) {
                     self.known.entry(target).or_insert((None, view.at));
                 }
                 self.agree(view);
@@ -76,7 +76,7 @@ impl Invariant for LiveFirst {
                 }
             }
         }
-        if !view.moved.is_empty() {
+        if !view.changed.is_empty() {
             self.agree(view);
         }
         None

@@ -44,7 +44,7 @@ impl Invariant for EmergencyCallsPass {
         if sent.life.node() == 0 || !is_emergency {
             return None;
         }
-        Some(format!("call #{number} hears {rule:?}"))
+        Some(format!("call #{number} receives {rule:?}"))
     }
 }
 

@@ -6,7 +6,7 @@ use super::{Invariant, View};
 
 /// I-46, by the marks that nodes compare themselves.
 #[derive(Debug)]
-pub struct ServeAlike;
+pub struct EqualStates;
 
 fn differ(one: &NodeHandle, other: &NodeHandle) -> Option<String> {
     let one = one.cluster();
@@ -23,15 +23,15 @@ fn differ(one: &NodeHandle, other: &NodeHandle) -> Option<String> {
     ))
 }
 
-impl Invariant for ServeAlike {
+impl Invariant for EqualStates {
     fn clause(&self) -> &'static str {
-        "I-46 no two nodes serve that differ"
+        "I-46 nodes that serve have equal states"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let serving = || view.nodes.iter().filter(|node| node.is_ready());
-        let moved = view.moved.iter().filter(|node| node.is_ready());
-        moved
+        let changed = view.changed.iter().filter(|node| node.is_ready());
+        changed
             .flat_map(|one| serving().map(move |other| (one, other)))
             .find_map(|(one, other)| differ(one, other))
     }

@@ -45,7 +45,7 @@ pub enum Exception {
     RequestAfterEnd,
     /// A digit was lost, changed or repeated while a fault lasted.
     DigitInFault,
-    /// Storage, a stream or a recorder failed, and the call went on without it or ended as its settings demand.
+    /// Storage, a stream or a recorder failed, and the call continued without it or ended as its settings demand.
     ServiceOutage,
     /// The conversation missed a deadline, as in some known failures, so the rest of its script was not played.
     CutShort,

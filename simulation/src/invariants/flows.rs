@@ -31,26 +31,31 @@ impl NewFlow {
         }
     }
 
-    fn peer_asks(&mut self, at: Instant, (line, ours): (u64, IpAddr), message: &SipText<'_>) {
+    fn on_peer_request(
+        &mut self,
+        at: Instant,
+        (connection, ours): (u64, IpAddr),
+        message: &SipText<'_>,
+    ) {
         let known = self
             .newest
             .entry((message.call_id.to_owned(), ours))
-            .or_insert((line, at));
-        if line != known.0 {
-            *known = (line, at);
+            .or_insert((connection, at));
+        if connection != known.0 {
+            *known = (connection, at);
         }
     }
 
     /// Checks a node's request on a connection. Returns the connection it should have used, if another.
-    fn node_asks(
+    fn on_node_request(
         &self,
         at: Instant,
-        (line, ours): (u64, IpAddr),
+        (connection, ours): (u64, IpAddr),
         message: &SipText<'_>,
     ) -> Option<u64> {
         let (newest, since) = *self.newest.get(&(message.call_id.to_owned(), ours))?;
         let stale =
-            newest > line && at.since(since) > READ_WITHIN && !self.effects.is_broken(newest);
+            newest > connection && at.since(since) > READ_WITHIN && !self.effects.is_broken(newest);
         stale.then_some(newest)
     }
 }
@@ -65,11 +70,11 @@ fn is_in_transit(state: &State, number: Option<u32>) -> bool {
 
 impl Invariant for NewFlow {
     fn clause(&self) -> &'static str {
-        "I-19 what is asked within a dialog goes to its newest connection"
+        "I-19 in-dialog requests use the newest connection"
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let line = sent.line?;
+        let connection = sent.connection?;
         let message = sent.message?;
         let Start::Request(method) = message.start else {
             return None;
@@ -82,25 +87,25 @@ impl Invariant for NewFlow {
                 node.cluster()
                     .read(|state| is_in_transit(state, message.number))
             }) {
-                self.peer_asks(sent.at, (line, sent.to.ip()), &message);
+                self.on_peer_request(sent.at, (connection, sent.to.ip()), &message);
             }
             return None;
         }
-        let newest = self.node_asks(sent.at, (line, sent.from.ip()), &message)?;
+        let newest = self.on_node_request(sent.at, (connection, sent.from.ip()), &message)?;
         let node = sent.life.node();
         let number = message.number.unwrap_or_default();
         let (_, since) = *self
             .newest
             .get(&(message.call_id.to_owned(), sent.from.ip()))?;
-        let was_held = self.effects.took_none_at(node, since)
-            && self.effects.took_none_at(node, sent.at - READ_WITHIN);
+        let was_held = self.effects.was_unavailable_at(node, since)
+            && self.effects.was_unavailable_at(node, sent.at - READ_WITHIN);
         let detail = if was_held {
             "; the request had waited for a lease"
         } else {
             ""
         };
         Some(format!(
-            "call #{number}: node {node} sends {method} to {} on connection {line}, and {newest} is newer{detail}",
+            "call #{number}: node {node} sends {method} to {} on connection {connection}, and {newest} is newer{detail}",
             sent.to
         ))
     }
@@ -130,25 +135,25 @@ mod tests {
         let home = IpAddr::from([10, 0, 9, 1]);
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         assert_eq!(
-            flows.node_asks(at(0), (1, home), &bye),
+            flows.on_node_request(at(0), (1, home), &bye),
             None,
             "nobody spoke before"
         );
-        flows.peer_asks(at(0), (2, home), &bye);
+        flows.on_peer_request(at(0), (2, home), &bye);
         assert_eq!(
-            flows.node_asks(at(10), (1, home), &bye),
+            flows.on_node_request(at(10), (1, home), &bye),
             None,
             "it may not be read yet"
         );
-        assert_eq!(flows.node_asks(at(100), (1, home), &bye), Some(2));
-        assert_eq!(flows.node_asks(at(100), (2, home), &bye), None);
+        assert_eq!(flows.on_node_request(at(100), (1, home), &bye), Some(2));
+        assert_eq!(flows.on_node_request(at(100), (2, home), &bye), None);
         let other = IpAddr::from([10, 0, 9, 2]);
         assert_eq!(
-            flows.node_asks(at(100), (1, other), &bye),
+            flows.on_node_request(at(100), (1, other), &bye),
             None,
             "from another home"
         );
-        flows.effects.broke(2);
-        assert_eq!(flows.node_asks(at(100), (1, home), &bye), None);
+        flows.effects.record_disconnect(2);
+        assert_eq!(flows.on_node_request(at(100), (1, home), &bye), None);
     }
 }

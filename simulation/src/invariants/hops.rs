@@ -67,12 +67,14 @@ impl RemoteState {
         }
         let Hop {
             uri: due,
-            to: place,
+            to: address,
             routes: by,
         } = hops.last()?;
-        let place = place.map(|place| place.to_string()).unwrap_or_default();
+        let address = address
+            .map(|address| address.to_string())
+            .unwrap_or_default();
         Some(format!(
-            "for {uri} by {routes:?} goes to {to}; due is {place} for {due} by {by:?}"
+            "for {uri} by {routes:?} goes to {to}; due is {address} for {due} by {by:?}"
         ))
     }
 }
@@ -182,17 +184,17 @@ impl RightNextHop {
 
 impl Invariant for RightNextHop {
     fn clause(&self) -> &'static str {
-        "I-43 each message goes where the rule says"
+        "I-43 each message goes to the right next hop"
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        if sent.line.is_some() {
+        if sent.connection.is_some() {
             return None;
         }
         let message = sent.message?;
         let number = message
             .number
-            .filter(|number| !self.effects.is_forged(*number))?;
+            .filter(|number| !self.effects.is_corrupted(*number))?;
         let message = Message::read(sent.bytes).ok()?;
         if sent.life.node() == 0 {
             self.on_peer_message(sent.at, sent.from, &message);
@@ -224,12 +226,12 @@ mod tests {
 
     #[test]
     fn i43_a_message_that_ignores_the_route_or_the_via_is_found() {
-        let mut way = RightNextHop::new(Arc::default());
+        let mut invariant = RightNextHop::new(Arc::default());
         let now = Instant::ZERO;
         let peer = at("10.0.2.1:5064");
         let first = message("INVITE sip:b@x SIP/2.0", 9, "CSeq: 1 INVITE\r\n");
         assert_eq!(
-            way.on_node_message(
+            invariant.on_node_message(
                 now,
                 peer,
                 &Message {
@@ -240,32 +242,37 @@ mod tests {
             None
         );
         let lines = "CSeq: 1 INVITE\r\nContact: <sip:b@10.0.2.1:5060>\r\nRecord-Route: <sip:10.0.2.1:5062;lr>\r\n";
-        way.on_peer_message(now, peer, &message("SIP/2.0 200 OK", 1, lines));
+        invariant.on_peer_message(now, peer, &message("SIP/2.0 200 OK", 1, lines));
         let route = "CSeq: 2 BYE\r\nRoute: <sip:10.0.2.1:5062;lr>\r\n";
         let bye = |branch, lines| message("BYE sip:b@10.0.2.1:5060 SIP/2.0", branch, lines);
         assert_eq!(
-            way.on_node_message(now, at("10.0.2.1:5062"), &bye(2, route)),
+            invariant.on_node_message(now, at("10.0.2.1:5062"), &bye(2, route)),
             None
         );
         assert!(
-            way.on_node_message(now, at("10.0.2.1:5060"), &bye(3, route))
+            invariant
+                .on_node_message(now, at("10.0.2.1:5060"), &bye(3, route))
                 .is_some(),
             "past the proxy"
         );
         assert!(
-            way.on_node_message(now, at("10.0.2.1:5062"), &bye(4, "CSeq: 2 BYE\r\n"))
+            invariant
+                .on_node_message(now, at("10.0.2.1:5062"), &bye(4, "CSeq: 2 BYE\r\n"))
                 .is_some(),
             "without its route"
         );
-        way.on_peer_message(
+        invariant.on_peer_message(
             now,
             peer,
             &message("BYE sip:n@10.0.9.1 SIP/2.0", 5060, "CSeq: 2 BYE\r\n"),
         );
         let ok = message("SIP/2.0 200 OK", 5060, "CSeq: 2 BYE\r\n");
-        assert_eq!(way.on_node_message(now, at("10.0.2.1:5060"), &ok), None);
+        assert_eq!(
+            invariant.on_node_message(now, at("10.0.2.1:5060"), &ok),
+            None
+        );
         assert!(
-            way.on_node_message(now, peer, &ok).is_some(),
+            invariant.on_node_message(now, peer, &ok).is_some(),
             "to where it came from, without rport"
         );
     }

@@ -20,7 +20,7 @@ impl Invariant for OneInterface {
         "I-7 a floating address is on one machine"
     }
 
-    fn look(&mut self, _: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, _: &View<'_>) -> Option<String> {
         self.0.double()
     }
 }

@@ -1,5 +1,5 @@
 //! I-32: at most one leader per term, and in one life: a restarted process may have less of the log than it reported
-//! before, so it must be elected anew.
+//! before, so it must be elected again.
 //!
 //! openraft lets a voter give its vote of a term again, to a higher id. So two may be elected in one term, but only one
 //! gets an entry of it committed, and no node acts as a leader before that (docs/internals/leases.md).
@@ -37,8 +37,8 @@ impl Invariant for OneLeader {
         "I-32 at most one leader per term"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().find_map(|node| {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        view.changed.iter().find_map(|node| {
             let id = node.cluster().node().0;
             let life = node.cluster().booted().incarnation.0;
             self.leads(

@@ -66,7 +66,7 @@ impl Invariant for NoLongLease {
         "I-7 no lease outlasts what its leader counts on"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let newest = view
             .nodes
             .iter()

@@ -1,5 +1,5 @@
 //! I-1: active calls of a trunk or gateway ≤ its limit, at every instant in log order, emergency calls aside.
-//! I-6: a limit that is lowered below what is in use drops nobody, and admits nobody until there is room.
+//! I-6: a limit that is lowered below what is in use ends no call, and admits none until there is room.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,14 +7,14 @@ use call::CallId;
 use cluster::State;
 use trunk::{Scope, Side};
 
-use super::{Invariant, Leaps, View};
+use super::{AppliedIndexes, Invariant, View};
 
 /// I-1 and I-6, as each node's own copy of the state has it.
 #[derive(Debug, Default)]
 pub struct Limits {
     /// Each scope's limit and excess calls in each node's replica at the last check.
     last: BTreeMap<u64, BTreeMap<Scope, Counted>>,
-    leaps: Leaps,
+    applied_indexes: AppliedIndexes,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -31,7 +31,7 @@ struct Counted {
 }
 
 impl Counted {
-    /// Whether calls beyond the limit may stand, because they came before it.
+    /// Whether calls beyond the limit may remain, because they came before it.
     fn may_follow(&self, before: Option<&Counted>) -> bool {
         let Some(limit) = self.limit.filter(|limit| self.used + self.lent > *limit) else {
             return true;
@@ -99,9 +99,10 @@ fn by_scope(state: &State, mut each: impl FnMut(&Scope, &[(CallId, Side)])) {
 }
 
 impl Limits {
-    fn look_at(&mut self, node: u64, applied: u64, state: &State) -> Option<String> {
+    fn inspect_state(&mut self, node: u64, applied: u64, state: &State) -> Option<String> {
         // A replica that starts late or skips entries hides the order of events; the others show it.
-        let is_new = self.leaps.has_leapt(node, applied) || !self.last.contains_key(&node);
+        let is_new =
+            self.applied_indexes.has_skipped(node, applied) || !self.last.contains_key(&node);
         let last = self.last.entry(node).or_default();
         // Forget scopes that are empty now: their state does not constrain later calls, under any limit.
         let mut before_now = std::mem::take(last);
@@ -129,11 +130,11 @@ impl Invariant for Limits {
         "I-1 active calls never exceed the limit"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().find_map(|node| {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        view.changed.iter().find_map(|node| {
             let cluster = node.cluster();
             let applied = cluster.applied();
-            cluster.read(|state| self.look_at(cluster.node().0, applied, state))
+            cluster.read(|state| self.inspect_state(cluster.node().0, applied, state))
         })
     }
 }
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn i6_calls_that_came_before_a_lowered_limit_stand_and_no_other_joins_them() {
+    fn i6_a_lowered_limit_keeps_existing_calls_and_admits_no_more() {
         assert!(counted(1, &[1, 2]).may_follow(Some(&counted(2, &[1, 2]))));
         assert!(counted(1, &[1, 2]).may_follow(Some(&counted(1, &[1, 2, 3]))));
         assert!(!counted(1, &[1, 2]).may_follow(Some(&counted(1, &[1, 3]))));

@@ -46,7 +46,7 @@ impl SilentMinority {
         let cut_off = at.since(*since);
         (cut_off > self.grace).then(|| {
             format!(
-                "node {node} speaks from {home}, cut off for {} ms",
+                "node {node} sends from {home}, cut off for {} ms",
                 cut_off.as_millis()
             )
         })
@@ -71,14 +71,14 @@ impl SilentMinority {
 
 impl Invariant for SilentMinority {
     fn clause(&self) -> &'static str {
-        "I-33 a minority is mute"
+        "I-33 a minority sends nothing"
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         self.check_send(sent.at, sent.life.node(), sent.from.ip())
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         // If all nodes run and are connected, none is cut off, whichever are voters.
         let is_everybody = self.voters.len() == view.up.len()
             && self
@@ -115,7 +115,7 @@ impl Invariant for SilentMinority {
         let newest = newest.as_ref();
         let mut quorum = false;
         let reachable = |node: u64| -> BTreeSet<u64> {
-            let reaches = |peer: &u64| *peer == node || view.links.are_joined(node, *peer);
+            let reaches = |peer: &u64| *peer == node || view.links.are_connected(node, *peer);
             view.up.iter().copied().filter(reaches).collect()
         };
         let reachable: Vec<(u64, BTreeSet<u64>)> = view

@@ -1,65 +1,65 @@
 //! The invariants, one per file. Each sees every datagram as it is sent and inspects all live nodes every few
 //! milliseconds; the first violation of each is kept.
 
-mod acknowledged;
+mod acks;
 mod availability;
-mod awaited;
 mod billing;
 mod bindings;
+mod call_outcomes;
+mod cdr_files;
 mod cdrs;
 mod claimants;
+mod commit_before_leg;
+mod commit_before_send;
+mod committed_entries;
 mod credentials;
 mod dead_links;
 mod decks;
 mod digests;
 mod down_targets;
-mod drained;
-mod durable;
-mod early;
-mod early_legs;
-mod elected;
+mod drained_nodes;
+mod durability;
+mod election;
 mod emergencies;
 mod equal_states;
 mod exceptions;
-mod finals;
+mod final_responses;
+mod fixed_homes;
 mod flows;
-mod forward;
-mod held_up;
+mod grace_period;
 mod hops;
 mod interfaces;
-mod kept;
-mod lasting;
+mod keep_floating;
 mod leaders;
 mod leases;
 mod limits;
-mod lost;
+pub mod media;
 mod minority;
+mod monotonic;
+mod nat_rebinding;
 mod offers;
 pub mod one_sided_calls;
 mod outages;
-mod paid;
 mod paid_legs;
-mod promises;
+mod prepaid_credit;
 mod queues;
 mod rates;
-mod rebound;
 mod redirects;
 mod refusals;
 mod registrants;
-mod rehomed;
 mod resolutions;
 mod senders;
 mod sequence;
+mod shard_handover;
 mod shards;
 mod slots;
-mod strangers;
-pub mod talk;
+mod stalled_shards;
 mod topology_hiding;
 pub mod two_way_audio;
+mod unknown_sources;
 mod unleased_proposals;
 mod versions;
 mod windows;
-mod written;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -72,66 +72,66 @@ use cluster::{CdrFilter, LiveCall, State};
 use machine::Instant;
 use node::NodeHandle;
 
-use crate::accounts::{self, Settled};
+use crate::accounts::{self, AccountParties};
 use crate::fault::Kind;
-use crate::frames::Links;
 use crate::known_failures;
 use crate::life::Life;
+use crate::links::Links;
 use crate::network::Hop;
 use crate::plan::{self, Plan};
 use crate::sip_text::{SipText, header, number_in};
 use crate::trace::Trace;
 use crate::world::World;
 
-pub use acknowledged::Acknowledged;
+pub use acks::Acknowledged;
 pub use availability::NodesAreAvailable;
-pub use awaited::CallsAwaited;
 pub use billing::NoNegativeBill;
-pub use bindings::Bound;
+pub use bindings::BindingReplicated;
 pub use cdrs::OneCdrPerCall;
 pub use claimants::OneClaimant;
+pub use commit_before_send::CommitBeforeSend;
+pub use committed_entries::NothingLost;
 pub use credentials::NoLeak;
 pub use decks::deck;
 pub use digests::EqualDigests;
 pub use down_targets::LiveFirst;
-pub use drained::DrainedIsEmpty;
-pub use durable::OnDisks;
-pub use early::NothingEarly;
+pub use drained_nodes::DrainedIsEmpty;
+pub use durability::Durable;
 pub use emergencies::EmergencyCallsPass;
-pub use equal_states::ServeAlike;
+pub use equal_states::EqualStates;
 pub use exceptions::Exception;
-pub use finals::OneFinal;
+pub use final_responses::OneFinal;
 pub use flows::NewFlow;
-pub use forward::OnlyForward;
-pub use held_up::NothingHeldUp;
 pub use hops::RightNextHop;
 pub use interfaces::OneInterface;
-pub use kept::ExceptKept;
+pub use keep_floating::ExceptKept;
 pub use leaders::OneLeader;
 pub use leases::NoLongLease;
 pub use limits::Limits;
-pub use lost::NothingLost;
 pub use minority::SilentMinority;
+pub use monotonic::Monotonic;
 pub use offers::OneOffer;
-pub use paid::PaidFor;
-pub use topology_hiding::Hidden;
+pub use prepaid_credit::WithinCredit;
+pub use shard_handover::CallsAwaited;
+pub use stalled_shards::NoShardStall;
+pub use topology_hiding::TopologyHidden;
 pub use unleased_proposals::NoProposalWithoutLease;
 
-pub use promises::{JudgedCalls, judge};
+pub use call_outcomes::{JudgedCalls, judge};
+pub use cdr_files::CdrsWritten;
+pub use fixed_homes::Rehomed;
 pub use redirects::Redirected;
 pub use refusals::NoFalseRefusal;
-pub use registrants::{Forged, OneRegistrant, Registered};
-pub use rehomed::Rehomed;
+pub use registrants::{CorruptionCheck, OneRegistrant, Registered};
 pub use senders::OneSender;
 pub use sequence::Sequence;
 pub use shards::{EqualShards, WithinGrant};
 pub use slots::Slots;
-pub use strangers::UnknownSourcesIgnored;
-pub use versions::Understood;
+pub use unknown_sources::UnknownSourcesIgnored;
+pub use versions::VersionSupported;
 pub use windows::CountedOnce;
-pub use written::CdrsWritten;
 
-/// A datagram that leaves.
+/// A message as it is sent.
 #[derive(Clone, Copy)]
 pub struct Sent<'a> {
     /// The send time.
@@ -142,13 +142,13 @@ pub struct Sent<'a> {
     pub from: SocketAddr,
     /// The destination address.
     pub to: SocketAddr,
-    /// On which connection, if on one.
-    pub line: Option<u64>,
+    /// The connection's serial; `None` for a datagram.
+    pub connection: Option<u64>,
     /// The payload.
     pub bytes: &'a [u8],
     /// The parsed payload, if it is SIP.
     pub message: Option<SipText<'a>>,
-    /// The nodes, as they were at the last look.
+    /// The nodes, as they were at the last inspection.
     pub nodes: &'a [NodeHandle],
 }
 
@@ -180,7 +180,7 @@ impl Sent<'_> {
         crate::conversations::is_party(Hop {
             from: self.from,
             to: self.to,
-            line: self.line,
+            connection: self.connection,
         })
     }
 }
@@ -188,12 +188,12 @@ impl Sent<'_> {
 /// A snapshot of the world between two steps.
 #[derive(Clone, Copy)]
 pub struct View<'a> {
-    /// When.
+    /// The time of the snapshot.
     pub at: Instant,
     /// The nodes that are up.
     pub nodes: &'a [NodeHandle],
-    /// Those of them whose copy has moved on since the last look.
-    pub moved: &'a [NodeHandle],
+    /// Those of them whose replica has changed since the last inspection.
+    pub changed: &'a [NodeHandle],
     /// The ids of those that are up or starting, and not halted.
     pub up: &'a [u64],
     /// The status messages of the nodes that are starting.
@@ -204,7 +204,7 @@ pub struct View<'a> {
 
 /// A condition that must always hold.
 pub trait Invariant: Send {
-    /// Its number and its sentence.
+    /// Its number and statement, as reports show them.
     fn clause(&self) -> &'static str;
     /// Checks a datagram as it is sent. Returns the violation, if any.
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
@@ -212,13 +212,13 @@ pub trait Invariant: Send {
         None
     }
     /// Checks the live nodes between two steps. Returns the violation, if any.
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let _ = view;
         None
     }
     /// Checks the final, quiet state. Returns the violation, if any.
     fn end(&mut self, view: &View<'_>) -> Option<String> {
-        self.look(view)
+        self.inspect(view)
     }
 }
 
@@ -261,7 +261,7 @@ pub(crate) fn in_shards(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
     own
 }
 
-/// Those, the frozen ones that it has taken over, and what its copy of the main group has.
+/// A node's records: its own in shards, the frozen ones that it has taken over, and those in the main group.
 pub(crate) fn records(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
     let mut records = in_shards(node);
     let cluster = node.cluster();
@@ -302,22 +302,22 @@ pub(crate) fn unseen_cdrs(
 /// Each replica's applied index at the last check. A replica that applies several entries at once hides the states
 /// between them, such as a limit that was lowered and raised again.
 #[derive(Debug, Default)]
-pub(crate) struct Leaps(BTreeMap<u64, u64>);
+pub(crate) struct AppliedIndexes(BTreeMap<u64, u64>);
 
-impl Leaps {
+impl AppliedIndexes {
     /// Whether a replica has advanced by more entries than one check can follow.
-    pub(crate) fn has_leapt(&mut self, node: u64, applied: u64) -> bool {
+    pub(crate) fn has_skipped(&mut self, node: u64, applied: u64) -> bool {
         let before = self.0.insert(node, applied).unwrap_or(0);
         applied.saturating_sub(before) > 2
     }
 }
 
-/// A breach of an invariant.
+/// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// When it was seen.
     pub at: Instant,
-    /// After how many steps of the trace.
+    /// The number of trace steps before it.
     pub step: u64,
     /// Which invariant.
     pub clause: &'static str,
@@ -337,44 +337,51 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Keeps watch over all invariants of a run.
-pub struct Oracle(Mutex<Watch>);
+/// Checks all invariants of a run, and collects their violations.
+pub struct Oracle(Mutex<OracleState>);
 
-struct Watch {
+struct OracleState {
     invariants: Vec<Box<dyn Invariant>>,
     violations: Vec<Violation>,
     nodes: Vec<NodeHandle>,
     trace: Arc<Trace>,
-    /// Up to where each node's copy was looked at.
+    /// Each node's applied indexes at the last inspection.
     seen: BTreeMap<u64, u64>,
 }
 
-impl Watch {
-    /// Takes the nodes as they are now; gives those whose copy has changed.
-    fn move_on(&mut self, nodes: &[NodeHandle]) -> Vec<NodeHandle> {
+impl OracleState {
+    /// Records the current nodes. Returns those whose replica has changed.
+    fn update_nodes(&mut self, nodes: &[NodeHandle]) -> Vec<NodeHandle> {
         self.nodes = nodes.to_vec();
         self.seen
             .retain(|id, _| nodes.iter().any(|node| node.cluster().node().0 == *id));
-        let seen = &mut self.seen;
-        let moved = nodes.iter().filter(|node| {
+
+        let mut changed = Vec::new();
+        for node in nodes {
             let mut applied = node.cluster().applied();
             node.cluster()
                 .shards()
                 .read(|_, (index, _), _| applied += index << 32);
-            seen.insert(node.cluster().node().0, applied) != Some(applied)
-        });
-        moved.cloned().collect()
+            if self.seen.insert(node.cluster().node().0, applied) != Some(applied) {
+                changed.push(node.clone());
+            }
+        }
+        changed
     }
 
-    fn ask(&mut self, at: Instant, mut ask: impl FnMut(&mut dyn Invariant) -> Option<String>) {
-        let Watch {
+    fn check_each(
+        &mut self,
+        at: Instant,
+        mut check: impl FnMut(&mut dyn Invariant) -> Option<String>,
+    ) {
+        let OracleState {
             invariants,
             violations,
             trace,
             ..
         } = self;
         for invariant in invariants {
-            if let Some(found) = ask(&mut **invariant) {
+            if let Some(found) = check(&mut **invariant) {
                 keep_first(
                     violations,
                     Violation {
@@ -403,7 +410,7 @@ fn keep_first(violations: &mut Vec<Violation>, new: Violation) {
 impl Oracle {
     /// Creates an oracle for these invariants, in a world with this trace.
     pub fn new(invariants: Vec<Box<dyn Invariant>>, trace: Arc<Trace>) -> Oracle {
-        Oracle(Mutex::new(Watch {
+        Oracle(Mutex::new(OracleState {
             invariants,
             violations: Vec::new(),
             nodes: Vec::new(),
@@ -412,65 +419,69 @@ impl Oracle {
         }))
     }
 
-    /// A datagram leaves.
-    pub fn sent(&self, at: Instant, life: &Life, way: Hop, bytes: &[u8]) {
+    /// Checks a message as it is sent.
+    pub fn sent(&self, at: Instant, life: &Life, hop: Hop, bytes: &[u8]) {
         // A keep-alive pong concerns only its own connection; it is not sent for a home (RFC 5626 §3.5.1).
         if bytes.iter().all(|byte| matches!(byte, b'\r' | b'\n')) {
             return;
         }
-        let mut watch = self.lock();
-        let nodes = std::mem::take(&mut watch.nodes);
+        let mut state = self.lock();
+        let nodes = std::mem::take(&mut state.nodes);
         let message = SipText::read(bytes);
-        let Hop { from, to, line } = way;
+        let Hop {
+            from,
+            to,
+            connection,
+        } = hop;
         let sent = Sent {
             at,
             life,
             from,
             to,
-            line,
+            connection,
             bytes,
             message,
             nodes: &nodes,
         };
-        watch.ask(at, |invariant| invariant.sent(&sent));
-        watch.nodes = nodes;
+        state.check_each(at, |invariant| invariant.sent(&sent));
+        state.nodes = nodes;
     }
 
-    /// Looks at the living nodes.
-    pub fn look(&self, view: &View<'_>) {
-        let mut watch = self.lock();
-        let moved = watch.move_on(view.nodes);
+    /// Checks all invariants against the live nodes.
+    pub fn inspect(&self, view: &View<'_>) {
+        let mut state = self.lock();
+        let changed = state.update_nodes(view.nodes);
         let view = View {
-            moved: &moved,
+            changed: &changed,
             ..*view
         };
-        watch.ask(view.at, |invariant| invariant.look(&view));
+        state.check_each(view.at, |invariant| invariant.inspect(&view));
     }
 
     /// Records a violation found outside the watched invariants.
     pub fn found(&self, at: Instant, clause: &'static str, found: String) {
-        let mut watch = self.lock();
+        let mut state = self.lock();
         let violation = Violation {
             at,
-            step: watch.trace.steps(),
+            step: state.trace.steps(),
             clause,
             found,
         };
-        keep_first(&mut watch.violations, violation);
+        keep_first(&mut state.violations, violation);
     }
 
     /// Runs the final checks. Returns the first violation of each invariant.
     pub fn end(&self, view: &View<'_>) -> Vec<Violation> {
-        let mut watch = self.lock();
+        let mut state = self.lock();
         let view = View {
-            moved: view.nodes,
+            changed: view.nodes,
             ..*view
         };
-        watch.ask(view.at, |invariant| invariant.end(&view));
-        watch.violations.clone()
+        state.check_each(view.at, |invariant| invariant.end(&view));
+        state.violations.clone()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Watch> {
+    fn lock(&self) -> MutexGuard<'_, OracleState> {
         self.0.lock().expect("no holder of this lock panics")
     }
 }
@@ -480,8 +491,8 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     let effects = &world.effects;
     let homes: Vec<IpAddr> = (0..plan.homes).map(plan::home).collect();
     let minority = SilentMinority::new(homes.clone(), detect / 2, effects.clone());
-    let early =
-        NothingEarly::new(effects.clone(), plan.variety).keeping(plan.keeps_floating().is_some());
+    let early = CommitBeforeSend::new(effects.clone(), plan.variety)
+        .keeping(plan.keeps_floating().is_some());
     let mut all = of_channels();
     all.extend(of_attempts(plan, world));
     all.extend::<[Box<dyn Invariant>; _]>([
@@ -496,7 +507,12 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(OneClaimant),
         Box::new(NoLongLease::new(detect / 2)),
         Box::new(ExceptKept::new(plan, world, |_| true, minority)),
-        Box::new(ExceptKept::new(plan, world, kept::is_ok_to_bye, early)),
+        Box::new(ExceptKept::new(
+            plan,
+            world,
+            keep_floating::is_ok_to_bye,
+            early,
+        )),
         Box::new(Sequence::new(effects.clone())),
         Box::new(OneFinal::new(effects.clone(), plan.variety)),
         Box::new(Acknowledged::new(&plan.faults, effects.clone())),
@@ -506,27 +522,27 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(NewFlow::new(effects.clone())),
         Box::new(CdrsWritten),
         Box::new(Rehomed::new(plan, effects.clone())),
-        Box::new(ServeAlike),
+        Box::new(EqualStates),
         Box::new(NothingLost::default()),
         Box::new(NodesAreAvailable::default()),
         Box::new(EqualDigests::default()),
-        Box::new(OnlyForward::default()),
+        Box::new(Monotonic::default()),
         Box::new(DrainedIsEmpty::default()),
         Box::new(OneLeader::default()),
-        Box::new(OnDisks::new(plan)),
+        Box::new(Durable::new(plan)),
         Box::new(OneInterface::new(world.guards.clone())),
-        Box::new(Understood),
+        Box::new(VersionSupported),
         Box::new(LiveFirst::default()),
         Box::new(EmergencyCallsPass::new(plan.variety)),
-        Box::new(Hidden::new(effects.clone())),
+        Box::new(TopologyHidden::new(effects.clone())),
     ]);
     if let Some(prepaid) = plan.prepaid() {
-        all.push(Box::new(PaidFor::new(prepaid, plan.variety)));
+        all.push(Box::new(WithinCredit::new(prepaid, plan.variety)));
     }
-    if let Some(check) = elected::LeaderIsElected::new(plan) {
+    if let Some(check) = election::LeaderIsElected::new(plan) {
         all.push(Box::new(check));
     }
-    all.extend(kept::checks(plan, world));
+    all.extend(keep_floating::checks(plan, world));
     if let Some(check) = dead_links::LeavesDeadLink::new(plan, world.wire.clone()) {
         all.push(Box::new(check));
     }
@@ -550,12 +566,12 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
             .iter()
             .any(|fault| fault.kind == Kind::NatRebinding)
     {
-        all.push(Box::new(rebound::FollowsRebinding::default()));
+        all.push(Box::new(nat_rebinding::FollowsRebinding::default()));
     }
     if plan.shard_size > 0 {
         all.push(Box::new(WithinGrant::default()));
         all.push(Box::new(EqualShards::new(plan)));
-        all.push(Box::new(NothingHeldUp::new(plan)));
+        all.push(Box::new(NoShardStall::new(plan)));
         all.push(Box::new(NoProposalWithoutLease::default()));
         all.push(Box::new(CallsAwaited::default()));
     }
@@ -578,11 +594,11 @@ fn of_channels() -> Vec<Box<dyn Invariant>> {
 
 /// The observer of DNS faults, and I-9 for the legs of calls with parties of their own.
 fn of_attempts(plan: &Plan, world: &World) -> Vec<Box<dyn Invariant>> {
-    let legs = early_legs::NoLegEarly::new(world.effects.clone());
+    let legs = commit_before_leg::CommitBeforeLeg::new(world.effects.clone());
     let mut all: Vec<Box<dyn Invariant>> = vec![Box::new(ExceptKept::new(
         plan,
         world,
-        kept::is_ok_to_bye,
+        keep_floating::is_ok_to_bye,
         legs,
     ))];
     if plan.faults.iter().any(|fault| fault.kind.needs_names()) {
@@ -594,14 +610,18 @@ fn of_attempts(plan: &Plan, world: &World) -> Vec<Box<dyn Invariant>> {
 }
 
 /// The additional invariants of a world with accounts.
-pub fn of_accounts(plan: &Plan, settled: &Settled, world: &World) -> Vec<Box<dyn Invariant>> {
-    let Settled {
+pub fn of_accounts(
+    plan: &Plan,
+    settled: &AccountParties,
+    world: &World,
+) -> Vec<Box<dyn Invariant>> {
+    let AccountParties {
         accounts,
         registrar,
         desk,
     } = settled;
     let effects = world.effects.clone();
-    let forged = Forged(Box::new(move || {
+    let forged = CorruptionCheck(Box::new(move || {
         effects.counts().contains_key(&Kind::Corruption)
     }));
     let from = accounts::settled(plan, accounts);
@@ -613,7 +633,7 @@ pub fn of_accounts(plan: &Plan, settled: &Settled, world: &World) -> Vec<Box<dyn
     ];
     all.extend(
         desk.iter()
-            .map(|desk| Box::new(Bound::new(desk.clone())) as Box<dyn Invariant>),
+            .map(|desk| Box::new(BindingReplicated::new(desk.clone())) as Box<dyn Invariant>),
     );
     all
 }

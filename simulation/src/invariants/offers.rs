@@ -67,11 +67,11 @@ impl OneOffer {
                     .zip(text.lines())
                     .find(|(old, new)| old != new);
                 Some(format!(
-                    "{to} hears another description under version {version}: {lines:?}"
+                    "{to} receives different SDP under version {version}: {lines:?}"
                 ))
             }
             None if version < newest => {
-                Some(format!("{to} hears version {version} after {newest}"))
+                Some(format!("{to} receives version {version} after {newest}"))
             }
             None => {
                 last_sent.insert(version, text.to_owned());
@@ -83,7 +83,7 @@ impl OneOffer {
 
 impl Invariant for OneOffer {
     fn clause(&self) -> &'static str {
-        "I-12 another description has another version"
+        "I-12 changed SDP has a new version"
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
@@ -98,7 +98,7 @@ impl Invariant for OneOffer {
         }
         let number = message
             .number
-            .filter(|number| !self.effects.is_forged(*number))?;
+            .filter(|number| !self.effects.is_corrupted(*number))?;
         let (version, text) = description(sent.bytes)?;
         if message.start == Start::Request("INVITE") {
             self.offers.insert((call_id(), message.cseq.0), version);
@@ -137,7 +137,7 @@ mod tests {
         let leg = || ("c".to_owned(), SocketAddr::from(([10, 0, 2, 1], 5060)));
         let mut offers = OneOffer::new(Arc::default());
         assert_eq!(offers.check_sent(leg(), 1, "a"), None);
-        assert_eq!(offers.check_sent(leg(), 1, "a"), None, "said again");
+        assert_eq!(offers.check_sent(leg(), 1, "a"), None, "a repetition");
         assert_eq!(offers.check_sent(leg(), 2, "b"), None);
         assert_eq!(
             offers.check_sent(leg(), 1, "a"),

@@ -50,7 +50,7 @@ pub fn judge(
         let amid = |fault: &crate::fault::Fault| {
             !is_tracked_by_call(fault.kind) && fault.from <= until && since < fault.until + AFTER
         };
-        if effects.any_took_none(since, until) || plan.faults.iter().any(amid) {
+        if effects.any_unavailable(since, until) || plan.faults.iter().any(amid) {
             effects.except(*number, Exception::DelayedByFault);
             continue;
         }
@@ -88,7 +88,7 @@ pub(super) fn may_be_uncommitted(
     plan.variety.is_emergency(number)
         && history
             .ends()
-            .any(|end| effects.any_took_none(end.began, end.began + BYE_WITHIN))
+            .any(|end| effects.any_unavailable(end.began, end.began + BYE_WITHIN))
 }
 
 /// An end that was answered and stayed up for long after the other had left; since when, and until when.

@@ -51,9 +51,9 @@ impl Invariant for OutageCounts {
         "I-78 the windows of limits count an outage"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         if view.at < self.begins
-            && let Some(time) = view.moved.iter().find_map(window_time)
+            && let Some(time) = view.changed.iter().find_map(window_time)
         {
             self.before = Some((view.at, time));
         }

@@ -54,8 +54,8 @@ impl Invariant for PaidLegs {
         "I-1 paid legs never exceed their limit"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        view.changed
             .iter()
             .find_map(|node| node.cluster().read(excess))
     }

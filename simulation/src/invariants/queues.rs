@@ -7,13 +7,13 @@ use cluster::{LiveCall, State};
 use machine::ClusterTime;
 use trunk::{Name, Scope};
 
-use super::{Invariant, Leaps, View};
+use super::{AppliedIndexes, Invariant, View};
 
 /// I-65, in each node's replica.
 #[derive(Debug, Default)]
 pub struct InOrder {
     last: BTreeMap<u64, BTreeMap<Scope, Callers>>,
-    leaps: Leaps,
+    applied_indexes: AppliedIndexes,
 }
 
 /// For each caller and its flow: when it joined, and whether it has a channel.
@@ -44,13 +44,13 @@ fn breach(before: &Callers, now: &Callers, free: usize) -> Option<String> {
 fn read(state: &State) -> BTreeMap<Scope, Callers> {
     let mut queues: BTreeMap<Scope, Callers> = BTreeMap::new();
     for record in state.calls() {
-        let (Some(place), Some(ivr)) = (record.queue(), &record.ivr) else {
+        let (Some(position), Some(ivr)) = (record.queue(), &record.ivr) else {
             continue;
         };
-        for scope in &place.scopes {
+        for scope in &position.scopes {
             queues.entry(scope.clone()).or_default().insert(
                 (record.id, ivr.flow.clone()),
-                (place.since, record.has_target_slots()),
+                (position.since, record.has_target_slots()),
             );
         }
     }
@@ -83,16 +83,16 @@ impl Invariant for InOrder {
         "I-65 a queue serves its callers in order"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().find_map(|node| {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        view.changed.iter().find_map(|node| {
             let cluster = node.cluster();
             let id = cluster.node().0;
             let now = cluster.read(read);
             // Within a leap a caller may have been served and returned to its place.
-            let has_leapt = self.leaps.has_leapt(id, cluster.applied());
+            let has_skipped = self.applied_indexes.has_skipped(id, cluster.applied());
             let before = self.last.entry(id).or_default();
             let found = now.iter().find_map(|(scope, callers)| {
-                let free = if has_leapt {
+                let free = if has_skipped {
                     usize::MAX
                 } else {
                     cluster.read(|state| free_channels(state, scope))

@@ -73,8 +73,8 @@ impl Invariant for Rates {
         None
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        for node in view.moved {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        for node in view.changed {
             for record in records(node)
                 .iter()
                 .filter(|record| !record.admit.emergency)

@@ -18,7 +18,7 @@ use super::{Exception, Invariant, Sent, View, number_of};
 use crate::accounts::is_for_desk;
 use crate::fault::Effects;
 use crate::plan::{self, Plan, is_callee, is_caller};
-use crate::redirects::{self, Fate, fate};
+use crate::redirects::{self, ContactClass, classify};
 use crate::sip_text::{SipText, Start, head, header};
 
 /// I-25 on the wire, and in the records.
@@ -41,7 +41,7 @@ pub struct Redirected {
 /// The attempts of a call so far.
 #[derive(Debug, Default)]
 struct Chain {
-    asked: Vec<Asked>,
+    attempts: Vec<Attempt>,
     /// The time at which the caller first got a ringing response.
     rings: Option<Instant>,
     /// Some callee has rung, whether or not that was relayed to the caller.
@@ -52,7 +52,7 @@ struct Chain {
 
 /// An attempt that has reached the wire.
 #[derive(Debug)]
-struct Asked {
+struct Attempt {
     call_id: String,
     /// Its Request-URI.
     uri: String,
@@ -82,7 +82,7 @@ fn uri_in(value: &str) -> Option<&str> {
 }
 
 /// The URI in To, and that of the request: where both differ, a redirect led there.
-pub(crate) fn whom_and_where(bytes: &[u8]) -> Option<(&str, &str)> {
+pub(crate) fn to_and_request_uri(bytes: &[u8]) -> Option<(&str, &str)> {
     Some((
         uri_in(header(bytes, "To")?)?,
         head(bytes).split(' ').nth(1)?,
@@ -108,7 +108,7 @@ fn contacts(bytes: &[u8]) -> Vec<String> {
 
 impl Chain {
     /// Records a new attempt, and returns the violation, if any.
-    fn asks(
+    fn record_attempt(
         &mut self,
         invite: &Invite<'_>,
         gateways: &BTreeSet<String>,
@@ -122,7 +122,11 @@ impl Chain {
             at,
             ..
         } = *invite;
-        if let Some(known) = self.asked.iter().find(|asked| asked.call_id == call_id) {
+        if let Some(known) = self
+            .attempts
+            .iter()
+            .find(|attempt| attempt.call_id == call_id)
+        {
             return (known.uri != uri)
                 .then(|| format!("the INVITE for {} goes to {uri}, too", known.uri));
         }
@@ -130,8 +134,8 @@ impl Chain {
         let hops = followed.as_ref().map_or_else(
             || {
                 self.forwarder_of(uri)
-                    .filter(|asked| asked.uri.split('@').next() != uri.split('@').next())
-                    .map_or(0, |asked| asked.hops + 1)
+                    .filter(|attempt| attempt.uri.split('@').next() != uri.split('@').next())
+                    .map_or(0, |attempt| attempt.hops + 1)
             },
             |followed| *followed.as_ref().unwrap_or(&0),
         );
@@ -149,7 +153,7 @@ impl Chain {
         let call_id = call_id.to_owned();
         let uri = uri.to_owned();
         let whom = whom.to_owned();
-        self.asked.push(Asked {
+        self.attempts.push(Attempt {
             call_id,
             uri,
             whom,
@@ -165,19 +169,23 @@ impl Chain {
     /// Checks a followed redirect. Returns the length of the chain, or the violation.
     fn follows(&self, invite: &Invite<'_>, max_hops: u8) -> Result<u8, String> {
         let Invite { uri, whom, at, .. } = *invite;
-        let mut servers = self.asked.iter().rev().filter(|asked| asked.uri == whom);
-        let server = servers.find(|asked| asked.moved.iter().any(|contact| contact == uri));
+        let mut servers = self
+            .attempts
+            .iter()
+            .rev()
+            .filter(|attempt| attempt.uri == whom);
+        let server = servers.find(|attempt| attempt.moved.iter().any(|contact| contact == uri));
         let Some(server) = server else {
             return Err(format!("nobody has sent it on to {uri}"));
         };
-        if fate(uri) != Fate::Good {
+        if classify(uri) != ContactClass::Good {
             return Err(format!("it is sent on to {uri}, which is not trusted"));
         }
         // Another host of the same name is another place of the same target (RFC 3263 §4.3).
         let again = self
-            .asked
+            .attempts
             .iter()
-            .find(|asked| asked.uri == uri && (asked.whom != whom || asked.at == at));
+            .find(|attempt| attempt.uri == uri && (attempt.whom != whom || attempt.at == at));
         if again.is_some() {
             return Err(format!("it is sent on to {uri}, where it has been"));
         }
@@ -199,34 +207,36 @@ impl Chain {
     }
 
     /// The attempt whose 3xx had an untrusted Contact with the number of this URI. A trunk may forward the call to that.
-    fn forwarder_of(&self, uri: &str) -> Option<&Asked> {
+    fn forwarder_of(&self, uri: &str) -> Option<&Attempt> {
         let has_number = |contact: &String| {
-            fate(contact) == Fate::Strange && contact.split('@').next() == uri.split('@').next()
+            classify(contact) == ContactClass::Untrusted
+                && contact.split('@').next() == uri.split('@').next()
         };
-        self.asked
+        self.attempts
             .iter()
-            .find(|asked| asked.moved.iter().any(has_number))
+            .find(|attempt| attempt.moved.iter().any(has_number))
     }
 
     /// The Contact to try next, according to the last attempt's 3xx.
     fn wanted(&self, max_hops: u8) -> Option<&str> {
         let last = self
-            .asked
+            .attempts
             .last()
             .filter(|last| last.acknowledged && !self.rang && last.hops < max_hops)?;
-        let (_, before) = self.asked.split_last()?;
+        let (_, before) = self.attempts.split_last()?;
         // A Contact from an earlier 3xx may still be queued.
-        let waits = |contact: &String| before.iter().any(|asked| asked.moved.contains(contact));
-        let fresh = |contact: &&String| !self.asked.iter().any(|asked| asked.uri == **contact);
+        let waits = |contact: &String| before.iter().any(|attempt| attempt.moved.contains(contact));
+        let fresh =
+            |contact: &&String| !self.attempts.iter().any(|attempt| attempt.uri == **contact);
         let mut good = last
             .moved
             .iter()
-            .filter(|contact| fate(contact) != Fate::Strange)
+            .filter(|contact| classify(contact) != ContactClass::Untrusted)
             .filter(fresh);
         // Do not check further if the best Contact is a trusted name without a usable address.
         let best = good
             .next()
-            .filter(|contact| fate(contact) == Fate::Good && !waits(contact));
+            .filter(|contact| classify(contact) == ContactClass::Good && !waits(contact));
         best.map(String::as_str)
     }
 }
@@ -234,15 +244,15 @@ impl Chain {
 impl Redirected {
     /// Watches the gateways of a plan. Skips calls whose bytes the network corrupted.
     pub fn new(plan: &Plan, effects: Arc<Effects>) -> Redirected {
-        let over = |place| {
-            if plan.variety.is_callee_over_tcp(place) {
+        let over = |index| {
+            if plan.variety.is_callee_over_tcp(index) {
                 ";transport=tcp"
             } else {
                 ""
             }
         };
         let gateways =
-            (0..plan.gateways()).map(|place| format!("{}{}", plan.host_of(place), over(place)));
+            (0..plan.gateways()).map(|index| format!("{}{}", plan.host_of(index), over(index)));
         let is_to_desk = |number: &u32| {
             plan.desk().is_some() && is_for_desk(*number) && !plan.variety.is_emergency(*number)
         };
@@ -280,20 +290,20 @@ impl Redirected {
             (Start::Response(101..200), "INVITE")
         );
         if let (Start::Response(300..400), "INVITE") = (message.start, message.cseq.1)
-            && let Some(asked) = chain
-                .asked
+            && let Some(attempt) = chain
+                .attempts
                 .iter_mut()
-                .find(|asked| asked.call_id == message.call_id)
+                .find(|attempt| attempt.call_id == message.call_id)
         {
             // A callee that has forgotten the call may return other Contacts the next time.
-            if asked.moved.is_empty() {
-                asked.late = chain.rings.is_some();
+            if attempt.moved.is_empty() {
+                attempt.late = chain.rings.is_some();
             }
             let fresh = contacts(bytes)
                 .into_iter()
-                .filter(|contact| !asked.moved.contains(contact));
+                .filter(|contact| !attempt.moved.contains(contact));
             let fresh: Vec<String> = fresh.collect();
-            asked.moved.extend(fresh);
+            attempt.moved.extend(fresh);
             self.has_moved = true;
         }
     }
@@ -335,12 +345,12 @@ impl Redirected {
             is_redirected && is_decision && !self.effects.excuses(number, self.exception(number));
         let is_peers = !is_caller(to) && plan::node_at(to).is_none();
         if message.start == Start::Request("INVITE") && is_peers && message.to_tag.is_empty() {
-            let (whom, uri) = whom_and_where(sent.bytes)?;
+            let (whom, uri) = to_and_request_uri(sent.bytes)?;
             let chain = self.calls.entry(number).or_default();
             // Ringing is committed after the 18x is sent to the caller, and may be lost with its node.
             let knows = chain
                 .rings
-                .is_some_and(|since| !self.effects.any_took_none(since, sent.at));
+                .is_some_and(|since| !self.effects.any_unavailable(since, sent.at));
             let invite = Invite {
                 call_id: message.call_id,
                 uri,
@@ -351,19 +361,24 @@ impl Redirected {
             if !knows
                 && uri != whom
                 && chain
-                    .asked
+                    .attempts
                     .iter()
-                    .any(|asked| asked.late && asked.uri == whom)
+                    .any(|attempt| attempt.late && attempt.uri == whom)
             {
                 self.effects.except(number, Exception::RingingLost);
             }
             let is_forwarded = self.forwards && uri == whom && chain.forwarder_of(uri).is_some();
-            return chain.asks(&invite, &self.gateways, max_hops, strict && !is_forwarded);
+            return chain.record_attempt(
+                &invite,
+                &self.gateways,
+                max_hops,
+                strict && !is_forwarded,
+            );
         }
         let chain = self.calls.get_mut(&number)?;
         match (message.start, message.cseq.1) {
             (Start::Request("ACK"), _) if is_callee(to) => {
-                let last = chain.asked.last_mut();
+                let last = chain.attempts.last_mut();
                 let last =
                     last.filter(|last| last.call_id == message.call_id && !last.moved.is_empty())?;
                 last.acknowledged = true;
@@ -463,8 +478,8 @@ fn of_record(record: &CallRecord) -> Option<String> {
         .redirected
         .as_ref()
         .map_or("", |by| by.server.as_str());
-    let place = usize::from(record.attempts.last()?.target);
-    let mut before = record.admit.plan.targets.get(..place)?.iter().rev();
+    let index = usize::from(record.attempts.last()?.target);
+    let mut before = record.admit.plan.targets.get(..index)?.iter().rev();
     let before = before.find(|target| target.uri == server)?;
     let forwarded = sent_on.forwarded.is_some();
     let forwarder = Scope::Trunk(redirects::forwarder());
@@ -497,14 +512,14 @@ impl Invariant for Redirected {
         if node != 0 && plan::is_stranger(sent.to.ip()) {
             let first = head(sent.bytes).lines().next().unwrap_or("something");
             return Some(format!(
-                "node {node} says {first} to a stranger, {}",
+                "node {node} sends {first} to an untrusted host, {}",
                 sent.to
             ));
         }
         let message = sent.message?;
         let number = message
             .number
-            .filter(|number| !self.effects.is_forged(*number))?;
+            .filter(|number| !self.effects.is_corrupted(*number))?;
         if node == 0 {
             self.on_peer_message(number, &message, sent.bytes);
             return None;
@@ -513,12 +528,12 @@ impl Invariant for Redirected {
             .map(|found| format!("call #{number}: {found}"))
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         // Skip this until a call has been redirected.
         if !self.has_moved {
             return None;
         }
-        view.moved.iter().find_map(|node| {
+        view.changed.iter().find_map(|node| {
             let own = super::in_shards(node);
             node.cluster().read(|state| self.of_state(state, &own))
         })
@@ -536,20 +551,20 @@ mod tests {
     /// A call that A has sent on to these.
     fn moved(contacts: &[&str]) -> Chain {
         let mut chain = Chain::default();
-        assert_eq!(asks(&mut chain, "a", A, A), None);
-        let asked = chain.asked.last_mut().expect("it was asked");
-        asked.moved = contacts
+        assert_eq!(record_attempt(&mut chain, "a", A, A), None);
+        let attempt = chain.attempts.last_mut().expect("it was asked");
+        attempt.moved = contacts
             .iter()
             .map(|contact| (*contact).to_owned())
             .collect();
-        asked.acknowledged = true;
+        attempt.acknowledged = true;
         chain
     }
 
-    fn asks(chain: &mut Chain, call_id: &str, uri: &str, whom: &str) -> Option<String> {
+    fn record_attempt(chain: &mut Chain, call_id: &str, uri: &str, whom: &str) -> Option<String> {
         let gateways = ["10.0.2.1:5060", "10.0.2.3:5060"].map(String::from).into();
         let at = ([10, 0, 2, 1], 5060).into();
-        chain.asks(
+        chain.record_attempt(
             &Invite {
                 call_id,
                 uri,
@@ -564,13 +579,20 @@ mod tests {
     }
 
     #[test]
-    fn i25_a_redirect_is_followed_once_and_copies_are_no_second_time() {
+    fn i25_a_redirect_is_followed_once_and_retransmissions_do_not_count() {
         let mut chain = moved(&[B]);
-        assert_eq!(asks(&mut chain, "b", B, A), None);
-        assert_eq!(asks(&mut chain, "b", B, A), None, "a successor repeats it");
-        assert!(asks(&mut chain, "b2", B, A).is_some(), "followed twice");
+        assert_eq!(record_attempt(&mut chain, "b", B, A), None);
+        assert_eq!(
+            record_attempt(&mut chain, "b", B, A),
+            None,
+            "a successor repeats it"
+        );
         assert!(
-            asks(&mut chain, "b", C, C).is_some(),
+            record_attempt(&mut chain, "b2", B, A).is_some(),
+            "followed twice"
+        );
+        assert!(
+            record_attempt(&mut chain, "b", C, C).is_some(),
             "a successor asks somebody else"
         );
     }
@@ -584,7 +606,7 @@ mod tests {
             A,
         ] {
             assert!(
-                asks(&mut moved(&[uri]), "b", uri, "sip:1@10.0.2.9").is_some(),
+                record_attempt(&mut moved(&[uri]), "b", uri, "sip:1@10.0.2.9").is_some(),
                 "{uri}: nobody sent it"
             );
         }
@@ -593,18 +615,21 @@ mod tests {
             "sip:1@a.carrier1.sim.example",
             "sip:1@rebound.sim.example",
         ] {
-            assert!(asks(&mut moved(&[uri]), "b", uri, A).is_some(), "{uri}");
+            assert!(
+                record_attempt(&mut moved(&[uri]), "b", uri, A).is_some(),
+                "{uri}"
+            );
         }
         let mut chain = moved(&[B]);
-        assert_eq!(asks(&mut chain, "b", B, A), None);
-        chain.asked.last_mut().expect("it was asked").moved = vec![A.to_owned(), C.to_owned()];
+        assert_eq!(record_attempt(&mut chain, "b", B, A), None);
+        chain.attempts.last_mut().expect("it was asked").moved = vec![A.to_owned(), C.to_owned()];
         assert!(
-            asks(&mut chain, "c", C, B).is_some(),
+            record_attempt(&mut chain, "c", C, B).is_some(),
             "two redirects in a row"
         );
-        assert!(asks(&mut chain, "d", A, B).is_some(), "a circle");
+        assert!(record_attempt(&mut chain, "d", A, B).is_some(), "a circle");
         assert!(
-            asks(&mut Chain::default(), "e", B, B).is_some(),
+            record_attempt(&mut Chain::default(), "e", B, B).is_some(),
             "no gateway's target"
         );
     }
@@ -612,13 +637,19 @@ mod tests {
     #[test]
     fn i25_the_preferred_contact_is_tried_first() {
         let mut chain = moved(&["sip:1@10.0.4.1", C, B]);
-        assert!(asks(&mut chain, "b", B, A).is_some());
-        assert_eq!(asks(&mut moved(&["sip:1@10.0.4.1", C, B]), "c", C, A), None);
+        assert!(record_attempt(&mut chain, "b", B, A).is_some());
+        assert_eq!(
+            record_attempt(&mut moved(&["sip:1@10.0.4.1", C, B]), "c", C, A),
+            None
+        );
         assert!(
-            asks(&mut moved(&[B]), "d", C, C).is_some(),
+            record_attempt(&mut moved(&[B]), "d", C, C).is_some(),
             "the next gateway, though the call was sent on"
         );
-        assert_eq!(asks(&mut moved(&["sip:1@10.0.4.1"]), "d", C, C), None);
+        assert_eq!(
+            record_attempt(&mut moved(&["sip:1@10.0.4.1"]), "d", C, C),
+            None
+        );
     }
 
     #[test]
@@ -626,6 +657,6 @@ mod tests {
         let bytes = b"SIP/2.0 302 Moved\r\nContact: <sip:1@a;x=1>;q=0.3, <sip:1@b>;q=0.8, <sip:1@c>\r\n\r\n";
         assert_eq!(contacts(bytes), ["sip:1@c", "sip:1@b", "sip:1@a;x=1"]);
         let bytes = b"INVITE sip:1@b SIP/2.0\r\nTo: <sip:1@a>\r\n\r\n";
-        assert_eq!(whom_and_where(bytes), Some(("sip:1@a", "sip:1@b")));
+        assert_eq!(to_and_request_uri(bytes), Some(("sip:1@a", "sip:1@b")));
     }
 }

@@ -29,7 +29,7 @@ pub struct NoFalseRefusal {
     seen: BTreeMap<u64, Progress>,
     /// The time of each call's first INVITE: a retransmission gets the decision made for the first.
     asked: BTreeMap<u32, Instant>,
-    /// Calls that were refused; their answers may come again, much later.
+    /// Calls that were refused; their answers may be retransmitted, much later.
     refused: BTreeSet<u32>,
 }
 
@@ -154,7 +154,7 @@ impl Invariant for NoFalseRefusal {
         let sender = |node: &&NodeHandle| node.cluster().node().0 == sent.life.node();
         // Skip a node that has not been checked since it started.
         sent.nodes.iter().find(sender)?;
-        let has_leapt = |node: &NodeHandle| {
+        let has_skipped = |node: &NodeHandle| {
             let before = self
                 .seen
                 .get(&node.cluster().node().0)
@@ -165,7 +165,7 @@ impl Invariant for NoFalseRefusal {
         let full_now = sent
             .nodes
             .iter()
-            .any(|node| has_leapt(node) || self.is_full(node));
+            .any(|node| has_skipped(node) || self.is_full(node));
         let asked = self.asked.get(&number).copied().unwrap_or(sent.at);
         let is_proven = self.seen_full.is_some_and(|full| full + RECENT > asked)
             || sent.nodes.iter().any(is_seen_full);
@@ -173,11 +173,11 @@ impl Invariant for NoFalseRefusal {
             self.effects.except(number, Exception::LimitUnobserved);
         }
         let right = self.refuses(sent.at, number, full_now);
-        (!right).then(|| format!("call #{number} hears {status} and nothing is full"))
+        (!right).then(|| format!("call #{number} receives {status} although no limit is reached"))
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        for node in view.moved {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        for node in view.changed {
             let now = Progress::of(node);
             let before = self
                 .seen
@@ -220,12 +220,12 @@ mod tests {
         assert!(refusals.refuses(at(9), 4, true));
         assert!(
             refusals.refuses(at(60), 4, false),
-            "told before, and repeated"
+            "a retransmitted refusal"
         );
     }
 
     #[test]
-    fn i2_only_what_may_have_been_true_between_two_looks_excuses() {
+    fn i2_only_a_possible_state_between_two_checks_excuses_a_refusal() {
         let before = Progress {
             applied: 7,
             cdrs: 2,

@@ -44,7 +44,7 @@ struct Series {
     /// The first send time of each REGISTER that does not answer a challenge.
     asked: Vec<Instant>,
     /// The number of those since the last 200.
-    in_vain: u32,
+    failed_attempts: u32,
 }
 
 impl OneRegistrant {
@@ -58,7 +58,7 @@ impl OneRegistrant {
         answers: bool,
     ) -> Option<String> {
         let account = self.accounts.entry(user.to_owned()).or_default();
-        let Some(place) = account
+        let Some(index) = account
             .series
             .iter()
             .position(|series| series.call_id == message.call_id)
@@ -72,18 +72,18 @@ impl OneRegistrant {
                 may_have_wrong_password: false,
                 was_granted: false,
                 asked: vec![at],
-                in_vain: 1,
+                failed_attempts: 1,
             };
             account.series.push(series);
             return account.storm(at);
         };
-        if place + 1 < account.series.len() {
+        if index + 1 < account.series.len() {
             let newer = account.series.last().map_or(0, |series| series.node);
             return Some(format!(
                 "{user}: node {node} registers, and node {newer} has begun to"
             ));
         }
-        let series = account.series.get_mut(place)?;
+        let series = account.series.get_mut(index)?;
         if message.cseq.0 <= series.cseq {
             return None;
         }
@@ -92,22 +92,22 @@ impl OneRegistrant {
             series.may_have_wrong_password = !series.was_granted;
             return None;
         }
-        // An attempt that fails at a floating address goes on from the node's own, but never with a doubtful password.
+        // An attempt that fails at a floating address continues from the node's own, but never with a doubtful password.
         let is_fallback = series.is_at_first
             && source != series.first_source
-            && series.in_vain > 0
+            && series.failed_attempts > 0
             && !series.may_have_wrong_password;
         series.is_at_first = source == series.first_source;
         series.may_have_wrong_password = false;
         let before = series.asked.last().copied().unwrap_or_default();
         let waited = at.since(before);
-        let least = least_wait(series.in_vain);
+        let least = least_wait(series.failed_attempts);
         series.asked.push(at);
-        series.in_vain += u32::from(!is_fallback);
+        series.failed_attempts += u32::from(!is_fallback);
         if waited < least && !is_fallback {
-            let in_vain = series.in_vain - 1;
+            let failed_attempts = series.failed_attempts - 1;
             return Some(format!(
-                "{user}: node {node} asks again after {waited:?}, {in_vain} times in vain"
+                "{user}: node {node} asks again after {waited:?}, {failed_attempts} times in vain"
             ));
         }
         account.storm(at)
@@ -120,7 +120,7 @@ impl OneRegistrant {
             .values_mut()
             .flat_map(|account| &mut account.series);
         for series in all.filter(|series| series.call_id == message.call_id) {
-            series.in_vain = 0;
+            series.failed_attempts = 0;
             series.was_granted = true;
         }
     }
@@ -140,11 +140,11 @@ impl Account {
     }
 }
 
-/// The minimum time between two REGISTERs of a series after `in_vain` without a 200, per `trunk::registrar`: at least
+/// The minimum time between two REGISTERs of a series after `failed_attempts` without a 200, per `trunk::registrar`: at least
 /// half of 2 s doubled for each failure up to 5 min; one second after a 200, whatever it grants. Reduced by a fiftieth,
 /// since a node's clock may run fast.
-fn least_wait(in_vain: u32) -> Duration {
-    let least = match in_vain {
+fn least_wait(failed_attempts: u32) -> Duration {
+    let least = match failed_attempts {
         0 => Duration::from_secs(1),
         failures => Duration::from_secs(1 << (failures - 1).min(7)),
     };
@@ -193,14 +193,14 @@ pub struct Registered {
     /// The time at which checking starts.
     settled: Instant,
     /// Whether the network has changed bytes: a registrar that misread us is not asked again for long.
-    is_forged: Forged,
+    is_corrupted: CorruptionCheck,
     lacks: Option<Instant>,
 }
 
-/// Asks whether bytes of anything were changed.
-pub struct Forged(pub Box<dyn Fn() -> bool + Send>);
+/// Whether any message was corrupted.
+pub struct CorruptionCheck(pub Box<dyn Fn() -> bool + Send>);
 
-impl std::fmt::Debug for Forged {
+impl std::fmt::Debug for CorruptionCheck {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Forged")
     }
@@ -212,13 +212,13 @@ impl Registered {
         registrar: Arc<Registrar>,
         accounts: Accounts,
         settled: Instant,
-        is_forged: Forged,
+        is_corrupted: CorruptionCheck,
     ) -> Registered {
         Registered {
             registrar,
             accounts,
             settled,
-            is_forged,
+            is_corrupted,
             lacks: None,
         }
     }
@@ -302,8 +302,8 @@ impl Invariant for Registered {
         "I-22 every account is registered, two from two nodes"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        if view.at < self.settled || (self.is_forged.0)() {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        if view.at < self.settled || (self.is_corrupted.0)() {
             return None;
         }
         let ready: Vec<&NodeHandle> = view.nodes.iter().filter(|node| node.is_ready()).collect();
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn i23_a_former_owner_that_goes_on_is_found() {
+    fn i23_a_former_owner_that_keeps_registering_is_found() {
         let mut one = OneRegistrant::default();
         assert_eq!(
             one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false),
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn i23_only_an_attempt_without_credentials_goes_on_from_another_address() {
+    fn i23_only_an_attempt_without_credentials_continues_from_another_address() {
         for (answers, is_found) in [(false, false), (true, true)] {
             let mut one = OneRegistrant::default();
             one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false);
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn i23_a_node_that_asks_again_too_soon_is_found() {
+    fn i23_a_node_that_retries_too_soon_is_found() {
         let mut one = OneRegistrant::default();
         assert_eq!(
             one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false),

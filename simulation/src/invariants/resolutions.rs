@@ -76,8 +76,8 @@ impl Invariant for Resolutions {
         None
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        for node in view.moved {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        for node in view.changed {
             for record in records(node) {
                 let mut ends = record.attempts.iter().filter_map(|attempt| attempt.ended);
                 if ends.any(|end| end.status == NO_ADDRESS)

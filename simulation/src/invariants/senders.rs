@@ -27,13 +27,13 @@ impl OneSender {
         let last = self.last.get_mut(&home)?;
         let Some(epoch) = holds else {
             return Some(format!(
-                "node {node} speaks from {home}, which it does not hold"
+                "node {node} sends from {home}, which it does not hold"
             ));
         };
         let (newest, by) = *last;
         if epoch < newest || (epoch == newest && by != node) {
             return Some(format!(
-                "node {node} speaks from {home} in epoch {epoch}, and node {by} did in {newest}"
+                "node {node} sends from {home} in epoch {epoch}, and node {by} did in {newest}"
             ));
         }
         *last = (epoch, node);
@@ -43,7 +43,7 @@ impl OneSender {
 
 impl Invariant for OneSender {
     fn clause(&self) -> &'static str {
-        "I-7 one speaker per home and epoch"
+        "I-7 one sender per home and epoch"
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {

@@ -81,7 +81,7 @@ impl Sequence {
         }
     }
 
-    /// Notes our response to an INVITE. The early dialog that a 200 confirms goes on as the leg.
+    /// Notes our response to an INVITE. The early dialog that a 200 confirms continues as the leg.
     fn responds(&mut self, message: &SipText<'_>, status: u16, peer: IpAddr) {
         let key = (message.call_id.to_owned(), peer);
         if (101..200).contains(&status) && !self.legs.contains_key(&key) {
@@ -109,8 +109,8 @@ impl Sequence {
         {
             return message.from_tag;
         }
-        if let Some((_, place)) = message.to_tag.split_once('.') {
-            return place;
+        if let Some((_, fork)) = message.to_tag.split_once('.') {
+            return fork;
         }
         let tags = self.answered.get(&(message.call_id.to_owned(), peer));
         let mut further = tags
@@ -153,7 +153,7 @@ impl Invariant for Sequence {
         };
         let number = message
             .number
-            .filter(|number| !self.effects.is_forged(*number))?;
+            .filter(|number| !self.effects.is_corrupted(*number))?;
         let dialog = self.dialog(&message, sent.to.ip());
         let leg = self
             .legs

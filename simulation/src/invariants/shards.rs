@@ -11,7 +11,7 @@ use cluster::shard::{ShardEvent, ShardId, ShardState};
 use machine::Instant;
 use trunk::Scope;
 
-use super::durable::disks_forget;
+use super::durability::disks_forget;
 use super::{Invariant, View, in_shards};
 
 use crate::plan::{Plan, trunk_name};
@@ -54,13 +54,13 @@ fn is_beyond(state: &State, scope: &Scope) -> bool {
 
 impl Invariant for WithinGrant {
     fn clause(&self) -> &'static str {
-        "I-52 a shard lets in only what was lent to it"
+        "I-52 a shard admits calls only within its quota"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let scope = Scope::Trunk(trunk_name());
         let mut found = None;
-        for node in view.moved {
+        for node in view.changed {
             let cluster = node.cluster();
             let id = node.cluster().node();
             cluster.shards().read(|shard, _, copy| {
@@ -127,10 +127,10 @@ impl Invariant for EqualShards {
         "I-53 the nodes of a shard agree, on their disks"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let mut found = None;
         let mut fresh = Vec::new();
-        for node in view.moved.iter().map(node::NodeHandle::cluster) {
+        for node in view.changed.iter().map(node::NodeHandle::cluster) {
             node.shards().read(|id, (index, _), copy| {
                 let (first, compared) = self.seen.entry((id, index)).or_insert_with(|| {
                     fresh.push((id, index));

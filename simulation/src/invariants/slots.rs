@@ -63,8 +63,8 @@ impl Invariant for Slots {
         "I-3 I-4 I-5 slots are those of live calls"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().find_map(|node| {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        view.changed.iter().find_map(|node| {
             let id = node.cluster().node().0;
             let known = self
                 .last
@@ -86,8 +86,8 @@ impl Invariant for Slots {
 
     fn end(&mut self, view: &View<'_>) -> Option<String> {
         self.last.clear();
-        self.look(view).or_else(|| {
-            view.moved.iter().find_map(|node| {
+        self.inspect(view).or_else(|| {
+            view.changed.iter().find_map(|node| {
                 let left = node.cluster().read(|state| state.slots().count());
                 (left > 0)
                     .then(|| format!("{left} slots are left on node {}", node.cluster().node()))

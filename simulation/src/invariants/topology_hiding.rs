@@ -11,7 +11,7 @@ use crate::sip_text::{Start, head, headers};
 
 /// I-20 and I-38 on the wire.
 #[derive(Debug)]
-pub struct Hidden {
+pub struct TopologyHidden {
     effects: Arc<Effects>,
     /// The Call-ID of each caller.
     callers: BTreeMap<u32, String>,
@@ -21,10 +21,10 @@ pub struct Hidden {
     call_ids: BTreeMap<String, IpAddr>,
 }
 
-impl Hidden {
+impl TopologyHidden {
     /// Skips calls whose bytes the network corrupted.
-    pub fn new(effects: Arc<Effects>) -> Hidden {
-        Hidden {
+    pub fn new(effects: Arc<Effects>) -> TopologyHidden {
+        TopologyHidden {
             effects,
             callers: BTreeMap::new(),
             parties: BTreeSet::new(),
@@ -34,28 +34,28 @@ impl Hidden {
 }
 
 /// Describes any topology that a message leaks. `far` is the address prefix of the other side.
-fn shows(bytes: &[u8], far: &str) -> Option<String> {
+fn find_leak(bytes: &[u8], far: &str) -> Option<String> {
     if let Some(line) = head(bytes).split("\r\n").find(|line| line.contains(INSIDE)) {
-        return Some(format!("is told {line:?}"));
+        return Some(format!("is sent {line:?}"));
     }
     let names = ["Contact", "Via", "Record-Route", "Route", "Path"];
     let mut values = names
         .into_iter()
         .flat_map(|name| headers(bytes, name).map(move |value| (name, value)));
     let (name, value) = values.find(|(_, value)| value.contains(far))?;
-    Some(format!("is told where the other side is: {name}: {value}"))
+    Some(format!("is sent the other side's address: {name}: {value}"))
 }
 
-impl Invariant for Hidden {
+impl Invariant for TopologyHidden {
     fn clause(&self) -> &'static str {
-        "I-20 I-38 neither side sees the other's inside"
+        "I-20 I-38 neither side sees the other's topology"
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let number = message
             .number
-            .filter(|number| !self.effects.is_forged(*number))?;
+            .filter(|number| !self.effects.is_corrupted(*number))?;
         let from = sent.from.ip();
         let to = sent.to.ip();
         if sent.life.node() == 0 {
@@ -86,7 +86,7 @@ impl Invariant for Hidden {
                 return Some(format!("call #{number}: {to} has the caller's Call-ID"));
             }
             let mut others = self.parties.iter().filter(|party| party.ip() != to);
-            let found = others.find_map(|party| shows(sent.bytes, &party.to_string()))?;
+            let found = others.find_map(|party| find_leak(sent.bytes, &party.to_string()))?;
             return Some(format!("call #{number}: {to} {found}"));
         }
         let far = if is_caller(to) { "10.0.2." } else { "10.0.1." };
@@ -98,7 +98,7 @@ impl Invariant for Hidden {
         let found = if is_shared {
             Some("has the caller's Call-ID".to_owned())
         } else {
-            shows(sent.bytes, far)
+            find_leak(sent.bytes, far)
         };
         found.map(|found| format!("call #{number}: {to} {found}"))
     }
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn i20_i38_a_leak_of_the_other_side_is_found() {
         let check_line = |line: &str| {
-            shows(
+            find_leak(
                 format!("INVITE sip:a@10.0.2.1 SIP/2.0\r\n{line}\r\n\r\no=- 10.0.1.1").as_bytes(),
                 "10.0.1.",
             )

@@ -6,14 +6,14 @@ use std::net::SocketAddr;
 
 use machine::Instant;
 
-use super::talk::{is_skipped, is_too_long};
+use super::media::{is_skipped, is_too_long};
 use super::{Exception, Oracle};
 use crate::fault::Effects;
 use crate::plan::{Plan, is_caller};
-use crate::talk::{RtpNetwork, RtpReception};
+use crate::rtp::{RtpNetwork, RtpReception};
 
-const PASSES: &str = "I-42 sound passes both ways while nobody holds";
-const HELD: &str = "I-42 who is held knows it";
+const PASSES: &str = "I-42 audio flows both ways unless a call is on hold";
+const HELD: &str = "I-42 a held party is notified";
 
 type Span = (Instant, Instant);
 

@@ -18,18 +18,18 @@ pub struct NoProposalWithoutLease {
 }
 
 /// A node without a lease.
-struct Mute {
+struct Unleased {
     node: NodeId,
     sent_until: Option<Instant>,
     waits: bool,
 }
 
 impl NoProposalWithoutLease {
-    /// Takes those that are mute now; gives one that has begun to wait for a shard.
-    fn see(&mut self, now: Instant, mute: Vec<Mute>) -> Option<NodeId> {
+    /// Records the nodes without a lease. Returns one that has begun to wait for a shard.
+    fn see(&mut self, now: Instant, mute: Vec<Unleased>) -> Option<NodeId> {
         let before = std::mem::take(&mut self.quiet);
         let mut found = None;
-        for Mute {
+        for Unleased {
             node,
             sent_until,
             waits,
@@ -54,11 +54,11 @@ impl Invariant for NoProposalWithoutLease {
         "I-56 a node without a lease proposes nothing to a shard"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let nodes = view.nodes.iter().map(NodeHandle::cluster);
         let mute = nodes
             .filter(|cluster| view.up.contains(&cluster.node().0) && !cluster.may_send())
-            .map(|cluster| Mute {
+            .map(|cluster| Unleased {
                 node: cluster.node(),
                 sent_until: cluster.sends_until(),
                 waits: !cluster.shards().longest_wait().is_zero(),
@@ -84,7 +84,7 @@ mod tests {
             (1_201, 1_199, false),
         ] {
             let mute = |until, waits| {
-                vec![Mute {
+                vec![Unleased {
                     node: NodeId(1),
                     sent_until: Some(at(until)),
                     waits,

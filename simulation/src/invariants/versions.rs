@@ -6,9 +6,12 @@ use super::{Invariant, View};
 
 /// I-34, by each copy of the state.
 #[derive(Clone, Copy, Debug)]
-pub struct Understood;
+pub struct VersionSupported;
 
-fn misunderstood(version: u32, supports: impl IntoIterator<Item = (u64, u32)>) -> Option<String> {
+fn unsupported_version(
+    version: u32,
+    supports: impl IntoIterator<Item = (u64, u32)>,
+) -> Option<String> {
     let mut known = supports.into_iter();
     let (node, knows) = known.find(|(_, knows)| *knows < version)?;
     Some(format!(
@@ -17,19 +20,19 @@ fn misunderstood(version: u32, supports: impl IntoIterator<Item = (u64, u32)>) -
 }
 
 fn of_state(state: &State) -> Option<String> {
-    misunderstood(
+    unsupported_version(
         state.apply_version(),
         state.nodes().map(|(id, node)| (id.0, node.supports)),
     )
 }
 
-impl Invariant for Understood {
+impl Invariant for VersionSupported {
     fn clause(&self) -> &'static str {
-        "I-34 every member knows what commands mean"
+        "I-34 every member supports the version of the commands"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        view.changed
             .iter()
             .find_map(|node| node.cluster().read(of_state))
     }
@@ -40,8 +43,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn i34_a_member_that_knows_less_is_found() {
-        assert_eq!(misunderstood(1, [(1, 1), (2, 2)]), None);
-        assert!(misunderstood(2, [(1, 2), (2, 1)]).is_some());
+    fn i34_a_member_with_an_older_version_is_found() {
+        assert_eq!(unsupported_version(1, [(1, 1), (2, 2)]), None);
+        assert!(unsupported_version(2, [(1, 2), (2, 1)]).is_some());
     }
 }

@@ -130,15 +130,15 @@ impl Invariant for CountedOnce {
         "I-1 each call counts once in its trunk's windows"
     }
 
-    fn look(&mut self, view: &View<'_>) -> Option<String> {
-        for node in view.moved {
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        for node in view.changed {
             node.cluster().read(|state| self.see(state));
         }
         None
     }
 
     fn end(&mut self, view: &View<'_>) -> Option<String> {
-        self.look(view);
+        self.inspect(view);
         for node in view.nodes {
             self.read(node);
         }

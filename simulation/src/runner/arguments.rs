@@ -13,9 +13,9 @@ use crate::stored::Stored;
 pub struct Arguments {
     /// One seed.
     pub seed: Option<u64>,
-    /// Many of them.
+    /// A range of seeds.
     pub seeds: Option<Range<u64>>,
-    /// For how long a sweep or the museum goes on at most.
+    /// The time limit of a sweep or of the museum.
     pub minutes: Option<f64>,
     /// The number of parallel processes.
     pub jobs: usize,
@@ -25,7 +25,7 @@ pub struct Arguments {
     pub log: Option<String>,
     /// The file for the SVG ladder.
     pub svg: Option<String>,
-    /// Of which call.
+    /// The call that the SVG ladder shows.
     pub call: Option<u32>,
     /// Whether the trace's digest is enough.
     pub digest: bool,
@@ -33,7 +33,7 @@ pub struct Arguments {
     pub cut: Cut,
     /// Calls a second, for measurements.
     pub rate: u32,
-    /// For how long they are placed.
+    /// The duration of a measurement.
     pub seconds: u64,
     /// The mutant to activate.
     pub plant: Option<String>,
@@ -52,7 +52,7 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    /// Reads what follows the command; `None` if it is no good.
+    /// Parses the words after the command. Prints the error and returns `None` if they are invalid.
     pub fn parse(words: &[String]) -> Option<Arguments> {
         let mut read = Arguments {
             seed: None,
@@ -86,7 +86,7 @@ impl Arguments {
                 continue;
             }
             let Some(value) = words.next() else {
-                eprintln!("{word} is no option, or lacks its value");
+                eprintln!("{word} is not a known option, or lacks its value");
                 return None;
             };
             if read.set(word, value).is_none() {
@@ -221,7 +221,7 @@ pub fn cut_options(cut: &Cut) -> Vec<String> {
 }
 
 /// The same as text, each word after a space.
-pub fn cut_words(cut: &Cut) -> String {
+pub fn cut_arguments(cut: &Cut) -> String {
     cut_options(cut)
         .iter()
         .flat_map(|word| [" ", word])
@@ -248,8 +248,8 @@ mod tests {
             "--nodes 9 --busy --calls 1",
             "",
         ] {
-            let read = parse(line).expect("it is good");
-            assert_eq!(cut_words(&read.cut).trim(), line);
+            let read = parse(line).expect("valid options");
+            assert_eq!(cut_arguments(&read.cut).trim(), line);
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use super::arguments::cut_words;
+use super::arguments::cut_arguments;
 use super::ladder::{Ladder, failed_call};
 use super::report;
 use crate::conversations::conversation_of;
@@ -37,7 +37,7 @@ pub fn of(seed: u64, plan: &Plan, run: &Run, cut: &Cut) -> String {
     let _ = writeln!(
         text,
         "replay: banyan-sim replay --seed {seed}{}",
-        cut_words(cut)
+        cut_arguments(cut)
     );
     text
 }

@@ -1,4 +1,4 @@
-//! The ladder of a call: its messages with virtual times, between them what went wrong with the world.
+//! The ladder of a call: its messages with virtual times, and the faults between them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -8,21 +8,21 @@ use crate::Run;
 /// The ladder of a call, or of none: what happened to the world.
 pub struct Ladder {
     /// By time.
-    pub rungs: Vec<Rung>,
+    pub rows: Vec<Row>,
 }
 
 /// A line of a ladder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rung {
+pub struct Row {
     /// When, in the world's nanoseconds.
     pub at: u64,
     /// The event or message.
-    pub what: What,
+    pub what: Content,
 }
 
 /// The content of a ladder line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum Content {
     /// Something happened to the world.
     Event(String),
     /// A message of the call was sent.
@@ -41,7 +41,7 @@ pub struct Message {
     /// When it arrived, and on whose machine.
     pub arrived: Option<(u64, u64)>,
     /// Its delivery status.
-    pub fate: Fate,
+    pub delivery: Delivery,
     /// Whether the same was sent before.
     pub again: bool,
     /// Its first line.
@@ -50,13 +50,13 @@ pub struct Message {
 
 /// The delivery status of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum Delivery {
     /// It is on its way, or has arrived.
     Sent,
     /// The network lost it.
     Lost,
     /// It arrived at an address without a listener.
-    Unheard,
+    NoReceiver,
     /// Its machine did not have the address any more.
     Unsent,
 }
@@ -98,8 +98,8 @@ impl Line<'_> {
     }
 }
 
-/// Messages that are still on their way, by where from, where to and what: their places among the rungs.
-type Flying = BTreeMap<(String, String, String), VecDeque<usize>>;
+/// The row indexes of the messages in transit, by source, destination and content.
+type InFlight = BTreeMap<(String, String, String), VecDeque<usize>>;
 
 impl Ladder {
     /// The ladder of the call that the first violation names; else the world's own events.
@@ -110,8 +110,8 @@ impl Ladder {
 
     /// The ladder of a call, or of none.
     pub fn of_call(trace: &str, call: Option<&str>) -> Ladder {
-        let mut ladder = Ladder { rungs: Vec::new() };
-        let mut flying = Flying::new();
+        let mut ladder = Ladder { rows: Vec::new() };
+        let mut flying = InFlight::new();
         for line in trace.lines() {
             match Line::read(line) {
                 Some(line) if Some(line.call) == call => ladder.message(&line, &mut flying),
@@ -157,22 +157,22 @@ impl Ladder {
             return;
         }
         if let Ok(at) = at.parse() {
-            self.rungs.push(Rung {
+            self.rows.push(Row {
                 at,
-                what: What::Event(text.trim().to_owned()),
+                what: Content::Event(text.trim().to_owned()),
             });
         }
     }
 
-    fn message(&mut self, line: &Line<'_>, flying: &mut Flying) {
+    fn message(&mut self, line: &Line<'_>, flying: &mut InFlight) {
         let key = (
             line.from.to_owned(),
             line.to.to_owned(),
             line.digest.to_owned(),
         );
-        let fate = match line.what {
-            "put" | "tcp" => Fate::Sent,
-            "unsent" => Fate::Unsent,
+        let delivery = match line.what {
+            "put" | "tcp" => Delivery::Sent,
+            "unsent" => Delivery::Unsent,
             landed => return self.landed(landed, line, flying.entry(key).or_default()),
         };
         let (Ok(from), Ok(to)) = (line.from.parse(), line.to.parse()) else {
@@ -180,36 +180,36 @@ impl Ladder {
         };
         let waiting = flying.entry(key);
         let again = matches!(waiting, std::collections::btree_map::Entry::Occupied(_));
-        if fate == Fate::Sent {
-            waiting.or_default().push_back(self.rungs.len());
+        if delivery == Delivery::Sent {
+            waiting.or_default().push_back(self.rows.len());
         }
         let message = Message {
             from,
             to,
             by: line.node,
             arrived: None,
-            fate,
+            delivery,
             again,
             first: line.first.clone(),
         };
-        self.rungs.push(Rung {
+        self.rows.push(Row {
             at: line.at,
-            what: What::Message(message),
+            what: Content::Message(message),
         });
     }
 
     /// A message is where it goes, or is lost.
     fn landed(&mut self, how: &str, line: &Line<'_>, waiting: &mut VecDeque<usize>) {
-        let place = if how == "lost" {
+        let index = if how == "lost" {
             waiting.pop_back()
         } else {
             waiting.pop_front()
         };
-        let rung = place.and_then(|place| self.rungs.get_mut(place));
-        let Some(Rung {
-            what: What::Message(message),
+        let row = index.and_then(|index| self.rows.get_mut(index));
+        let Some(Row {
+            what: Content::Message(message),
             ..
-        }) = rung
+        }) = row
         else {
             return;
         };
@@ -217,23 +217,19 @@ impl Ladder {
             "got" => message.arrived = Some((line.at, line.node)),
             "void" => {
                 message.arrived = Some((line.at, 0));
-                message.fate = Fate::Unheard;
+                message.delivery = Delivery::NoReceiver;
             }
-            _ => message.fate = Fate::Lost,
+            _ => message.delivery = Delivery::Lost,
         }
     }
 
     /// The ladder in lines that people read.
     pub fn text(&self) -> String {
-        let lines = self.rungs.iter().map(|rung| {
-            let at = format!(
-                "{:>9}.{:03} ms",
-                rung.at / 1_000_000,
-                rung.at / 1_000 % 1_000
-            );
-            match &rung.what {
-                What::Event(text) => format!("{at}  --- {text}"),
-                What::Message(message) => format!("{at}  {}", message.text()),
+        let lines = self.rows.iter().map(|row| {
+            let at = format!("{:>9}.{:03} ms", row.at / 1_000_000, row.at / 1_000 % 1_000);
+            match &row.what {
+                Content::Event(text) => format!("{at}  --- {text}"),
+                Content::Message(message) => format!("{at}  {}", message.text()),
             }
         });
         lines.collect::<Vec<_>>().join("\n")
@@ -248,15 +244,15 @@ impl Message {
             (_, name) => name,
         };
         let to = self.arrived.map_or(0, |(_, machine)| machine);
-        let fate = match self.fate {
-            Fate::Sent => "",
-            Fate::Lost => "   (lost)",
-            Fate::Unheard => "   (nobody hears it)",
-            Fate::Unsent => "   (not sent: the address is gone)",
+        let delivery = match self.delivery {
+            Delivery::Sent => "",
+            Delivery::Lost => "   (lost)",
+            Delivery::NoReceiver => "   (no receiver)",
+            Delivery::Unsent => "   (not sent: the address is gone)",
         };
         let again = if self.again { "   (again)" } else { "" };
         format!(
-            "{:>10} -> {:10} {}{again}{fate}",
+            "{:>10} -> {:10} {}{again}{delivery}",
             end(self.from, self.by),
             end(self.to, to),
             self.first
@@ -312,7 +308,7 @@ mod tests {
                 "4.000 ms    caller 1 -> home 1 (1) INVITE sip:x SIP/2.0",
                 "6.000 ms  --- node 1 dies in its life 1",
                 "7.000 ms  home 1 (2) -> caller 1   SIP/2.0 100 Trying   (lost)",
-                "8.000 ms    caller 1 -> home 1     INVITE sip:x SIP/2.0   (again)   (nobody hears it)"
+                "8.000 ms    caller 1 -> home 1     INVITE sip:x SIP/2.0   (again)   (no receiver)"
             ]
         );
     }
@@ -330,14 +326,14 @@ mod tests {
 
     #[test]
     fn a_ladder_of_no_call_has_the_world_s_events_only() {
-        assert_eq!(Ladder::of_call(TRACE, None).rungs.len(), 1);
+        assert_eq!(Ladder::of_call(TRACE, None).rows.len(), 1);
     }
 
     #[test]
     fn a_ladder_omits_the_notes_of_sinks() {
         assert!(
             Ladder::of_call("  7000000 sink: 2 records of node 1: Stored", None)
-                .rungs
+                .rows
                 .is_empty()
         );
     }

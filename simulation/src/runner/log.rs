@@ -7,9 +7,9 @@ use tracing_subscriber::fmt::time::FormatTime;
 
 use crate::time::VirtualClock;
 
-struct InWorld;
+struct SimulatedTime;
 
-impl FormatTime for InWorld {
+impl FormatTime for SimulatedTime {
     fn format_time(&self, out: &mut Writer<'_>) -> std::fmt::Result {
         let Some((clock, node)) = VirtualClock::running() else {
             return Ok(());
@@ -29,7 +29,7 @@ pub(super) fn begin(filter: &str) -> bool {
         let filter = EnvFilter::try_new(filter).ok()?;
         let lines = tracing_subscriber::fmt()
             .with_env_filter(filter)
-            .with_timer(InWorld);
+            .with_timer(SimulatedTime);
         lines
             .with_writer(std::io::stderr)
             .with_ansi(false)

@@ -1,5 +1,5 @@
-//! `banyan-sim`: one seed per process; sweeps fan out, stop at the first failure, and print the line that replays
-//! it. Exit codes as everywhere: 0 good, 1 the result is bad, 2 bad usage.
+//! `banyan-sim`: one seed per process. A sweep runs seeds in parallel, stops at the first failure, and prints the command
+//! that replays it. Exit codes: 0 success, 1 a failed run, 2 invalid usage.
 
 mod arguments;
 mod failure;
@@ -7,9 +7,9 @@ mod ladder;
 mod log;
 mod museum;
 mod pairs;
-mod picture;
 mod report;
 mod shrink;
+mod svg;
 mod sweep;
 
 use std::process::ExitCode;
@@ -27,24 +27,24 @@ pub use ladder::Ladder;
 const USAGE: &str = "\
 usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faults 0,2] [--calls N] [--trace FILE] [--digest]
                       [--shard-size 0|3|5] [--busy] [--conversations] [--parts 0,2] [--svg FILE [--call N]] [--log FILTER]
-                                       one world; says what was wrong, and shows the call that it befell. --log info (or
-                                       cluster=debug, …) has what the nodes log on stderr
+                                       runs one seed; prints the violations and the ladder of the affected call. --log info (or
+                                       cluster=debug, …) writes the nodes' logs to stderr
        banyan-sim replay --seed N …    the same
        banyan-sim run --plan NAME|FILE [--seed N]
                                        a stored plan, in place of a drawn one; a seed changes only its timing. The other
                                        commands take --plan too
        banyan-sim plan --seed N [--save FILE]
-                                       what a seed sets out to do; --save stores it
+                                       prints a seed's plan; --save stores it
        banyan-sim sweep --seeds A..B [--minutes M] [--jobs N]
-                                       many worlds, each in a process of its own, until one is bad
+                                       runs many seeds, each in its own process, until one fails
        banyan-sim coverage --seeds A..B [--jobs N]
-                                       the same, bad ones or not, with the effects of faults and the pairs of features that met
+                                       the same without stopping; reports the effects of faults and the pairs of features covered
        banyan-sim shrink --seed N [--keep TEXT] [--save FILE]
                                        fewer faults, calls and features with the same failure, or with one whose report has TEXT
-       banyan-sim faults               the catalogue
+       banyan-sim faults               lists the kinds of fault
        banyan-sim features             the features of conversations, each with its place in a plan
-       banyan-sim manners              what peers may do beside: --manner NAME has it alone in any world, --manner rude has
-                                       what a rude world draws
+       banyan-sim manners              lists unusual peer behaviours: --manner NAME enables only that one, --manner rude
+                                       a set drawn from the seed
        banyan-sim plants               the bugs that a build with assertions can plant: --plant NAME, with any seed
        banyan-sim museum [--jobs N] [--seeds-max N] [--minutes M] [--anew] [--rows-only] [NAME …]
                                        searches each of them in its stored plans, else (or with --anew) in drawn worlds;
@@ -90,26 +90,26 @@ pub fn main(words: &[String]) -> ExitCode {
         ("shrink", Some(seed), None) => shrink::shrink(seed, &arguments),
         ("faults", None, None) => {
             for kind in Kind::all() {
-                let (name, words) = kind.words();
-                println!("{name:16} {words}");
+                let (name, description) = kind.describe();
+                println!("{name:16} {description}");
             }
             ExitCode::SUCCESS
         }
         ("features", None, None) => {
             for feature in Feature::all() {
-                println!("{:16} {}", feature.name(), feature.place());
+                println!("{:16} {}", feature.name(), feature.scope_name());
             }
             ExitCode::SUCCESS
         }
         ("manners", None, None) => {
             for manner in peer::Manner::ALL {
-                let (name, words) = manner.words();
-                println!("{name:16} {words}");
+                let (name, description) = manner.describe();
+                println!("{name:16} {description}");
             }
             ExitCode::SUCCESS
         }
         ("plants", None, None) => museum::list(),
-        ("museum", None, None) => museum::hunt(&arguments),
+        ("museum", None, None) => museum::run(&arguments),
         ("speed", None, None) => speed(&arguments),
         _ => usage(),
     }
@@ -174,14 +174,14 @@ fn run(seed: u64, arguments: &Arguments) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// The ladder of a call, as a picture: of the one asked for, else of one that was taken over.
+/// The SVG ladder of the requested call, or else of one that was taken over.
 fn picture(seed: u64, arguments: &Arguments, run: &Run) -> String {
     let ladder = match arguments.call {
         Some(call) => Ladder::of_call(&run.trace, Some(&format!("#{call}"))),
         None => Ladder::of_takeover(&run.trace),
     };
-    let cut = arguments::cut_words(&arguments.cut);
-    picture::draw(&ladder, &format!("banyan-sim run --seed {seed}{cut}"))
+    let cut = arguments::cut_arguments(&arguments.cut);
+    svg::draw(&ladder, &format!("banyan-sim run --seed {seed}{cut}"))
 }
 
 fn speed(arguments: &Arguments) -> ExitCode {

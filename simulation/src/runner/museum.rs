@@ -8,7 +8,7 @@ use anstream::println;
 use machine::museum::{self, PLANTS, Plant};
 
 use super::arguments::Arguments;
-use super::sweep::{self, Ran};
+use super::sweep::{self, SeedResult};
 use crate::stored::Stored;
 
 /// A bug and the worlds in which it must be caught.
@@ -54,7 +54,7 @@ struct Catch {
 }
 
 /// The result of the search for a mutant.
-struct Hunt {
+struct SearchResult {
     caught: Option<Catch>,
     /// Whether the time ran out before all seeds were tried.
     is_cut_off: bool,
@@ -74,20 +74,20 @@ struct Totals {
 
 impl Totals {
     /// Adds one mutant. Each of its searches must catch it.
-    fn add(&mut self, hunts: &[Hunt]) {
-        if hunts.iter().all(|hunt| hunt.caught.is_some()) {
+    fn add(&mut self, results: &[SearchResult]) {
+        if results.iter().all(|result| result.caught.is_some()) {
             self.caught += 1;
-        } else if hunts
+        } else if results
             .iter()
-            .any(|hunt| hunt.caught.is_none() && !hunt.is_cut_off)
+            .any(|result| result.caught.is_none() && !result.is_cut_off)
         {
             self.missed += 1;
         } else {
             self.not_tried += 1;
         }
-        for hunt in hunts {
-            self.seeds += hunt.seeds;
-            self.cpu_s += hunt.cpu_s;
+        for result in results {
+            self.seeds += result.seeds;
+            self.cpu_s += result.cpu_s;
         }
     }
 
@@ -106,15 +106,15 @@ impl Totals {
 /// The exit code, after printing a hint: this build has no mutants, or none has this name.
 pub fn plant(name: Option<&str>) -> Result<(), ExitCode> {
     let Some(name) = name else { return Ok(()) };
-    is_open()?;
+    require_museum()?;
     if !museum::plant(name) {
-        eprintln!("no bug is called {name}; `banyan-sim plants` lists them");
+        eprintln!("unknown planted bug {name}; `banyan-sim plants` lists them");
         return Err(ExitCode::from(2));
     }
     Ok(())
 }
 
-/// A mutant may make a run loop for ever: a run that uses too much CPU time is ended and counts as a failure.
+/// A mutant may make a run loop forever: a run that uses too much CPU time is ended and counts as a failure.
 pub(super) fn limit_cpu_time() {
     std::thread::spawn(|| {
         while sweep::cpu_seconds() < RUN_CPU_S_MAX {
@@ -125,7 +125,7 @@ pub(super) fn limit_cpu_time() {
     });
 }
 
-fn is_open() -> Result<(), ExitCode> {
+fn require_museum() -> Result<(), ExitCode> {
     if museum::IS_OPEN {
         return Ok(());
     }
@@ -157,8 +157,8 @@ pub fn list() -> ExitCode {
 }
 
 /// Searches for a catch of each named mutant, or of all.
-pub fn hunt(arguments: &Arguments) -> ExitCode {
-    if let Err(code) = is_open() {
+pub fn run(arguments: &Arguments) -> ExitCode {
+    if let Err(code) = require_museum() {
         return code;
     }
     let known: Option<Vec<&'static Plant>> = arguments
@@ -215,13 +215,13 @@ fn search_all(
     }
     let mut totals = Totals::default();
     for plant in plants {
-        let mut hunts = Vec::new();
+        let mut results = Vec::new();
         for search in Search::of(plant, plans) {
-            let hunt = one(&search, arguments, is_out_of_time)?;
-            println!("{}", line(&search.name, &hunt));
-            hunts.push(hunt);
+            let result = one(&search, arguments, is_out_of_time)?;
+            println!("{}", line(&search.name, &result));
+            results.push(result);
         }
-        totals.add(&hunts);
+        totals.add(&results);
     }
     if !arguments.rows_only {
         let Totals {
@@ -238,15 +238,15 @@ fn search_all(
     Ok(totals)
 }
 
-fn line(name: &str, hunt: &Hunt) -> String {
-    let (seed, clause) = match &hunt.caught {
+fn line(name: &str, result: &SearchResult) -> String {
+    let (seed, clause) = match &result.caught {
         Some(Catch { seed, clause }) => (seed.to_string(), clause.as_str()),
-        None if hunt.is_cut_off => ("-".to_owned(), "(out of time)"),
+        None if result.is_cut_off => ("-".to_owned(), "(out of time)"),
         None => ("-".to_owned(), "NOTHING"),
     };
     format!(
         "{name:32} {seed:>6} {:>6} {:>7.1}  {clause}",
-        hunt.seeds, hunt.cpu_s
+        result.seeds, result.cpu_s
     )
 }
 
@@ -255,7 +255,7 @@ fn one(
     search: &Search,
     arguments: &Arguments,
     is_out_of_time: impl Fn() -> bool,
-) -> Result<Hunt, ExitCode> {
+) -> Result<SearchResult, ExitCode> {
     let mut left = (search.first_seed..)
         .take(arguments.seeds_max as usize)
         .peekable();
@@ -272,11 +272,11 @@ fn one(
             running.push(sweep::start(seed, &planted)?);
         }
         // In the order of seeds, so that the answer does not depend on how many run at once.
-        let ran = sweep::finish(running.remove(0));
+        let run = sweep::finish(running.remove(0));
         seeds += 1;
-        caught = (!ran.good && passes_without_mutant(search, &ran)?).then(|| Catch {
-            seed: ran.seed,
-            clause: clause(&ran),
+        caught = (!run.passed && passes_without_mutant(search, &run)?).then(|| Catch {
+            seed: run.seed,
+            clause: clause(&run),
         });
         if std::io::stderr().is_terminal() {
             eprint!("\r{}: {seeds} seeds \r", search.name);
@@ -286,7 +286,7 @@ fn one(
         sweep::end(child);
     }
     let is_cut_off = caught.is_none() && seeds < arguments.seeds_max;
-    Ok(Hunt {
+    Ok(SearchResult {
         caught,
         is_cut_off,
         seeds,
@@ -295,21 +295,21 @@ fn one(
 }
 
 /// Whether a failing seed passes without the mutant; otherwise it has caught another bug.
-fn passes_without_mutant(search: &Search, ran: &Ran) -> Result<bool, ExitCode> {
-    let good = sweep::finish(sweep::start(ran.seed, &search.options)?).good;
-    if !good {
+fn passes_without_mutant(search: &Search, run: &SeedResult) -> Result<bool, ExitCode> {
+    let passed = sweep::finish(sweep::start(run.seed, &search.options)?).passed;
+    if !passed {
         eprintln!(
             "--seed {} {} is bad without any planted bug",
-            ran.seed,
+            run.seed,
             search.options.join(" ")
         );
     }
-    Ok(good)
+    Ok(passed)
 }
 
 /// The invariant of the first violation.
-fn clause(ran: &Ran) -> String {
-    let first = ran
+fn clause(run: &SeedResult) -> String {
+    let first = run
         .stdout
         .lines()
         .find_map(|line| line.strip_prefix("VIOLATION "));
@@ -325,18 +325,18 @@ fn clause(ran: &Ran) -> String {
 /// The exit code when no mutant was missed, but some were not tried.
 const OUT_OF_TIME: u8 = 3;
 const ENDS: &str = "a run comes to its end";
-/// A run takes seconds; a world that spins takes all that there is.
+/// A run takes seconds of CPU time; one that loops would never end.
 const RUN_CPU_S_MAX: f64 = 120.0;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn ran(stdout: &str) -> Ran {
-        Ran {
+    fn ran(stdout: &str) -> SeedResult {
+        SeedResult {
             seed: 3,
             stdout: stdout.to_owned(),
-            good: false,
+            passed: false,
         }
     }
 
@@ -395,7 +395,7 @@ mod tests {
             (1, 0, 3)
         );
         totals.add(&[
-            Hunt {
+            SearchResult {
                 is_cut_off: false,
                 ..cut_off()
             },
@@ -409,14 +409,14 @@ mod tests {
 
     #[test]
     fn an_uncaught_bug_is_marked() {
-        let hunt = Hunt {
+        let result = SearchResult {
             caught: None,
             is_cut_off: false,
             seeds: 1_000,
             cpu_s: 421.25,
         };
         assert_eq!(
-            line("bug", &hunt),
+            line("bug", &result),
             "bug                                   -   1000   421.2  NOTHING"
         );
     }

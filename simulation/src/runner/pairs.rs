@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use crate::conversations::{Feature, Features, Played};
 
-/// Each pair that has met, and whether it has under a fault. The smaller feature stands first.
+/// Each pair that has met, and whether it has under a fault. The smaller feature comes first.
 #[derive(Default)]
 pub(super) struct Pairs(BTreeMap<(Feature, Feature), bool>);
 

@@ -171,9 +171,9 @@ pub fn of_plan(plan: &Plan) -> String {
         plan.calls.len(),
         plan.variety
     );
-    for (place, fault) in plan.faults.iter().enumerate() {
+    for (index, fault) in plan.faults.iter().enumerate() {
         // Writing into a String can't fail.
-        let _ = write!(text, "\nfault {place}: {fault}");
+        let _ = write!(text, "\nfault {index}: {fault}");
     }
     let _ = write!(text, "\nnodes have {}", plan.deployment);
     for outage in &plan.outages {

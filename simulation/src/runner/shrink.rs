@@ -1,56 +1,49 @@
-//! A smaller run with the same failure: fewer calls and fewer faults, for as long as the same invariant breaks first.
+//! Shrinks a failing run: removes faults, calls and features while the same invariant is still the first to fail.
 
 use std::process::ExitCode;
 
 use anstream::println;
 
-use super::arguments::{Arguments, cut_words};
+use super::arguments::{Arguments, cut_arguments};
 use super::report;
-use super::sweep::{Ran, ran};
+use super::sweep::{SeedResult, run_seed};
 use crate::{Cut, Plan, conversations};
 
-/// Shrinks a bad seed.
+/// Shrinks a failing seed.
 pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
     let cut = &arguments.cut;
-    let Some(first) = ran(seed, cut) else {
+    let Some(first) = run_seed(seed, cut) else {
         return ExitCode::from(2);
     };
     let clauses = report::clauses(&first.stdout);
-    let is_same = |run: &Ran| match &arguments.keep {
+    let is_same = |run: &SeedResult| match &arguments.keep {
         Some(text) => report::failures(&run.stdout).any(|line| line.contains(text)),
         // A run that panics names no clause; then any panic is the same failure.
-        None => !run.good && report::clauses(&run.stdout).first() == clauses.first(),
+        None => !run.passed && report::clauses(&run.stdout).first() == clauses.first(),
     };
     if !is_same(&first) {
-        println!(
-            "seed {seed} {}",
-            if arguments.keep.is_some() {
-                "has no failure with that text"
-            } else {
-                "is good"
-            }
-        );
+        if arguments.keep.is_some() {
+            println!("seed {seed} has no failure with that text");
+        } else {
+            println!("seed {seed} is good");
+        }
         return ExitCode::SUCCESS;
     }
     let fails = |cut: &Cut| {
-        let same = ran(seed, cut).is_some_and(|run| is_same(&run));
+        let same = run_seed(seed, cut).is_some_and(|run| is_same(&run));
         println!(
             "{}{}: {}",
             seed,
-            cut_words(cut),
+            cut_arguments(cut),
             if same { "fails so too" } else { "does not" }
         );
         same
     };
-    let count = Plan::of(
-        seed,
-        &Cut {
-            faults: None,
-            ..cut.clone()
-        },
-    )
-    .faults
-    .len();
+    let with_all_faults = Cut {
+        faults: None,
+        ..cut.clone()
+    };
+    let count = Plan::of(seed, &with_all_faults).faults.len();
     let faults = cut.faults.as_ref().map_or_else(
         || (0..count).collect(),
         |kept| kept.iter().copied().collect(),
@@ -66,13 +59,11 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
         ..small.clone()
     };
     let small = with(shortest(calls, |calls| fails(&with(calls))));
-    let count = conversations::part_count(&Plan::of(
-        seed,
-        &Cut {
-            parts: None,
-            ..cut.clone()
-        },
-    ));
+    let with_all_parts = Cut {
+        parts: None,
+        ..cut.clone()
+    };
+    let count = conversations::part_count(&Plan::of(seed, &with_all_parts));
     let parts = cut.parts.as_ref().map_or_else(
         || (0..count).collect(),
         |parts| parts.iter().copied().collect(),
@@ -87,7 +78,7 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
     println!("{}", report::of_plan(&plan));
     println!(
         "replay: banyan-sim replay --seed {seed}{}",
-        cut_words(&small)
+        cut_arguments(&small)
     );
     super::save(plan, arguments)
         .err()

@@ -23,15 +23,15 @@ pub(super) struct Running {
 }
 
 /// The result of a seed: its output, and whether it passed.
-pub(super) struct Ran {
+pub(super) struct SeedResult {
     pub(super) seed: u64,
     pub(super) stdout: String,
-    pub(super) good: bool,
+    pub(super) passed: bool,
 }
 
 /// The totals of a sweep.
 #[derive(Default)]
-struct Seen {
+struct Totals {
     seeds: u64,
     bad: Vec<u64>,
     /// The seeds of each known failure.
@@ -48,37 +48,37 @@ struct Seen {
     branches: BTreeMap<String, u64>,
 }
 
-impl Seen {
-    fn add(&mut self, ran: &Ran) {
+impl Totals {
+    fn add(&mut self, result: &SeedResult) {
         self.seeds += 1;
-        self.calls += report::figure(&ran.stdout, "placed");
-        self.simulated_ms += report::figure(&ran.stdout, "lasted_ms");
-        for (kind, times) in report::effects(&ran.stdout) {
+        self.calls += report::figure(&result.stdout, "placed");
+        self.simulated_ms += report::figure(&result.stdout, "lasted_ms");
+        for (kind, times) in report::effects(&result.stdout) {
             let (all, seeds) = self.effects.entry(kind).or_default();
             *all += times;
             *seeds += 1;
         }
-        for (branch, times) in report::branches(&ran.stdout) {
+        for (branch, times) in report::branches(&result.stdout) {
             *self.branches.entry(branch).or_default() += times;
         }
-        self.judged_in_full += report::figure(&ran.stdout, "judged_in_full");
-        for (exception, calls) in report::exceptions(&ran.stdout) {
+        self.judged_in_full += report::figure(&result.stdout, "judged_in_full");
+        for (exception, calls) in report::exceptions(&result.stdout) {
             *self.exceptions.entry(exception).or_default() += calls;
         }
-        for played in report::conversations(&ran.stdout) {
+        for played in report::conversations(&result.stdout) {
             self.pairs.add(&played);
             self.conversations += 1;
         }
-        self.not_played += report::figure(&ran.stdout, "not_played");
-        self.conversations_in_full += report::figure(&ran.stdout, "conversations_in_full");
-        for name in report::known_failures(&ran.stdout) {
+        self.not_played += report::figure(&result.stdout, "not_played");
+        self.conversations_in_full += report::figure(&result.stdout, "conversations_in_full");
+        for name in report::known_failures(&result.stdout) {
             self.known
                 .entry(name.to_owned())
                 .or_default()
-                .insert(ran.seed);
+                .insert(result.seed);
         }
-        if !ran.good {
-            self.bad.push(ran.seed);
+        if !result.passed {
+            self.bad.push(result.seed);
         }
     }
 
@@ -125,71 +125,73 @@ impl Seen {
     }
 }
 
-/// Runs seeds. With `stops` at the first bad one; else all, with a table of what took effect.
-pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode {
-    // A budget of real time is this program's, not the simulated world's.
+/// Runs seeds until the first failure, or else all of them, and then prints the coverage.
+pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops_at_failure: bool) -> ExitCode {
+    // The time limit is in real time.
     #[expect(
         clippy::disallowed_methods,
         reason = "the runner stands outside the simulated world"
     )]
     let began = std::time::Instant::now();
-    let over = || {
+    let is_out_of_time = || {
         arguments
             .minutes
             .is_some_and(|minutes| began.elapsed().as_secs_f64() > minutes * 60.0)
     };
-    let mut seen = Seen::default();
+    let mut totals = Totals::default();
     let mut running = Vec::new();
-    let mut left = seeds.clone().peekable();
-    let shows = std::io::stderr().is_terminal();
+    let mut remaining = seeds.clone().peekable();
+    let shows_progress = std::io::stderr().is_terminal();
     loop {
         let full = running.len() >= arguments.jobs;
-        let ends = over() || left.peek().is_none() || (stops && !seen.bad.is_empty());
+        let ends = is_out_of_time()
+            || remaining.peek().is_none()
+            || (stops_at_failure && !totals.bad.is_empty());
         match (full, ends, running.is_empty()) {
             (_, true, true) => break,
             (false, false, _) => {
-                let Some(seed) = left.next() else { break };
+                let Some(seed) = remaining.next() else { break };
                 match start(seed, &cut_options(&arguments.cut)) {
                     Ok(started) => running.push(started),
                     Err(code) => return code,
                 }
             }
             _ => {
-                let ran = finish(running.remove(0));
-                seen.add(&ran);
-                if shows {
-                    eprint!("\r{}   ", seen.line());
+                let result = finish(running.remove(0));
+                totals.add(&result);
+                if shows_progress {
+                    eprint!("\r{}   ", totals.line());
                 }
             }
         }
     }
-    if shows {
+    if shows_progress {
         eprintln!();
     }
-    println!("seeds {}..{}: {}", seeds.start, seeds.end, seen.line());
-    let share = 100.0 * seen.judged_in_full as f64 / seen.calls.max(1) as f64;
+    println!("seeds {}..{}: {}", seeds.start, seeds.end, totals.line());
+    let share = 100.0 * totals.judged_in_full as f64 / totals.calls.max(1) as f64;
     println!(
         "judged in full: {} of {} calls ({share:.1} %), among them {} of {} conversations",
-        seen.judged_in_full, seen.calls, seen.conversations_in_full, seen.conversations
+        totals.judged_in_full, totals.calls, totals.conversations_in_full, totals.conversations
     );
     println!(
         "not played: {} conversations, in worlds that keep an older program",
-        seen.not_played
+        totals.not_played
     );
-    println!("{}", seen.pairs.summary());
-    for (name, seeds) in &seen.known {
+    println!("{}", totals.pairs.summary());
+    for (name, seeds) in &totals.known {
         println!("known failure {name}: seeds {:?}", Vec::from_iter(seeds));
     }
-    if !stops {
-        println!("{}\n\n{}", seen.table(), seen.pairs.picture());
-        println!("{}", seen.pairs.unmet());
-        println!("bad: {:?}", seen.bad);
+    if !stops_at_failure {
+        println!("{}\n\n{}", totals.table(), totals.pairs.picture());
+        println!("{}", totals.pairs.unmet());
+        println!("bad: {:?}", totals.bad);
     }
-    match seen.bad.first() {
+    match totals.bad.first() {
         None => ExitCode::SUCCESS,
         Some(seed) => {
-            if stops {
-                println!("{}", again(*seed, &arguments.cut));
+            if stops_at_failure {
+                println!("{}", rerun(*seed, &arguments.cut));
             }
             ExitCode::FAILURE
         }
@@ -217,30 +219,30 @@ pub(super) fn end(mut running: Running) {
     let _ = running.child.wait();
 }
 
-/// Waits for its end.
-pub(super) fn finish(mut running: Running) -> Ran {
+/// Waits for a run to end.
+pub(super) fn finish(mut running: Running) -> SeedResult {
     let mut stdout = String::new();
     let read = running
         .child
         .stdout
         .take()
         .map(|mut out| out.read_to_string(&mut stdout));
-    let good = running.child.wait().is_ok_and(|status| status.success())
+    let passed = running.child.wait().is_ok_and(|status| status.success())
         && read.is_some_and(|read| read.is_ok());
-    Ran {
+    SeedResult {
         seed: running.seed,
         stdout,
-        good,
+        passed,
     }
 }
 
-/// A seed in a process of its own, to its end.
-pub(super) fn ran(seed: u64, cut: &Cut) -> Option<Ran> {
+/// Runs a seed to its end in a child process.
+pub(super) fn run_seed(seed: u64, cut: &Cut) -> Option<SeedResult> {
     start(seed, &cut_options(cut)).ok().map(finish)
 }
 
 /// Reruns a failing seed and returns its full output.
-fn again(seed: u64, cut: &Cut) -> String {
+fn rerun(seed: u64, cut: &Cut) -> String {
     let mut command = Command::new(program());
     command
         .args(["run", "--seed", &seed.to_string()])

@@ -132,8 +132,8 @@ impl Services {
     }
 
     /// Starts the tasks of a node's recordings.
-    pub(crate) fn start_tending(&self, spawn: &VirtualSpawn, node: &NodeHandle) {
-        storage::start_tending(self.store.condition.clone(), spawn, node.clone());
+    pub(crate) fn start_tasks(&self, spawn: &VirtualSpawn, node: &NodeHandle) {
+        storage::start_tasks(self.store.condition.clone(), spawn, node.clone());
     }
 }
 

@@ -177,7 +177,7 @@ impl Driver {
 }
 
 /// Starts the tasks that write a node's spool, and that watch its recordings and its storage.
-pub(super) fn start_tending(condition: Condition, spawn: &VirtualSpawn, node: NodeHandle) {
+pub(super) fn start_tasks(condition: Condition, spawn: &VirtualSpawn, node: NodeHandle) {
     let Some(recordings) = node.config().recordings.clone() else {
         return;
     };

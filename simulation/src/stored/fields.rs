@@ -204,7 +204,7 @@ impl Line for Fault {
             Who::Leader => "leader".to_owned(),
             Who::Holder => "holder".to_owned(),
             Who::Node(id) => format!("node {id}"),
-            Who::Peer(place) => format!("peer {place}"),
+            Who::Peer(index) => format!("peer {index}"),
         };
         let amount = if self.amount == 0 {
             String::new()
@@ -230,7 +230,7 @@ impl Line for Fault {
             ["leader"] => Who::Leader,
             ["holder"] => Who::Holder,
             ["node", id] => Who::Node(id.parse().ok()?),
-            ["peer", place] => Who::Peer(place.parse().ok()?),
+            ["peer", index] => Who::Peer(index.parse().ok()?),
             _ => return None,
         };
         let (from, until) = span.split_once('-')?;

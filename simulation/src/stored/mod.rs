@@ -16,6 +16,7 @@ use toml::{Table, Value};
 pub(crate) use fields::{Line, lines, mixes, text};
 
 use crate::Plan;
+use crate::conversations::{self, ConversationsError};
 use crate::fault::{Kind, Who};
 
 /// A plan with the reason to keep it.
@@ -33,21 +34,41 @@ pub struct Stored {
 /// Why a plan can't be read or written.
 #[derive(Debug, Error)]
 pub enum StoredError {
-    /// The file.
+    /// The file can't be read or written.
     #[error(transparent)]
     File(#[from] io::Error),
-    /// Its text.
+    /// Its text is not a plan.
     #[error(transparent)]
     Read(#[from] toml::de::Error),
-    /// A fault, a tenant or a conversation that can't be played.
-    #[error("{0}")]
-    Invalid(String),
+    /// The plan has too few or too many nodes.
+    #[error("`nodes` is {0}; allowed: 1 to 15")]
+    Nodes(u64),
+    /// A fault, as the file has it, can't be injected.
+    #[error("fault `{0}`: {1}")]
+    Fault(String, FaultError),
+    /// A tenant or a conversation can't be played.
+    #[error(transparent)]
+    Conversations(#[from] ConversationsError),
     /// A value that TOML can't hold.
     #[error(transparent)]
     Write(#[from] toml::ser::Error),
     /// One of the project's plans, by its name.
     #[error("stored plan {0}: {1}")]
     Named(String, Box<StoredError>),
+}
+
+/// Why a fault would have no effect.
+#[derive(Debug, Error)]
+pub enum FaultError {
+    /// Its times are reversed.
+    #[error("it ends before it begins")]
+    Reversed,
+    /// Its node is not among the plan's, whose number this is.
+    #[error("the nodes are 1 to {0}")]
+    UnknownNode(u64),
+    /// It is a crash that names no single node.
+    #[error("name `node N`, `holder` or `leader`; `power-cut` ends all nodes")]
+    NoVictim,
 }
 
 impl Stored {
@@ -62,11 +83,8 @@ impl Stored {
             folder().join(format!("{name}{SUFFIX}"))
         };
         let stored = legacy::read(&fs::read_to_string(path)?)?;
-        check_nodes(&stored.plan).map_err(StoredError::Invalid)?;
-        stored
-            .plan
-            .validate_conversations()
-            .map_err(StoredError::Invalid)?;
+        check_nodes(&stored.plan)?;
+        conversations::validate(&stored.plan)?;
         Ok(stored)
     }
 
@@ -108,22 +126,20 @@ impl Stored {
 }
 
 /// Refuses faults that would silently do nothing.
-fn check_nodes(plan: &Plan) -> Result<(), String> {
+fn check_nodes(plan: &Plan) -> Result<(), StoredError> {
     if !(1..=15).contains(&plan.nodes) {
-        return Err(format!("`nodes` is {}; allowed: 1 to 15", plan.nodes));
+        return Err(StoredError::Nodes(plan.nodes));
     }
     for fault in &plan.faults {
         let cause = match (fault.kind, fault.who) {
-            _ if fault.until < fault.from => "it ends before it begins".to_owned(),
+            _ if fault.until < fault.from => FaultError::Reversed,
             (_, Who::Node(node)) if !(1..=plan.nodes).contains(&node) => {
-                format!("the nodes are 1 to {}", plan.nodes)
+                FaultError::UnknownNode(plan.nodes)
             }
-            (Kind::Crash | Kind::CrashAtSync, Who::All | Who::Peer(_)) => {
-                "name `node N`, `holder` or `leader`; `power-cut` ends all nodes".to_owned()
-            }
+            (Kind::Crash | Kind::CrashAtSync, Who::All | Who::Peer(_)) => FaultError::NoVictim,
             _ => continue,
         };
-        return Err(format!("fault `{}`: {cause}", fault.write()));
+        return Err(StoredError::Fault(fault.write(), cause));
     }
     Ok(())
 }
@@ -157,6 +173,7 @@ mod tests {
     fn a_fault_without_effect_is_refused() {
         let check = |fault: &str| {
             check_nodes(&toml::from_str(&format!("faults = ['{fault}']")).expect("a plan"))
+                .map_err(|error| error.to_string())
         };
         assert_eq!(check("crash 8000-9000 ms node 3"), Ok(()));
         for (fault, cause) in [

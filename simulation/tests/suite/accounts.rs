@@ -83,5 +83,5 @@ fn nodes_register_callees_challenge_the_pbx_is_called_and_unknown_sources_fail()
     assert_eq!(missing, []);
 }
 
-/// So many worlds with accounts must show everything once.
+/// This many worlds with accounts must show everything once.
 const WORLDS_MAX: usize = 30;

@@ -80,7 +80,7 @@ async fn configure(members: &Members, caller: SocketAddr, target: &str) {
     tokio::time::sleep(Duration::from_secs(2)).await;
 }
 
-/// Sends an INVITE. Gives the first message that the caller and the callee receive, each with its source.
+/// Sends an INVITE. Returns the first message that the caller and the callee receive, each with its source.
 async fn exchange(
     world: &World,
     transport: &str,

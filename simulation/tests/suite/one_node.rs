@@ -134,7 +134,7 @@ fn run(seed: u64) -> (String, Tally, usize, usize) {
 }
 
 #[test]
-fn a_caller_a_node_and_a_callee_talk_in_virtual_time_twice_the_same() {
+fn a_call_through_one_node_gives_the_same_trace_twice() {
     interpose(42);
     let (first, tally, cdrs, left) = run(42);
     assert_eq!(tally.ended.len(), 2 * CALLS, "both ends of each call ended");

@@ -37,7 +37,7 @@ fn thirty_seeds_break_no_invariant() {
 
 /// A fault that meets nothing proves nothing: each kind must have taken effect, on some of the seeds.
 #[test]
-fn a_hundred_seeds_of_every_trouble_break_no_invariant() {
+fn a_hundred_seeds_with_all_faults_break_no_invariant() {
     let (stdout, good) = sim(&["coverage", "--seeds", "1..101", "--jobs", "4"]);
     assert!(good, "{stdout}");
     for (line, min) in [("pairs of features:", 85.0), ("judged in full:", 75.0)] {
@@ -74,7 +74,7 @@ fn a_hundred_seeds_of_every_trouble_break_no_invariant() {
 }
 
 #[test]
-fn more_nodes_than_vote_break_no_invariant() {
+fn clusters_with_non_voters_break_no_invariant() {
     for (nodes, seeds) in [("9", "1..7"), ("15", "7..9")] {
         let (stdout, good) = sim(&["sweep", "--nodes", nodes, "--seeds", seeds, "--jobs", "2"]);
         assert!(good, "{stdout}");
@@ -141,7 +141,7 @@ fn calls_are_judged_in_full_unless_the_network_harms_them() {
 }
 
 #[test]
-fn each_mistake_of_an_operator_takes_effect_where_it_is_the_only_trouble() {
+fn each_operator_mistake_takes_effect_as_the_only_fault() {
     for kind in MISTAKES {
         let (stdout, good) = sim(&["run", "--seed", "1", "--only", kind]);
         assert!(good && stdout.contains(&format!("{kind}=")), "{stdout}");
@@ -161,7 +161,7 @@ fn a_saved_plan_gives_the_world_of_its_seed_and_another_seed_another_timing() {
 }
 
 #[test]
-fn a_planted_bug_is_caught_and_its_shrunk_plan_is_good_without_it() {
+fn a_planted_bug_is_caught_and_its_shrunk_plan_passes_without_it() {
     let file = std::env::temp_dir().join(format!("banyan-shrunk-{}.toml", std::process::id()));
     let file = file.to_str().expect("a path in UTF-8");
     let bug = ["--plant", "answer-before-commit"];
@@ -203,7 +203,7 @@ fn trace(seed: &str, more: &[&str]) -> String {
 
 /// One seed per process: entropy is interposed for the whole process.
 #[test]
-fn a_seed_is_one_world_in_any_process_and_another_seed_another() {
+fn the_trace_depends_on_the_seed_and_not_on_the_process() {
     for seed in ["7", "13"] {
         let first = trace(seed, &[]);
         assert_eq!(first, trace(seed, &[]));

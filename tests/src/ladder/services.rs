@@ -56,6 +56,6 @@ impl Ladder {
             .expect("there is such a node");
         life.halt();
         meanwhile();
-        life.go_on();
+        life.resume();
     }
 }

@@ -35,7 +35,7 @@ use crate::local::{CallRef, Flow, Local, Output, Transport};
 use crate::shell::{Registration, Rtp, SystemClock, cpu_seconds, world};
 use tally::Tally;
 
-/// Why a run could not be made.
+/// Why a load run could not be performed.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum LoadError {
@@ -43,10 +43,10 @@ pub enum LoadError {
     #[error("only IPv4 addresses can be used")]
     Ipv6,
     /// A REGISTER failed with this status; 408 if there was no response.
-    #[error("the account is not registered: the answer was {0}")]
+    #[error("cannot register the account: REGISTER failed with status {0}")]
     Unregistered(u16),
     /// Registration works over UDP only.
-    #[error("an account registers over UDP alone, with its name and password")]
+    #[error("registration needs UDP, a user name and a password")]
     Register,
     /// A rate must be above zero.
     #[error("the rate must be above zero")]
@@ -63,11 +63,11 @@ pub struct Progress {
     pub placed: AtomicU64,
     /// Calls answered.
     pub answered: AtomicU64,
-    /// Callers whose call is over, well or not.
+    /// Callers whose call has ended, successfully or not.
     pub ended: AtomicU64,
     /// Ends of calls that failed.
     pub failed: AtomicU64,
-    /// Set this, and no further call is placed; the run ends when the placed ones have.
+    /// Stops the placing of calls. The run ends when the placed ones have.
     pub stop: AtomicBool,
     /// Whether the run has bound its SIP sockets.
     pub is_listening: AtomicBool,
@@ -117,14 +117,14 @@ pub fn run_with(args: &LoadArgs, progress: &Arc<Progress>) -> Result<Report, Loa
     run_over(args, progress, &|network| network)
 }
 
-/// As [`run_with`], over another network made of the system's.
+/// As [`run_with`], with the system's network wrapped, for example in TLS.
 ///
 /// # Errors
 /// As [`run_with`].
 pub fn run_over(
     args: &LoadArgs,
     progress: &Arc<Progress>,
-    under: &dyn Fn(Arc<dyn Network>) -> Arc<dyn Network>,
+    wrap_network: &dyn Fn(Arc<dyn Network>) -> Arc<dyn Network>,
 ) -> Result<Report, LoadError> {
     if !(args.rate > 0.0 && args.rate.is_finite()) {
         return Err(LoadError::Rate);
@@ -135,7 +135,7 @@ pub fn run_over(
     }
     let cpu_before = cpu_seconds();
     let clock = Arc::new(SystemClock::start());
-    let run = args.run.unwrap_or_else(|| run_name(&clock));
+    let run = args.run.unwrap_or_else(|| run_id(&clock));
     let registration = match (&args.account, args.register) {
         (_, false) => None,
         (Some(account), true) if args.transport == Transport::Udp => {
@@ -150,7 +150,7 @@ pub fn run_over(
         .build()?;
     let mut report = runtime.block_on(async {
         let mut world = world(clock.clone())?;
-        world.network = under(world.network);
+        world.network = wrap_network(world.network);
         let mut listens = vec![args.listen];
         let mut media = Vec::new();
         listens.extend(args.callee_listen.filter(|address| *address != args.listen));
@@ -173,7 +173,9 @@ pub fn run_over(
         let tally = Tally::new(progress.clone(), media);
         schedule(args, &world, &mut endpoints, tally, progress).await
     })?;
-    registration.map_or(Ok(()), Registration::close)?;
+    if let Some(registration) = registration {
+        registration.close()?;
+    }
     report.cpu_s = ((cpu_seconds() - cpu_before) * 1000.0).round() / 1000.0;
     Ok(report)
 }
@@ -195,7 +197,7 @@ async fn schedule(
         user: args.from.clone(),
     };
     let start = world.clock.now() + Duration::from_millis(10);
-    let due = |call: u64| start + Duration::from_secs_f64(precise(call) / args.rate);
+    let due = |call: u64| start + Duration::from_secs_f64(as_f64(call) / args.rate);
     let is_full = |placed: u64| {
         args.concurrent_max
             .is_some_and(|max| placed >= progress.ended.load(Ordering::Relaxed) + max)
@@ -295,12 +297,12 @@ fn elapsed(world: &World, start: Instant) -> Duration {
 
 /// A number of calls as a float; exact up to 2^53.
 #[allow(clippy::cast_precision_loss)]
-fn precise(number: u64) -> f64 {
+fn as_f64(number: u64) -> f64 {
     number as f64
 }
 
-/// A name for the run, so that late messages of an earlier run are not taken for this one's.
-fn run_name(clock: &SystemClock) -> u32 {
+/// An id for the run, so that late messages of an earlier run are not mistaken for this one's.
+fn run_id(clock: &SystemClock) -> u32 {
     let ms = clock.wall().0.unsigned_abs();
     u32::try_from((ms ^ (u64::from(std::process::id()) << 16)) & u64::from(u32::MAX)).unwrap_or(1)
 }

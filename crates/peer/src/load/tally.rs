@@ -50,12 +50,12 @@ impl Tally {
                 payload,
                 ..
             } => {
-                if let Some(media) = self.carrier(call) {
+                if let Some(media) = self.rtp_thread(call) {
                     media.start(call, remote, payload);
                 }
             }
             Output::StopMedia { call, ended } => {
-                if let Some(media) = self.carrier(call) {
+                if let Some(media) = self.rtp_thread(call) {
                     media.stop(call, ended);
                 }
             }
@@ -135,7 +135,7 @@ impl Tally {
     }
 
     /// The thread that carries this end's media: callers first, callees at their own address if they have one.
-    fn carrier(&self, call: CallRef) -> Option<&RtpHandle> {
+    fn rtp_thread(&self, call: CallRef) -> Option<&RtpHandle> {
         match call.side {
             Side::Caller => self.media.first(),
             Side::Callee => self.media.last(),

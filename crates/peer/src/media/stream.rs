@@ -33,7 +33,7 @@ pub struct StreamReport {
     pub received: u64,
     /// Packets that the far end sent and that never came.
     pub lost: u64,
-    /// Packets that came again.
+    /// Duplicate packets.
     pub duplicates: u64,
     /// Packets that belong to another call, or to none: crosstalk.
     pub foreign: u64,

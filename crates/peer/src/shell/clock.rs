@@ -4,7 +4,7 @@ use env::Clock;
 use machine::{Instant, WallTime};
 use rustix::time::{ClockId, clock_gettime};
 
-/// Monotonic time since this clock was made, and civil time.
+/// Monotonic time since this clock was made, and wall-clock time.
 #[derive(Clone, Copy, Debug)]
 pub struct SystemClock {
     origin_ns: u64,

@@ -23,7 +23,7 @@ use crate::endpoint::World;
 /// The real world, for one tokio runtime: call it from within.
 ///
 /// # Errors
-/// The system has no timer left.
+/// A timerfd can't be created.
 pub fn world(clock: Arc<SystemClock>) -> io::Result<World> {
     Ok(World {
         spawn: Arc::new(Tasks::new(clock.clone())?),

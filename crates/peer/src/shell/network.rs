@@ -20,7 +20,7 @@ impl Network for Sockets {
     fn bind(&self, at: SocketAddr) -> io::Result<Arc<dyn Datagrams>> {
         let socket = UdpSocket::bind(at)?;
         socket.set_nonblocking(true)?;
-        // As much as the system gives; a burst of a thousand calls is a few megabytes.
+        // As large as the system allows; a burst of a thousand calls is a few megabytes.
         let _ = set_receive_buffer(socket.as_fd(), RECEIVE_BUFFER);
         let local = socket.local_addr()?;
         let batch = Mutex::new(RecvBatch::new(BATCH, DATAGRAM_MAX));
@@ -83,7 +83,7 @@ impl Datagrams for Udp {
                     }
                     return Poll::Ready(Ok(()));
                 }
-                // Nothing there after all: tokio has noted it, so the next turn waits.
+                // A spurious wake-up: tokio has cleared the readiness, so the next poll waits.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 // ICMP errors of earlier sends: the calls concerned find out by their timers.
                 Err(_) => {}

@@ -1,5 +1,5 @@
 //! The thread that carries media: one socket per call's end, as real phones have, so that a packet that reaches
-//! the wrong port is seen. Of its own, so that signalling and media do not disturb each other.
+//! the wrong port is seen. The thread is separate so that signalling and media do not delay each other.
 
 use std::collections::{BTreeMap, BinaryHeap};
 use std::io;
@@ -97,7 +97,7 @@ impl MediaPorts for Rtp {
                 return address;
             }
         }
-        // No port is free: the call goes on without media, and the report shows that it had none.
+        // No port is free: the call continues without media, and the report shows that it had none.
         SocketAddr::new(self.address, LAST_PORT)
     }
 }
@@ -182,7 +182,7 @@ impl RtpThread {
             .collect()
     }
 
-    /// Whether the thread goes on.
+    /// Whether the thread continues.
     fn take_commands(&mut self) -> bool {
         loop {
             let command = match self.inbox.try_recv() {

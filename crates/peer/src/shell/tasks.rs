@@ -25,7 +25,7 @@ impl Tasks {
     /// Must be called within a tokio runtime.
     ///
     /// # Errors
-    /// The system has no timer left.
+    /// A timerfd can't be created.
     pub fn new(clock: Arc<SystemClock>) -> io::Result<Tasks> {
         let timer = timerfd_create(
             TimerfdClockId::Monotonic,

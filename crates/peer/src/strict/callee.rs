@@ -1,5 +1,5 @@
-//! The callee: keeps nothing, answers at once. Its To tag follows from the Call-ID, so a request that comes twice
-//! gets the same answer.
+//! The callee: stateless, and answers at once. Its To tag is derived from the Call-ID, so a retransmission gets the
+//! same response.
 
 use std::net::SocketAddr;
 

@@ -113,7 +113,7 @@ impl Caller {
         invite.min(self.held.front().map_or(u64::MAX, |(at, _)| *at))
     }
 
-    /// Sends the INVITEs that are due; whether there were any.
+    /// Sends the INVITEs that are due. Returns whether there were any.
     pub(super) fn place(&mut self, now: u64) -> bool {
         self.start.get_or_insert(now);
         let before = self.placed;
@@ -134,7 +134,7 @@ impl Caller {
         self.placed > before
     }
 
-    /// Sends the BYEs that are due; whether there were any.
+    /// Sends the BYEs that are due. Returns whether there were any.
     pub(super) fn hang_up(&mut self, now: u64) -> bool {
         let mut any = false;
         while let Some((_, index)) = self.held.pop_front_if(|(at, _)| *at <= now) {
@@ -185,7 +185,7 @@ impl Caller {
             (true, 101..=199) => self.on_progress(now, index),
             (true, 200..=299) => self.on_answer(now, index, message),
             (true, _) => self.on_refusal(index, status, message),
-            (false, _) => self.on_goodbye(now, index, status),
+            (false, _) => self.on_bye_response(now, index, status),
         }
     }
 
@@ -226,7 +226,7 @@ impl Caller {
             return;
         };
         if call.state != State::Invited {
-            // The node sends its 200 again: our ACK is on its way, or was lost.
+            // The node retransmits its 200: our ACK is in transit, or was lost.
             self.report.duplicates += 1;
             if !call.ack.is_empty() {
                 self.outbox.bytes().extend_from_slice(&call.ack);
@@ -238,11 +238,12 @@ impl Caller {
         self.answer.saturating_record(micros(now, call.due_ns));
         let start = self.outbox.bytes().len();
         self.template
-            .inside(self.outbox.bytes(), index, "ACK", 1, message);
+            .in_dialog_request(self.outbox.bytes(), index, "ACK", 1, message);
         call.ack = self.outbox.bytes().get(start..).unwrap_or_default().into();
         self.outbox.finish(self.target);
         let mut goodbye = Vec::with_capacity(call.ack.len());
-        self.template.inside(&mut goodbye, index, "BYE", 2, message);
+        self.template
+            .in_dialog_request(&mut goodbye, index, "BYE", 2, message);
         call.goodbye = goodbye.into();
         self.held.push_back((now + self.hold_ns, index));
         self.up += 1;
@@ -266,7 +267,7 @@ impl Caller {
         *self.report.refused.entry(status).or_default() += 1;
     }
 
-    fn on_goodbye(&mut self, now: u64, index: usize, status: u64) {
+    fn on_bye_response(&mut self, now: u64, index: usize, status: u64) {
         let Some(call) = self
             .calls
             .get_mut(index)
@@ -378,7 +379,14 @@ impl Template {
     }
 
     /// An ACK or BYE inside the dialog that the 200 in `answer` made.
-    fn inside(&self, out: &mut Vec<u8>, index: usize, method: &str, cseq: u64, answer: &[u8]) {
+    fn in_dialog_request(
+        &self,
+        out: &mut Vec<u8>,
+        index: usize,
+        method: &str,
+        cseq: u64,
+        answer: &[u8],
+    ) {
         let mut to = &[][..];
         let mut target = self.uri.as_bytes();
         let mut routes = Vec::new();

@@ -2,8 +2,8 @@
 //! never a retransmission, so that a lost datagram is a failed call.
 //!
 //! It trusts what it reads; [`crate::load`] is the one that checks. A call is good only if INVITE, 200, ACK, hold,
-//! BYE and 200 all came through. Delays are measured from when the INVITE was due, so a late generator does not
-//! flatter the node; how late it was is in the report. UDP only.
+//! BYE and 200 all came through. Delays are measured from when the INVITE was due, which avoids coordinated
+//! omission; the generator's lateness is in the report. UDP only.
 //!
 //! ```no_run
 //! use peer::strict::{Phase, StrictArgs, run};
@@ -65,14 +65,14 @@ pub struct StrictArgs {
     pub hold: Duration,
     /// Time that the last call may take beyond its planned end.
     pub patience: Duration,
-    /// Never sleep: less lateness, a whole core.
+    /// Busy-poll instead of sleeping: less lateness, at the cost of a whole core.
     pub busy: bool,
     /// A live count of established calls, readable during the run.
     pub up: Arc<AtomicU64>,
 }
 
 impl StrictArgs {
-    /// A second of 100 calls.
+    /// The defaults: 100 calls in one second.
     pub fn new(target: SocketAddr, caller: SocketAddr, callee: SocketAddr) -> StrictArgs {
         StrictArgs {
             target,
@@ -92,10 +92,10 @@ impl StrictArgs {
     }
 }
 
-/// Makes a run: blocks until every call is over or patience ends.
+/// Performs a run. Blocks until every call is over or `patience` has passed.
 ///
 /// # Errors
-/// A socket that the system refuses.
+/// A socket can't be opened.
 pub fn run(args: &StrictArgs) -> io::Result<StrictReport> {
     let cpu_before = cpu_seconds();
     let clock = SystemClock::start();
@@ -147,12 +147,12 @@ pub fn run(args: &StrictArgs) -> io::Result<StrictReport> {
 fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = UdpSocket::bind(address)?;
     socket.set_nonblocking(true)?;
-    // As much as the system gives.
+    // As large as the system allows.
     let _ = set_receive_buffer(socket.as_fd(), 16 << 20);
     Ok(socket)
 }
 
-/// Takes what waits, but never more than a few batches, so that neither side starves the other.
+/// Reads the waiting datagrams, but never more than a few batches, so that neither side starves the other.
 fn drain(
     socket: &UdpSocket,
     batch: &mut RecvBatch,
@@ -187,7 +187,7 @@ fn drain_timed(
     let mut at = 0;
     let mut left = 0_usize;
     drain(socket, batch, |_, bytes| {
-        // Asking the clock once for a handful is as exact as the batch is short.
+        // Read the clock once per batch; the error is at most the time that the batch takes.
         if left == 0 {
             at = now();
             left = 8;
@@ -207,7 +207,7 @@ fn wait(caller: &UdpSocket, callee: &UdpSocket, ns: u64) {
         PollFd::new(caller, PollFlags::IN),
         PollFd::new(callee, PollFlags::IN),
     ];
-    // An interrupted wait is a short one.
+    // An interruption only shortens the wait.
     let _ = poll(&mut sockets, Some(&timeout));
 }
 

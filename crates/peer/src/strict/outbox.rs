@@ -5,7 +5,7 @@ use std::os::fd::AsFd;
 
 use syscall::send_batch;
 
-/// Datagrams on their way out.
+/// Datagrams that wait to be sent.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     bytes: Vec<u8>,

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_come_with_name_value_and_whole() {
+    fn each_line_has_its_name_value_and_full_text() {
         let message =
             b"SIP/2.0 200 OK\r\nv: a\r\nCall-ID : 7\r\nX: y\r\nm: \"A\" <sip:b@c>;q=1\r\n\r\nTo: body\r\n";
         let lines: Vec<Line> = lines(message).collect();

@@ -97,7 +97,7 @@ fn every_call_has_media_both_ways_and_each_packet_is_checked() {
 }
 
 #[test]
-fn races_end_in_order() {
+fn races_end_cleanly() {
     let mix = Mix {
         answer: Duration::from_millis(200),
         cancel: 0.3,

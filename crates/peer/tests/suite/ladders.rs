@@ -228,7 +228,7 @@ fn a_cancelled_call_ends_with_487() {
     let ack = alice.expect("ACK sip:+31201234567@192.0.2.1:5060 SIP/2.0\r\n");
     assert_eq!(header(&ack, "Via"), header(&invite, "Via")); // §17.1.1.3
     assert_eq!(alice.outcome(), Some(Outcome::Cancelled));
-    // Our ACK was lost: the 487 comes again.
+    // Our ACK was lost: the 487 is retransmitted.
     alice.receive(&refusal);
     assert_eq!(alice.sent(), ack);
 }
@@ -264,7 +264,7 @@ fn a_refusal_is_acknowledged_and_reported() {
 }
 
 #[test]
-fn a_lost_ack_is_sent_when_the_answer_comes_again() {
+fn a_lost_ack_is_resent_for_a_retransmitted_200() {
     let (mut alice, invite) = Ladder::calling(Mix {
         lose_ack: 1.0,
         ..mix()
@@ -396,7 +396,7 @@ fn answered(mix: Mix) -> (Ladder, String) {
 }
 
 #[test]
-fn a_callee_rings_answers_and_takes_the_bye() {
+fn a_callee_rings_answers_and_accepts_the_bye() {
     let mut bob = Ladder::new(Mix {
         ring: Duration::from_millis(300),
         answer: Duration::from_secs(1),
@@ -424,7 +424,7 @@ fn a_callee_rings_answers_and_takes_the_bye() {
 }
 
 #[test]
-fn an_answer_is_sent_again_until_its_ack_and_given_up_after_64_t1() {
+fn a_200_is_retransmitted_until_its_ack_for_at_most_64_t1() {
     let (mut bob, answer) = answered(mix());
     bob.wait(500); // RFC 3261 §13.3.1.4
     assert_eq!(bob.sent(), answer);
@@ -591,14 +591,14 @@ fn options_are_answered_and_unknown_dialogs_are_refused() {
 }
 
 #[test]
-fn a_caller_that_is_asked_offers_again_and_hangs_up() {
+fn a_caller_sends_a_reinvite_and_a_bye_on_command() {
     let (mut alice, invite) = Ladder::calling(mix());
     let call = peer::CallRef::caller(0);
     alice.agent.probe(alice.now, call);
     assert_eq!(alice.next(), None, "it does not talk yet");
     alice.receive(&response(&invite, "200 OK", ANSWER, SDP));
     alice.expect("ACK ");
-    assert_eq!(alice.agent.talking(), [call]);
+    assert_eq!(alice.agent.established_calls(), [call]);
     alice.agent.probe(alice.now, call);
     let again = alice.expect("INVITE sip:node@192.0.2.1:5060 SIP/2.0\r\n");
     assert_eq!(header(&again, "CSeq"), "2 INVITE");
@@ -606,7 +606,7 @@ fn a_caller_that_is_asked_offers_again_and_hangs_up() {
     alice.expect("ACK ");
     alice.agent.hang_up(alice.now);
     let bye = alice.expect("BYE ");
-    assert_eq!(alice.agent.talking(), []);
+    assert_eq!(alice.agent.established_calls(), []);
     alice.receive(&response(&bye, "200 OK", "", ""));
     assert_eq!(alice.outcome(), Some(Outcome::Completed));
 }

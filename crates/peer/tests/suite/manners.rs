@@ -86,7 +86,7 @@ impl End {
                     self.media.push((call, remote, both_ways));
                 }
                 Output::Stray(violation) => {
-                    panic!("{} hears out of the blue: {violation}", self.at)
+                    panic!("{} received a stray message: {violation}", self.at)
                 }
                 _ => {}
             }
@@ -203,12 +203,12 @@ fn a_slow_callee_sends_nothing_for_a_second() {
     assert_eq!(
         quick + slow,
         CALLS as usize,
-        "each rings once, and none says 100"
+        "each rings once, and none sends 100"
     );
 }
 
 #[test]
-fn all_manners_at_once_agree_as_well() {
+fn calls_complete_with_all_manners_at_once() {
     for end in run(&tame().collect::<Vec<_>>()) {
         assert!(
             end.ended

@@ -100,7 +100,7 @@ fn our_callee(transport: Transport) {
         "-sn uac {callee} -p {port} -t {mode} -r 100 -m 100 -d 200"
     ));
     let status = sipp.0.wait().expect("ran");
-    assert!(status.success(), "SIPp says {status}");
+    assert!(status.success(), "SIPp exited with {status}");
     let report = runner.join().expect("no panic");
     assert!(report.is_good(), "{report:?}");
     assert_eq!((report.received, report.received_answered), (100, 100));

@@ -226,7 +226,7 @@ impl Conversation {
         is_silent
     }
 
-    /// A flow goes on with its next step if the target that the API has named is lost or refused.
+    /// A flow continues with its next step if the target that the API has named is lost or refused.
     pub(super) fn may_be_back_in_flow(&self, cx: &Context<'_>) -> bool {
         self.route.as_ref().is_some_and(|route| {
             route.follows_flow
@@ -348,7 +348,7 @@ impl Conversation {
         self.verdict.if_disturbed(self.began, exception)
     }
 
-    /// The cluster has ended a leg without which the conversation can't go on.
+    /// The cluster has ended a leg without which the conversation can't continue.
     fn explain_end(&mut self, cx: &mut Context<'_>, failure: &Failure) {
         let is_ordered = self.orders.has_ended_call
             || cx

@@ -78,7 +78,7 @@ impl Orders {
         self.pause != Pause::Off
     }
 
-    /// Whether a digit of the API may be on its way.
+    /// Whether a digit of the API may be in transit.
     pub const fn is_sending_digit(&self) -> bool {
         matches!(self.pending, Some((Order::Digit(_), ..)))
     }

@@ -161,7 +161,7 @@ fn judge_events_and_copies(
 fn was_admitted_without_majority(conversation: &Conversation, cx: &Context<'_>) -> bool {
     let answered = conversation.legs.first().and_then(|leg| leg.phone.answered);
     conversation.has(Feature::Emergency)
-        && answered.is_some_and(|at| cx.effects.any_took_none(conversation.began, at))
+        && answered.is_some_and(|at| cx.effects.any_unavailable(conversation.began, at))
 }
 
 fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Option<CarrierLeg> {

@@ -20,27 +20,27 @@ use crate::plan::DOMAIN;
 
 /// A name with its trunk and numbers, which one customer after another has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum Slot {
     East,
     /// Its trunk has one channel.
     West,
 }
 
-impl Place {
-    pub const BOTH: [Place; 2] = [Place::East, Place::West];
+impl Slot {
+    pub const BOTH: [Slot; 2] = [Slot::East, Slot::West];
 
     /// The name of the tenant, and of its trunk.
     pub const fn name(self) -> &'static str {
         match self {
-            Place::East => "tenant-east",
-            Place::West => "tenant-west",
+            Slot::East => "tenant-east",
+            Slot::West => "tenant-west",
         }
     }
 
-    pub const fn other(self) -> Place {
+    pub const fn other(self) -> Slot {
         match self {
-            Place::East => Place::West,
-            Place::West => Place::East,
+            Slot::East => Slot::West,
+            Slot::West => Slot::East,
         }
     }
 
@@ -53,7 +53,7 @@ impl Place {
 pub(super) struct Customer {
     /// Its index among all customers.
     pub serial: usize,
-    pub place: Place,
+    pub slot: Slot,
     /// The secret of its token, once it exists.
     pub token: Option<String>,
     /// Whether the deletion of the tenant before it was confirmed.
@@ -78,7 +78,7 @@ pub(super) struct Customer {
 impl Customer {
     pub fn new(
         serial: usize,
-        place: Place,
+        slot: Slot,
         server: IpAddr,
         network: Arc<dyn env::Network>,
     ) -> Customer {
@@ -89,11 +89,11 @@ impl Customer {
             (Transport::Udp, address),
             (DOMAIN, SocketAddr::new(server, 5060)),
         );
-        pbx.user = place.numbers()[0].to_string();
+        pbx.user = slot.numbers()[0].to_string();
         pbx.automatic = vec!["OPTIONS"];
         Customer {
             serial,
-            place,
+            slot,
             token: None,
             follows_deletion: false,
             may_be_applied_late: false,
@@ -115,11 +115,11 @@ impl Customer {
     }
 
     pub fn resources(&self) -> String {
-        let name = self.place.name();
+        let name = self.slot.name();
         let at = self.address;
         let mark = self.mark();
-        let [plain, hunting] = self.place.numbers();
-        let channels = if self.place == Place::West { 1 } else { 10 };
+        let [plain, hunting] = self.slot.numbers();
+        let channels = if self.slot == Slot::West { 1 } else { 10 };
         format!(
             "[[tenant]]\nname = '{name}'\n\
              [[trunk]]\nname = '{name}'\ntenant = '{name}'\naccess.networks = ['{}']\nlimits.concurrent = {channels}\n\
@@ -135,7 +135,7 @@ impl Customer {
         vec![
             self.address.ip().to_string(),
             self.mark(),
-            self.place.name().to_owned(),
+            self.slot.name().to_owned(),
         ]
     }
 
@@ -258,7 +258,7 @@ impl Customer {
         let (source, ..) = self.reading.take()?;
         self.read_at = tick.now + INTERVAL;
         let body = response?.body;
-        tracing::debug!("{}: {source}: {body}", self.place.name());
+        tracing::debug!("{}: {source}: {body}", self.slot.name());
         if source.ends_with("/v1/calls") || source.ends_with("/v1/cdrs") {
             let list: Value = serde_json::from_str(&body).unwrap_or_default();
             let items = list["items"].as_array().into_iter().flatten();
@@ -292,7 +292,7 @@ impl Customer {
     }
 
     fn lists(&self) -> Vec<Request> {
-        let name = self.place.name();
+        let name = self.slot.name();
         let shared = [
             "cdrs",
             "overview",

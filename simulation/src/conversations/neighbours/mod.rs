@@ -17,7 +17,7 @@ use super::numbers::{Number, Party, call_number};
 use crate::invariants::live_number;
 use crate::plan::{CALM, FIRST, Plan};
 use closing::Closing;
-use customer::{Customer, Place};
+use customer::{Customer, Slot};
 use replacement::Replacement;
 
 /// The customers of a world, and their operator.
@@ -98,40 +98,40 @@ impl Neighbours {
             }
             return;
         }
-        let place = match self.customers.len() {
-            0 => Place::East,
-            1 => Place::West,
+        let slot = match self.customers.len() {
+            0 => Slot::East,
+            1 => Slot::West,
             _ if self.is_closing || self.replace_at.first().is_none_or(|at| tick.now < *at) => {
                 return;
             }
             _ => {
                 self.replace_at.remove(0);
-                Place::BOTH[self.rng.below(2) as usize]
+                Slot::BOTH[self.rng.below(2) as usize]
             }
         };
         let new = Customer::new(
             self.customers.len(),
-            place,
+            slot,
             self.server,
             self.network.clone(),
         );
         let former = self
             .customers
             .iter_mut()
-            .rfind(|customer| customer.place == place);
+            .rfind(|customer| customer.slot == slot);
         self.replacement = Some(Replacement::new(&new, former));
         self.customers.push(new);
     }
 
     fn place_call(&mut self, now: Instant) {
-        let place = Place::BOTH[self.rng.below(2) as usize];
+        let slot = Slot::BOTH[self.rng.below(2) as usize];
         let lasts =
             Duration::from_millis(500 + self.rng.below(LONGEST_CALL.as_millis() as u64 - 500));
-        let number = place.other().numbers()[self.rng.below(2) as usize];
+        let number = slot.other().numbers()[self.rng.below(2) as usize];
         if let Some(caller) = self
             .customers
             .iter_mut()
-            .rfind(|customer| customer.place == place)
+            .rfind(|customer| customer.slot == slot)
         {
             caller.call(number, now + lasts);
         }
@@ -141,8 +141,8 @@ impl Neighbours {
     fn check(&mut self, now: Instant, index: usize, source: &str, text: &str) {
         let reader = &self.customers[index];
         for other in self.customers.iter().filter(|other| other.serial != index) {
-            let is_predecessor = other.place == reader.place && other.serial < index;
-            let private = if other.place != reader.place {
+            let is_predecessor = other.slot == reader.slot && other.serial < index;
+            let private = if other.slot != reader.slot {
                 other.private_to_a_neighbour()
             } else if is_predecessor && self.is_distinct_from(index, other.serial) {
                 other.private_to_a_successor()
@@ -153,13 +153,13 @@ impl Neighbours {
                 let whose = if is_predecessor {
                     "the deleted tenant of its name"
                 } else {
-                    other.place.name()
+                    other.slot.name()
                 };
                 self.violations.push((
                     now,
                     format!(
                         "{} reads {value} of {whose} in {source}",
-                        reader.place.name()
+                        reader.slot.name()
                     ),
                 ));
             }
@@ -168,10 +168,10 @@ impl Neighbours {
 
     /// Whether the operator knows that a deletion lies between two customers of one name.
     fn is_distinct_from(&self, later: usize, earlier: usize) -> bool {
-        let place = self.customers[later].place;
+        let slot = self.customers[later].slot;
         let mut between = self.customers[earlier + 1..=later]
             .iter()
-            .filter(|customer| customer.place == place);
+            .filter(|customer| customer.slot == slot);
         !self.customers[earlier].may_be_applied_late
             && between.any(|customer| customer.follows_deletion)
     }

@@ -102,12 +102,12 @@ impl Replacement {
 impl Step {
     /// The secret of a token whose response was lost can't be had again, so each `attempt` makes another.
     fn request(self, customer: &Customer, attempt: usize) -> Request {
-        let name = customer.place.name();
+        let name = customer.slot.name();
         let mark = customer.mark();
         match self {
             Step::DeleteNumber(index) => request(
                 "DELETE",
-                format!("/v1/numbers/{}", customer.place.numbers()[index]),
+                format!("/v1/numbers/{}", customer.slot.numbers()[index]),
                 "",
             ),
             Step::DeleteTrunk => request("DELETE", format!("/v1/trunks/{name}"), ""),

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn an_extension_ends_once_all_is_well_in_calm() {
+    fn an_extension_ends_after_recovery() {
         let mut deadlines = Deadlines::default();
         deadlines.extend();
         assert_eq!(overdue_at(&mut deadlines, 0), Some(39));

@@ -62,7 +62,7 @@ impl Verdict {
 pub(super) const SURVIVES: &str = "I-8 a conversation ends as its parties decide";
 pub(super) const ENDS: &str = "I-44 no leg outlasts its conversation";
 pub(super) const BALANCE: &str = "I-50 a tenant's balance and cap agree with its records";
-pub(super) const MENU: &str = "I-51 a caller in a menu goes on where it was";
+pub(super) const MENU: &str = "I-51 a caller keeps its position in a menu";
 pub(super) const RULES: &str = "I-58 each new leg obeys its payer's present rules";
 pub(super) const TRANSFER: &str = "I-61 a transfer is done or undone, once";
 pub(super) const CHANNELS: &str = "I-62 a transfer leaves exact channels and records";

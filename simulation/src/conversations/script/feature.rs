@@ -207,7 +207,7 @@ impl Feature {
     }
 
     /// The part of a plan that it belongs to.
-    pub const fn place(self) -> &'static str {
+    pub const fn scope_name(self) -> &'static str {
         match self.scope() {
             Scope::World => "world",
             Scope::Party => "trunk or gateway",

@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 pub(crate) use draw::draw;
 pub use feature::{Feature, Features};
 pub(crate) use shrink::{part_count, retain_parts};
+pub use validate::ConversationsError;
+pub(crate) use validate::validate;
 
 use crate::services::{Health, Service};
 use crate::stored::Line;

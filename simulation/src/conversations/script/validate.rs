@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
+
+use thiserror::Error;
 
 use super::feature::{Feature, Features, Scope};
 use super::{Script, Step, TenantScript};
@@ -9,29 +12,125 @@ use crate::conversations::resources::RING;
 use crate::plan::{self, Plan};
 use crate::stored::Line;
 
-impl Plan {
-    /// Checks the tenants and their conversations. The error names the first mistake and what is allowed.
-    pub(crate) fn validate_conversations(&self) -> Result<(), String> {
-        let mut ids = BTreeSet::new();
-        for (index, tenant) in self.tenants.iter().enumerate() {
-            check_tenant(self, tenant).map_err(|cause| format!("tenant {index}: {cause}"))?;
-            for script in &tenant.conversations {
-                let location = format!("tenant {index}, conversation {}", script.id);
-                if !ids.insert(script.id) {
-                    return Err(format!(
-                        "{location}: the id is used twice; each needs its own, from 0 to {ID_MAX}"
-                    ));
-                }
-                check_script(self, script).map_err(|cause| format!("{location}: {cause}"))?;
-            }
-        }
-        Ok(())
-    }
+/// A mistake in a plan's conversations, with its location.
+#[derive(Debug, PartialEq, Error)]
+pub enum ConversationsError {
+    /// A tenant is invalid.
+    #[error("tenant {tenant}: {cause}")]
+    Tenant {
+        /// The tenant's index.
+        tenant: usize,
+        /// The mistake.
+        cause: TenantError,
+    },
+    /// One of a tenant's conversations is invalid.
+    #[error("tenant {tenant}, conversation {id}: {cause}")]
+    Script {
+        /// The tenant's index.
+        tenant: usize,
+        /// The conversation's id.
+        id: u8,
+        /// The mistake.
+        cause: ScriptError,
+    },
 }
 
-fn check_tenant(plan: &Plan, tenant: &TenantScript) -> Result<(), String> {
+/// A mistake in a tenant's own keys.
+#[derive(Debug, PartialEq, Error)]
+pub enum TenantError {
+    #[error("it has no conversation; add one, or remove the tenant")]
+    NoConversation,
+    #[error("`{key}`: {cause}")]
+    Features {
+        key: &'static str,
+        cause: FeatureError,
+    },
+    #[error("`{key}`: `{}` needs `{setting} = true` in [plan.deployment]", .feature.name())]
+    MissingSetting {
+        key: &'static str,
+        feature: Feature,
+        setting: &'static str,
+    },
+    #[error("`{key}`: `{}` and the trunk's `direct` exclude each other; keep one", .feature.name())]
+    NeedsRelay { key: &'static str, feature: Feature },
+}
+
+/// A mistake in one conversation.
+#[derive(Debug, PartialEq, Error)]
+pub enum ScriptError {
+    #[error("the id is used twice; each needs its own, from 0 to {}", ID_MAX)]
+    DuplicateId,
+    #[error("the id is out of range; allowed: 0 to {}", ID_MAX)]
+    IdRange,
+    #[error("`rings` is {}; allowed: less than {}", .rings.write(), RING.write())]
+    RingsTooLong { rings: Duration },
+    #[error(
+        "`servers`: no node has {server}; allowed with `homes = {homes}` and `nodes = {nodes}`: {allowed:?}"
+    )]
+    UnknownServer {
+        server: IpAddr,
+        homes: u8,
+        nodes: u64,
+        allowed: Vec<IpAddr>,
+    },
+    #[error("`features`: {0}")]
+    Features(FeatureError),
+    #[error("`features`: a call from the PBX has no route: {0}")]
+    OutgoingRoute(FeatureError),
+    #[error("`steps` are not in the order of their times; sort them")]
+    Unsorted,
+    #[error("it has {transfers} transfers; allowed: at most {}", TRANSFERS_MAX)]
+    TooManyTransfers { transfers: usize },
+    #[error("step `{step}`: {cause}")]
+    Step { step: String, cause: StepError },
+}
+
+/// A mistake in one step of a conversation.
+#[derive(Debug, PartialEq, Error)]
+pub enum StepError {
+    #[error(transparent)]
+    Features(#[from] FeatureError),
+    #[error("the variant is out of range; allowed: 0 to {}", VARIANT_MAX)]
+    VariantRange,
+    #[error("only a transfer has features after its variant: {transfers}")]
+    RouteWithoutTransfer { transfers: Features },
+}
+
+/// A mistake in a list of features.
+#[derive(Debug, PartialEq, Error)]
+pub enum FeatureError {
+    #[error("`{}` and `{}` exclude each other; keep one", .first.name(), .second.name())]
+    Exclusive { first: Feature, second: Feature },
+    #[error("`{}` belongs to a {}; allowed here: {allowed}", .feature.name(), .feature.scope_name())]
+    WrongScope { feature: Feature, allowed: Features },
+}
+
+/// Checks the tenants and their conversations. The error names the first mistake and what is allowed.
+pub(crate) fn validate(plan: &Plan) -> Result<(), ConversationsError> {
+    let mut ids = BTreeSet::new();
+    for (index, tenant) in plan.tenants.iter().enumerate() {
+        check_tenant(plan, tenant).map_err(|cause| ConversationsError::Tenant {
+            tenant: index,
+            cause,
+        })?;
+        for script in &tenant.conversations {
+            let locate = |cause| ConversationsError::Script {
+                tenant: index,
+                id: script.id,
+                cause,
+            };
+            if !ids.insert(script.id) {
+                return Err(locate(ScriptError::DuplicateId));
+            }
+            check_script(plan, script).map_err(locate)?;
+        }
+    }
+    Ok(())
+}
+
+fn check_tenant(plan: &Plan, tenant: &TenantScript) -> Result<(), TenantError> {
     if tenant.conversations.is_empty() {
-        return Err("it has no conversation; add one, or remove the tenant".to_owned());
+        return Err(TenantError::NoConversation);
     }
     for (key, features, scope) in [
         ("trunk", &tenant.trunk, Scope::Trunk),
@@ -39,18 +138,17 @@ fn check_tenant(plan: &Plan, tenant: &TenantScript) -> Result<(), String> {
         ("second_carrier", &tenant.second_carrier, Scope::Gateway),
     ] {
         check_features(features, &[Scope::Party, scope])
-            .map_err(|cause| format!("`{key}`: {cause}"))?;
+            .map_err(|cause| TenantError::Features { key, cause })?;
         for &feature in &features.0 {
-            let name = feature.name();
             if let Some(setting) = missing_setting(plan, feature) {
-                return Err(format!(
-                    "`{key}`: `{name}` needs `{setting} = true` in [plan.deployment]"
-                ));
+                return Err(TenantError::MissingSetting {
+                    key,
+                    feature,
+                    setting,
+                });
             }
             if tenant.trunk.has(Feature::Direct) && feature.needs_relay() {
-                return Err(format!(
-                    "`{key}`: `{name}` and the trunk's `direct` exclude each other; keep one"
-                ));
+                return Err(TenantError::NeedsRelay { key, feature });
             }
         }
     }
@@ -70,27 +168,24 @@ fn missing_setting(plan: &Plan, feature: Feature) -> Option<&'static str> {
     }
 }
 
-fn check_script(plan: &Plan, script: &Script) -> Result<(), String> {
+fn check_script(plan: &Plan, script: &Script) -> Result<(), ScriptError> {
     if script.id > ID_MAX {
-        return Err(format!("the id is out of range; allowed: 0 to {ID_MAX}"));
+        return Err(ScriptError::IdRange);
     }
     // A flow gives up on a target after this time, and the oracle a second later.
     if script.rings >= RING {
-        return Err(format!(
-            "`rings` is {}; allowed: less than {}",
-            script.rings.write(),
-            RING.write()
-        ));
+        return Err(ScriptError::RingsTooLong {
+            rings: script.rings,
+        });
     }
     check_servers(plan, script)?;
     check_features(&script.features, &[Scope::Call, Scope::Route])
-        .map_err(|cause| format!("`features`: {cause}"))?;
+        .map_err(ScriptError::Features)?;
     if script.is_outgoing() {
-        check_features(&script.features, &[Scope::Call])
-            .map_err(|cause| format!("`features`: a call from the PBX has no route: {cause}"))?;
+        check_features(&script.features, &[Scope::Call]).map_err(ScriptError::OutgoingRoute)?;
     }
     if !script.steps.is_sorted_by_key(|step| step.after) {
-        return Err("`steps` are not in the order of their times; sort them".to_owned());
+        return Err(ScriptError::Unsorted);
     }
     let transfers = script
         .steps
@@ -98,84 +193,73 @@ fn check_script(plan: &Plan, script: &Script) -> Result<(), String> {
         .filter(|step| step.action.is_transfer())
         .count();
     if transfers > TRANSFERS_MAX {
-        return Err(format!(
-            "it has {transfers} transfers; allowed: at most {TRANSFERS_MAX}"
-        ));
+        return Err(ScriptError::TooManyTransfers { transfers });
     }
     for step in &script.steps {
-        check_step(step).map_err(|cause| format!("step `{}`: {cause}", step.write()))?;
+        check_step(step).map_err(|cause| ScriptError::Step {
+            step: step.write(),
+            cause,
+        })?;
     }
     Ok(())
 }
 
-fn check_servers(plan: &Plan, script: &Script) -> Result<(), String> {
-    let addresses: Vec<IpAddr> = (0..plan.homes)
+fn check_servers(plan: &Plan, script: &Script) -> Result<(), ScriptError> {
+    let allowed: Vec<IpAddr> = (0..plan.homes)
         .map(plan::home)
         .chain((1..=plan.nodes).map(plan::node))
         .collect();
-    for server in &script.servers {
-        if !addresses.contains(server) {
-            return Err(format!(
-                "`servers`: no node has {server}; allowed with `homes = {}` and `nodes = {}`: {addresses:?}",
-                plan.homes, plan.nodes
-            ));
+    for &server in &script.servers {
+        if !allowed.contains(&server) {
+            return Err(ScriptError::UnknownServer {
+                server,
+                homes: plan.homes,
+                nodes: plan.nodes,
+                allowed,
+            });
         }
     }
     Ok(())
 }
 
-fn check_step(step: &Step) -> Result<(), String> {
-    check_place(step.action, &[Scope::Action])?;
+fn check_step(step: &Step) -> Result<(), StepError> {
+    check_scope(step.action, &[Scope::Action])?;
     if step.variant > VARIANT_MAX {
-        return Err(format!(
-            "the variant is out of range; allowed: 0 to {VARIANT_MAX}"
-        ));
+        return Err(StepError::VariantRange);
     }
     if !step.action.is_transfer() && !step.route.0.is_empty() {
-        let transfers = Features(
-            Feature::all()
-                .filter(|action| action.is_transfer())
-                .collect(),
-        );
-        return Err(format!(
-            "only a transfer has features after its variant: {transfers}"
-        ));
+        let transfers = Feature::all().filter(|action| action.is_transfer());
+        return Err(StepError::RouteWithoutTransfer {
+            transfers: Features(transfers.collect()),
+        });
     }
-    check_features(&step.route, &[Scope::Route])
+    check_features(&step.route, &[Scope::Route])?;
+    Ok(())
 }
 
-fn check_features(features: &Features, scopes: &[Scope]) -> Result<(), String> {
+fn check_features(features: &Features, scopes: &[Scope]) -> Result<(), FeatureError> {
     for &feature in &features.0 {
-        check_place(feature, scopes)?;
-        if let Some(other) = features
-            .0
-            .range(..feature)
-            .find(|other| feature.is_alternative_to(**other))
-        {
-            return Err(format!(
-                "`{}` and `{}` exclude each other; keep one",
-                other.name(),
-                feature.name()
-            ));
+        check_scope(feature, scopes)?;
+        let mut earlier = features.0.range(..feature);
+        if let Some(&other) = earlier.find(|other| feature.is_alternative_to(**other)) {
+            return Err(FeatureError::Exclusive {
+                first: other,
+                second: feature,
+            });
         }
     }
     Ok(())
 }
 
-fn check_place(feature: Feature, scopes: &[Scope]) -> Result<(), String> {
+fn check_scope(feature: Feature, scopes: &[Scope]) -> Result<(), FeatureError> {
     if scopes.contains(&feature.scope()) {
         return Ok(());
     }
-    let allowed = Features(
-        Feature::all()
-            .filter(|other| scopes.contains(&other.scope()))
-            .collect(),
-    );
-    Err(format!(
-        "`{}` belongs to a {}; allowed here: {allowed}",
-        feature.name(),
-        feature.place()
-    ))
+    let allowed = Feature::all().filter(|other| scopes.contains(&other.scope()));
+    Err(FeatureError::WrongScope {
+        feature,
+        allowed: Features(allowed.collect()),
+    })
 }
 
 /// There are tones for eight conversations.
@@ -187,6 +271,7 @@ const VARIANT_MAX: u8 = u8::MAX - 2;
 
 #[cfg(test)]
 mod tests {
+    use super::validate;
     use crate::conversations::retain_parts;
     use crate::{Cut, Plan};
 
@@ -208,9 +293,9 @@ mod tests {
     fn drawn_and_shrunk_plans_are_valid() {
         for seed in 0..300 {
             let mut plan = Plan::of(seed, &Cut::default());
-            assert_eq!(plan.validate_conversations(), Ok(()), "seed {seed}");
+            assert_eq!(validate(&plan), Ok(()), "seed {seed}");
             retain_parts(&mut plan, |index| index % 3 != 1);
-            assert_eq!(plan.validate_conversations(), Ok(()), "seed {seed}, shrunk");
+            assert_eq!(validate(&plan), Ok(()), "seed {seed}, shrunk");
         }
     }
 
@@ -244,10 +329,8 @@ mod tests {
             ("steps = ['2 ms: hold 1', '1 ms: digit 1']", "sort them"),
             (many.as_str(), "10 transfers"),
         ] {
-            let error = edited(line)
-                .expect("a plan")
-                .validate_conversations()
-                .expect_err(line);
+            let plan = edited(line).expect("a plan");
+            let error = validate(&plan).expect_err(line).to_string();
             assert!(error.contains(cause), "{line}: {error}");
         }
     }
@@ -255,9 +338,9 @@ mod tests {
     #[test]
     fn ids_are_unique_across_tenants() {
         let mut plan = edited("id = 7").expect("a plan");
-        assert_eq!(plan.validate_conversations(), Ok(()));
+        assert_eq!(validate(&plan), Ok(()));
         plan.tenants.extend_from_within(..);
-        let error = plan.validate_conversations().expect_err("a duplicate id");
+        let error = validate(&plan).expect_err("a duplicate id").to_string();
         assert!(
             error.starts_with("tenant 1, conversation 7: the id is used twice"),
             "{error}"

@@ -1,0 +1,275 @@
+//! I-14, for callees: a 2xx that is retransmitted because the ACK was lost or sent too early gets another ACK (RFC 3261
+//! §13.2.2.4). So does a retransmitted refusal while the call continues elsewhere (§17.1.1.2), even if the node that
+//! first received it was lost.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use call::Phase;
+use cluster::State;
+use machine::Instant;
+
+use super::{Exception, Invariant, Sent, record_of};
+use crate::fault::{Effects, Fault, Kind};
+use crate::plan::{CALM, is_callee, is_caller};
+use crate::sip_text::{SipText, Start, header};
+
+/// I-14 on the wire, when faults are over and nothing is lost any more.
+#[derive(Debug)]
+pub struct Acknowledged {
+    effects: Arc<Effects>,
+    /// The faults of nodes and of their links.
+    troubles: Vec<Fault>,
+    /// By Call-ID, since when a callee has retransmitted a 2xx without getting an ACK.
+    waits: BTreeMap<String, Instant>,
+    /// The same of a reliable 18x (RFC 3262 §3).
+    early: BTreeMap<String, Instant>,
+    /// By Call-ID, the CSeq and the RAck of a caller's last PRACK.
+    pracks: BTreeMap<String, (u32, String)>,
+    /// By Call-ID, the RSeq of the 18x whose PRACK a node has answered, and how often that came again.
+    settled: BTreeMap<String, (String, u32)>,
+}
+
+/// Whether a replica has the call as answered by this dialog, and has the ACK's SDP if it needs any: the caller's
+/// answer to an offer in the 2xx (RFC 3261 §13.2.2.4).
+fn is_committed(state: &State, call_id: &str) -> bool {
+    state.calls().any(|record| match &record.phase {
+        Phase::Answered { confirm, .. } => {
+            let awaits_answer = confirm.delayed_offer && confirm.ingress.remote_sdp.is_empty();
+            !awaits_answer && *confirm.egress.dialog.call_id == *call_id
+        }
+        Phase::Ringing { .. } => false,
+    })
+}
+
+/// Whether a copy of the state has the call, whatever has become of it.
+fn lives(state: &State, number: u32) -> bool {
+    record_of(state, number).is_some()
+}
+
+impl Acknowledged {
+    /// Creates the check for a run with these faults.
+    pub fn new(faults: &[Fault], effects: Arc<Effects>) -> Acknowledged {
+        let befalls_peers =
+            |kind: Kind| kind.is_peer_behaviour() || matches!(kind, Kind::Loss | Kind::Duplication);
+        let troubles = faults
+            .iter()
+            .filter(|fault| !befalls_peers(fault.kind))
+            .copied()
+            .collect();
+        Acknowledged {
+            effects,
+            troubles,
+            waits: BTreeMap::new(),
+            early: BTreeMap::new(),
+            pracks: BTreeMap::new(),
+            settled: BTreeMap::new(),
+        }
+    }
+
+    /// Whether a node had a fault in this interval or shortly before it.
+    fn is_troubled(&self, from: Instant, until: Instant) -> bool {
+        self.troubles
+            .iter()
+            .any(|fault| fault.from <= until && from <= fault.until + SETTLES)
+    }
+
+    /// The exception for a final response that gets no ACK, if any.
+    fn exception(&self, number: u32, sent: &Sent<'_>) -> Option<Exception> {
+        if self.effects.is_corrupted(number) {
+            return Some(Exception::CorruptedMessage);
+        }
+        // Adoptions are tracked only for the calls of the plan's callers.
+        let was_away = |node| {
+            sent.is_of_conversation() && self.effects.was_unavailable(node, Instant::ZERO, sent.at)
+        };
+        let is_lost = self.effects.adoption(number).is_some()
+            || crate::plan::node_at(sent.to.ip()).is_some_and(was_away);
+        is_lost.then_some(Exception::FixedHomeLost)
+    }
+
+    fn is_acknowledged(&mut self, message: &SipText<'_>) {
+        self.waits.remove(message.call_id);
+    }
+
+    /// Observes a callee's reliable 18x. Reports one that is retransmitted for longer than a PRACK can take, unless a
+    /// fault affected a node or this call.
+    fn progresses(&mut self, sent: &Sent<'_>, message: &SipText<'_>) -> Option<String> {
+        header(sent.bytes, "RSeq")?;
+        let since = *self
+            .early
+            .entry(message.call_id.to_owned())
+            .or_insert(sent.at);
+        let number = message.number?;
+        if sent.at.since(since) <= EARLY_PATIENCE + self.effects.delay(number) {
+            return None;
+        }
+        let troubled = self
+            .is_troubled(since, sent.at)
+            .then_some(Exception::DelayedByFault);
+        let exception = self.effects.harm_or_adoption(number).or(troubled);
+        let rings = |node: &node::NodeHandle| {
+            let phase = |state: &State| record_of(state, number).map(|record| record.phase.clone());
+            node.is_ready() && matches!(node.cluster().read(phase), Some(Phase::Ringing { .. }))
+        };
+        (sent.nodes.iter().all(rings) && !self.effects.excuses(number, exception))
+            .then(|| format!("call #{number}: {} has no PRACK for its 18x", sent.from))
+    }
+
+    /// Handles a node's response to a caller's PRACK, which completes the 18x it named (RFC 3262 §3).
+    fn settles(&mut self, message: &SipText<'_>) {
+        if let Some((_, rack)) = self
+            .pracks
+            .get(message.call_id)
+            .filter(|(cseq, _)| *cseq == message.cseq.0)
+        {
+            let rseq = rack.split(' ').next().unwrap_or_default().to_owned();
+            self.settled.insert(message.call_id.to_owned(), (rseq, 0));
+        }
+    }
+
+    /// Checks an 18x sent to a caller. One retransmission may cross the PRACK.
+    fn check_repeated_18x(&mut self, sent: &Sent<'_>, message: &SipText<'_>) -> Option<String> {
+        let rseq = header(sent.bytes, "RSeq")?;
+        let (_, copies) = self
+            .settled
+            .get_mut(message.call_id)
+            .filter(|(settled, _)| settled.as_str() == rseq)?;
+        *copies += 1;
+        if *copies <= 1 {
+            return None;
+        }
+        let number = message.number?;
+        let exempt = self
+            .effects
+            .excuses(number, self.effects.harm_or_adoption(number));
+        (!exempt).then(|| {
+            format!(
+                "call #{number}: {} hears an 18x again that it has acknowledged",
+                sent.to
+            )
+        })
+    }
+
+    /// Records a callee's retransmitted 2xx. Returns its wait for the ACK, if that exceeds `PATIENCE`.
+    fn repeats(&mut self, at: Instant, message: &SipText<'_>) -> Option<Duration> {
+        let calm = self
+            .troubles
+            .iter()
+            .map(|fault| fault.until)
+            .fold(CALM, Instant::max);
+        if at < calm + SETTLES {
+            return None;
+        }
+        let since = *self.waits.entry(message.call_id.to_owned()).or_insert(at);
+        Some(at.since(since)).filter(|waited| *waited > PATIENCE)
+    }
+}
+
+impl Invariant for Acknowledged {
+    fn clause(&self) -> &'static str {
+        "I-14 a callee's answer is acknowledged as often as it comes"
+    }
+
+    fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
+        if sent.connection.is_some() {
+            return None;
+        }
+        let message = sent.message?;
+        match (message.start, message.cseq) {
+            (Start::Request("ACK"), _) if sent.life.node() != 0 => {
+                self.is_acknowledged(&message);
+                None
+            }
+            (Start::Request("PRACK"), _) if is_callee(sent.to.ip()) => {
+                self.early.remove(message.call_id);
+                None
+            }
+            (Start::Request("PRACK"), (cseq, _)) if is_caller(sent.from.ip()) => {
+                let rack = header(sent.bytes, "RAck")?.to_owned();
+                self.pracks.insert(message.call_id.to_owned(), (cseq, rack));
+                None
+            }
+            (Start::Response(200), (_, "PRACK")) if is_caller(sent.to.ip()) => {
+                self.settles(&message);
+                None
+            }
+            (Start::Response(101..200), (_, "INVITE")) if is_caller(sent.to.ip()) => {
+                self.check_repeated_18x(sent, &message)
+            }
+            (Start::Response(101..200), (_, "INVITE")) if is_callee(sent.from.ip()) => {
+                self.progresses(sent, &message)
+            }
+            (Start::Response(status @ 200..), (_, "INVITE"))
+                if sent.life.node() == 0 && !is_caller(sent.from.ip()) =>
+            {
+                let waited = self.repeats(sent.at, &message)?;
+                let number = message.number?;
+
+                let is_committed = |node: &node::NodeHandle| {
+                    node.cluster().read(|state| match status {
+                        ..300 => is_committed(state, message.call_id),
+                        _ => lives(state, number),
+                    })
+                };
+                let is_owed = sent
+                    .nodes
+                    .iter()
+                    .all(|node| node.is_ready() && is_committed(node));
+                (is_owed && !self.effects.excuses(number, self.exception(number, sent))).then(
+                    || {
+                        let ms = waited.as_millis();
+                        format!(
+                            "call #{number}: {} has repeated its answer for {ms} ms",
+                            sent.from
+                        )
+                    },
+                )
+            }
+            _ => None,
+        }
+    }
+}
+
+/// After how much calm the homes are held and calls are rebuilt.
+const SETTLES: Duration = Duration::from_secs(5);
+/// Just under T2, the longest interval between two copies of a 2xx: the second shows that the first was ignored.
+const PATIENCE: Duration = Duration::from_millis(3_500);
+/// A little less than until the third copy of an 18x, which comes after 3 times T1 (RFC 3262 §3).
+const EARLY_PATIENCE: Duration = Duration::from_millis(1_400);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn i14_an_answer_that_is_repeated_for_long_and_never_acknowledged_is_found() {
+        let start = Start::Response(200);
+        let cseq = (1, "INVITE");
+        let answer = SipText {
+            start,
+            call_id: "c",
+            cseq,
+            from_tag: "f",
+            to_tag: "t",
+            branch: "b",
+            number: None,
+        };
+        let mut acknowledged = Acknowledged::new(&[], Arc::default());
+        let after = |ms| CALM + SETTLES + Duration::from_millis(ms);
+        assert_eq!(acknowledged.repeats(CALM, &answer), None);
+        assert_eq!(acknowledged.repeats(after(0), &answer), None);
+        assert_eq!(
+            acknowledged.repeats(after(500), &answer),
+            None,
+            "its ACK may be on its way"
+        );
+        assert_eq!(
+            acknowledged.repeats(after(4_500), &answer),
+            Some(Duration::from_millis(4_500))
+        );
+        acknowledged.is_acknowledged(&answer);
+        assert_eq!(acknowledged.repeats(after(8_500), &answer), None);
+    }
+}

@@ -1,0 +1,407 @@
+//! I-9: no message is sent before the change it depends on is committed, emergency calls aside: no 100 before the
+//! admission, no INVITE before its attempt, no 200 to the caller and no ACK to the callee before the answer, no refusal
+//! and no 200 to a BYE before the end, no 200 to a CANCEL before the cancellation.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use call::{CallRecord, Phase};
+
+use machine::Instant;
+use machine::museum::planted;
+use node::NodeHandle;
+
+use super::{Exception, Invariant, Sent, View, in_shards, number_of, record_of, records};
+use crate::fault::Effects;
+use crate::plan::{is_callee, is_caller, node_at};
+use crate::sip_text::{SipText, Start};
+use crate::variety::Variety;
+
+/// I-9: compares each message that a node sends with the state applied there.
+#[derive(Debug)]
+pub struct CommitBeforeSend {
+    effects: Arc<Effects>,
+    variety: Variety,
+    /// The branches of INVITEs to callees, by Call-ID: an ACK with one of them is of a refusal.
+    invites: BTreeMap<String, BTreeSet<String>>,
+    /// The branches of INVITEs that opened something, by call: each is an attempt.
+    attempts: BTreeMap<u32, BTreeSet<String>>,
+    /// The Call-ID of the last of them.
+    newest: BTreeMap<u32, String>,
+    /// Calls that some copy has had, and since when.
+    admitted: BTreeMap<u32, Instant>,
+    /// Calls that some callee has answered or refused: their CANCEL comes too late.
+    decided: BTreeSet<u32>,
+    /// The CSeq of each caller's newest INVITE outside a dialog.
+    asked: BTreeMap<u32, u32>,
+    /// Whether floating addresses are kept without a majority, and so carry emergency calls too.
+    keeps_floating: bool,
+    /// The violations of early ACKs after a DNS fault, by call. A successor that can't resolve its target gives the
+    /// callee up, and then a BYE follows at once.
+    early_acks: BTreeMap<u32, String>,
+}
+
+/// The state of a call in a node's replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Known {
+    /// Ringing, with the number of attempts.
+    Rings(usize),
+    /// The caller has given up: an answer that crosses it is acknowledged and ended at once.
+    GivenUp(usize),
+    /// Answered, with the number of attempts.
+    Answered(usize),
+    Nothing,
+}
+
+/// The commitment that a message implies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Promise {
+    /// To the caller: its call is known.
+    Trying,
+    /// To the callee: the attempt with this number exists.
+    Invite(usize),
+    /// To the caller: it is answered.
+    Answer,
+    /// To the callee: its answer stands.
+    Ack,
+    /// To the caller: the call has failed.
+    Refusal,
+    /// To either: the call is over.
+    Bye,
+    /// To the caller: the cancellation survives the node that received it.
+    Cancel,
+}
+
+impl Promise {
+    const fn words(self) -> &'static str {
+        match self {
+            Promise::Trying => "a provisional answer to the caller",
+            Promise::Invite(_) => "a fresh INVITE to the callee",
+            Promise::Answer => "a 200 to the caller",
+            Promise::Ack => "an ACK to the callee",
+            Promise::Refusal => "a refusal to the caller",
+            Promise::Bye => "a 200 to a BYE",
+            Promise::Cancel => "a 200 to a CANCEL",
+        }
+    }
+
+    /// Whether the replica's state allows this commitment.
+    const fn is_allowed_by(self, known: Known) -> bool {
+        match (self, known) {
+            (Promise::Trying, known) => !matches!(known, Known::Nothing),
+            // The INVITE of an attempt abandoned while its node had no lease may leave after another was answered.
+            (
+                Promise::Invite(count),
+                Known::Rings(attempts) | Known::GivenUp(attempts) | Known::Answered(attempts),
+            ) => count <= attempts,
+            (Promise::Invite(_), Known::Nothing) => false,
+            (Promise::Answer | Promise::Ack | Promise::Cancel, known) => {
+                !matches!(known, Known::Rings(_))
+            }
+            (Promise::Refusal, known) => !matches!(known, Known::Rings(_) | Known::GivenUp(_)),
+            (Promise::Bye, known) => !matches!(known, Known::Answered(_)),
+        }
+    }
+}
+
+/// The state of a call in a node's replica of the main group, or else in the shard that carries it.
+fn known(node: &NodeHandle, nodes: &[NodeHandle], number: u32) -> Known {
+    let is_current = |record: &CallRecord| {
+        node.cluster().read(|state| {
+            state
+                .home(record.home)
+                .is_some_and(|home| home.epoch <= record.epoch)
+        })
+    };
+    let in_shard = || {
+        nodes
+            .iter()
+            .flat_map(in_shards)
+            .find(|record| number_of(record) == Some(number) && is_current(record))
+    };
+    let Some(record) = node
+        .cluster()
+        .read(|state| record_of(state, number).cloned())
+        .or_else(in_shard)
+    else {
+        return Known::Nothing;
+    };
+    match &record.phase {
+        Phase::Ringing {
+            cancelled: true, ..
+        } => Known::GivenUp(record.attempts.len()),
+        Phase::Ringing { .. } => Known::Rings(record.attempts.len()),
+        Phase::Answered { .. } => Known::Answered(record.attempts.len()),
+    }
+}
+
+impl CommitBeforeSend {
+    /// Creates the check for this variety. Skips calls whose bytes the network corrupted.
+    pub fn new(effects: Arc<Effects>, variety: Variety) -> CommitBeforeSend {
+        CommitBeforeSend {
+            effects,
+            variety,
+            invites: BTreeMap::new(),
+            attempts: BTreeMap::new(),
+            newest: BTreeMap::new(),
+            admitted: BTreeMap::new(),
+            decided: BTreeSet::new(),
+            asked: BTreeMap::new(),
+            keeps_floating: false,
+            early_acks: BTreeMap::new(),
+        }
+    }
+
+    /// The same, for nodes that may keep floating addresses.
+    pub fn keeping(self, keeps_floating: bool) -> CommitBeforeSend {
+        CommitBeforeSend {
+            keeps_floating,
+            ..self
+        }
+    }
+
+    /// The commitment that a message implies, if any.
+    fn promise(&mut self, message: &SipText<'_>, to_callee: bool) -> Option<Promise> {
+        match (message.start, message.cseq.1) {
+            (Start::Request("INVITE"), _) if to_callee => {
+                let known = self.invites.entry(message.call_id.to_owned()).or_default();
+                known.insert(message.branch.to_owned());
+                if !message.to_tag.is_empty() {
+                    return None;
+                }
+                let number = message.number?;
+                let attempts = self.attempts.entry(number).or_default();
+                let fresh = attempts.insert(message.branch.to_owned());
+                let promise = fresh.then_some(Promise::Invite(attempts.len()))?;
+                self.newest.insert(number, message.call_id.to_owned());
+                Some(promise)
+            }
+            (Start::Request("ACK"), _) if to_callee => {
+                let refusal = self
+                    .invites
+                    .get(message.call_id)
+                    .is_some_and(|branches| branches.contains(message.branch));
+                // A callee that was abandoned as unresponsive, and answers while the next one rings, gets ACK and BYE
+                // (RFC 3261 §13.2.2.4). Under packet loss there need not be a next one.
+                let next = message.number.and_then(|number| self.newest.get(&number));
+                let next = if planted("abandoned-callee-unexcused") {
+                    None
+                } else {
+                    next
+                };
+                let given_up = next.is_some_and(|call_id| call_id != message.call_id);
+                (!refusal && !given_up).then_some(Promise::Ack)
+            }
+            (Start::Response(..200), "INVITE") if !to_callee => Some(Promise::Trying),
+            (Start::Response(200..300), "INVITE") if !to_callee => Some(Promise::Answer),
+            // An INVITE without credentials, or with stale ones, is asked for them again, whatever came of the next.
+            (Start::Response(407), "INVITE") if self.is_superseded(message) => None,
+            (Start::Response(300..), "INVITE") if !to_callee => Some(Promise::Refusal),
+            (Start::Response(200..300), "BYE") => Some(Promise::Bye),
+            (Start::Response(200..300), "CANCEL") if !to_callee => Some(Promise::Cancel),
+            _ => None,
+        }
+    }
+
+    /// Whether a response is to the first INVITE of a call, or to one that its caller has followed by another.
+    fn is_superseded(&self, message: &SipText<'_>) -> bool {
+        let newest = message.number.and_then(|number| self.asked.get(&number));
+        message.cseq.0 == 1 || newest.is_some_and(|newest| message.cseq.0 < *newest)
+    }
+
+    /// Whether a message is allowed regardless of the replica's state.
+    fn needs_no_commit(&self, promise: Promise, number: u32) -> bool {
+        match promise {
+            // It was admitted, and may be over: a copy of its INVITE came late.
+            Promise::Trying => self.admitted.contains_key(&number),
+            Promise::Cancel => self.decided.contains(&number),
+            _ => false,
+        }
+    }
+
+    /// The exception for a message that no replica supports, if any.
+    fn exception(&self, promise: Promise, number: u32, sent: &Sent<'_>) -> Option<Exception> {
+        // Without a majority, a node carries emergency calls on its own address without a commit.
+        if self.variety.is_emergency(number)
+            && (self.keeps_floating || node_at(sent.from.ip()).is_some())
+        {
+            return Some(Exception::EmergencyWithoutMajority);
+        }
+        let record = sent
+            .node(sent.life.node())?
+            .cluster()
+            .read(|state| record_of(state, number).cloned());
+        if record.is_some_and(|record| sent.is_for_starting_node(&record)) {
+            return Some(Exception::NodeStarting);
+        }
+        match promise {
+            // A caller that waited this long for a commit is refused.
+            Promise::Refusal => (sent.at.since(*self.admitted.get(&number)?) >= OVERDUE)
+                .then_some(Exception::Unavailable),
+            // The first copy could not leave the machine, and the call has ended since.
+            Promise::Invite(_) if self.admitted.contains_key(&number) => {
+                self.effects.harm_to(number)
+            }
+            // The late answer of an abandoned callee is ended at once, perhaps before the next attempt is sent.
+            Promise::Ack if self.effects.is_misresolved(number) => Some(Exception::Unresolved),
+            Promise::Ack => self
+                .effects
+                .harm_or_adoption(number)
+                .or(self.effects.lateness(number)),
+            _ => None,
+        }
+    }
+}
+
+impl Invariant for CommitBeforeSend {
+    fn clause(&self) -> &'static str {
+        "I-9 nothing is promised before it is committed"
+    }
+
+    fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
+        let message = sent.message?;
+        let node = sent.life.node();
+        let to_caller = is_caller(sent.to.ip());
+        let to_callee = is_callee(sent.to.ip());
+        // A callee's response to the CANCEL itself decides nothing.
+        if node == 0
+            && message
+                .is_final_to_invite()
+                .is_some_and(|status| status != 487)
+        {
+            self.decided.extend(message.number);
+        }
+        if node == 0 && message.start == Start::Request("INVITE") && message.to_tag.is_empty() {
+            self.asked
+                .extend(message.number.map(|number| (number, message.cseq.0)));
+        }
+        if node != 0 && sent.node(node).is_none() {
+            // I-2 and I-7 can't read its state either.
+            self.effects
+                .except(message.number?, Exception::NodeStarting);
+        }
+        if node == 0 || !(to_caller || to_callee) {
+            return None;
+        }
+        let number = message
+            .number
+            .filter(|number| !self.effects.is_corrupted(*number))?;
+        if crate::conversations::conversation_of(number).is_some() {
+            // An emergency call tries every gateway, also those of plain calls.
+            self.effects.except(number, Exception::Unavailable);
+            return None;
+        }
+        if message.start == Start::Request("BYE") && self.early_acks.remove(&number).is_some() {
+            self.effects.except(number, Exception::Unresolved);
+        }
+        let promise = self.promise(&message, to_callee)?;
+        let sender = sent.node(node)?;
+        let known = known(sender, sent.nodes, number);
+        // A message relayed for the node that adopted the call is checked against that node's replica.
+        let applied = sender.cluster().applied();
+        let is_allowed_by = |handle: &NodeHandle| {
+            let cluster = handle.cluster();
+            cluster.applied() >= applied
+                && promise.is_allowed_by(self::known(handle, sent.nodes, number))
+        };
+        let wrong = !sent.nodes.iter().any(is_allowed_by)
+            && !self.needs_no_commit(promise, number)
+            && !self
+                .effects
+                .excuses(number, self.exception(promise, number, sent));
+        let found = wrong.then(|| {
+            format!(
+                "node {node} sends {} of call #{number}: {known:?}",
+                promise.words()
+            )
+        })?;
+        if matches!(promise, Promise::Ack)
+            && self.effects.counts().keys().any(|kind| kind.needs_names())
+        {
+            self.early_acks.insert(number, found);
+            return None;
+        }
+        Some(found)
+    }
+
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        if let Some((_, found)) = self.early_acks.pop_first() {
+            return Some(found);
+        }
+        for number in view
+            .changed
+            .iter()
+            .flat_map(records)
+            .filter_map(|record| number_of(&record))
+        {
+            self.admitted.entry(number).or_insert(view.at);
+        }
+        None
+    }
+}
+
+/// A little less than 64·T1.
+const OVERDUE: Duration = Duration::from_secs(31);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn i9_only_a_callee_that_is_given_up_is_acknowledged_before_an_answer_is_committed() {
+        let mut early = CommitBeforeSend::new(Arc::default(), Variety::plain());
+        let mut sends = |start, method, call_id, branch, to_tag| {
+            let message = SipText {
+                start,
+                call_id,
+                cseq: (1, method),
+                from_tag: "f",
+                to_tag,
+                branch,
+                number: Some(1),
+            };
+            early.promise(&message, true)
+        };
+        assert_eq!(
+            sends(Start::Request("INVITE"), "INVITE", "a", "a1", ""),
+            Some(Promise::Invite(1))
+        );
+        assert_eq!(
+            sends(Start::Request("ACK"), "ACK", "a", "a2", "t"),
+            Some(Promise::Ack)
+        );
+        assert_eq!(
+            sends(Start::Request("INVITE"), "INVITE", "b", "b1", ""),
+            Some(Promise::Invite(2))
+        );
+        assert_eq!(
+            sends(Start::Request("ACK"), "ACK", "a", "a2", "t"),
+            None,
+            "the first target is given up"
+        );
+        assert_eq!(
+            sends(Start::Request("ACK"), "ACK", "b", "b2", "t"),
+            Some(Promise::Ack)
+        );
+    }
+
+    #[test]
+    fn i9_each_message_requires_its_commit() {
+        let all = [
+            Known::Nothing,
+            Known::Rings(1),
+            Known::GivenUp(1),
+            Known::Answered(1),
+        ];
+        let is_allowed_by = |promise: Promise| all.map(|known| promise.is_allowed_by(known));
+        assert_eq!(is_allowed_by(Promise::Trying), [false, true, true, true]);
+        assert_eq!(is_allowed_by(Promise::Invite(1)), [false, true, true, true]);
+        assert_eq!(is_allowed_by(Promise::Invite(2)), [false; 4]);
+        assert_eq!(is_allowed_by(Promise::Answer), [true, false, true, true]);
+        assert_eq!(is_allowed_by(Promise::Ack), [true, false, true, true]);
+        assert_eq!(is_allowed_by(Promise::Refusal), [true, false, false, true]);
+        assert_eq!(is_allowed_by(Promise::Bye), [true, true, true, false]);
+        assert_eq!(is_allowed_by(Promise::Cancel), [true, false, true, true]);
+    }
+}

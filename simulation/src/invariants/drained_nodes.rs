@@ -1,0 +1,138 @@
+//! A drained node gives its homes away (`node drain`): with all nodes up and connected, and another that takes homes,
+//! it keeps none for long.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cluster::State;
+use machine::Instant;
+use node::NodeHandle;
+
+use super::{Invariant, Sent, View};
+
+/// Checks this for floating homes, while no other fault is active.
+#[derive(Debug, Default)]
+pub struct DrainedIsEmpty {
+    /// Since when a node has held homes although it is drained and nothing kept it.
+    since: BTreeMap<u64, Instant>,
+    /// When all copies were last at the same place of the log.
+    equal: Option<Instant>,
+    /// The nodes that have set up a call over a stream. Their moves may wait for one that rings.
+    with_streams: BTreeSet<u64>,
+}
+
+/// The nodes that are drained and hold floating homes that another node could take.
+fn undrained(state: &State) -> Vec<u64> {
+    let takes = |but| {
+        state
+            .nodes()
+            .any(|(id, node)| id != but && node.alive && node.drained.is_none())
+    };
+    let holds = |id| {
+        state
+            .homes()
+            .any(|(_, home)| home.floating().is_some() && home.holder == Some(id))
+    };
+    let drained = state
+        .nodes()
+        .filter(|(_, node)| node.alive && node.drained.is_some());
+    drained
+        .map(|(id, _)| id)
+        .filter(|id| takes(*id) && holds(*id))
+        .map(|id| id.0)
+        .collect()
+}
+
+impl DrainedIsEmpty {
+    /// Takes the drained nodes that hold homes now, and reports one that has held them for too long.
+    fn check_undrained(&mut self, at: Instant, undrained: &[u64]) -> Option<String> {
+        self.since.retain(|node, _| undrained.contains(node));
+        undrained.iter().find_map(|node| {
+            let since = *self.since.entry(*node).or_insert(at);
+            let ringing = if self.with_streams.contains(node) {
+                RINGING_MAX
+            } else {
+                Duration::ZERO
+            };
+            (at.since(since) > PATIENCE + ringing)
+                .then(|| format!("node {node} is drained and keeps a home"))
+        })
+    }
+}
+
+impl Invariant for DrainedIsEmpty {
+    fn clause(&self) -> &'static str {
+        "a drained node gives its homes away"
+    }
+
+    fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
+        if sent.connection.is_some()
+            && sent
+                .message
+                .is_some_and(|message| message.cseq.1 == "INVITE")
+        {
+            self.with_streams.insert(sent.life.node());
+        }
+        None
+    }
+
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        let joined = |node: &u64| {
+            view.up
+                .iter()
+                .all(|peer| peer == node || view.links.are_connected(*node, *peer))
+        };
+        let newest = view
+            .nodes
+            .iter()
+            .max_by_key(|node| node.cluster().applied())?;
+        let all = newest.cluster().status().members.len();
+        let behind = |node: &NodeHandle| node.cluster().applied() < newest.cluster().applied();
+        if !view.nodes.iter().any(behind) {
+            self.equal = Some(view.at);
+        }
+        // On slow links some replica always lags, and a home moves slowly.
+        let quick = self
+            .equal
+            .is_some_and(|equal| view.at.since(equal) < LAG_MAX);
+        let undisturbed =
+            quick && view.nodes.len() == all && view.up.len() == all && view.up.iter().all(joined);
+        let undrained = if undisturbed {
+            newest.cluster().read(undrained)
+        } else {
+            Vec::new()
+        };
+        self.check_undrained(view.at, &undrained)
+    }
+}
+
+/// Homes move one by one, each after its pending messages are sent; slow disks and links add to that.
+const PATIENCE: Duration = Duration::from_millis(3_500);
+
+/// The wait for ringing calls that docs/operate/failures.md states.
+const RINGING_MAX: Duration = Duration::from_secs(15);
+
+const LAG_MAX: Duration = Duration::from_millis(100);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_drained_node_is_found_only_if_it_keeps_a_home() {
+        let at = |ms| Instant::ZERO + Duration::from_millis(ms);
+        let mut drained = DrainedIsEmpty::default();
+        assert_eq!(drained.check_undrained(at(0), &[1, 2]), None);
+        assert_eq!(drained.check_undrained(at(3_000), &[1]), None);
+        assert_eq!(drained.check_undrained(at(3_400), &[1, 2]), None);
+        assert!(
+            drained.check_undrained(at(3_600), &[1, 2]).is_some(),
+            "node 1"
+        );
+        assert_eq!(
+            drained.check_undrained(at(6_000), &[2]),
+            None,
+            "it began anew"
+        );
+    }
+}

@@ -1,0 +1,251 @@
+//! I-13: a retransmitted request gets the same final response from any node, and never starts a second call (RFC 3261
+//! §17.2.1).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use call::Phase;
+
+use super::redirects::to_and_request_uri;
+use super::{Exception, Invariant, Sent, number_of, records};
+use crate::fault::Effects;
+use crate::plan::{is_callee, is_caller, node_at};
+use crate::sip_text::{SipText, Start};
+use crate::variety::Variety;
+
+/// I-13 on the wire, for callers' INVITEs.
+#[derive(Debug)]
+pub struct OneFinal {
+    effects: Arc<Effects>,
+    variety: Variety,
+    finals: BTreeMap<(String, u32), (u16, String)>,
+    /// The Call-IDs that have had a BYE.
+    ended: BTreeSet<String>,
+    /// The Call-IDs under which each callee was invited, by call; a gateway's target that others send calls to as well is
+    /// invited once for each (I-25).
+    asked: BTreeMap<(u32, IpAddr, String), Vec<String>>,
+    /// The Call-IDs under which each callee has challenged: it is asked once more, with an answer.
+    challenged: BTreeMap<(u32, IpAddr), BTreeSet<String>>,
+    /// Emergency calls that were answered before any record showed it, with the node and its life.
+    unrecorded: BTreeMap<u32, (u64, u64)>,
+}
+
+impl OneFinal {
+    /// Skips calls whose bytes the network corrupted.
+    pub fn new(effects: Arc<Effects>, variety: Variety) -> OneFinal {
+        OneFinal {
+            effects,
+            variety,
+            finals: BTreeMap::new(),
+            ended: BTreeSet::new(),
+            asked: BTreeMap::new(),
+            challenged: BTreeMap::new(),
+            unrecorded: BTreeMap::new(),
+        }
+    }
+
+    /// With `refusable`, a refusal may be followed by a different final response.
+    fn answered(&mut self, message: &SipText<'_>, status: u16, refusable: bool) -> Option<String> {
+        let key = (message.call_id.to_owned(), message.cseq.0);
+        let (first, tag) = self
+            .finals
+            .entry(key)
+            .or_insert_with(|| (status, message.to_tag.to_owned()));
+        let differs = *first != status || *tag != message.to_tag;
+        // A retransmission that was long delayed, or whose refusal was lost, may count as a new request; but an
+        // answered call stays answered. An isolated node refuses on its own address a call that may be admitted later,
+        // and then ends.
+        // A stateless 503 is forgotten with its process: another may admit a late retransmission.
+        // A copy of the INVITE that arrives after the ACK gets the same refusal under another tag.
+        let is_late_copy = *first == status
+            && message
+                .number
+                .is_some_and(|number| self.effects.is_affected(number));
+        if differs
+            && ((refusable || is_late_copy) && *first >= 300 || *first == 503 && is_stateless(tag))
+        {
+            self.effects
+                .except(message.number?, Exception::RefusalNotRepeated);
+            return None;
+        }
+        // A delayed copy of a re-INVITE may reach a successor after the end of its call.
+        if differs
+            && status == 481
+            && self.ended.contains(message.call_id)
+            && self.effects.is_affected(message.number?)
+        {
+            self.effects
+                .except(message.number?, Exception::RequestAfterEnd);
+            return None;
+        }
+        differs.then(|| {
+            format!(
+                "answered {first} with tag {tag}, then {status} with tag {}",
+                message.to_tag
+            )
+        })
+    }
+
+    /// A node without a majority answers an emergency call without a commit. If the call's start was committed, another
+    /// process restores it as ringing.
+    fn is_restored_as_ringing(
+        &mut self,
+        number: u32,
+        sent: &Sent<'_>,
+        message: &SipText<'_>,
+    ) -> bool {
+        let life = (sent.life.node(), sent.life.number());
+        let is_recorded = || {
+            let mut all = sent.nodes.iter().flat_map(records);
+            all.any(|record| {
+                number_of(&record) == Some(number) && matches!(record.phase, Phase::Answered { .. })
+            })
+        };
+        let answers_help =
+            message.is_final_to_invite() == Some(200) && self.variety.is_emergency(number);
+        let is_first = || {
+            !self
+                .finals
+                .contains_key(&(message.call_id.to_owned(), message.cseq.0))
+        };
+        if answers_help && is_first() && !is_recorded() {
+            self.unrecorded.entry(number).or_insert(life);
+        }
+        self.unrecorded.get(&number).is_some_and(|by| *by != life)
+    }
+
+    fn invited(
+        &mut self,
+        number: u32,
+        callee: IpAddr,
+        why: String,
+        message: &SipText<'_>,
+    ) -> Option<String> {
+        let asked = self.asked.entry((number, callee, why)).or_default();
+        if !asked.iter().any(|known| known == message.call_id) {
+            asked.push(message.call_id.to_owned());
+        }
+        let challenged = self
+            .challenged
+            .get(&(number, callee))
+            .map_or(0, BTreeSet::len);
+        (asked.len() > 1 + challenged)
+            .then(|| format!("{callee} was invited as {}", asked.join(" and ")))
+    }
+}
+
+/// Whether a tag of ours names no call.
+fn is_stateless(tag: &str) -> bool {
+    tag.len() == 16
+}
+
+impl Invariant for OneFinal {
+    fn clause(&self) -> &'static str {
+        "I-13 one INVITE, one answer, one call"
+    }
+
+    fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
+        let message = sent.message?;
+        let number = message
+            .number
+            .filter(|number| !self.effects.is_corrupted(*number))?;
+        if message.start == Start::Request("BYE") {
+            self.ended.insert(message.call_id.to_owned());
+        }
+        if sent.life.node() == 0 {
+            if matches!(message.is_final_to_invite(), Some(401 | 407)) {
+                let ids = self.challenged.entry((number, sent.from.ip())).or_default();
+                ids.insert(message.call_id.to_owned());
+            }
+            return None;
+        }
+        if self.is_restored_as_ringing(number, sent, &message) {
+            self.effects
+                .except(number, Exception::EmergencyWithoutMajority);
+            return None;
+        }
+        let found = match (message.is_final_to_invite(), message.start) {
+            (Some(status), _) if is_caller(sent.to.ip()) || sent.is_of_conversation() => {
+                let alone = node_at(sent.from.ip()).is_some() && status >= 300;
+                let is_lost =
+                    self.effects.is_harmed(number) || self.effects.lateness(number).is_some();
+                self.answered(&message, status, alone || is_lost)
+            }
+            (None, Start::Request("INVITE"))
+                if is_callee(sent.to.ip()) && message.to_tag.is_empty() =>
+            {
+                let (whom, uri) = to_and_request_uri(sent.bytes)?;
+                // A call that is forwarded is for another number.
+                let user = || uri.split('@').next().unwrap_or_default().to_owned();
+                let why = if whom == uri {
+                    user()
+                } else {
+                    format!("{uri} for {whom}")
+                };
+                self.invited(number, sent.to.ip(), why, &message)
+            }
+            _ => None,
+        };
+        found.map(|found| format!("call #{number}: {found}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(to_tag: &str) -> SipText<'_> {
+        let start = Start::Response(0);
+        let cseq = (1, "INVITE");
+        SipText {
+            start,
+            call_id: "c",
+            cseq,
+            from_tag: "f",
+            to_tag,
+            branch: "b",
+            number: None,
+        }
+    }
+
+    #[test]
+    fn i13_another_answer_and_a_second_call_are_found() {
+        let mut finals = OneFinal::new(Arc::default(), Variety::plain());
+        assert_eq!(finals.answered(&message("a"), 200, false), None);
+        assert_eq!(finals.answered(&message("a"), 200, false), None);
+        assert!(
+            finals.answered(&message("b"), 200, true).is_some(),
+            "another tag"
+        );
+        assert!(
+            finals.answered(&message("a"), 487, true).is_some(),
+            "another status"
+        );
+        let mut finals = OneFinal::new(Arc::default(), Variety::plain());
+        assert_eq!(
+            finals.answered(&message("47e828406197047e"), 503, false),
+            None
+        );
+        assert_eq!(
+            finals.answered(&message("0000030000000002i1"), 200, false),
+            None
+        );
+        let callee = IpAddr::from([10, 0, 2, 1]);
+        assert_eq!(finals.invited(1, callee, String::new(), &message("")), None);
+        assert_eq!(finals.invited(1, callee, String::new(), &message("")), None);
+        assert!(
+            finals
+                .invited(
+                    1,
+                    callee,
+                    String::new(),
+                    &SipText {
+                        call_id: "d",
+                        ..message("")
+                    }
+                )
+                .is_some()
+        );
+    }
+}

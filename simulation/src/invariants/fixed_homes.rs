@@ -1,0 +1,281 @@
+//! Fixed homes: only a node itself sends from its own address. The peers of an established call whose home is lost get
+//! a re-INVITE with the new address, unless their party forbids that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use call::{CallId, HomeId, NodeId, Phase};
+use cluster::{HomeKind, State};
+use machine::Instant;
+use node::NodeHandle;
+
+use super::{Invariant, Sent, View, number_of};
+use crate::fault::{Adoption, Effects};
+use crate::plan::{Plan, is_callee, is_caller, node_at};
+use crate::sip_text::Start;
+use crate::variety::Homes;
+
+/// Checks the use of a node's own address, and the adoption of its calls when it is lost.
+#[derive(Debug)]
+pub struct Rehomed {
+    effects: Arc<Effects>,
+    nodes: u64,
+    /// When the last fault ends.
+    calm: Instant,
+    /// The index of the newest copy that was looked at.
+    newest: u64,
+    /// Whether callers, and callees, forbid re-INVITEs.
+    forbid: [bool; 2],
+    /// Whether there are calls that can lose their home.
+    watches: bool,
+    /// Which home each live call had when it was last seen, whose own address that is, and the call's number.
+    homes: BTreeMap<CallId, (HomeId, Option<NodeId>, Option<u32>)>,
+    /// The node whose own address the peers of an adopted call use until they get a re-INVITE.
+    known: BTreeMap<u32, Option<NodeId>>,
+    /// Adopted calls that are there again.
+    back: BTreeSet<u32>,
+    /// The node whose own address each call was placed to.
+    called: BTreeMap<u32, u64>,
+    /// Calls whose callers were sent a 2xx.
+    answered: BTreeSet<u32>,
+    /// When the caller, and the callee, of a call last got a re-INVITE from a node.
+    reinvited: BTreeMap<u32, [Option<Instant>; 2]>,
+    /// The node that sends from each machine: the original one, or its latest replacement.
+    owners: BTreeMap<u64, u64>,
+}
+
+impl Rehomed {
+    /// Creates the check for a plan. Records adopted calls and unavailable nodes in `effects`.
+    pub fn new(plan: &Plan, effects: Arc<Effects>) -> Rehomed {
+        let Plan {
+            nodes,
+            variety,
+            ref calls,
+            ..
+        } = *plan;
+        let called = calls
+            .iter()
+            .filter_map(|call| Some((call.number, node_at(call.to)?)))
+            .collect();
+        let forbid = [variety.trunk_forbids, variety.gateways_forbid];
+        let homes = BTreeMap::new();
+        let watches = variety.homes != Homes::Floating;
+        Rehomed {
+            known: BTreeMap::new(),
+            back: BTreeSet::new(),
+            effects,
+            nodes,
+            calm: plan.calm,
+            newest: 0,
+            forbid,
+            watches,
+            homes,
+            called,
+            answered: BTreeSet::new(),
+            reinvited: BTreeMap::new(),
+            owners: BTreeMap::new(),
+        }
+    }
+
+    /// Finds calls whose home changed since the last check. A node that was forgotten while it was down has a new home
+    /// at its old address, which needs no re-INVITE.
+    fn find_adopted(&mut self, at: Instant, state: &State) {
+        for record in state.calls() {
+            let owner = owner(state, record.home);
+            let read = || (record.home, owner, number_of(record));
+            let (home, whose, number) = self.homes.entry(record.id).or_insert_with(read);
+            let before = (
+                std::mem::replace(home, record.home),
+                std::mem::replace(whose, owner),
+            );
+            if before.0 != record.home
+                && (owner.is_none() || before.1 != owner)
+                && let Some(number) = *number
+            {
+                let known = *self.known.entry(number).or_insert(before.1);
+                if owner.is_some() && known == owner {
+                    self.back.insert(number);
+                } else {
+                    self.back.remove(&number);
+                }
+                let answered = matches!(record.phase, Phase::Answered { .. });
+                self.effects.adopt(number, Adoption { at, answered });
+            }
+        }
+    }
+
+    /// Whether an end, caller or callee, is overdue for the re-INVITE after an adoption.
+    fn lacks_reinvite(&self, number: u32, adoption: &Adoption, side: usize) -> bool {
+        let reinvited = self
+            .reinvited
+            .get(&number)
+            .and_then(|reinvited| reinvited[side]);
+        // An adoption is seen at the next look.
+        let reinvited = reinvited.is_some_and(|reinvited| reinvited + LOOK >= adoption.at);
+        !reinvited && !self.forbid[side]
+    }
+
+    fn missing_reinvite(&self, at: Instant, state: &State) -> Option<String> {
+        if at.since(self.calm) < SETTLES {
+            return None;
+        }
+        state.calls().find_map(|record| {
+            let number = number_of(record)?;
+            let adoption = self
+                .effects
+                .adoption(number)
+                .filter(|adoption| adoption.answered && at.since(adoption.at) > SETTLES)?;
+            if self.back.contains(&number) {
+                return None;
+            }
+            let side = (0..2).find(|side| self.lacks_reinvite(number, &adoption, *side))?;
+            if self.effects.excuses(number, self.effects.harm_to(number)) {
+                return None;
+            }
+            let who = ["caller", "callee"][side];
+            let ms = adoption.at.as_nanos() / 1_000_000;
+            Some(format!(
+                "call #{number} was adopted at {ms} ms, and its {who} was never told"
+            ))
+        })
+    }
+}
+
+/// The host in the Contact of a message.
+fn contact(bytes: &[u8]) -> Option<IpAddr> {
+    let text = std::str::from_utf8(bytes).ok()?;
+    let line = text
+        .split("\r\n")
+        .find_map(|line| line.strip_prefix("Contact:"))?;
+    let host = line.split("sip:").nth(1)?;
+    let host = host.split_once('@').map_or(host, |(_, host)| host);
+    host.split([':', ';', '>']).next()?.parse().ok()
+}
+
+/// The node whose own address a home is; `None` for a floating home.
+fn owner(state: &State, home: HomeId) -> Option<NodeId> {
+    match state.home(home)?.kind {
+        HomeKind::Fixed { of } => Some(of),
+        HomeKind::Floating(_) => None,
+    }
+}
+
+impl Invariant for Rehomed {
+    fn clause(&self) -> &'static str {
+        "I-8 who talks in an adopted call is told where it lives"
+    }
+
+    fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
+        let node = sent.life.node();
+        let from = sent.from.ip();
+        if let Some(machine) = node_at(from) {
+            let owner = self.owners.entry(machine).or_insert(machine);
+            // Only a newer node may stand in for another, which is then gone permanently.
+            if node < *owner || (node != *owner && node <= self.nodes) {
+                return Some(format!("node {node} sends from {from}"));
+            }
+            *owner = node;
+        }
+        if node == 0 {
+            return None;
+        }
+        let message = sent.message?;
+        let number = message.number?;
+        if is_caller(sent.to.ip())
+            && message
+                .is_final_to_invite()
+                .is_some_and(|status| status < 300)
+        {
+            self.answered.insert(number);
+        }
+        let elsewhere = self
+            .called
+            .get(&number)
+            .is_some_and(|called| node_at(from) != Some(*called));
+        if elsewhere && self.effects.adoption(number).is_none() {
+            // It may be adopted and end between two looks.
+            self.effects.adopt(
+                number,
+                Adoption {
+                    at: sent.at,
+                    answered: self.answered.contains(&number),
+                },
+            );
+        }
+        if message.start != Start::Request("INVITE") || message.to_tag.is_empty() {
+            return None;
+        }
+        let side = match (is_caller(sent.to.ip()), is_callee(sent.to.ip())) {
+            (true, _) => 0,
+            (_, true) => 1,
+            _ => return None,
+        };
+        self.reinvited.entry(number).or_default()[side] = Some(sent.at);
+        self.known.remove(&number);
+        self.back.remove(&number);
+        let named = contact(sent.bytes);
+        let strange = named != Some(from) && !self.effects.is_corrupted(number);
+        strange.then(|| format!("a re-INVITE of call #{number} from {from} names {named:?}"))
+    }
+
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        for node in view.changed {
+            let mut kept = Vec::new();
+            node.cluster().shards().read(|_, _, state| {
+                kept.extend(
+                    state
+                        .calls()
+                        .filter(|record| !self.homes.contains_key(&record.id))
+                        .cloned(),
+                )
+            });
+            node.cluster().read(|state| {
+                self.homes.extend(kept.iter().map(|record| {
+                    (
+                        record.id,
+                        (record.home, owner(state, record.home), number_of(record)),
+                    )
+                }))
+            });
+        }
+
+        let serves = |node: &NodeHandle, machine: u64| {
+            node_at(node.config().media) == Some(machine)
+                && node
+                    .addresses()
+                    .iter()
+                    .any(|(_, at)| node_at(at.ip()) == Some(machine))
+        };
+        let takes = |machine: &u64| {
+            let here = view.nodes.iter().find(|node| serves(node, *machine));
+            here.is_some_and(|node| node.is_ready() && view.up.contains(&node.cluster().node().0))
+        };
+        for id in 1..=self.nodes {
+            if !takes(&id) {
+                self.effects.record_unavailable(id, view.at);
+            }
+        }
+        if !self.watches {
+            return None;
+        }
+        // Copies that lag would show calls in the homes that they had.
+        let applied = |node: &&NodeHandle| node.cluster().applied();
+        let newest = view
+            .changed
+            .iter()
+            .max_by_key(applied)
+            .filter(|node| applied(node) > self.newest)?;
+        self.newest = applied(&newest);
+        newest.cluster().read(|state| {
+            self.find_adopted(view.at, state);
+            self.missing_reinvite(view.at, state)
+        })
+    }
+}
+
+/// Between two looks, and some more.
+const LOOK: Duration = Duration::from_millis(10);
+/// Time without faults after which every peer has had its re-INVITE. Includes the wait for a missing ACK.
+const SETTLES: Duration = Duration::from_secs(5);

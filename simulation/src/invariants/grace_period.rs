@@ -1,0 +1,34 @@
+//! Detects conditions that are allowed briefly but must not persist.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use machine::Instant;
+
+/// The time since which each item has been present at every check.
+#[derive(Debug)]
+pub(super) struct GracePeriod<T> {
+    since: BTreeMap<T, Instant>,
+    patience: Duration,
+}
+
+impl<T: Copy + Ord> GracePeriod<T> {
+    pub(super) const fn new(patience: Duration) -> GracePeriod<T> {
+        GracePeriod {
+            since: BTreeMap::new(),
+            patience,
+        }
+    }
+
+    /// Records the items present now. Returns one that has persisted too long.
+    pub(super) fn see(&mut self, now: Instant, seen: Vec<T>) -> Option<T> {
+        self.since = seen
+            .into_iter()
+            .map(|key| (key, self.since.get(&key).copied().unwrap_or(now)))
+            .collect();
+        self.since
+            .iter()
+            .find(|(_, since)| now.since(**since) > self.patience)
+            .map(|(key, _)| *key)
+    }
+}

@@ -1,0 +1,325 @@
+//! Draws a plan from its seed. The order of the draws is part of what a seed means.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use machine::{Instant, Rng};
+use peer::Mix;
+
+use super::{CALM, Cut, FIRST, Placed, Plan, SALT};
+use crate::conversations;
+use crate::deployment::Deployment;
+use crate::fault::{self, Kind};
+use crate::limits;
+use crate::manners::Choice;
+use crate::redirects;
+use crate::variety::{Homes, Variety};
+
+impl Plan {
+    pub(super) fn draw(seed: u64, cut: &Cut) -> Plan {
+        let mut rng = Rng::from_u64(seed ^ SALT);
+        let mut options = Rng::from_u64(seed ^ OPTIONS);
+        let nodes = nodes(seed, cut, &mut rng, &mut options);
+        let homes = 1 + rng.below(4) as u8;
+        let glare = if rng.below(4) == 0 { 0.6 } else { 0.0 };
+        let callers: Vec<Mix> = (0..=rng.below(3)).map(|_| mix(&mut rng, glare)).collect();
+        let callees: Vec<Mix> = (0..=rng.below(2)).map(|_| mix(&mut rng, glare)).collect();
+        let limit = if rng.below(3) == 0 {
+            2 + rng.below(8) as u32
+        } else {
+            1_000
+        };
+        let mut variety = Variety::of(seed);
+        if let Some(choice) = cut.manner {
+            variety.choose(choice, seed);
+        }
+        let mut planned = Plan {
+            homes,
+            callers,
+            callees,
+            limit,
+            variety,
+            seed,
+            ..Plan::default()
+        };
+        planned.nodes = nodes;
+        planned.threads = 1 + options.below(3);
+        planned.zones = Some(options.below(4) == 0);
+        planned.shard_size = cut.shard_size.unwrap_or(shard_size(&mut options, nodes));
+        planned.has_passwords = options.below(if planned.shard_size > 0 { 5 } else { 25 }) == 0;
+        if planned.shard_size > 0 && limit < 1_000 {
+            // Large enough for shards to get quota, and small enough to be reached.
+            planned.limit += nodes as u32;
+        }
+        if glare > 0.0 {
+            planned.hang_up_together();
+        }
+        planned.add_behaviours(glare);
+        if cut.only.is_none() || cut.conversations {
+            planned.deployment = Deployment::of(seed);
+        }
+        if cut.only.is_none() {
+            redirects::widen(&mut planned);
+        }
+        planned.faults = match cut.only {
+            None => fault::draw(&mut rng, &planned),
+            Some(kind) => {
+                planned.restrict_to(kind, cut.faults.as_ref().is_some_and(BTreeSet::is_empty));
+                fault::draw_only(&mut rng, &planned, kind)
+            }
+        };
+        planned.apply_manners(cut.manner);
+        let any = |what: fn(Kind) -> bool| planned.faults.iter().any(|fault| what(fault.kind));
+        let named = any(Kind::needs_names);
+        let guarded = any(Kind::needs_guards);
+        // An older program knows no shards, and so many nodes are seldom all upgraded in time.
+        let old = any(|kind| kind == Kind::RollingUpgrade)
+            && (planned.shard_size == 0 || options.below(13) == 0);
+        let has_old_program = old || any(|kind| kind == Kind::OldProgram);
+        if has_old_program && cut.only.is_none() && Rng::from_u64(seed ^ RELEASE).below(2) == 0 {
+            planned.old_version = LAST_RELEASE;
+        }
+        planned.named = named;
+        planned.guarded = guarded;
+        planned.old = old;
+        if old {
+            planned.deployment = planned.deployment.for_old_program();
+        }
+        planned.add_registered_pbx();
+        redirects::assign_contacts(&mut planned);
+        let busy = cut.only.is_none() && fault::is_busy(&planned);
+        if busy {
+            planned.limit = 1_000;
+        }
+        let rate_factor = if busy || cut.busy {
+            BUSY
+        } else {
+            u32::from(planned.shard_size.clamp(1, 3))
+        };
+        planned.schedule_calls(&mut rng, rate_factor);
+        planned.homes = planned.variety.floating(homes);
+        if cut.only.is_none() || cut.conversations {
+            conversations::draw(&mut planned);
+        }
+        if cut.only.is_none() {
+            planned.keep_floating(&mut options);
+        }
+        planned.calm = planned
+            .faults
+            .iter()
+            .map(|fault| fault.until)
+            .fold(CALM, Instant::max);
+        // An older program has none of these limits.
+        if cut.only.is_none() && !has_old_program && !planned.old {
+            limits::draw(&mut planned);
+        }
+        planned
+    }
+
+    /// Appends the PBX that registers to the callees, after the targets of gateways and redirects.
+    fn add_registered_pbx(&mut self) {
+        let has_desk = self.variety.accounts.is_some_and(|accounts| accounts.desk);
+        if has_desk {
+            let mix = self.callees.first().cloned();
+            self.callees.extend(mix);
+        }
+    }
+
+    /// Sets `keep-floating` in some small worlds of floating homes, with a limit that faults outlast or one that they
+    /// do not.
+    fn keep_floating(&mut self, rng: &mut Rng) {
+        let is_possible = self.homes > 0 && self.shard_size == 0 && !self.old;
+        if rng.below(5) == 0 && is_possible {
+            self.guarded = true;
+            self.keep_floating_ms = if rng.below(2) == 0 { 3_000 } else { 60_000 };
+        }
+    }
+
+    /// Adds the variety's behaviours to those drawn for each peer.
+    fn add_behaviours(&mut self, glare: f64) {
+        let Variety {
+            homes,
+            callees_end,
+            holds,
+            accounts,
+            ..
+        } = self.variety;
+        let callee_ends = if callees_end && glare == 0.0 {
+            0.5
+        } else {
+            0.0
+        };
+        for mix in self.callers.iter_mut().chain(&mut self.callees) {
+            mix.callee_ends = callee_ends;
+            mix.holds = if holds { 0.7 } else { 0.0 };
+            let challenges = accounts.is_some_and(|accounts| accounts.challenges);
+            mix.challenges = if challenges { 0.4 } else { 0.0 };
+            // With fixed homes a re-INVITE announces a call's new address, so it must not be refused.
+            let refuses = challenges && homes == Homes::Floating;
+            mix.challenges_reinvite = if refuses { 0.3 } else { 0.0 };
+        }
+    }
+
+    /// Gives all peers the world's manners.
+    fn apply_manners(&mut self, choice: Option<Choice>) {
+        if let Some(choice) = choice {
+            self.variety.choose(choice, self.seed);
+        }
+        let manners = self.variety.manners;
+        for mix in self.callers.iter_mut().chain(&mut self.callees) {
+            mix.manners = manners;
+        }
+    }
+
+    /// Gives all peers the same call duration, so that both ends hang up at once.
+    fn hang_up_together(&mut self) {
+        let hold = self.callers.first().map_or(Duration::ZERO, |mix| mix.hold);
+        for mix in self.callers.iter_mut().chain(&mut self.callees) {
+            mix.hold = hold;
+        }
+    }
+
+    /// Restricts peers to one behaviour, or to none if it is cut, and lifts the trunk's limit.
+    fn restrict_to(&mut self, kind: Kind, is_cut: bool) {
+        self.limit = 1_000;
+        self.variety = Variety::plain();
+        if matches!(kind, Kind::TcpReset | Kind::TcpHalfOpen) {
+            // All peers use TCP.
+            self.variety.tcp = u8::MAX;
+        }
+        let share = if is_cut { 0.0 } else { 0.6 };
+        for mix in self.callers.iter_mut().chain(&mut self.callees) {
+            let hold_spread = if kind == Kind::Glare {
+                Duration::ZERO
+            } else {
+                mix.hold_spread
+            };
+            *mix = Mix {
+                ring: mix.ring,
+                answer: mix.answer,
+                hold: mix.hold,
+                hold_spread,
+                refuse_status: mix.refuse_status,
+                ..Mix::default()
+            };
+            match kind {
+                Kind::Cancel => mix.cancel = share,
+                // Without a CANCEL nobody can answer late.
+                Kind::LateAnswer => {
+                    mix.cancel = 0.6;
+                    mix.answer_late = share;
+                }
+                Kind::LostAck => mix.lose_ack = share,
+                Kind::Glare => mix.glare = share,
+                Kind::Refusal => mix.refuse = share,
+                Kind::Reinvite => mix.reinvite = share,
+                _ => {}
+            }
+        }
+        if kind == Kind::Glare {
+            self.hang_up_together();
+        }
+    }
+
+    /// Schedules the calls, at `rate_factor` times the seed's rate.
+    fn schedule_calls(&mut self, rng: &mut Rng, rate_factor: u32) {
+        let fault_phase = CALM.since(FIRST);
+        let gap = Duration::from_millis(200 + rng.below(3_000)) / rate_factor;
+        let mut times = Vec::new();
+        let mut at = FIRST;
+        while at.since(FIRST) + Duration::from_millis(500) < fault_phase {
+            times.push((at, false));
+            at += gap / 2 + Duration::from_micros(rng.below(gap.as_micros() as u64));
+        }
+        for fault in self
+            .faults
+            .iter()
+            .filter(|fault| fault.kind == Kind::Overload)
+        {
+            let span = fault.until.since(fault.from);
+            let calls = (span.as_nanos() / gap.as_nanos() + 1) as u32 * 10;
+            times.extend(
+                (0..calls.min(OVERLOAD_MAX)).map(|n| (fault.from + span / calls * n, true)),
+            );
+        }
+        times.sort_unstable();
+        let mut choice = Rng::from_u64(self.seed ^ CALLED);
+        for (number, (at, extra)) in (0..).zip(times) {
+            let caller = rng.below(self.callers.len() as u64) as usize;
+            let home = rng.below(u64::from(self.homes)) as u8;
+            let to = self.variety.called(&mut choice, home, self.nodes);
+            self.calls.push(Placed {
+                at,
+                caller,
+                to,
+                number,
+                extra,
+            });
+        }
+    }
+}
+
+/// Draws the number of nodes that found the cluster.
+fn nodes(seed: u64, cut: &Cut, rng: &mut Rng, options: &mut Rng) -> u64 {
+    let few = if rng.below(8) == 0 { 5 } else { 3 };
+    // More nodes than voters: expensive, so rare, and not among the suite's hundred seeds.
+    cut.nodes.unwrap_or(match options.below(64) {
+        _ if cut.only.is_some_and(Kind::needs_shards) => 6,
+        0 if seed > 100 => 9,
+        1 if seed > 100 => 15,
+        _ => few,
+    })
+}
+
+/// Most worlds that are large enough have shards.
+fn shard_size(rng: &mut Rng, nodes: u64) -> u8 {
+    match (nodes, rng.below(11)) {
+        (..6, _) | (_, 0) => 0,
+        (10.., 1..=3) => 5,
+        _ => 3,
+    }
+}
+
+/// Draws a peer's behaviour.
+fn mix(rng: &mut Rng, glare: f64) -> Mix {
+    let mut ms = |up_to: u64| Duration::from_millis(rng.below(up_to));
+    let ring = ms(1_200);
+    let answer = ms(4_000);
+    let hold = ms(5_000) + Duration::from_millis(300);
+    let spread = ms(25_000);
+    let mut sometimes = |share: f64| if rng.below(3) == 0 { share } else { 0.0 };
+    let cancel = sometimes(0.5);
+    let answer_late = sometimes(0.9);
+    let lose_ack = sometimes(0.6);
+    let refuse = sometimes(0.3);
+    let reinvite = sometimes(0.5);
+    let refuse_status = [486, 404, 603, 503][rng.below(4) as usize];
+    // Both ends hang up at once only if both mean to hold the call for the same time.
+    let hold_spread = if glare > 0.0 { Duration::ZERO } else { spread };
+    Mix {
+        ring,
+        answer,
+        hold,
+        hold_spread,
+        cancel,
+        cancel_from: Duration::ZERO,
+        answer_late,
+        lose_ack,
+        glare,
+        refuse,
+        refuse_status,
+        reinvite,
+        ..Mix::default()
+    }
+}
+
+/// The `apply_version` of the last release.
+const LAST_RELEASE: u32 = 15;
+/// Separates the random stream that picks each call's destination.
+const CALLED: u64 = 0x0DD5_0C4A_11ED_0A7E;
+/// Separates the random stream of the cluster's size and options.
+const OPTIONS: u64 = 0x0971_0A50_5123_0000;
+/// Separates the random stream of the older program's version.
+const RELEASE: u64 = 0x01D0_7E1E_A5E0_0015;
+const OVERLOAD_MAX: u32 = 120;
+const BUSY: u32 = 8;

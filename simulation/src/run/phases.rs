@@ -1,0 +1,294 @@
+//! The phases of a run: faults, recovery, a probe of the surviving calls, hang-up, and the checks for leaks.
+
+use std::time::Duration;
+
+use cluster::State;
+use env::Clock as _;
+
+use super::{Figures, STEP};
+use crate::accounts;
+use crate::backup::{self, Backup};
+use crate::fault::{Injector, perform};
+use crate::invariants::{live_number, media};
+use crate::liveness::{Progress, find_problem};
+use crate::peers::{Instruction, PeerState};
+use crate::plan;
+use crate::variety::Homes;
+
+/// Injects the faults, awaits recovery, probes the surviving calls, ends them, and judges what remains.
+pub(super) async fn run_phases(
+    injector: &mut Injector<'_>,
+    peer_state: &PeerState,
+    figures: &mut Figures,
+) {
+    let clock = injector.world.clock.clone();
+    injector.backup = Backup::prepare(injector.plan, injector.members).await;
+    injector.pass(plan::FIRST - STEP).await;
+    let before = tasks(injector);
+    perform(injector).await;
+    injector.calm();
+    let calm = clock.now();
+    let healed = heal(injector, HEAL_MAX, true).await;
+    figures.healed_ms = clock.now().since(calm).as_millis() as u64;
+    let alive = injector.members.alive();
+    let live = alive
+        .iter()
+        .map(|node| node.cluster().read(|state| state.call_counts().all()));
+    figures.survived = live.max().unwrap_or_default();
+    if let Err(problem) = healed {
+        injector.oracle.found(clock.now(), LIVENESS, problem);
+    }
+    if injector.plan.variety.homes != Homes::Floating {
+        injector.pass(injector.plan.calm + SETTLE).await;
+    }
+    if let Some(accounts) = &injector.plan.variety.accounts {
+        injector
+            .pass(accounts::settled(injector.plan, accounts) + REGISTERED)
+            .await;
+    }
+    if let Some(rtp_network) = &peer_state.rtp_network {
+        injector.pass(clock.now() + RTP_TIME).await;
+        media::check_all_receive(
+            injector.oracle,
+            clock.now(),
+            rtp_network,
+            peer_state,
+            &injector.world.effects,
+            injector.plan,
+        );
+    }
+    for (instruction, wait) in [
+        (Instruction::CallersProbe, PROBE),
+        (Instruction::CalleesProbe, PROBE),
+        (Instruction::CallersHangUp, PROBE),
+    ] {
+        if figures.survived > 0 || instruction == Instruction::CallersHangUp {
+            peer_state.instruction.set(instruction);
+            injector.pass(clock.now() + wait).await;
+        }
+    }
+    peer_state.instruction.set(Instruction::CalleesHangUp);
+    finish_conversations(injector).await;
+    check_for_leaks(injector, peer_state, &before).await;
+    finish_uploads(injector).await;
+    figures.conversations =
+        injector
+            .conversations
+            .judge(injector.world, injector.members, injector.oracle);
+    let planned: usize = injector
+        .plan
+        .tenants
+        .iter()
+        .map(|tenant| tenant.conversations.len())
+        .sum();
+    figures.not_played = planned - figures.conversations.len();
+    crate::export::judge(injector).await;
+    backup::judge(injector).await;
+    peer_state.instruction.set(Instruction::Leave);
+}
+
+/// Waits for all calls to end, and reports what the nodes still keep of them.
+async fn check_for_leaks(
+    injector: &mut Injector<'_>,
+    peer_state: &PeerState,
+    tasks_before: &[usize],
+) {
+    let clock = injector.world.clock.clone();
+    let deadline = clock.now() + END_MAX;
+    while clock.now() < deadline
+        && !(peer_state.histories.borrow().are_over() && is_empty(injector))
+    {
+        injector.pass(clock.now() + STEP).await;
+    }
+    if let Err(problem) = heal(injector, LINGER_MAX, false).await {
+        injector.oracle.found(
+            clock.now(),
+            LIVENESS,
+            format!("when all calls had ended: {problem}"),
+        );
+    }
+    if !is_empty(injector) {
+        let call = remaining_call(injector)
+            .map_or_else(|| "a call".to_owned(), |number| format!("call #{number}"));
+        injector.oracle.found(
+            clock.now(),
+            LIVENESS,
+            format!("{call} is still live although both its ends have left"),
+        );
+    }
+    if let Some(lent) = unreturned_quota(injector).await {
+        injector.oracle.found(clock.now(), LIVENESS, lent);
+    }
+    if let Some(leak) = leftovers(injector, tasks_before).await {
+        injector.oracle.found(
+            clock.now(),
+            LIVENESS,
+            format!("when all calls had ended: {leak}"),
+        );
+    }
+}
+
+/// Lets the conversations play their scripts to the end.
+async fn finish_conversations(injector: &mut Injector<'_>) {
+    let deadline = injector.world.clock.now() + CONVERSATIONS_MAX;
+    while injector.world.clock.now() < deadline && !injector.conversations.are_over() {
+        injector.pass(injector.world.clock.now() + STEP).await;
+    }
+    injector
+        .conversations
+        .close(injector.world, injector.members);
+}
+
+/// Reports a shard that keeps quota although no call has needed it for longer than its lease.
+async fn unreturned_quota(injector: &mut Injector<'_>) -> Option<String> {
+    let borrower = |state: &State| {
+        state
+            .shards()
+            .iter()
+            .find(|(_, shard)| !shard.is_empty())
+            .map(|(id, _)| id)
+    };
+    let deadline = injector.world.clock.now() + HEAL_MAX;
+    loop {
+        let shard = injector
+            .members
+            .alive()
+            .iter()
+            .find_map(|node| node.cluster().read(borrower))?;
+        if injector.world.clock.now() >= deadline {
+            return Some(format!("shard {shard} does not return its quota"));
+        }
+        injector.pass(injector.world.clock.now() + STEP).await;
+    }
+}
+
+/// The number of tasks of each node.
+fn tasks(injector: &Injector<'_>) -> Vec<usize> {
+    let ids = injector.members.ids().into_iter();
+    ids.filter_map(|id| injector.members.life(id))
+        .map(|life| life.tasks())
+        .collect()
+}
+
+/// Reports call state that nodes keep after the last call, once ports have rested and old deadlines have passed. Tasks
+/// of homes, links and connections vary with those, and are unchanged only in a run without faults.
+async fn leftovers(injector: &mut Injector<'_>, before: &[usize]) -> Option<String> {
+    let deadline = injector.world.clock.now() + LINGER_MAX;
+    let is_clean = |injector: &Injector<'_>| {
+        injector
+            .members
+            .alive()
+            .iter()
+            .all(|node| node.leftovers() == [0; 3])
+    };
+    while !is_clean(injector) && injector.world.clock.now() < deadline {
+        injector.pass(injector.world.clock.now() + STEP * 10).await;
+    }
+    let now = tasks(injector);
+    if injector.plan.faults.is_empty()
+        && injector.plan.variety.tcp == 0
+        && injector.plan.tenants.is_empty()
+        && now != before
+    {
+        return Some(format!("the nodes had {before:?} tasks, and have {now:?}"));
+    }
+    injector.members.alive().iter().find_map(|node| {
+        let [timers, pairs, sessions] = node.leftovers();
+        let id = node.cluster().node();
+        (timers + pairs + sessions > 0).then(|| {
+            format!(
+                "node {id} keeps {timers} deadlines, {pairs} pairs of ports and {sessions} media sessions"
+            )
+        })
+    })
+}
+
+/// Waits until the audio in the spools is in its files. What is missing then is judged as lost.
+async fn finish_uploads(injector: &mut Injector<'_>) {
+    let is_uploading = |injector: &Injector<'_>| {
+        injector
+            .members
+            .alive()
+            .iter()
+            .filter_map(|node| node.config().recordings.as_ref())
+            .any(|recordings| {
+                let status = recordings.status();
+                status.spool_bytes > 0 || status.copy_bytes > 0 || status.backlog > 0
+            })
+    };
+    let deadline = injector.world.clock.now() + LINGER_MAX;
+    while is_uploading(injector) && injector.world.clock.now() < deadline {
+        injector.pass(injector.world.clock.now() + STEP * 10).await;
+    }
+}
+
+/// Waits until the cluster has recovered. Returns the remaining problem after `at_most`.
+async fn heal(
+    injector: &mut Injector<'_>,
+    at_most: Duration,
+    lingering: bool,
+) -> Result<(), String> {
+    let clock = injector.world.clock.clone();
+    let deadline = clock.now() + at_most;
+    let mut before = None;
+    loop {
+        if lingering && before.is_none() && clock.now() + CATCH_UP >= deadline {
+            before = Progress::of(&injector.members.alive());
+        }
+        let Some(problem) = find_problem(
+            &injector.members.alive(),
+            &injector.members.ids(),
+            lingering,
+            before,
+        ) else {
+            return Ok(());
+        };
+        if clock.now() >= deadline {
+            return Err(problem);
+        }
+        injector.resume_drained();
+        // With shards, all replicas of the main group are seldom level, so check more often.
+        let step = if injector.plan.shard_size > 0 {
+            STEP
+        } else {
+            STEP * 10
+        };
+        injector.pass(clock.now() + step).await;
+    }
+}
+
+fn is_empty(injector: &Injector<'_>) -> bool {
+    injector
+        .members
+        .alive()
+        .iter()
+        .all(|node| node.cluster().read(|state| state.call_counts().all()) == 0)
+}
+
+/// A call that some node still has.
+fn remaining_call(injector: &Injector<'_>) -> Option<u32> {
+    let first = |node: &node::NodeHandle| {
+        node.cluster()
+            .read(|state| state.live().iter().find_map(live_number))
+    };
+    injector.members.alive().iter().find_map(first)
+}
+
+const LIVENESS: &str = "liveness: all is well 30 s after faults have stopped";
+const HEAL_MAX: Duration = Duration::from_secs(30);
+/// Replicas that are not level this long before the deadline only need to reach the highest index of that moment.
+const CATCH_UP: Duration = Duration::from_secs(2);
+/// A 2xx that nobody acknowledges is repeated for 64·T1, and the BYE that must wait for that (RFC 3261 §15) as long again.
+const LINGER_MAX: Duration = Duration::from_secs(70);
+/// Time for which accounts are observed to stay registered.
+const REGISTERED: Duration = Duration::from_secs(3);
+/// Time for which ends send RTP before two-way audio is checked.
+const RTP_TIME: Duration = Duration::from_millis(2_500);
+/// Time for the peers of adopted calls to learn the new address.
+const SETTLE: Duration = Duration::from_millis(5_500);
+/// Long conversations may wait for one channel, one after another.
+const CONVERSATIONS_MAX: Duration = Duration::from_secs(360);
+/// Time allowed for a request through both legs, or for a BYE.
+const PROBE: Duration = Duration::from_secs(2);
+/// A peer without a response gives up after 64·T1; the node may begin as long after it.
+const END_MAX: Duration = Duration::from_secs(80);
