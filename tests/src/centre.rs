@@ -110,7 +110,7 @@ impl Centre {
         Centre(parties)
     }
 
-    /// Places calls from now on, so many a second. A caller with `patience` hangs up that long after the menu's answer.
+    /// Places calls from now on, this many a second. A caller with `patience` hangs up that long after the menu's answer.
     pub fn place(&self, calls: u32, rate: f64, patience: Option<Duration>) {
         let now = wait::now();
         let mut parties = lock(&self.0);

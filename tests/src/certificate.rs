@@ -54,7 +54,7 @@ impl Authority {
         self.issue_for(file, names, vec![ExtendedKeyUsagePurpose::ServerAuth])
     }
 
-    /// A certificate for one name that expires in so many days, or has expired if that is negative.
+    /// A certificate for one name that expires in this many days, or has expired if that is negative.
     ///
     /// # Panics
     /// When the file can't be written.

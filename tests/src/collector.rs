@@ -22,7 +22,7 @@ impl Collector {
     /// # Panics
     /// When the schema is not installed (`cargo xtask test` installs it).
     pub fn start() -> Self {
-        crate::place::isolate_for_kernel();
+        crate::loopback::isolate_for_kernel();
         let dir = TempDir::with_prefix("banyan-otlp-").expect("a temporary directory");
         let mut command = python();
         command.arg(source::root().join("tests/peers/otlp.py"));
@@ -35,7 +35,7 @@ impl Collector {
             .find_map(|line| line.strip_prefix("ready ")?.parse().ok());
         Self {
             console,
-            port: port.expect("it says its port"),
+            port: port.expect("it prints its port"),
             _dir: dir,
         }
     }
@@ -72,7 +72,7 @@ impl Collector {
         });
         assert!(
             enough.is_some(),
-            "the collector has heard:\n{}",
+            "the collector has received:\n{}",
             self.output()
         );
         spans

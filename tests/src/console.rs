@@ -23,7 +23,7 @@ impl Console {
     /// # Panics
     /// With `remedy` when it can't be started.
     pub fn start(command: &mut Command, words: PathBuf, remedy: &str) -> Self {
-        let file = File::create(&words).expect("a file for what it says");
+        let file = File::create(&words).expect("a file for its output");
         let errors = file.try_clone().expect("a second handle");
         let mut child = command
             .stdin(Stdio::piped())
@@ -47,7 +47,7 @@ impl Console {
     pub fn order(&mut self, what: &str) {
         assert!(
             writeln!(self.orders, "{what}").is_ok(),
-            "it has ended, and said:\n{}",
+            "it has ended with this output:\n{}",
             self.output()
         );
     }
@@ -65,7 +65,7 @@ impl Console {
         );
     }
 
-    /// The same; gives whether it came in time.
+    /// The same; returns whether it came in time.
     pub fn has_output_within(&mut self, limit: Duration, what: &str) -> bool {
         let found = wait::within(limit, || {
             let words = self.output();

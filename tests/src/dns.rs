@@ -26,13 +26,13 @@ impl NameServer {
     /// When it does not start (`cargo xtask test` installs it).
     pub fn start(at: SocketAddr, zone: &'static str, records: &str) -> Self {
         let dir = TempDir::with_prefix("banyan-dns-").expect("a temporary directory");
-        let place = dir.path().display();
+        let folder = dir.path().display();
         let config = format!(
-            "server:\n  rundir: \"{place}\"\n  listen: {}@{}\n\
-             control:\n  listen: \"{place}/knot.sock\"\n\
-             database:\n  storage: \"{place}/db\"\n\
+            "server:\n  rundir: \"{folder}\"\n  listen: {}@{}\n\
+             control:\n  listen: \"{folder}/knot.sock\"\n\
+             database:\n  storage: \"{folder}/db\"\n\
              log:\n  - target: stderr\n    any: info\n\
-             zone:\n  - domain: {zone}\n    storage: \"{place}\"\n    file: zone\n",
+             zone:\n  - domain: {zone}\n    storage: \"{folder}\"\n    file: zone\n",
             at.ip(),
             at.port()
         );

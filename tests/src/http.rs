@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use crate::wait;
 
-/// An answer.
+/// An HTTP response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct Response {
     /// The status code.
     pub status: u16,
     /// The body, decoded from chunks where it came in chunks.
@@ -19,7 +19,7 @@ pub struct Answer {
 ///
 /// # Errors
 /// When the node is unreachable or the response is not HTTP.
-pub fn get(address: SocketAddr, path: &str) -> io::Result<Answer> {
+pub fn get(address: SocketAddr, path: &str) -> io::Result<Response> {
     request(address, "GET", path, "")
 }
 
@@ -27,11 +27,11 @@ pub fn get(address: SocketAddr, path: &str) -> io::Result<Answer> {
 ///
 /// # Errors
 /// As [`get`], and on timeout.
-pub fn try_get(address: SocketAddr, path: &str) -> io::Result<Answer> {
+pub fn try_get(address: SocketAddr, path: &str) -> io::Result<Response> {
     exchange(address, "GET", path, "", "", Duration::from_secs(3))
 }
 
-/// As [`get`], for a body that is no text. Gives the status and the body.
+/// As [`get`], for a body that is no text. Returns the status and the body.
 ///
 /// # Errors
 /// As [`get`].
@@ -44,7 +44,7 @@ pub fn get_bytes(address: SocketAddr, path: &str) -> io::Result<(u16, Vec<u8>)> 
 ///
 /// # Errors
 /// When the node is unreachable or the response is not HTTP.
-pub fn request(address: SocketAddr, method: &str, path: &str, body: &str) -> io::Result<Answer> {
+pub fn request(address: SocketAddr, method: &str, path: &str, body: &str) -> io::Result<Response> {
     request_with(address, method, path, "", body)
 }
 
@@ -58,7 +58,7 @@ pub fn request_with(
     path: &str,
     lines: &str,
     body: &str,
-) -> io::Result<Answer> {
+) -> io::Result<Response> {
     exchange(address, method, path, lines, body, wait::DEADLINE)
 }
 
@@ -69,7 +69,7 @@ fn exchange(
     lines: &str,
     body: &str,
     timeout: Duration,
-) -> io::Result<Answer> {
+) -> io::Result<Response> {
     let response = transfer(address, method, path, lines, body, timeout)?;
     parse(&response).ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
@@ -96,9 +96,9 @@ fn transfer(
     Ok(bytes)
 }
 
-fn parse(bytes: &[u8]) -> Option<Answer> {
+fn parse(bytes: &[u8]) -> Option<Response> {
     let (status, body) = parse_bytes(bytes)?;
-    Some(Answer {
+    Some(Response {
         status,
         body: String::from_utf8_lossy(&body).into_owned(),
     })
@@ -136,11 +136,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plain_answer_is_read() {
+    fn a_plain_response_is_read() {
         let answer = parse(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").expect("an answer");
         assert_eq!(
             answer,
-            Answer {
+            Response {
                 status: 200,
                 body: "ok".to_owned()
             }
@@ -154,7 +154,7 @@ mod tests {
         let answer = parse(bytes).expect("an answer");
         assert_eq!(
             answer,
-            Answer {
+            Response {
                 status: 503,
                 body: "abc".to_owned()
             }

@@ -47,7 +47,7 @@ impl Brokers {
             addresses.split([',', '\n']).next().map(str::to_owned)
         });
         Self {
-            address: address.expect("it says where they are"),
+            address: address.expect("kcat prints the brokers' address"),
             _process: process,
             _dir: dir,
         }

@@ -1,10 +1,10 @@
 //! Shared support for end-to-end tests: node processes, real peers, and access to the workspace's source.
 //!
-//! - [`node`]: one `banyan server` process, with [`place`] (exclusive addresses), [`http`] (its API), [`resources`]
+//! - [`node`]: one `banyan server` process, with [`loopback`] (exclusive addresses), [`http`] (its API), [`resources`]
 //!   (its configuration) and [`record`] (its CDRs);
-//! - [`trio`]: a cluster of three nodes, and [`orders`]: operator commands for it;
+//! - [`trio`]: a cluster of three nodes, and [`operator`]: operator commands for it;
 //! - [`lane`], [`replication`], [`held_calls`]: what makes a test independent of the machine's speed; [`metrics`];
-//! - [`small_disk`]: a node whose disk can be filled; [`shortage`]: one whose machine fails it otherwise;
+//! - [`small_disk`]: a node whose disk can be filled; [`machine_faults`]: one whose machine fails it otherwise;
 //! - [`netns`]: network namespaces on one bridge, three nodes in them, and packet capture;
 //! - [`sipp`], [`baresip`], [`linphone`], [`carrier`], [`stack`], [`sippy`]: third-party peers; [`tone`]: audio analysis;
 //! - [`tone_calls`]: many calls whose audio shows what a recording lacks; [`seaweedfs`]: an S3 server;
@@ -24,24 +24,25 @@ pub mod centre;
 pub mod certificate;
 pub mod collector;
 pub mod console;
-pub mod crowd;
 pub mod digest;
 pub mod dns;
 pub mod held_calls;
+pub mod home_load;
 pub mod hooks;
 pub mod http;
 pub mod kafka;
 pub mod ladder;
 pub mod lane;
 pub mod linphone;
+pub mod loopback;
+pub mod machine_faults;
 pub mod manifest;
 pub mod metrics;
 pub mod netns;
 pub mod node;
-pub mod orders;
+pub mod operator;
 pub mod pages;
 pub mod pebble;
-pub mod place;
 pub mod plain_peer;
 pub mod postgres;
 pub mod process;
@@ -50,7 +51,6 @@ pub mod recorder;
 pub mod replication;
 pub mod resources;
 pub mod seaweedfs;
-pub mod shortage;
 pub mod sipp;
 pub mod sippy;
 pub mod small_disk;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::http::Answer;
+use crate::http::Response;
 use crate::process;
 
 /// The sum of a metric over its labels; `None` when it is not exported.
@@ -17,7 +17,7 @@ pub fn sum(metrics: &str, name: &str) -> Option<f64> {
 }
 
 /// A node's report for a failed test: its shed calls, elections and stalls, and the end of its log.
-pub fn failure_report(id: u8, metrics: io::Result<Answer>, log: &str) -> String {
+pub fn failure_report(id: u8, metrics: io::Result<Response>, log: &str) -> String {
     let metrics = metrics.map(|answer| answer.body).unwrap_or_default();
     let count =
         |name: &str| sum(&metrics, name).map_or("unknown".to_owned(), |value| value.to_string());
@@ -49,7 +49,7 @@ mod tests {
     #[test]
     fn a_failure_report_has_shed_calls_elections_and_stalls() {
         let body = "banyan_invites_shed_total{reason=\"busy\"} 0\nbanyan_invites_shed_total{reason=\"late\"} 7\nbanyan_raft_term 3\n";
-        let metrics = Ok(Answer {
+        let metrics = Ok(Response {
             status: 200,
             body: body.to_owned(),
         });

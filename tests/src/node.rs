@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::place::Place;
+use crate::loopback::LoopbackBlock;
 use crate::process::{self, Process};
 use crate::record::Record;
 use crate::{http, lane, metrics, replication, wait};
@@ -25,7 +25,7 @@ pub struct Node {
     sip_address: Ipv4Addr,
     process: Option<Process>,
     /// Given back last, when nothing listens there any more.
-    place: Arc<Place>,
+    loopback: Arc<LoopbackBlock>,
 }
 
 impl Node {
@@ -34,16 +34,16 @@ impl Node {
     /// # Panics
     /// When no address block or directory is available.
     pub fn new() -> Self {
-        Self::member(Arc::new(taken()), 1)
+        Self::member(Arc::new(take_loopback_block()), 1)
     }
 
     /// As [`Node::new`], in a block that several nodes share: the node with this id, at the address with this number.
     ///
     /// # Panics
     /// When no directory can be created.
-    pub fn member(place: Arc<Place>, id: u8) -> Self {
-        let sip_address = place.address(id);
-        Self::at(place, id, sip_address, lane::node_dir())
+    pub fn member(loopback: Arc<LoopbackBlock>, id: u8) -> Self {
+        let sip_address = loopback.address(id);
+        Self::at(loopback, id, sip_address, lane::node_dir())
     }
 
     /// A node at 127.0.0.1, for peers that can't send from any other address of the loopback network.
@@ -51,7 +51,12 @@ impl Node {
     /// # Panics
     /// As [`Node::new`].
     pub fn at_localhost() -> Self {
-        Self::at(Arc::new(taken()), 1, Ipv4Addr::LOCALHOST, lane::node_dir())
+        Self::at(
+            Arc::new(take_loopback_block()),
+            1,
+            Ipv4Addr::LOCALHOST,
+            lane::node_dir(),
+        )
     }
 
     /// As [`Node::with_resources`], with its files on a real disk.
@@ -59,14 +64,14 @@ impl Node {
     /// # Panics
     /// As [`Node::with_resources`].
     pub fn on_disk(toml: impl FnOnce(&Node) -> String) -> Self {
-        let place = Arc::new(taken());
-        let sip_address = place.address(1);
-        Self::at(place, 1, sip_address, lane::disk_dir()).started_with(toml)
+        let loopback = Arc::new(take_loopback_block());
+        let sip_address = loopback.address(1);
+        Self::at(loopback, 1, sip_address, lane::disk_dir()).started_with(toml)
     }
 
-    fn at(place: Arc<Place>, id: u8, sip_address: Ipv4Addr, dir: TempDir) -> Self {
+    fn at(loopback: Arc<LoopbackBlock>, id: u8, sip_address: Ipv4Addr, dir: TempDir) -> Self {
         let node = Self {
-            place,
+            loopback,
             id,
             dir,
             media_ports: "20000-29999".to_owned(),
@@ -99,7 +104,7 @@ impl Node {
         let data = self.data_dir();
         let ports = &self.media_ports;
         let address = self.sip_address;
-        let kernel = if crate::place::is_kernel_forced() {
+        let kernel = if crate::loopback::is_kernel_forced() {
             "kernel = \"on\"\n"
         } else {
             ""
@@ -364,7 +369,7 @@ impl Node {
         wait::until("the ACKs have arrived", || {
             self.metric("banyan_requests_received_total") >= Some(f64::from(2 * calls))
         });
-        // No counter shows an ACK that is on its way between two threads.
+        // No counter shows an ACK that is in transit between two threads.
         wait::pass(Duration::from_millis(500));
         wait::until("the ACKs are committed", || {
             self.metric("banyan_proposals_waiting") == Some(0.0)
@@ -382,8 +387,8 @@ impl Node {
     }
 
     /// Its addresses.
-    pub fn place(&self) -> &Place {
-        &self.place
+    pub fn loopback(&self) -> &LoopbackBlock {
+        &self.loopback
     }
 
     /// Its SIP address.
@@ -397,7 +402,7 @@ impl Node {
     }
 
     fn http_of(&self, id: u8) -> SocketAddr {
-        (self.place.address(id), 8080).into()
+        (self.loopback.address(id), 8080).into()
     }
 
     /// The test's directory.
@@ -452,8 +457,8 @@ impl Drop for Node {
     }
 }
 
-fn taken() -> Place {
-    Place::take().expect("a block of loopback addresses is free")
+fn take_loopback_block() -> LoopbackBlock {
+    LoopbackBlock::take().expect("a block of loopback addresses is free")
 }
 
 /// The binary under test: `BANYAN_BIN`, or the one that was built with this test's profile.

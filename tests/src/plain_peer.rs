@@ -67,7 +67,7 @@ impl PlainPeer {
         self.ends.push(end);
     }
 
-    /// Runs until so many calls are completed, or 20 s after they should be. Callers hang up after `hold`.
+    /// Runs until this many calls are completed, or 20 s after they should be. Callers hang up after `hold`.
     pub fn run(mut self, calls: u64, hold: Duration) -> Report {
         let mut due = wait::now();
         let mut buffer = [0; 4096];

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 
 use serde_json::Value;
 
-use crate::http::Answer;
+use crate::http::Response;
 use crate::lane::Lane;
 use crate::{metrics, wait};
 
@@ -14,7 +14,7 @@ use crate::{metrics, wait};
 ///
 /// # Panics
 /// When a node does not catch up.
-pub fn await_applied(origin: u8, get: impl Fn(u8, &str) -> io::Result<Answer>) {
+pub fn await_applied(origin: u8, get: impl Fn(u8, &str) -> io::Result<Response>) {
     if Lane::current() == Lane::Bench {
         return;
     }
@@ -37,7 +37,7 @@ pub fn await_applied(origin: u8, get: impl Fn(u8, &str) -> io::Result<Answer>) {
 ///
 /// # Panics
 /// When it does not.
-pub fn await_version(version: u32, get: impl Fn(&str) -> io::Result<Answer>) {
+pub fn await_version(version: u32, get: impl Fn(&str) -> io::Result<Response>) {
     if Lane::current() == Lane::Bench {
         return;
     }
@@ -53,12 +53,12 @@ pub fn await_version(version: u32, get: impl Fn(&str) -> io::Result<Answer>) {
 /// The last applied log index of each reachable member. Fails if one is slow or paused, and not evicted yet.
 fn applied_indexes(
     origin: u8,
-    get: impl Fn(u8, &str) -> io::Result<Answer>,
+    get: impl Fn(u8, &str) -> io::Result<Response>,
 ) -> io::Result<Vec<u64>> {
     let body = |id: u8, path: &str| match get(id, path) {
-        Ok(Answer { status: 200, body }) => Ok(Some(body)),
+        Ok(Response { status: 200, body }) => Ok(Some(body)),
         // It is still starting, and `wait_ready` will wait for it.
-        Ok(Answer { status: 503, .. }) => Ok(None),
+        Ok(Response { status: 503, .. }) => Ok(None),
         Ok(answer) => Err(io::Error::other(answer.body)),
         Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
             Err(error)

@@ -7,16 +7,16 @@ use crate::sipp::Transport;
 
 /// The callers' address in [`office_and_carrier`]: the second of the node's block.
 pub fn caller(node: &Node) -> SocketAddr {
-    (node.place().address(2), 5080).into()
+    (node.loopback().address(2), 5080).into()
 }
 
 /// The callees' address: the third of the node's block.
 pub fn callee(node: &Node) -> SocketAddr {
-    (node.place().address(3), 5070).into()
+    (node.loopback().address(3), 5070).into()
 }
 
 /// A trunk `office`, known by its address and limited to `concurrent` calls, and a gateway `carrier` for every number. It is
-/// not asked by OPTIONS, which a SIPp that expects an INVITE counts as a failed call.
+/// not probed with OPTIONS, which a SIPp that expects an INVITE counts as a failed call.
 pub fn office_and_carrier(node: &Node, transport: Transport, concurrent: u32) -> String {
     let office = caller(node).ip();
     let carrier = callee(node);

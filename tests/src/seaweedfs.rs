@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::place::Place;
+use crate::loopback::LoopbackBlock;
 use crate::process::Process;
 use crate::{http, lane, source, wait};
 
@@ -18,7 +18,7 @@ pub struct SeaweedFs {
     /// Those of its master, volume server, filer and S3 gateway.
     ports: [u16; 4],
     dir: TempDir,
-    place: Place,
+    loopback: LoopbackBlock,
 }
 
 impl SeaweedFs {
@@ -37,12 +37,12 @@ impl SeaweedFs {
         // It names sockets in /tmp after its ports, so two servers need different ones.
         let ports =
             [0, 1, 2, 3].map(|offset| 10_000 + (std::process::id() % 500) as u16 * 4 + offset);
-        let place = Place::take().expect("a block of loopback addresses is free");
+        let loopback = LoopbackBlock::take().expect("a block of loopback addresses is free");
         let mut server = SeaweedFs {
             process: None,
             ports,
             dir,
-            place,
+            loopback,
         };
         server.restart();
         server
@@ -143,7 +143,7 @@ impl SeaweedFs {
     }
 
     fn address(&self) -> SocketAddr {
-        (self.place.address(1), self.ports[3]).into()
+        (self.loopback.address(1), self.ports[3]).into()
     }
 }
 

@@ -35,8 +35,8 @@ pub fn fragile(size: &str) -> Vec<String> {
         "data=$(dirname \"$4\")/data && mkdir -p \"$data\" && truncate -s {size} \"$data.img\" && \
          mkfs.ext4 -q -F \"$data.img\" && mount -o loop,errors=remount-ro \"$data.img\" \"$data\" && exec \"$@\""
     );
-    let place = words.len() - 2;
-    words[place] = script;
+    let index = words.len() - 2;
+    words[index] = script;
     words
 }
 
@@ -111,7 +111,7 @@ pub fn fill(node: &Node) {
     fill_leaving(node, 0);
 }
 
-/// The same, with so many bytes left.
+/// The same, with this many bytes left.
 ///
 /// # Panics
 /// As [`fill`].

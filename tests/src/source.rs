@@ -20,7 +20,7 @@ pub fn tools(name: &str) -> PathBuf {
 pub struct Source {
     /// The path below the root of the repository, with forward slashes.
     pub path: String,
-    /// The text as it stands in the file.
+    /// The text as written in the file.
     pub text: String,
     /// The text with comments and literals blanked, line breaks kept.
     pub code: String,

@@ -22,7 +22,7 @@ pub fn number(n: usize) -> String {
     format!("+1{}", 2_012_000_000 + n)
 }
 
-/// Numbers, dealt to so many of [`trunks`].
+/// Numbers, dealt to this many of [`trunks`].
 pub fn numbers(range: std::ops::Range<usize>, trunks: usize) -> String {
     range.fold(String::new(), |mut file, n| {
         let _ = write!(

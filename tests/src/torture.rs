@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_is_met_by_whole_words() {
+    fn a_row_matches_whole_words() {
         let rows = rows("# comment\n\ncut | reject 400 | §7.3 | no end\n");
         let expected = Row {
             name: "cut".into(),

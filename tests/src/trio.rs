@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::loopback::LoopbackBlock;
 use crate::node::{Node, with_threads};
-use crate::place::Place;
 use crate::record::Record;
 use crate::{lane, wait};
 
@@ -26,7 +26,7 @@ pub struct Setup {
     pub threads: u32,
     /// The silence after which a node is declared dead.
     pub detect: Duration,
-    /// Whether calls of a node's own address go on without a majority.
+    /// Whether calls of a node's own address continue without a majority.
     pub keeps: bool,
     /// `cluster.shard_size` of each.
     pub shard_size: u8,
@@ -58,7 +58,7 @@ impl Default for Setup {
 /// Three nodes, and those that join them later.
 #[derive(Debug)]
 pub struct Trio {
-    place: Arc<Place>,
+    loopback: Arc<LoopbackBlock>,
     setup: Setup,
     /// The nodes, by their ids less one.
     pub nodes: Vec<Node>,
@@ -83,9 +83,10 @@ impl Trio {
         toml: impl FnOnce(&Trio) -> String,
     ) -> Self {
         lane::check_detect(setup.detect);
-        let place = Arc::new(Place::take().expect("a block of loopback addresses is free"));
+        let loopback =
+            Arc::new(LoopbackBlock::take().expect("a block of loopback addresses is free"));
         let mut trio = Self {
-            place,
+            loopback,
             setup: setup.clone(),
             nodes: Vec::new(),
         };
@@ -115,7 +116,7 @@ impl Trio {
         trio
     }
 
-    /// Waits until every running node has a shard, and every shard all its nodes. Gives them, as `/v1/status` does.
+    /// Waits until every running node has a shard, and every shard all its nodes. Returns them, as `/v1/status` does.
     ///
     /// # Panics
     /// On timeout.
@@ -142,7 +143,7 @@ impl Trio {
     /// # Panics
     /// When its files can't be written.
     pub fn add(&mut self, id: u8, founds: bool) -> &mut Node {
-        let node = Node::member(self.place.clone(), id);
+        let node = Node::member(self.loopback.clone(), id);
         fs::write(node.dir().join("cluster.key"), SECRET).expect("the key is written");
         node.write_node_file(&self.node_file(&node, founds));
         self.nodes.push(node);
@@ -211,17 +212,17 @@ impl Trio {
 
     /// The SIP address of a floating home.
     pub fn home(&self, number: u8) -> SocketAddr {
-        (self.place.address(10 + number), 5060).into()
+        (self.loopback.address(10 + number), 5060).into()
     }
 
     /// A node's cluster link address.
     pub fn link(&self, id: u8) -> SocketAddr {
-        (self.place.address(id), 7000).into()
+        (self.loopback.address(id), 7000).into()
     }
 
     /// An address of the block for a peer: 20 and above.
     pub fn peer(&self, number: u8) -> SocketAddr {
-        (self.place.address(number), 5080).into()
+        (self.loopback.address(number), 5080).into()
     }
 
     /// The leader, or `None` while the running nodes disagree.

@@ -374,7 +374,7 @@ fn confined_crates_stay_where_they_are_listed() {
 }
 
 #[test]
-fn a_crate_named_outside_its_place_is_found() {
+fn a_confined_crate_that_is_used_elsewhere_is_found() {
     let files = [
         Source::new("cluster/src/link/streams.rs", "use quinn::Connection;"),
         Source::new("cluster/src/links.rs", "fn f(c: quinn::Connection) {}"),

@@ -64,7 +64,7 @@ impl<'a> Draft<'a> {
         self.body(&sdp)
     }
 
-    /// With a text replaced wherever it stands.
+    /// With a text replaced wherever it occurs.
     pub fn replace(mut self, old: &str, new: &str) -> Self {
         self.text.replace(old, new);
         self

@@ -38,7 +38,7 @@ impl<'a> Leg<'a> {
         self.agent(|agent, dialog| act(&mut agent.dialogs[dialog]))
     }
 
-    /// Waits for so many seconds for the next message.
+    /// Waits for this many seconds for the next message.
     #[must_use]
     pub const fn within(self, seconds: u64) -> Self {
         Leg {
@@ -86,7 +86,7 @@ impl<'a> Leg<'a> {
         self
     }
 
-    /// Receives nothing for so many seconds.
+    /// Receives nothing for this many seconds.
     #[track_caller]
     pub fn receives_nothing(self, seconds: u64) -> Self {
         let next = self.within(seconds).next();
@@ -176,7 +176,7 @@ impl<'a> Leg<'a> {
         self
     }
 
-    /// Lets the next 20 ms of audio get lost on their way.
+    /// Lets the next 20 ms of audio get lost in transit.
     pub fn loses_packet(self) -> Self {
         self.dialog(|dialog| dialog.audio.skip_packet());
         self.ladder.wait(PACKET_TIME);

@@ -6,8 +6,8 @@
 
 mod client;
 mod draft;
+mod internet;
 mod leg;
-mod outside;
 mod panics;
 mod peer;
 mod pki;
@@ -29,8 +29,8 @@ use trunk::Transport;
 
 pub use client::Client;
 pub use draft::Draft;
+pub use internet::Internet;
 pub use leg::Leg;
-pub use outside::Outside;
 pub use peer::Peer;
 pub use pki::Ca;
 use resources::Resources;
@@ -173,7 +173,7 @@ impl Ladder {
     }
 
     /// DNS and web pages.
-    pub fn outside(&self) -> Outside {
+    pub fn outside(&self) -> Internet {
         self.stage.borrow().outside.clone()
     }
 

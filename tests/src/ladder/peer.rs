@@ -79,7 +79,7 @@ impl<'a> Peer<'a> {
         self.change(|agent| agent.disconnect())
     }
 
-    /// Waits for so many seconds for the next request.
+    /// Waits for this many seconds for the next request.
     #[must_use]
     pub const fn within(self, seconds: u64) -> Self {
         Peer {
@@ -108,7 +108,7 @@ impl<'a> Peer<'a> {
         self.invite(user).send()
     }
 
-    /// A REGISTER of its account for so many seconds.
+    /// A REGISTER of its account for this many seconds.
     pub fn register(self, seconds: u32) -> Draft<'a> {
         let user = self.agent(|agent| {
             agent

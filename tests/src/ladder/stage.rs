@@ -12,7 +12,7 @@ use transport::{Tls, TlsNetwork};
 use trunk::settings::PortRange;
 use trunk::{Name, Transport};
 
-use super::outside::Outside;
+use super::internet::Internet;
 use super::pki::{Ca, Pki};
 
 /// The address of the floating home.
@@ -42,7 +42,7 @@ pub(super) struct Stage {
     pub(super) world: World,
     pub(super) members: Members,
     pub(super) agents: Vec<Agent>,
-    pub(super) outside: Outside,
+    pub(super) outside: Internet,
     pki: Pki,
     tls: Tls,
     log: Vec<String>,
@@ -60,7 +60,7 @@ impl Stage {
         let has_hook = probe.home_networks.values().any(|network| network.has_hook);
         let mut world = World::with((seed, 0), true, has_hook.then_some(HOME));
         world.kernel_relay = kernel_relay;
-        let outside = Outside::new(world.services.clone());
+        let outside = Internet::new(world.services.clone());
         world.resolve = Arc::new(outside.clone());
         let pki = Pki::new();
         let tls = Tls::new(&pki.shared(), world.clock.clone()).expect("a certificate and its key");
@@ -82,7 +82,7 @@ impl Stage {
         }
     }
 
-    /// Adds a peer, and gives its index.
+    /// Adds a peer, and returns its index.
     pub(super) fn add(&mut self, transport: Transport, at: SocketAddr) -> usize {
         self.add_with(transport, at, self.tls.clone())
     }

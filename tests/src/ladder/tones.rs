@@ -39,7 +39,7 @@ impl Track {
             * 20
     }
 
-    /// Asserts that it has a tone for at least so many milliseconds.
+    /// Asserts that it has a tone for at least this many milliseconds.
     #[track_caller]
     pub fn has(&self, hertz: f64, ms_min: usize) -> &Track {
         let found = self.tone_ms(hertz);
@@ -66,7 +66,7 @@ impl FromIterator<i16> for Track {
 }
 
 impl Leg<'_> {
-    /// Sends a tone in PCMA, which takes so many milliseconds.
+    /// Sends a tone in PCMA, which takes this many milliseconds.
     pub fn sends_tone(self, hertz: f64, ms: u32) -> Self {
         let audio: Vec<u8> = tone::sine(hertz, ms * 8)
             .map(|sample| media::encode(Law::A, sample))

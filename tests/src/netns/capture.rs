@@ -82,7 +82,7 @@ impl Capture {
         Capture { stop, thread }
     }
 
-    /// Ends it; gives what was seen, in its order.
+    /// Ends it; returns what was seen, in its order.
     ///
     /// # Panics
     /// As its thread did.

@@ -277,7 +277,7 @@ impl Hosts {
         (answer.status == 200).then_some(answer.body)
     }
 
-    fn try_get(&self, node: u8, path: &str) -> std::io::Result<http::Answer> {
+    fn try_get(&self, node: u8, path: &str) -> std::io::Result<http::Response> {
         self.net.on(Self::host(node), || http::try_get(HTTP, path))
     }
 

@@ -121,7 +121,7 @@ impl Net {
             .unwrap_or_else(|why| std::panic::resume_unwind(why))
     }
 
-    /// Does something on a host while the test goes on.
+    /// Does something on a host while the test continues.
     pub fn spawn<R: Send + 'static>(
         &self,
         host: &str,

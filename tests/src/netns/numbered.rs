@@ -37,7 +37,7 @@ impl NumberedCalls {
         )
     }
 
-    /// Sets up so many calls through a node.
+    /// Sets up this many calls through a node.
     ///
     /// # Panics
     /// When one is not answered.
@@ -161,7 +161,7 @@ impl NumberedCalls {
         }
     }
 
-    /// Sends so many rounds.
+    /// Sends this many rounds.
     pub fn talk(&mut self, rounds: usize) {
         let mut left = 0..rounds;
         self.talk_while(|| left.next().is_some());

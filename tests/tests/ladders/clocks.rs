@@ -10,7 +10,7 @@ use super::{NUMBER, cluster, peers};
 const YEAR_MS: i64 = 365 * 86_400_000;
 
 #[test]
-fn no_single_clock_decides_what_is_old() {
+fn no_single_clock_decides_what_has_expired() {
     let ladder = cluster(1);
     let clocks = |node| ladder.at(node, node::NodeHandle::clocks);
     let is_right = |node| {

@@ -53,7 +53,7 @@ fn a_prepaid_call_keeps_its_canonical_rate_through_a_new_tariff_and_a_takeover()
 }
 
 #[test]
-fn a_helpline_needs_neither_a_rate_nor_money() {
+fn a_helpline_needs_neither_a_rate_nor_credit() {
     let ladder = with_tariff("credit = '0'\ncountry = 'US'");
     ladder.set("trunk pbx", "refuse_unrated = true");
     let [pbx, carrier] = peers(&ladder);

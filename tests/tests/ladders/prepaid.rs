@@ -6,7 +6,7 @@ use super::{NUMBER, cluster, peers};
 
 /// At 0.60 a minute, 0.08 pay for eight seconds.
 #[test]
-fn a_call_ends_with_its_money_also_after_a_takeover() {
+fn a_call_ends_when_its_credit_is_spent_also_after_a_takeover() {
     let ladder = cluster(1);
     ladder.add(
         "tenant = [{ name = 'house', credit = '0' }]

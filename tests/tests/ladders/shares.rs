@@ -48,7 +48,7 @@ fn peers(ladder: &Ladder) -> [Peer<'_>; 3] {
     ["192.0.2.1", "192.0.2.2", "198.51.100.1"].map(|at| ladder.udp(at))
 }
 
-/// Makes so many calls, each of which is answered.
+/// Makes this many calls, each of which is answered.
 fn connect<'a>(pbx: Peer<'a>, carrier: Peer<'a>, count: usize) -> Vec<[Leg<'a>; 2]> {
     let call = |_| {
         let caller = pbx.calls(NUMBER);
@@ -195,7 +195,7 @@ fn a_tenant_leaves_a_quarter_of_the_look_ups_at_a_host() {
     }
 }
 
-/// The shop makes the calls, or gets them from the carrier. Nothing is committed while the other two nodes stand still.
+/// The shop makes the calls, or gets them from the carrier. Nothing is committed while the other two nodes are paused.
 #[test]
 fn a_tenants_flood_is_shed_before_the_calls_of_others() {
     for is_inbound in [false, true] {
@@ -270,7 +270,7 @@ fn a_tenants_calls_do_not_displace_the_trace_of_another_tenants_leg() {
     assert_eq!(own_trace(), before);
 }
 
-/// Nothing is committed while the other two nodes stand still, which is shorter than the lease.
+/// Nothing is committed while the other two nodes are paused, which is shorter than the lease.
 #[test]
 fn a_tenant_leaves_a_quarter_of_the_registers_that_wait_for_their_commit() {
     let ladder = cluster(|_| ());

@@ -186,9 +186,9 @@ fn verstat(invite: &Message) -> String {
 /// Each token as `host of its certificate: level or diverting number > called number`.
 fn tokens(invite: &Message) -> Vec<String> {
     let describe = |value: &str| {
-        let part = |place| {
+        let part = |index| {
             let json = BASE64
-                .decode(value.split('.').nth(place).expect("a part"))
+                .decode(value.split('.').nth(index).expect("a part"))
                 .expect("base64");
             serde_json::from_slice::<Value>(&json).expect("JSON")
         };

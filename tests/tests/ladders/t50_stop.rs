@@ -6,7 +6,7 @@ use tests::ladder::{Ladder, Leg};
 
 use super::{NUMBER, cluster, peers};
 
-/// The caller cancels before the callee has responded, so the callee's CANCEL has to wait (RFC 3261 §9.1). Gives the callee.
+/// The caller cancels before the callee has responded, so the callee's CANCEL has to wait (RFC 3261 §9.1). Returns the callee.
 fn cancelled_before_any_response(ladder: &Ladder) -> Leg<'_> {
     let [pbx, carrier] = peers(ladder);
     let a = pbx.calls(NUMBER);

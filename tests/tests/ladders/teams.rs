@@ -42,7 +42,7 @@ fn from_teams<'a>(teams: Peer<'a>, sbc: &str) -> Draft<'a> {
         .replace("a=crypto", "a=rtcp-mux\r\na=ice-ufrag:abcd\r\na=candidate:1 1 UDP 2130706431 52.114.75.1 50000 typ host\r\na=crypto")
 }
 
-/// The carrier calls the Teams user. Gives the carrier's leg and that of Teams.
+/// The carrier calls the Teams user. Returns the carrier's leg and that of Teams.
 fn to_teams<'a>(carrier: Peer<'a>, teams: Peer<'a>) -> (Leg<'a>, Leg<'a>) {
     let a = carrier.calls(USER);
     (a, teams.answers(a))

@@ -286,7 +286,7 @@ fn another_customers_pbx_is_not_passed_a_refer() {
 }
 
 #[test]
-fn a_required_recorder_gets_forwarded_and_placed_calls_and_no_other_stands_in() {
+fn a_required_recorder_gets_forwarded_and_placed_calls_and_no_other_replaces_it() {
     let ladder = cluster();
     let [_, bank, carrier] = peers(&ladder);
     let [providers, tenants] = ["192.0.2.8", "192.0.2.9"].map(|at| ladder.udp(at));

@@ -106,7 +106,7 @@ fn run(command: &mut Command) -> String {
 fn t10_a_command_skips_endpoints_that_do_not_answer() {
     let mut node = tests::node::Node::new();
     node.start();
-    let at = node.place().address(4);
+    let at = node.loopback().address(4);
     let _silent = std::net::TcpListener::bind((at, 8081)).expect("the port is free");
     std::fs::write(node.dir().join("r.toml"), "[[tenant]]\nname = \"acme\"\n").expect("written");
     let endpoints = format!("http://{at}:8080, http://{at}:8081,http://{}", node.http());

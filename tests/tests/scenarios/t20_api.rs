@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tests::node::Node;
-use tests::orders::{Load, office};
+use tests::operator::{Load, office};
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::{Sipp, Transport};
 use tests::trio::{Setup, Trio};
@@ -21,7 +21,7 @@ fn output_of(output: &Output) -> String {
 }
 
 #[test]
-fn t20_a_token_counts_on_all_nodes_until_it_is_revoked_on_one() {
+fn t20_a_token_is_valid_on_all_nodes_until_it_is_revoked_on_one() {
     let trio = Trio::start(&Setup::default(), office);
     let made = trio
         .node(1)
@@ -189,7 +189,7 @@ mod timed {
     use super::*;
 
     #[test]
-    fn t20_a_thousand_streams_are_refused_in_time_and_no_call_notices() {
+    fn t20_a_thousand_streams_are_refused_in_time_and_disturb_no_call() {
         let trio = Trio::start(&Setup::default(), office);
         let load = Load::start(trio.node(1).sip(), trio.pbx(), (100, 20), 1.0);
         let streams: Vec<Stream> = (0..1_000).map(|_| Stream::open(trio.node(1), "")).collect();

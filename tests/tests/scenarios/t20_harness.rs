@@ -4,7 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use tests::orders::office;
+use tests::operator::office;
 use tests::trio::{Setup, Trio, items};
 use tests::wait;
 

@@ -12,7 +12,7 @@ use tests::{http, wait};
 /// Writes a hook beside a node's file, and returns the table of a home that it moves.
 fn home(node: &Node, name: &str, last: u8, timeout: &str, script: &str) -> String {
     let path = node.dir().join(name);
-    let address = node.place().address(last);
+    let address = node.loopback().address(last);
     fs::write(
         &path,
         format!("#!/bin/sh\n[ $1 = del ] && exit\n{script}\n"),

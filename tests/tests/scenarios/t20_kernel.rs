@@ -233,7 +233,7 @@ mod timed {
     use super::*;
 
     #[test]
-    fn t20_the_kernel_forwards_no_longer_than_is_paid_for() {
+    fn t20_the_kernel_stops_forwarding_when_the_credit_ends() {
         let mut node = Lone::new();
         node.start(CAPABILITIES, "auto");
         let money = "tenant = 'shop'\ntariff = 'retail'\n[[tenant]]\nname = 'shop'\ncredit = '0'\n\
@@ -254,7 +254,7 @@ mod timed {
         assert_eq!(calls.arrived_since(spent), [0; 10]);
     }
 
-    /// The peers go on sending to the old holder's machine, so each packet that arrives was forwarded there.
+    /// The peers continue sending to the old holder's machine, so each packet that arrives was forwarded there.
     #[test]
     fn t20_the_kernel_of_a_floating_home_stops_with_the_lease_or_the_process() {
         let lease = Duration::from_secs(1);

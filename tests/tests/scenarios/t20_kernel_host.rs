@@ -1,4 +1,4 @@
-//! The kernel path is disabled where NAT or another filter on its host would make it wrong, and gives the reason.
+//! The kernel path is disabled where NAT or another filter on its host would make it wrong, and reports the reason.
 
 use serde_json::Value;
 use tests::netns::{Counter, NumberedCalls};
@@ -30,7 +30,7 @@ fn log(node: &Lone) -> String {
     node.process.as_ref().expect("it runs").output()
 }
 
-/// Talks until the node has so many rules and gives this reason, and checks that this lasts.
+/// Talks until the node has this many rules and gives this reason, and checks that this lasts.
 #[track_caller]
 fn expect_reason(node: &Lone, calls: &mut NumberedCalls, rules: u64, reason: &str) {
     let is_shown = || {

@@ -1,12 +1,12 @@
 //! The members of a cluster as an operator changes them, with real processes: join, drain, restart, remove.
 
 use serde_json::Value;
-use tests::orders::{Load, office};
+use tests::operator::{Load, office};
 use tests::trio::{Setup, Trio};
 use tests::{length, wait};
 
 #[test]
-fn t20_a_node_joins_takes_its_share_and_goes_without_a_trace() {
+fn t20_a_node_joins_takes_its_share_and_is_removed_completely() {
     let mut cluster = Trio::start(
         &Setup {
             homes: 6,

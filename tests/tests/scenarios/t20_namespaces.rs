@@ -37,7 +37,7 @@ struct Kill {
     ringing: usize,
 }
 
-/// Kills a node amid calls that talk and calls that ring, and starts it again. Gives how long its home was silent, and
+/// Kills a node during calls that talk and calls that ring, and starts it again. Returns how long its home was silent, and
 /// the longest silence of any call, in milliseconds.
 fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
     let Kill {
@@ -70,7 +70,7 @@ fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
             .metric(victim, "banyan_proposals_waiting")
             .is_some_and(|value| value == "0")
     };
-    wait::until("all that was said is on record", is_recorded);
+    wait::until("the capture has all messages", is_recorded);
     if guard_too {
         hosts.kill_guard(victim);
     }
@@ -90,7 +90,7 @@ fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
 
     let address = Hosts::home(home).ip();
     let of_home = |frame: &&Frame| *frame.from.ip() == address;
-    // Only the calls' dialogs count: OPTIONS probes of the peers go on meanwhile.
+    // Only the calls' dialogs count: OPTIONS probes of the peers continue meanwhile.
     let invites = frames.iter().filter(|frame| {
         frame
             .sip
@@ -116,7 +116,7 @@ fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
     );
     assert!(
         sip_messages.len() > placed,
-        "the capture hears SIP at all: {} messages",
+        "the capture has SIP: {} messages",
         sip_messages.len()
     );
     let dead = hosts.net.hardware(Hosts::host(victim));
@@ -417,7 +417,7 @@ fn assert_ended(reports: &[(Kind, Report, Report)]) -> f64 {
                 let packets = end.rtp.sent.min(end.rtp.received);
                 assert!(
                     packets > count * 50,
-                    "each end spoke and heard for more than a second: {:?}",
+                    "each end sent and received RTP for more than a second: {:?}",
                     end.rtp
                 );
                 assert_eq!(end.rtp.foreign, 0, "crosstalk: {:?}", end.rtp);

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use peer::load::{LoadArgs, Report};
 use tests::held_calls::HeldCalls;
-use tests::orders::{NUMBER, office};
+use tests::operator::{NUMBER, office};
 use tests::trio::{Setup, Trio};
 use tests::{lane, wait};
 
 /// Without a quorum the response is 503 with Retry-After 2 to 10. Media is muted (I-33).
 #[test]
-fn t20_without_a_majority_a_node_refuses_new_calls_and_its_media_is_mute() {
+fn t20_without_a_majority_a_node_refuses_new_calls_and_relays_no_media() {
     let report = one_call_through_a_cut(false, lane::DETECT);
     assert!(
         report.rtp.longest_gap_ms > 3_000.0,
@@ -111,7 +111,7 @@ mod timed {
 
     /// Control: no other node can take over the node's own address, so its calls may continue.
     #[test]
-    fn t20_without_a_majority_kept_calls_of_a_nodes_own_address_go_on() {
+    fn t20_without_a_majority_kept_calls_of_a_nodes_own_address_continue() {
         let report = one_call_through_a_cut(true, Duration::from_secs(1));
         assert!(
             report.rtp.longest_gap_ms < 2_000.0,

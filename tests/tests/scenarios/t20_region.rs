@@ -1,6 +1,6 @@
 //! A home goes to a node in its own region.
 
-use tests::orders::office;
+use tests::operator::office;
 use tests::trio::{Setup, Trio};
 use tests::wait;
 

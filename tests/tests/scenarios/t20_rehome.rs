@@ -125,7 +125,7 @@ fn calls() -> u32 {
 const NEAR_NUMBER: &str = "+31301111111";
 
 #[test]
-fn t20_answered_calls_of_a_dead_nodes_own_address_go_on_at_the_others() {
+fn t20_answered_calls_of_a_dead_nodes_own_address_continue_at_the_others() {
     let mut trio = three("failover");
     let mut quiet_callees = callees(&trio, "rehomed_callee_passive", CARRIER_A);
     let mut busy_callees = callees(&trio, "rehomed_callee_active", CARRIER_B);
@@ -240,7 +240,7 @@ fn t20_parties_that_forbid_re_invites_get_none_and_reach_the_returned_node() {
     trio.assert_no_panic();
 }
 
-/// A drain and a stop move the calls of a node's own address before it falls silent for good.
+/// A drain and a stop move the calls of a node's own address before it falls silent permanently.
 #[test]
 fn t20_a_drained_node_hands_its_calls_over_and_takes_new_ones_when_resumed() {
     let mut trio = three("yes");

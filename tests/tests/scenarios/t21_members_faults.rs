@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
-use tests::orders::{Load, first_response_to_invite, held_office_calls, office};
+use tests::operator::{Load, first_response_to_invite, held_office_calls, office};
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
@@ -62,7 +62,7 @@ fn t21_status_reports_a_lost_majority_and_new_calls_get_503() {
 
 /// Its machine is gone with its disk. The new one has an empty directory and the next id: the old one can't be reused.
 #[test]
-fn t21_a_voter_that_is_lost_for_good_is_replaced() {
+fn t21_a_permanently_lost_voter_is_replaced() {
     let mut cluster = trio();
     cluster.node_mut(1).kill();
     cluster.nodes.retain(|node| node.id() != 1);
@@ -193,7 +193,7 @@ fn t21_a_running_node_that_is_needed_is_not_removed() {
     assert_eq!(figures["completed"], 5, "{figures}");
 }
 
-/// A virtual machine is paused for half a minute. Its calls go on at the others, and it comes back by itself.
+/// A virtual machine is paused for half a minute. Its calls continue at the others, and it comes back by itself.
 #[test]
 fn t21_a_node_that_is_paused_for_half_a_minute_loses_no_call() {
     let cluster = trio();
@@ -264,7 +264,7 @@ fn t21_the_last_node_continues_alone_after_confirmation() {
 }
 
 #[test]
-fn t21_a_stopped_node_fetches_its_state_anew() {
+fn t21_a_stopped_node_resyncs_its_state() {
     let mut cluster = trio();
     cluster.node_mut(3).kill();
     let words = cluster.ordered(3, &["rebuild", "--config", "node.toml"]);
@@ -319,9 +319,9 @@ fn t21_a_removed_node_reports_its_removal_and_exits() {
     cluster.assert_no_panic();
 }
 
-/// One byte of a node's log is wrong. The others go on, and it names the file, the place and what to do.
+/// One byte of a node's log is wrong. The others continue, and it names the file, the place and what to do.
 #[test]
-fn t21_a_damaged_log_is_refused_with_its_place_and_what_to_do() {
+fn t21_a_damaged_log_is_refused_with_its_location_and_a_remedy() {
     let mut cluster = trio();
     cluster.node_mut(3).kill();
     let path = cluster.node(3).data_dir().join("log-0000000001.seg");

@@ -13,10 +13,10 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 use tests::dns::NameServer;
+use tests::loopback::LoopbackBlock;
 use tests::node::Node;
-use tests::orders::{Load, office};
+use tests::operator::{Load, office};
 use tests::pebble::{EXTERNAL_ACCOUNT, HTTP_PORT, Pebble};
-use tests::place::Place;
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
@@ -304,7 +304,7 @@ struct Stage {
     dir: TempDir,
     pebble: Pebble,
     names: SocketAddr,
-    _place: Place,
+    _loopback: LoopbackBlock,
 }
 
 impl Stage {
@@ -313,12 +313,12 @@ impl Stage {
     }
 
     fn with(lifetime: Duration, demands_account: bool) -> Stage {
-        let place = Place::take().expect("a block of loopback addresses is free");
+        let loopback = LoopbackBlock::take().expect("a block of loopback addresses is free");
         let dir = TempDir::new().expect("a directory");
-        let names = SocketAddr::new(IpAddr::V4(place.address(2)), 5_353);
+        let names = SocketAddr::new(IpAddr::V4(loopback.address(2)), 5_353);
         let pebble = Pebble::start(
             dir.path(),
-            IpAddr::V4(place.address(1)),
+            IpAddr::V4(loopback.address(1)),
             names,
             lifetime,
             demands_account,
@@ -327,7 +327,7 @@ impl Stage {
             dir,
             pebble,
             names,
-            _place: place,
+            _loopback: loopback,
         }
     }
 

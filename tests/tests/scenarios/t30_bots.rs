@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 use tests::bot::{Stream, StreamServer};
-use tests::http::{self, Answer};
+use tests::http::{self, Response};
 use tests::node::Node;
 use tests::stack::{Stack, Telephone};
 use tests::trio::{Setup, Trio};
@@ -24,7 +24,7 @@ pub(crate) fn stream_key(node: &Node, trunk: &str) -> String {
     field(&answer, "key").as_str().expect("a key").to_owned()
 }
 
-fn field(answer: &Answer, name: &str) -> Value {
+fn field(answer: &Response, name: &str) -> Value {
     serde_json::from_str::<Value>(&answer.body).expect("JSON")[name].clone()
 }
 
@@ -81,7 +81,7 @@ fn bearer(node: &Node, name: &str, role: &str, tenant: Option<&str>) -> String {
     )
 }
 
-fn post(node: &Node, path: &str, authorization: &str, body: &str) -> Answer {
+fn post(node: &Node, path: &str, authorization: &str, body: &str) -> Response {
     http::request_with(node.http(), "POST", path, authorization, body).expect("an answer")
 }
 

@@ -2,13 +2,13 @@
 
 use std::process::Command;
 
-use tests::place::Place;
+use tests::loopback::LoopbackBlock;
 use tests::{lane, length, node, source, wait};
 
 /// Runs one file of tests on a block of loopback addresses of its own.
 pub(super) fn run(file: &str) {
-    let place = Place::take().expect("a block of loopback addresses is free");
-    let [a, b, c, _] = place.address(1).octets();
+    let loopback = LoopbackBlock::take().expect("a block of loopback addresses is free");
+    let [a, b, c, _] = loopback.address(1).octets();
     let status = Command::new("node")
         .arg(source::root().join("tests/browser").join(file))
         .env("BANYAN_BIN", node::binary())

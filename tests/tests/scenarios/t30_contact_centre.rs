@@ -206,7 +206,7 @@ fn transcodes(module: &str, rate_khz: f64) {
     );
     tone::write_samples(&caller.played_file(), &sentence.repeat(5)).expect("the caller's speech");
     node.start();
-    let at = SocketAddr::from((node.place().address(3), 5060));
+    let at = SocketAddr::from((node.loopback().address(3), 5060));
     node.apply(&format!(
         "[[trunk]]\nname = 'pbx'\ndefault_caller_id = '+12025550100'\naccess.networks = ['127.0.0.1/32']\n\
          media.codecs = ['opus', 'G722']\n[[gateway]]\nname = 'carrier'\ntargets = ['sip:{at}']\nmedia.codecs = ['PCMA']\n"
@@ -260,7 +260,7 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
             .expect("a file");
     }
     let [pbx, carrier, allowed, other] =
-        [2, 3, 4, 5].map(|last| SocketAddr::from((node.place().address(last), 5060)));
+        [2, 3, 4, 5].map(|last| SocketAddr::from((node.loopback().address(last), 5060)));
     let media = format!(
         "[media]\ntranscoded_calls = 1\ntenant_networks = ['{}/32']\n",
         allowed.ip()

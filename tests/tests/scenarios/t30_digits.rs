@@ -21,14 +21,14 @@ const KEYS: &str = "0123456789*#ABCD";
 
 /// baresip plays keys as tones of 50 ms; Asterisk's stack sends and reads telephone-events.
 #[test]
-fn t30_digits_are_tones_here_and_events_there() {
+fn t30_digits_are_converted_between_tones_and_events() {
     netns::isolate();
     let mut node = Node::at_localhost();
     let dir = node.dir().to_owned();
     let mut caller = baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, 440.0);
     tone::write_keys(&caller.played_file(), 4, KEYS, (50, 50)).expect("the tones of all keys");
     node.start();
-    let desk = (node.place().address(3), 5060).into();
+    let desk = (node.loopback().address(3), 5060).into();
     node.apply(&resources(
         (std::net::Ipv4Addr::LOCALHOST, 5080).into(),
         desk,
@@ -57,7 +57,7 @@ fn t30_digits_are_tones_here_and_events_there() {
 
 /// FreeSWITCH's stack has telephone-events, Asterisk's is set to INFO; the node that converts dies.
 #[test]
-fn t30_digits_are_info_here_and_events_there_also_when_their_node_dies() {
+fn t30_digits_are_converted_between_info_and_events_also_after_a_takeover() {
     let setup = Setup {
         homes: 1,
         ..Setup::default()

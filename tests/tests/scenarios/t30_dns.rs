@@ -14,7 +14,7 @@ use tests::wait;
 const TTL: Duration = Duration::from_secs(1);
 
 fn peer(node: &Node, number: u8) -> SocketAddr {
-    (node.place().address(number), 5080).into()
+    (node.loopback().address(number), 5080).into()
 }
 
 const DNS: u8 = 53;
@@ -59,7 +59,7 @@ fn resources(node: &Node) -> String {
 /// A node that asks a name server of these records.
 fn asking(records: impl FnOnce(&Node) -> String) -> (Node, NameServer) {
     let mut node = Node::new();
-    let dns: SocketAddr = (node.place().address(DNS), 5353).into();
+    let dns: SocketAddr = (node.loopback().address(DNS), 5353).into();
     let file = node.default_node_file();
     node.write_node_file(&file.replace(
         "domain = \"banyan.test\"",
@@ -214,7 +214,7 @@ const NEXT: u8 = 22;
 fn a_carrier_and_a_bot_are_reached_while_one_name_server_refuses_and_after_both_have_failed() {
     let mut node = Node::new();
     let [refusing, working] =
-        [DNS + 1, DNS].map(|host| SocketAddr::from((node.place().address(host), 5353)));
+        [DNS + 1, DNS].map(|host| SocketAddr::from((node.loopback().address(host), 5353)));
     let servers = format!("domain = \"banyan.test\"\ndns = [\"{refusing}\", \"{working}\"]");
     node.write_node_file(
         &node

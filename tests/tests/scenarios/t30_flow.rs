@@ -89,7 +89,7 @@ fn t30_flow_detects_an_inband_digit() {
     node.start();
     put_prompt(&node, 60);
     let localhost = (std::net::Ipv4Addr::LOCALHOST, 5080).into();
-    let agent = (node.place().address(3), 5060).into();
+    let agent = (node.loopback().address(3), 5060).into();
     node.apply(&resources(localhost, agent));
     let mut agent = Telephone::start(Stack::Sofia, &dir, agent, AGENT_HERTZ, "+4930666", None);
     caller.call(MENU, &node.sip().to_string());
@@ -153,7 +153,7 @@ pub(crate) fn assert_two_way_audio(caller: &mut Telephone, callee: &mut Telephon
 }
 
 fn peer(node: &Node, last: u8) -> SocketAddr {
-    (node.place().address(last), 5060).into()
+    (node.loopback().address(last), 5060).into()
 }
 
 /// A menu in which 1 leads to an agent; without input the call goes to the main queue, at the next address.

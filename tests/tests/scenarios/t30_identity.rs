@@ -40,7 +40,7 @@ impl Chain {
     fn with_scheme(scheme: &str, certificate: &str, hosts: impl Fn(SocketAddr) -> String) -> Chain {
         let mut carrier = Node::new();
         let mut node = Node::new();
-        let at: SocketAddr = (node.place().address(9), 8443).into();
+        let at: SocketAddr = (node.loopback().address(9), 8443).into();
         let authority = Authority::new(node.dir());
         let signer = fs::read_to_string(authority.issue("signer.pem", &[]))
             .expect("a certificate and its key");
@@ -106,7 +106,7 @@ impl Chain {
 
     /// A socket at the address of another gateway of the node.
     fn other(&self) -> UdpSocket {
-        bind((self.node.place().address(4), 5080).into())
+        bind((self.node.loopback().address(4), 5080).into())
     }
 }
 
@@ -143,7 +143,7 @@ fn of_carrier(carrier: &Node, node: &Node, certificate: &str) -> String {
 fn of_node(node: &Node, carrier: &Node, pages: SocketAddr) -> String {
     let pbx = callee(node);
     let from = carrier.sip();
-    let other = node.place().address(4);
+    let other = node.loopback().address(4);
     format!(
         "[[gateway]]\nname = \"carrier\"\ntargets = [\"sip:{from}\"]\nnetworks = [\"{}/32\", \"{other}/32\"]\n\
          [gateway.probe]\ninterval = \"0s\"\n\n\
@@ -200,7 +200,7 @@ impl Call<'_> {
             .expect("loopback takes a datagram");
     }
 
-    /// The PBX is busy. Gives the INVITE that it got.
+    /// The PBX is busy. Returns the INVITE that it got.
     pub(crate) fn place(&self, more: &str, pbx: &UdpSocket) -> String {
         self.invite(more);
         let (invite, node) = receive(pbx, "INVITE", || self.invite(more));
@@ -400,7 +400,7 @@ mod timed {
 
     /// The wait for a certificate is bounded and redirects are not followed; in both cases the call continues unverified.
     #[test]
-    fn t30_a_certificate_that_does_not_come_ends_no_call() {
+    fn t30_an_unavailable_certificate_ends_no_call() {
         for (page, why) in [
             ("/slow.pem", "no answer in time"),
             ("/moved.pem", "the answer was 302 Found"),

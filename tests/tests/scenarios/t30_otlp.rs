@@ -27,7 +27,7 @@ fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
         .arg(node.dir().join("node.toml"));
     node.spawn_command(command.env("OTEL_EXPORTER_OTLP_HEADERS", "x-key=canary%20key"));
     node.wait_ready();
-    let unreachable = format!("{}:5099", node.place().address(4));
+    let unreachable = format!("{}:5099", node.loopback().address(4));
     node.apply(&format!(
         "[[gateway]]\nname = \"gone\"\npriority = 1\ntargets = [\"sip:{unreachable};transport=tcp\"]\n\
          [gateway.probe]\ninterval = \"0s\"\n\n{}",
@@ -140,7 +140,8 @@ fn assert_attempts(node: &Node, attempts: &[&Value]) {
 #[test]
 fn t30_a_collector_and_a_webhook_get_the_pause_of_their_retry_after() {
     let mut node = Node::new();
-    let places = [4, 5].map(|last| std::net::SocketAddr::from((node.place().address(last), 8_000)));
+    let places =
+        [4, 5].map(|last| std::net::SocketAddr::from((node.loopback().address(last), 8_000)));
     let servers = places.map(|at| {
         Webhook::start(at, |nth| {
             if nth == 0 {
@@ -177,7 +178,7 @@ fn t30_a_collector_and_a_webhook_get_the_pause_of_their_retry_after() {
     });
 }
 
-/// Places calls; gives how many were answered.
+/// Places calls; returns how many were answered.
 fn calls(node: &Node, calls: u64, to: &str) -> u64 {
     let args = LoadArgs {
         callee_listen: Some(callee(node)),
@@ -199,10 +200,10 @@ mod timed {
     use super::*;
 
     #[test]
-    fn t30_a_collector_that_hangs_or_is_gone_holds_no_call_up() {
+    fn t30_a_collector_that_hangs_or_is_down_delays_no_call() {
         let mut node = Node::new();
         // A collector that accepts connections and never responds.
-        let at = (node.place().address(4), 4317);
+        let at = (node.loopback().address(4), 4317);
         let silent = TcpListener::bind(at).expect("the port is free");
         let endpoint = silent.local_addr().expect("it is bound");
         node.write_node_file(&format!(

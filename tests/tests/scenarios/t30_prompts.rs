@@ -16,7 +16,7 @@ const TENANTS: &str = "[[tenant]]\nname = \"bakery\"\n[[tenant]]\nname = \"garag
 
 #[test]
 fn t30_a_flow_plays_the_uploaded_prompt_of_its_tenant_before_the_shared_one() {
-    let peer = |node: &Node, last| SocketAddr::from((node.place().address(last), 5060));
+    let peer = |node: &Node, last| SocketAddr::from((node.loopback().address(last), 5060));
     let node = Node::with_resources(|node| {
         let menu = resources(peer(node, 2), peer(node, 3));
         TENANTS.to_owned()

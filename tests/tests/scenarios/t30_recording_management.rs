@@ -59,7 +59,7 @@ fn create_token(node: &Node, arguments: &str) -> String {
     token["secret"].as_str().expect("a secret").to_owned()
 }
 
-fn send(node: &Node, token: &str, request: &str, body: &Value) -> http::Answer {
+fn send(node: &Node, token: &str, request: &str, body: &Value) -> http::Response {
     let (method, path) = request.split_once(' ').expect("a method and a path");
     let field = format!("Authorization: Bearer {token}\r\n");
     let body = if body.is_null() {
@@ -362,10 +362,10 @@ fn assert_rights_are_granted_only_by_holders(node: &Node, [admin, by_file, tenan
 }
 
 #[test]
-fn t30_a_storage_that_hangs_gets_503_and_holds_up_no_other_request() {
+fn t30_a_storage_that_hangs_gets_503_and_delays_no_other_request() {
     let storage = TempDir::new().expect("a directory");
     let node = start_with_files(&storage);
-    // To open a FIFO blocks for ever, as a hard NFS mount does.
+    // To open a FIFO blocks forever, as a hard NFS mount does.
     let folder = storage.path().join(".banyan/files/2026-03-01/bank");
     fs::create_dir_all(&folder).expect("a folder");
     let fifo = Command::new("mkfifo")

@@ -288,11 +288,11 @@ fn assert_recordings_survive(format: &'static str) {
 }
 
 #[test]
-fn t30_wav_recordings_survive_the_loss_of_their_node_while_the_storage_is_away() {
+fn t30_wav_recordings_survive_the_loss_of_their_node_in_a_storage_outage() {
     assert_recordings_survive("wav");
 }
 
 #[test]
-fn t30_opus_recordings_survive_the_loss_of_their_node_while_the_storage_is_away() {
+fn t30_opus_recordings_survive_the_loss_of_their_node_in_a_storage_outage() {
     assert_recordings_survive("opus");
 }

@@ -15,11 +15,11 @@ const NUMBER: &str = "+80032555939";
 const USER: &str = "12035554433";
 
 fn server(node: &Node) -> SocketAddr {
-    (node.place().address(4), 5070).into()
+    (node.loopback().address(4), 5070).into()
 }
 
 fn pbx(node: &Node, which: u8) -> SocketAddr {
-    (node.place().address(4 + which), 5080).into()
+    (node.loopback().address(4 + which), 5080).into()
 }
 
 /// The call centre: its number leads to its redirect server; two PBXs are trusted, the second by its network.

@@ -38,7 +38,7 @@ fn block(node: &Node, language: &str) -> String {
     for host in [60, 61, 62] {
         text = text.replace(
             &format!("192.0.2.{host}"),
-            &node.place().address(host).to_string(),
+            &node.loopback().address(host).to_string(),
         );
     }
     text
@@ -63,7 +63,7 @@ fn the_guide_balances_two_pbxs_and_skips_a_dead_one() {
             "[[gateway]]\nname = 'carrier'\ntargets = ['sip:{carrier}']\nprobe.interval = '0s'\n"
         )
     });
-    let at = |host| SocketAddr::from((node.place().address(host), 5060));
+    let at = |host| SocketAddr::from((node.loopback().address(host), 5060));
     fs::write(node.dir().join("redirect.cfg"), block(&node, "text")).unwrap();
     let mut command = Command::new("kamailio");
     command

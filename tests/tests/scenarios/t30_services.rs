@@ -83,7 +83,7 @@ impl Desk {
         assert_eq!(answer.status, 200, "{path}: {}", answer.body);
     }
 
-    /// Ends the call, and gives its record.
+    /// Ends the call, and returns its record.
     pub fn hang_up(&mut self) -> Record {
         self.caller.console.order("hangup");
         self.node.settle(1).remove(0)
@@ -91,7 +91,7 @@ impl Desk {
 }
 
 pub(crate) fn at(node: &Node, last: u8) -> SocketAddr {
-    (node.place().address(last), 5060).into()
+    (node.loopback().address(last), 5060).into()
 }
 
 fn started() -> Node {
@@ -311,7 +311,7 @@ fn t30_listeners_that_stop_reading_or_are_gone_are_in_the_metrics_and_the_record
     }
 }
 
-/// Reads a POST, and gives its signature and its body.
+/// Reads a POST, and returns its signature and its body.
 fn posted(stream: &TcpStream) -> (String, String) {
     let mut reader = BufReader::new(stream);
     let mut head = String::new();

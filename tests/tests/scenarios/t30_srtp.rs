@@ -65,7 +65,7 @@ impl Stage {
         )
     }
 
-    /// Alice calls Bob; gives how that went.
+    /// Alice calls Bob; returns how that went.
     fn call(&mut self, alice: &mut Telephone, bob: &mut Telephone, wish: &str) -> (Record, String) {
         self.node.apply(&office(&bob.uri(), wish, self.media));
         bob.start();

@@ -130,7 +130,7 @@ fn talk(caller: &mut Telephone, callee: &mut Telephone, to: &str) {
     }
 }
 
-/// The node serves no REFER. The call goes on.
+/// The node serves no REFER. The call continues.
 fn fail_to_transfer(one: &mut Telephone, other: &mut Telephone) {
     one.console
         .order(&format!("transfer <sip:{FAR_NUMBER}@banyan.test>"));
@@ -179,7 +179,7 @@ fn assert_two_calls(node: &Node) {
 }
 
 fn peer(node: &Node, last: u8) -> SocketAddr {
-    (node.place().address(last), 5060).into()
+    (node.loopback().address(last), 5060).into()
 }
 
 fn resources(node: &Node) -> String {

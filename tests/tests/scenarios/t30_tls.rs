@@ -19,7 +19,7 @@ use crate::scenarios::t30_audio::assert_only_far_tone;
 const ALICE_HERTZ: f64 = 440.0;
 const BOB_HERTZ: f64 = 1_100.0;
 
-/// Two accounts of one trunk register over TLS, which is all that it admits, and call each other; amid the call the node
+/// Two accounts of one trunk register over TLS, which is all that it admits, and call each other; during the call the node
 /// gets another certificate.
 #[test]
 fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replaced() {

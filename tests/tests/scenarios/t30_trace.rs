@@ -166,7 +166,7 @@ fn read(file: &Path, fields: &[&str]) -> Vec<Vec<String>> {
 #[test]
 fn t30_a_hep_collector_receives_both_legs_under_one_call_id() {
     let mut node = Node::new();
-    let collector = UdpSocket::bind((node.place().address(4), 0)).expect("a port is free");
+    let collector = UdpSocket::bind((node.loopback().address(4), 0)).expect("a port is free");
     collector
         .set_read_timeout(Some(wait::DEADLINE))
         .expect("a socket has a timeout");
@@ -187,7 +187,7 @@ fn t30_a_hep_collector_receives_both_legs_under_one_call_id() {
         let mut datagram = vec![0; 65_536];
         let length = collector
             .recv(&mut datagram)
-            .expect("the collector is told");
+            .expect("the collector receives a packet");
         assert!(
             datagram.starts_with(b"HEP3")
                 && length == usize::from(u16::from_be_bytes([datagram[4], datagram[5]]))

@@ -24,7 +24,7 @@ fn t30_sofia_makes_a_blind_and_an_attended_transfer() {
 fn transfers(transferor: Stack, others: Stack) {
     let node = Node::with_resources(resources);
     let [mut agent, mut customer, mut target] = telephones(&node, [transferor, others, others]);
-    let uri = |place: usize| format!("<sip:{}@{}>", NUMBERS[place], node.sip());
+    let uri = |index: usize| format!("<sip:{}@{}>", NUMBERS[index], node.sip());
 
     connect(&mut customer, &mut agent, &uri(0));
     agent.console.order(&format!("transfer {}", uri(2)));
@@ -77,7 +77,7 @@ fn t30_the_command_transfers_a_call_and_trace_shows_all_legs() {
 
     let trace = String::from_utf8(node.banyan(["trace", &id]).stdout).unwrap();
     assert!(
-        (0..3).all(|place| trace.contains(&address(&node, place).to_string())),
+        (0..3).all(|index| trace.contains(&address(&node, index).to_string())),
         "{trace}"
     );
 }
@@ -85,13 +85,13 @@ fn t30_the_command_transfers_a_call_and_trace_shows_all_legs() {
 #[test]
 fn t30_the_transferee_receives_the_ringing_tone() {
     let node = Node::with_resources(resources);
-    let [mut agent, mut customer] = [0, 1].map(|place| {
+    let [mut agent, mut customer] = [0, 1].map(|index| {
         Telephone::start(
             Stack::Sofia,
             node.dir(),
-            address(&node, place),
+            address(&node, index),
             1_100.0,
-            NUMBERS[place],
+            NUMBERS[index],
             None,
         )
     });
@@ -111,13 +111,13 @@ fn t30_the_transferee_receives_the_ringing_tone() {
 }
 
 fn telephones(node: &Node, stacks: [Stack; 3]) -> [Telephone; 3] {
-    [(0, 440.0), (1, 1_100.0), (2, 700.0)].map(|(place, hertz)| {
+    [(0, 440.0), (1, 1_100.0), (2, 700.0)].map(|(index, hertz)| {
         Telephone::start(
-            stacks[place],
+            stacks[index],
             node.dir(),
-            address(node, place),
+            address(node, index),
             hertz,
-            NUMBERS[place],
+            NUMBERS[index],
             None,
         )
     })
@@ -130,38 +130,38 @@ fn connect(caller: &mut Telephone, callee: &mut Telephone, to: &str) {
     assert_two_way_audio(caller, callee);
 }
 
-/// There are so many answered calls, and of the last two, that to the target names the other.
+/// There are this many answered calls, and of the last two, that to the target names the other.
 fn assert_linked(node: &Node, count: usize) {
     let records = node.settle(count);
     assert!(
         records.len() == count && records.iter().all(|record| record.answered()),
         "{records:?}"
     );
-    let [first, second] = [0, 2].map(|place| {
+    let [first, second] = [0, 2].map(|index| {
         records
             .iter()
-            .rfind(|record| record.text("to") == NUMBERS[place])
+            .rfind(|record| record.text("to") == NUMBERS[index])
             .expect("a record")
     });
     assert_eq!(second.text("linked_id"), first.text("id"));
 }
 
-fn address(node: &Node, place: usize) -> SocketAddr {
-    (node.place().address(2 + place as u8), 5060).into()
+fn address(node: &Node, index: usize) -> SocketAddr {
+    (node.loopback().address(2 + index as u8), 5060).into()
 }
 
 fn resources(node: &Node) -> String {
-    let trunk = |place: usize| {
-        let number = NUMBERS[place];
-        let at = address(node, place);
-        let refer = if place == 0 {
+    let trunk = |index: usize| {
+        let number = NUMBERS[index];
+        let at = address(node, index);
+        let refer = if index == 0 {
             "access.methods = ['INVITE', 'BYE', 'OPTIONS', 'UPDATE', 'REFER']"
         } else {
             ""
         };
         format!(
-            "[[trunk]]\nname = 't{place}'\naccess.networks = ['{}/32']\ndelivery.targets = ['sip:{at}']\n{refer}\n\
-             [[number]]\ne164 = '{number}'\ntrunk = 't{place}'\n",
+            "[[trunk]]\nname = 't{index}'\naccess.networks = ['{}/32']\ndelivery.targets = ['sip:{at}']\n{refer}\n\
+             [[number]]\ne164 = '{number}'\ntrunk = 't{index}'\n",
             at.ip()
         )
     };

@@ -31,8 +31,8 @@ struct Scene {
 
 fn scene() -> Scene {
     let mut node = Node::new();
-    let office = node.place().address(2);
-    let stranger = node.place().address(9);
+    let office = node.loopback().address(2);
+    let stranger = node.loopback().address(9);
     node.start();
     node.apply(&house(office));
     Scene {
@@ -155,7 +155,7 @@ fn t40_svcrack_guesses_no_further_than_the_ban() {
     let mut telephone = Sipp::caller(
         scene.node.dir(),
         "register",
-        (scene.node.place().address(3), 5072).into(),
+        (scene.node.loopback().address(3), 5072).into(),
         scene.node.sip(),
         Transport::Udp,
     )

@@ -7,7 +7,7 @@ use tests::node::Node;
 #[test]
 fn t50_a_backup_is_restored_without_its_key_and_names_the_passwords_to_set_again() {
     let mut node = Node::with_resources(|node| {
-        let carrier = node.place().address(3);
+        let carrier = node.loopback().address(3);
         format!(
             "[[tenant]]\nname = \"bakery\"\n\n[[gateway]]\nname = \"carrier\"\ntargets = [\"sip:{carrier}\"]\n\
              account = [{{ username = \"line-7\", password = \"canary\" }}]\n"

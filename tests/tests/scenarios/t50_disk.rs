@@ -1,4 +1,4 @@
-//! The disk: full, torn, damaged. One clear sentence and a non-zero exit, or readiness off while calls go on.
+//! The disk: full, torn, damaged. One clear sentence and a non-zero exit, or readiness off while calls continue.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ fn t50_a_disk_that_is_full_at_the_start_gives_one_error_line_and_exit_1() {
     assert_eq!(status.and_then(|status| status.code()), Some(1), "{log}");
     assert!(
         log.to_lowercase().contains("space"),
-        "the sentence says what is missing: {log}"
+        "the error names what is missing: {log}"
     );
     assert!(!log.contains("panicked"), "{log}");
 }
@@ -53,13 +53,13 @@ fn t50_a_disk_that_fills_up_ends_readiness_or_the_process_without_a_panic() {
         assert_ne!(status.code(), Some(0), "{log}");
         assert!(
             log.to_lowercase().contains("space"),
-            "the sentence says what is missing: {log}"
+            "the error names what is missing: {log}"
         );
     }
 }
 
 #[test]
-fn t50_a_log_torn_at_any_byte_of_its_end_is_cut_and_carried_on() {
+fn t50_a_log_torn_at_any_byte_of_its_end_is_truncated_and_reused() {
     let mut node = Node::on_disk(|node| office_and_carrier(node, Transport::Udp, 1_000));
     load(&node, "whole", 100, 200);
     node.settle(200);

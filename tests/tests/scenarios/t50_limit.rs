@@ -42,7 +42,7 @@ fn t50_a_limit_of_thirty_is_never_thirty_one_and_leaks_nothing() {
     };
     let load = thread::spawn(move || run_with(&arguments, &watched));
     let mut up_max = 0;
-    // How often a slot is free depends on the machine's speed, so the load goes on until each was used many times.
+    // How often a slot is free depends on the machine's speed, so the load continues until each was used many times.
     wait::until("the slots are used again and again", || {
         up_max = up_max.max(node.calls().map_or(0, |calls| slots_of_office(&calls)));
         progress.placed.load(Ordering::Relaxed) >= length(2_000, 12_000)

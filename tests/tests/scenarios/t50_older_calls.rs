@@ -5,8 +5,8 @@ use std::sync::mpsc::{self, Receiver};
 use std::thread;
 
 use serde_json::{Value, json};
+use tests::loopback::LoopbackBlock;
 use tests::node::Node;
-use tests::place::Place;
 use tests::{http, netns, wait};
 
 use super::t50_older_data::{Sample, compare, get_json};
@@ -147,8 +147,8 @@ fn open(calls: &[&str]) -> Sample {
     sample
 }
 
-fn with_own_http_address(line: &str, place: &Place) -> String {
-    line.replace("127.0.27.1:8080", &format!("{}:8080", place.address(1)))
+fn with_own_http_address(line: &str, loopback: &LoopbackBlock) -> String {
+    line.replace("127.0.27.1:8080", &format!("{}:8080", loopback.address(1)))
 }
 
 fn hang_up(node: &Node, call: &str) {

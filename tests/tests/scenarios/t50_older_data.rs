@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use cluster::APPLY_VERSION;
 use serde_json::{Value, json};
+use tests::loopback::LoopbackBlock;
+use tests::machine_faults::Clock;
 use tests::node::Node;
-use tests::place::Place;
-use tests::shortage::Clock;
 use tests::{http, lane, netns, source, wait};
 
 /// The network that the samples were made on, without its last number.
@@ -39,12 +39,13 @@ impl Sample {
         release: &str,
         name: &str,
         count: u8,
-        rewrite: fn(&str, &Place) -> String,
+        rewrite: fn(&str, &LoopbackBlock) -> String,
     ) -> Sample {
         let name = format!("{release}/{name}");
-        let place = Arc::new(Place::take().expect("a block of loopback addresses is free"));
+        let loopback =
+            Arc::new(LoopbackBlock::take().expect("a block of loopback addresses is free"));
         let mut nodes: Vec<Node> = (1..=count)
-            .map(|id| Node::member(place.clone(), id))
+            .map(|id| Node::member(loopback.clone(), id))
             .collect();
         let archive = source::root().join(format!("tests/data/{name}.tar.gz"));
         for node in &mut nodes {
@@ -60,7 +61,7 @@ impl Sample {
             node.write_node_file(
                 &file
                     .lines()
-                    .map(|line| rewrite(line, &place) + "\n")
+                    .map(|line| rewrite(line, &loopback) + "\n")
                     .collect::<String>(),
             );
         }
@@ -280,7 +281,7 @@ fn download(node: &Node, path: &str) -> Option<Value> {
 }
 
 /// A line of a node file with this test's addresses. Those of the links and of tenants' targets stand in the log, and stay.
-fn moved(line: &str, place: &Place) -> String {
+fn moved(line: &str, loopback: &LoopbackBlock) -> String {
     if line == "[cluster]" {
         return format!("{line}\ndetect = '{}ms'", lane::DETECT.as_millis());
     }
@@ -291,11 +292,14 @@ fn moved(line: &str, place: &Place) -> String {
         return line.to_owned();
     }
     // The floating home first: its number is the beginning of the nodes'.
-    let line = line.replace(&format!("{THEN}1/32"), &format!("{}/32", place.address(99)));
+    let line = line.replace(
+        &format!("{THEN}1/32"),
+        &format!("{}/32", loopback.address(99)),
+    );
     let nodes = (1..=3).fold(line, |line, id| {
-        line.replace(&format!("{THEN}1{id}"), &place.address(id).to_string())
+        line.replace(&format!("{THEN}1{id}"), &loopback.address(id).to_string())
     });
-    nodes.replace(&format!("{THEN}1"), &place.address(1).to_string())
+    nodes.replace(&format!("{THEN}1"), &loopback.address(1).to_string())
 }
 
 const INBOUND: [&str; 9] = [

@@ -19,7 +19,7 @@ const FAILS: Option<bool> = None;
 fn t50_each_sslmode_connects_as_libpq_does() {
     let mut node = Node::new();
     node.start();
-    let at = node.place().address(4);
+    let at = node.loopback().address(4);
     let dir = tempfile::tempdir().expect("a directory");
     // The server's user reads its CA here.
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).expect("a mode");
@@ -73,7 +73,7 @@ fn t50_each_sslmode_connects_as_libpq_does() {
 fn t50_certificates_made_as_the_manual_shows_are_accepted() {
     let mut node = Node::new();
     node.start();
-    let at = node.place().address(4);
+    let at = node.loopback().address(4);
     let script = "openssl req -x509 -sha384 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out root.crt \
                   -subj /CN=db.invalid && openssl req -new -key key -subj /CN=other | \
                   openssl x509 -req -CA root.crt -CAkey key -set_serial 2 -out old.crt && \

@@ -19,7 +19,7 @@ use tests::{small_disk, wait};
 #[test]
 fn t50_a_foreign_table_is_left_alone_and_blocks_the_sink_until_it_is_gone() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
-    let database = Database::start((node.place().address(4), 5432).into());
+    let database = Database::start((node.loopback().address(4), 5432).into());
     let sink = |connection: &str| {
         node.apply(&format!(
             "[[sink]]\nname = \"billing\"\npostgres = \"{connection}\"\n"
@@ -56,7 +56,7 @@ fn t50_a_foreign_table_is_left_alone_and_blocks_the_sink_until_it_is_gone() {
 #[test]
 fn t50_a_partitioned_table_in_a_latin1_database_gets_each_record_once() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 10));
-    let database = Database::start((node.place().address(4), 5432).into());
+    let database = Database::start((node.loopback().address(4), 5432).into());
     database.query("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0");
     let ask = |sql: &str| database.query_in("latin", sql).expect(sql);
     let connection = database
@@ -116,7 +116,7 @@ fn t50_a_partitioned_table_in_a_latin1_database_gets_each_record_once() {
 fn t50_a_stopped_database_is_shown_as_such_before_a_record_needs_it() {
     let mut node = Node::new();
     node.start();
-    let mut database = Database::start((node.place().address(4), 5432).into());
+    let mut database = Database::start((node.loopback().address(4), 5432).into());
     node.apply(&format!(
         "[[sink]]\nname = \"billing\"\npostgres = \"{}\"\n",
         database.connection()
@@ -131,7 +131,7 @@ fn t50_a_stopped_database_is_shown_as_such_before_a_record_needs_it() {
 }
 
 #[test]
-fn t50_files_on_a_full_disk_go_on_when_there_is_room_and_have_each_record_once() {
+fn t50_a_file_sink_resumes_after_a_full_disk_and_has_each_record_once() {
     let mut node = Node::new();
     let launcher = small_disk::launcher_for("records", "8m");
     node.spawn_by(&launcher);
@@ -168,7 +168,7 @@ fn t50_files_on_a_full_disk_go_on_when_there_is_room_and_have_each_record_once()
 fn t50_a_database_with_an_untrusted_certificate_is_refused() {
     let mut node = Node::new();
     let authority = Authority::new(node.dir());
-    let at = node.place().address(4);
+    let at = node.loopback().address(4);
     let database = Database::start_secured(
         (at, 5432).into(),
         &authority.issue("server.pem", &[&at.to_string()]),
@@ -252,10 +252,11 @@ mod timed {
     use super::*;
 
     #[test]
-    fn t50_calls_do_not_notice_a_sink_that_hangs() {
+    fn t50_a_sink_that_hangs_disturbs_no_call() {
         let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
         // A server that accepts connections and never responds.
-        let silent = TcpListener::bind((node.place().address(4), 8000)).expect("the port is free");
+        let silent =
+            TcpListener::bind((node.loopback().address(4), 8000)).expect("the port is free");
         node.apply(&format!(
             "[[sink]]\nname = \"billing\"\nhttp = \"http://{}/\"\n\n[[sink]]\nname = \"other\"\nfiles = \"{}\"\n",
             silent.local_addr().expect("it is bound"),

@@ -8,7 +8,7 @@ use peer::load::{LoadArgs, Report};
 use serde_json::{Value, json};
 use tests::digest::Device;
 use tests::held_calls::HeldCalls;
-use tests::orders::Load;
+use tests::operator::Load;
 use tests::record::Record;
 use tests::sipp::{Running, Sipp, Transport};
 use tests::trio::{Setup, Trio, items};

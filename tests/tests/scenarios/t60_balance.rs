@@ -6,7 +6,7 @@ use peer::load::LoadArgs;
 use serde_json::{Value, json};
 use tests::held_calls::HeldCalls;
 use tests::node::Node;
-use tests::orders::{Load, office};
+use tests::operator::{Load, office};
 use tests::record::Record;
 use tests::trio::{Setup, Trio};
 use tests::{http, length, wait};
@@ -52,7 +52,7 @@ fn billed(records: &[Record]) -> i64 {
 }
 
 #[test]
-fn t60_a_tenant_calls_for_what_it_has_paid_whichever_node_dies() {
+fn t60_a_tenant_stays_within_its_credit_whichever_node_dies() {
     // Each answered call costs 0.06 for its minute, and 0.05.
     let prices = "increments = [60, 60]\nrates = [{ prefix = \"+31\", per_minute = \"0.06\", setup = \"0.05\" }]";
     let mut trio = start(&Setup::default(), prices);
@@ -109,7 +109,7 @@ fn t60_a_tenant_calls_for_what_it_has_paid_whichever_node_dies() {
 }
 
 #[test]
-fn t60_what_was_paid_is_in_a_backup() {
+fn t60_payments_are_in_a_backup() {
     let mut node = Node::new();
     let mut other = Node::new();
     node.start();

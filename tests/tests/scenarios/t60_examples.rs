@@ -120,7 +120,7 @@ fn moved(
             };
             let here = *addresses.entry(written).or_insert_with(|| {
                 next += 1;
-                node.place().address(next)
+                node.loopback().address(next)
             });
             part.replacen(word, &here.to_string(), 1)
         })
@@ -154,7 +154,7 @@ fn assert_on_loopback(toml: &str) {
 }
 
 #[test]
-fn t60_example_flip_takes_a_call_and_the_queue_stands_in_for_it() {
+fn t60_example_flip_takes_a_call_and_fails_over_to_the_queue() {
     let stage = Stage::new("flip", Node::new(), &[]);
     let mut caller = stage.telephone(stage.at(CARRIER, 5060), NEAR_HERTZ, "+12065550123", None);
     let mut queue = stage.telephone(
@@ -242,7 +242,7 @@ fn t60_example_kwebbl_registers_and_calls_with_its_password() {
         password: "change-me-1",
         registrar: stage.node.sip(),
     };
-    let at = (stage.node.place().address(2), 5060).into();
+    let at = (stage.node.loopback().address(2), 5060).into();
     let mut pbx = stage.telephone(at, NEAR_HERTZ, "+31201110001", Some(account));
     pbx.console.expect_output("registered 200");
     let mut far = stage.telephone(stage.at(CARRIER, 5060), FAR_HERTZ, "+31301234567", None);
@@ -255,7 +255,7 @@ fn t60_example_kwebbl_registers_and_calls_with_its_password() {
 
 /// The same bakery's IVR menu: the node dies during the prompt; the caller receives the rest and presses a key.
 #[test]
-fn t60_example_kwebbl_goes_on_in_its_menu_when_the_node_dies() {
+fn t60_example_kwebbl_continues_its_menu_when_the_node_dies() {
     let setup = Setup {
         homes: 1,
         ..Setup::default()
@@ -278,7 +278,7 @@ fn t60_example_kwebbl_goes_on_in_its_menu_when_the_node_dies() {
         password: "change-me-1",
         registrar: trio.home(1),
     };
-    let at = (trio.node(1).place().address(40), 5060).into();
+    let at = (trio.node(1).loopback().address(40), 5060).into();
     let mut pbx = Telephone::start(
         Stack::Sofia,
         &dir,

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tests::certificate::Authority;
+use tests::loopback::LoopbackBlock;
 use tests::node::Node;
-use tests::orders::office;
-use tests::place::Place;
+use tests::operator::office;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
 use tests::trio::{Setup, Trio, items};
@@ -22,7 +22,7 @@ use crate::scenarios::t30_identity::{Call, bind, line, receive};
 fn t60_each_key_of_a_home_has_an_effect() {
     let mut nodes = [
         Node::new(),
-        Node::member(Arc::new(Place::take().expect("a block")), 1),
+        Node::member(Arc::new(LoopbackBlock::take().expect("a block")), 1),
     ];
     for (node, second) in nodes.iter_mut().zip([false, true]) {
         let pick = |one: &str, other: &str| {
@@ -45,7 +45,7 @@ fn t60_each_key_of_a_home_has_an_effect() {
             home(node, second).port(),
             pick("21000-21999", "22000-22999"),
             node.dir().join(pick("one", "two")).display(),
-            node.place().address(83),
+            node.loopback().address(83),
             pick("1", "2"),
             pick("4000000", "0"),
         );
@@ -125,7 +125,7 @@ fn t60_each_key_of_a_home_has_an_effect() {
 /// The address of a node's home, or the other's.
 fn home(node: &Node, second: bool) -> SocketAddr {
     let (last, port) = if second { (82, 5062) } else { (81, 5061) };
-    SocketAddr::new(node.place().address(last).into(), port)
+    SocketAddr::new(node.loopback().address(last).into(), port)
 }
 
 /// Nodes authenticate each other by certificates from one CA. A certificate from another CA is rejected.

@@ -10,7 +10,7 @@ use serde_json::Value;
 use tests::certificate::Authority;
 use tests::held_calls::HeldCalls;
 use tests::node::Node;
-use tests::orders::{NUMBER, office};
+use tests::operator::{NUMBER, office};
 use tests::resources::FAR_NUMBER;
 use tests::trio::{Setup, Trio};
 use tests::webhook::{Behaviour, Webhook};
@@ -344,14 +344,14 @@ impl Carrier {
         self.socket
             .send_to(respond(&invite, "486 Busy Here").as_bytes(), from)
             .expect("loopback takes a datagram");
-        // Earlier calls are not acknowledged, so their 486 may come again.
+        // Earlier calls are not acknowledged, so their 486 may be retransmitted.
         while line(&receive(&self.office, "SIP/2.0 486", || {}).0, "Call-ID:")
             != format!("Call-ID: {id}")
         {}
     }
 }
 
-/// A final response. `status` may go on with header fields.
+/// A final response. `status` may continue with header fields.
 fn respond(request: &str, status: &str) -> String {
     let [via, from, to, call_id, cseq] =
         ["Via:", "From:", "To:", "Call-ID:", "CSeq:"].map(|name| line(request, name));

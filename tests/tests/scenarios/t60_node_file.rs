@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::Key;
+use tests::loopback::LoopbackBlock;
 use tests::node::Node;
-use tests::place::Place;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
 use tests::trio::items;
@@ -24,12 +24,12 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[node]",
         &["zone"],
-        "t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices",
+        "t60_nine_nodes_in_three_zones_lose_the_leaders_zone_without_losing_a_call",
     ),
     (
         "[node]",
         &["weight"],
-        "t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up",
+        "t60_a_larger_node_joins_and_a_smaller_one_leaves_while_calls_are_up",
     ),
     (
         "[node]",
@@ -99,7 +99,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[cluster]",
         &["listen", "peers"],
-        "t20_a_node_joins_takes_its_share_and_goes_without_a_trace",
+        "t20_a_node_joins_takes_its_share_and_is_removed_completely",
     ),
     (
         "[cluster]",
@@ -124,12 +124,12 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[cluster]",
         &["on_quorum_loss"],
-        "t20_without_a_majority_kept_calls_of_a_nodes_own_address_go_on",
+        "t20_without_a_majority_kept_calls_of_a_nodes_own_address_continue",
     ),
     (
         "[cluster]",
         &["keep_floating_for"],
-        "t20_a_kept_ipv6_address_goes_at_an_advertisement_or_at_its_limit",
+        "t20_a_kept_ipv6_address_is_released_at_an_advertisement_or_at_its_limit",
     ),
     (
         "[[home]]",
@@ -308,13 +308,13 @@ impl Listeners {
     fn of(node: &Node) -> Listeners {
         let silent = |last: u8| {
             let socket =
-                UdpSocket::bind((node.place().address(last), PORT)).expect("the port is free");
+                UdpSocket::bind((node.loopback().address(last), PORT)).expect("the port is free");
             socket.set_nonblocking(true).expect("a socket can do so");
             socket
         };
         let listener = |last: u8| {
             let listener =
-                TcpListener::bind((node.place().address(last), PORT)).expect("the port is free");
+                TcpListener::bind((node.loopback().address(last), PORT)).expect("the port is free");
             listener.set_nonblocking(true).expect("a socket can do so");
             listener
         };
@@ -329,7 +329,7 @@ impl Listeners {
 /// The first of the two servers to receive something.
 fn first<T>(of: &[T; 2], has_received: impl Fn(&T) -> bool) -> String {
     let found = wait::for_some(|| of.iter().position(&has_received));
-    ["the first", "the second"][found.expect("one of them hears something")].to_owned()
+    ["the first", "the second"][found.expect("one of them receives a message")].to_owned()
 }
 
 fn has_received(socket: &UdpSocket) -> bool {
@@ -345,7 +345,7 @@ fn file(node: &Node, second: bool) -> String {
             one.to_owned()
         }
     };
-    let at = |one: u8, other: u8| node.place().address(if second { other } else { one });
+    let at = |one: u8, other: u8| node.loopback().address(if second { other } else { one });
     let sip = node.sip();
     let ip = node.sip().ip();
     let changes = [
@@ -413,7 +413,7 @@ fn refused(node: &Node) -> (String, String) {
     call.invite("");
     let (invite, _) = receive(&carrier, "INVITE", || call.invite(""));
     let port: u16 = media_port(&invite).parse().expect("a port");
-    let is_taken = |last: &u8| UdpSocket::bind((node.place().address(*last), port)).is_err();
+    let is_taken = |last: &u8| UdpSocket::bind((node.loopback().address(*last), port)).is_err();
     let taken = [61, 62]
         .into_iter()
         .find(is_taken)
@@ -465,7 +465,7 @@ fn second_port(node: &Node) -> String {
 
 /// The response to an INVITE from a source that matches no trunk.
 fn stranger(node: &Node) -> String {
-    let socket = bind((node.place().address(9), 5080).into());
+    let socket = bind((node.loopback().address(9), 5080).into());
     Call {
         office: &socket,
         node: node.sip(),
@@ -486,7 +486,7 @@ fn stranger(node: &Node) -> String {
 fn t60_each_key_of_the_node_file_has_an_effect() {
     let mut nodes = [
         Node::new(),
-        Node::member(Arc::new(Place::take().expect("a block")), 2),
+        Node::member(Arc::new(LoopbackBlock::take().expect("a block")), 2),
     ];
     let ears = [Listeners::of(&nodes[0]), Listeners::of(&nodes[1])];
     for (node, second) in nodes.iter_mut().zip([false, true]) {

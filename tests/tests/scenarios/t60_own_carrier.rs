@@ -12,7 +12,7 @@ use tests::sipp::Transport;
 #[test]
 fn t60_fl9_calls_leave_through_the_customers_own_carrier() {
     let mut node = Node::new();
-    let own: SocketAddr = (node.place().address(4), 5070).into();
+    let own: SocketAddr = (node.loopback().address(4), 5070).into();
     node.start();
     // The shared carrier is down, so a call routed there would fail.
     node.apply(&format!(

@@ -36,7 +36,7 @@ fn resources(trio: &Trio, interval: &str) -> String {
     )
 }
 
-/// A call by way of a node; gives the gateways that it tried.
+/// A call by way of a node; returns the gateways that it tried.
 fn call(trio: &Trio, by: u8) -> Vec<String> {
     let mix = Mix {
         answer: Duration::from_millis(20),

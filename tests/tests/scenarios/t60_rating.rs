@@ -1,7 +1,7 @@
 //! Rating: prices in CDRs, across a node failure, and re-rating with other tariffs.
 
 use serde_json::{Value, json};
-use tests::orders::{Load, office};
+use tests::operator::{Load, office};
 use tests::trio::{Setup, Trio};
 
 /// Minutes that have begun count whole, so that the time of a busy machine changes nothing.

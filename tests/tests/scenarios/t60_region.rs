@@ -5,7 +5,7 @@ use std::net::UdpSocket;
 
 use peer::load::LoadArgs;
 use tests::held_calls::HeldCalls;
-use tests::orders::{NUMBER, invite};
+use tests::operator::{NUMBER, invite};
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
@@ -42,7 +42,7 @@ fn receive(socket: &UdpSocket) -> (String, String) {
         .set_read_timeout(Some(wait::DEADLINE))
         .expect("a timeout");
     let mut buffer = [0; 4096];
-    let (length, from) = socket.recv_from(&mut buffer).expect("somebody speaks");
+    let (length, from) = socket.recv_from(&mut buffer).expect("a datagram arrives");
     (
         from.to_string(),
         String::from_utf8_lossy(&buffer[..length]).into_owned(),
@@ -115,7 +115,7 @@ fn t60_fl17_fl18_calls_of_a_region_come_from_its_addresses_or_not_at_all() {
             "{refusal}"
         );
     }
-    // Calls go on when their node dies.
+    // Calls continue when their node dies.
     let calls = HeldCalls::answered(LoadArgs {
         callee_listen: Some(trio.peer(PBX)),
         to: NUMBER.to_owned(),

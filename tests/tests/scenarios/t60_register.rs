@@ -108,7 +108,7 @@ fn each_binding_of_an_account_is_listed_restored_and_deleted_by_itself() {
     node.apply("[[trunk]]\nname = 'desk'\naccount = [{ username = 'desk-1', password = 'canary-1' }]\naccess.bindings = 3\n");
     let sources = [20, 21, 22].map(|host| {
         let desk = Device::new(
-            (node.place().address(host), 5060).into(),
+            (node.loopback().address(host), 5060).into(),
             "desk-1",
             "canary-1",
         );

@@ -7,12 +7,12 @@ use peer::Mix;
 use peer::load::{LoadArgs, Report, run};
 use serde_json::{Value, json};
 use tests::node::Node;
-use tests::orders::{NUMBER, invite};
+use tests::operator::{NUMBER, invite};
 use tests::resources::{FAR_NUMBER, caller};
 use tests::wait;
 
 fn carrier(node: &Node, last: u8) -> SocketAddr {
-    (node.place().address(last), 5070).into()
+    (node.loopback().address(last), 5070).into()
 }
 
 /// Two carriers, of which `cheap` wants national numbers, and what `office` pays.
@@ -164,7 +164,7 @@ fn t60_a_routing_loop_through_two_nodes_ends() {
     other.start();
     let office = caller(&one);
     // Calls from the other node are a trunk's, so that they may leave again.
-    let unreachable = one.place().address(9);
+    let unreachable = one.loopback().address(9);
     let to = |next: &Node, more: &str| {
         let next = next.sip();
         format!(

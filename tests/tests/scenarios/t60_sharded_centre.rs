@@ -132,11 +132,11 @@ fn t60_recorded_callers_wait_in_their_shards_and_keep_their_places_when_a_node_d
         [15, 14, 14, 1]
     );
     // Two agents that become free together may ring in either order.
-    for (place, id) in ids("ringing").iter().skip(AGENTS as usize).enumerate() {
+    for (index, id) in ids("ringing").iter().skip(AGENTS as usize).enumerate() {
         let queued = order.iter().position(|waiting| waiting == id).unwrap();
         assert!(
-            queued < place + AGENTS as usize,
-            "{id} was at {queued} and rang at {place}"
+            queued < index + AGENTS as usize,
+            "{id} was at {queued} and rang at {index}"
         );
     }
     trio.assert_no_panic();

@@ -143,7 +143,7 @@ fn records(directory: &Path) -> usize {
 }
 
 fn of_webhooks(stage: &mut Stage) {
-    let at = |last: u8| SocketAddr::new(stage.node.place().address(last).into(), 8_000);
+    let at = |last: u8| SocketAddr::new(stage.node.loopback().address(last).into(), 8_000);
     let places = [at(41), at(42)];
     let hooks = places.map(|at| Webhook::start(at, |_| Behaviour::Take));
     let [one, two] = places.map(|at| at.to_string());
@@ -225,7 +225,7 @@ fn is_signed(posted: &Posted, secret: &str) -> bool {
 }
 
 fn of_databases(stage: &mut Stage) {
-    let database = Database::start((stage.node.place().address(43), 5432).into());
+    let database = Database::start((stage.node.loopback().address(43), 5432).into());
     database.query("CREATE DATABASE other");
     let count = |name: &str, table: &str| {
         let asked = database.query_in(name, &format!("SELECT count(*) FROM {table}"));
@@ -292,7 +292,7 @@ fn of_brokers(stage: &mut Stage) {
 /// Checks the bytes that the Kafka client sends to log in.
 fn of_logins(stage: &mut Stage) {
     let listener =
-        TcpListener::bind((stage.node.place().address(44), 9092)).expect("the port is free");
+        TcpListener::bind((stage.node.loopback().address(44), 9092)).expect("the port is free");
     let at = listener.local_addr().expect("it is bound");
     let captured = Arc::new(Mutex::new(Vec::new()));
     let into = captured.clone();
@@ -342,7 +342,7 @@ fn of_logins(stage: &mut Stage) {
 
 /// A webhook on OpenSSL that demands a client certificate of its own CA.
 fn of_certificates(stage: &mut Stage) {
-    let at = stage.node.place().address(45);
+    let at = stage.node.loopback().address(45);
     let dir = tempfile::tempdir().expect("a directory");
     let own = Authority::new(dir.path());
     let other = Authority::new(stage.node.dir());

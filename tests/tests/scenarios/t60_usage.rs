@@ -208,7 +208,7 @@ fn assert_tenant_token_is_confined(node: &Node) {
 #[test]
 fn t60_a_low_balance_reaches_the_webhook_the_events_and_the_metrics() {
     let node = node(&[]);
-    let at = SocketAddr::new(node.place().address(41).into(), 8_000);
+    let at = SocketAddr::new(node.loopback().address(41).into(), 8_000);
     let hook = Webhook::start(at, |_| Behaviour::Take);
     node.apply(&format!(
         "[[sink]]\nname = 'alerts'\nhttp = 'http://{at}/'\nalerts = true\n"

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 use tests::node::Node;
-use tests::orders::{Load, NUMBER, office};
+use tests::operator::{Load, NUMBER, office};
 use tests::trio::{Setup, Trio};
 use tests::{http, wait};
 

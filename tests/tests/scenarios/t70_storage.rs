@@ -16,7 +16,7 @@ use crate::scenarios::t70_hook_peers::python;
 fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     let mut node = Node::new();
     let [pbx, carrier, s3] =
-        [2, 3, 4].map(|last| SocketAddr::from((node.place().address(last), 5060)));
+        [2, 3, 4].map(|last| SocketAddr::from((node.loopback().address(last), 5060)));
     let serve = format!("exec {} -H {} -p 5060", python("moto.server"), s3.ip());
     let moto = Process::start(
         Command::new("sh").args(["-c", &serve]),

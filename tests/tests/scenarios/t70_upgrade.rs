@@ -6,7 +6,7 @@ use peer::load::LoadArgs;
 use serde_json::Value;
 use tests::held_calls::HeldCalls;
 use tests::node::{Node, instead};
-use tests::orders::{NUMBER, office};
+use tests::operator::{NUMBER, office};
 use tests::stack::{Stack, Telephone};
 use tests::trio::{Setup, Trio, items};
 use tests::{http, wait};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use tests::loopback::LoopbackBlock;
 use tests::node::{Node, binary, with_threads};
-use tests::place::Place;
 use tests::process::Process;
 use tests::trio::{Setup, Trio};
 use tests::{http, resources, sipp, source, wait};
@@ -53,7 +53,7 @@ pub enum Subject {
     /// Kamailio: its addresses, its directory, its process.
     Kamailio {
         /// Its addresses.
-        place: Place,
+        loopback: LoopbackBlock,
         /// The directory of its configuration.
         _dir: TempDir,
         /// The parent of its processes.
@@ -79,15 +79,15 @@ impl Subject {
 
     /// The target, caller and callee addresses of each lane.
     pub fn lanes(&self) -> Vec<Lane> {
-        let one = |place: &Place| Lane {
-            target: (place.address(1), 5060).into(),
-            caller: (place.address(2), 5080).into(),
-            callee: (place.address(3), 5070).into(),
+        let one = |loopback: &LoopbackBlock| Lane {
+            target: (loopback.address(1), 5060).into(),
+            caller: (loopback.address(2), 5080).into(),
+            callee: (loopback.address(3), 5070).into(),
             number: resources::FAR_NUMBER.to_owned(),
         };
         match self {
-            Self::Banyan(node) => vec![one(node.place())],
-            Self::Kamailio { place, .. } => vec![one(place)],
+            Self::Banyan(node) => vec![one(node.loopback())],
+            Self::Kamailio { loopback, .. } => vec![one(loopback)],
             Self::Cluster(trio) => lanes(trio),
         }
     }
@@ -275,10 +275,14 @@ fn cluster_resources(trio: &Trio) -> String {
     toml
 }
 
-fn start_rtpengine(real_time: bool, place: &Place, dir: &TempDir) -> std::io::Result<Process> {
+fn start_rtpengine(
+    real_time: bool,
+    loopback: &LoopbackBlock,
+    dir: &TempDir,
+) -> std::io::Result<Process> {
     syscall::raise_open_files(20_000)?;
     let mut command = system::pinned(SUBJECT_CORE, real_time, "rtpengine");
-    let ip = place.address(1);
+    let ip = loopback.address(1);
     command.args([
         "--foreground",
         "--config-file=none",
@@ -301,18 +305,18 @@ fn start_rtpengine(real_time: bool, place: &Place, dir: &TempDir) -> std::io::Re
 
 fn start_kamailio(real_time: bool, is_anchored: bool) -> Result<Subject, BenchError> {
     let system = |what| move |error| BenchError::System { what, error };
-    let place = Place::take().map_err(system("a block of loopback addresses"))?;
+    let loopback = LoopbackBlock::take().map_err(system("a block of loopback addresses"))?;
     let dir = TempDir::with_prefix("banyan-bench-").map_err(system("a temporary directory"))?;
     let template = fs::read_to_string(source::root().join("tests/bench/kamailio.cfg"))
         .map_err(system("tests/bench/kamailio.cfg"))?;
     let rtpengine = is_anchored
-        .then(|| start_rtpengine(real_time, &place, &dir))
+        .then(|| start_rtpengine(real_time, &loopback, &dir))
         .transpose()
         .map_err(system("starting rtpengine"))?;
     let config = template
-        .replace("@RTPENGINE@", &format!("{}:2223", place.address(1)))
-        .replace("@LISTEN@", &format!("{}:5060", place.address(1)))
-        .replace("@CALLEE@", &format!("{}:5070", place.address(3)));
+        .replace("@RTPENGINE@", &format!("{}:2223", loopback.address(1)))
+        .replace("@LISTEN@", &format!("{}:5060", loopback.address(1)))
+        .replace("@CALLEE@", &format!("{}:5070", loopback.address(3)));
     fs::write(dir.path().join("kamailio.cfg"), config).map_err(system("kamailio.cfg"))?;
     let mut words = KAMAILIO.split(' ');
     let program = words.next().unwrap_or_default();
@@ -329,7 +333,7 @@ fn start_kamailio(real_time: bool, is_anchored: bool) -> Result<Subject, BenchEr
         .current_dir(dir.path());
     let mut process = Process::start(&mut command, &dir.path().join("log"))
         .map_err(system("starting kamailio"))?;
-    let target = SocketAddr::from((place.address(1), 5060));
+    let target = SocketAddr::from((loopback.address(1), 5060));
     // It is ready once its port is bound.
     let up = wait::within(Duration::from_secs(15), || {
         if process.ended().is_some() {
@@ -345,7 +349,7 @@ fn start_kamailio(real_time: bool, is_anchored: bool) -> Result<Subject, BenchEr
     }
     wait::pass(Duration::from_millis(500));
     Ok(Subject::Kamailio {
-        place,
+        loopback,
         _dir: dir,
         process,
         rtpengine,

@@ -188,7 +188,7 @@ fn call_args(trio: &Trio, home: u8) -> LoadArgs {
     }
 }
 
-/// Places round after round of calls. Gives how many there were, how many failed, and the longest gap of audio in milliseconds.
+/// Places round after round of calls. Returns how many there were, how many failed, and the longest gap of audio in milliseconds.
 fn call_until(args: &LoadArgs, is_loaded: &AtomicBool) -> (u64, u64, f64) {
     let mut placed = 0;
     let mut failed = 0;

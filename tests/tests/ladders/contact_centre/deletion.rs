@@ -43,7 +43,7 @@ fn a_deleted_recording_does_not_come_back_with_a_node_that_has_its_audio() {
 }
 
 #[test]
-fn a_right_holds_on_every_node_and_needs_all_of_them_upgraded() {
+fn a_permission_applies_on_every_node_once_all_are_upgraded() {
     let ladder = Ladder::with_versions(
         1,
         &format!("{RESOURCES}\n[[tenant]]\nname = 'shop'"),

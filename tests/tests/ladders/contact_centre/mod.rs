@@ -3,11 +3,11 @@
 mod bots;
 mod conversation;
 mod deletion;
-mod figures;
 mod flows;
 mod idempotency;
 mod lookups;
 mod orders;
+mod queue_statistics;
 mod recorders;
 mod storage;
 mod waiting;

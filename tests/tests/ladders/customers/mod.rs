@@ -1,9 +1,9 @@
 //! Calls between two customers, and a customer that reuses the name of a deleted one.
 
 mod calls;
+mod name_reuse;
 mod pauses;
 mod statements;
-mod succession;
 
 use std::time::Duration;
 

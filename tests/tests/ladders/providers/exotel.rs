@@ -23,7 +23,7 @@ fn pbx_at<'a>(ladder: &'a Ladder, at: &str) -> Peer<'a> {
         .always(ACCOUNT)
 }
 
-/// Maps the Exophone to a flow that connects an agent, and gives the agent.
+/// Maps the Exophone to a flow that connects an agent, and returns the agent.
 pub(super) fn agent(ladder: &Ladder) -> Peer<'_> {
     ladder
         .add("[[flow]]\nname = 'connect'\nsteps = [{ connect = 'sip:agent@192.0.2.41:5060;transport=tcp' }]");

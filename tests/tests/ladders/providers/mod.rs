@@ -1,6 +1,7 @@
 //! The sentences of `tests/requirements.table` on the wire. Each test begins with a file of `deploy/examples` as it is shipped,
 //! and changes only the settings that its sentence is about. Expected values are those of the sentences.
 
+mod end_to_end;
 mod exotel;
 mod flip;
 mod flowroute;
@@ -8,7 +9,6 @@ mod flowroute_media;
 mod kwebbl;
 mod kwebbl_failover;
 mod portasip;
-mod stories;
 
 use std::time::Duration;
 
@@ -28,14 +28,14 @@ const fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// Sends an INVITE, which this peer answers. Gives the caller's leg and the callee's.
+/// Sends an INVITE, which this peer answers. Returns the caller's leg and the callee's.
 #[track_caller]
 fn connect<'a>(invite: Draft<'a>, callee: Peer<'a>) -> (Leg<'a>, Leg<'a>) {
     let a = invite.send();
     (a, callee.answers(a))
 }
 
-/// A whole call to this peer. Gives the INVITE that it received.
+/// A whole call to this peer. Returns the INVITE that it received.
 #[track_caller]
 fn call<'a>(invite: Draft<'a>, callee: Peer<'a>) -> Message {
     let (a, b) = connect(invite, callee);
@@ -43,7 +43,7 @@ fn call<'a>(invite: Draft<'a>, callee: Peer<'a>) -> Message {
     b.first()
 }
 
-/// Sends a request that is refused with this status. Gives the response.
+/// Sends a request that is refused with this status. Returns the response.
 #[track_caller]
 fn refused(request: Draft<'_>, status: u16) -> Message {
     request.send().receives(status).last()

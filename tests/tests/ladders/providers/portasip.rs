@@ -32,7 +32,7 @@ impl<'a> Peers<'a> {
         }
     }
 
-    /// The carrier calls, and the server responds with 302 and this Contact. Gives the carrier's leg.
+    /// The carrier calls, and the server responds with 302 and this Contact. Returns the carrier's leg.
     #[track_caller]
     pub(super) fn redirected(&self, contact: &str) -> Leg<'a> {
         self.redirected_by(302, contact)

@@ -74,7 +74,7 @@ fn a_held_party_is_resumed() {
 }
 
 #[test]
-fn the_call_stands_if_the_target_is_busy_and_a_second_transfer_succeeds() {
+fn the_call_continues_if_the_target_is_busy_and_a_second_transfer_succeeds() {
     let ladder = Ladder::new(4, RESOURCES);
     let peers = Peers::of(&ladder);
     let (customer, agent) = peers.incoming();
@@ -161,7 +161,7 @@ fn a_full_trunk_transfers_to_a_carrier() {
 }
 
 #[test]
-fn a_transfer_needs_money() {
+fn a_transfer_needs_credit() {
     let ladder = Ladder::new(9, RESOURCES);
     ladder.set("tenant acme", "credit = '0.05'");
     let peers = Peers::of(&ladder);
@@ -257,7 +257,7 @@ fn a_call_is_transferred_twice() {
 }
 
 #[test]
-fn an_operator_orders_it_at_another_node() {
+fn the_api_of_another_node_transfers_a_call() {
     let ladder = Ladder::new(14, RESOURCES);
     let peers = Peers::of(&ladder);
     let (customer, agent) = peers.incoming();

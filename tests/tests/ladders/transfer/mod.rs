@@ -66,14 +66,14 @@ impl<'a> Peers<'a> {
         }
     }
 
-    /// The customer calls the PBX. Gives the customer's leg and the agent's.
+    /// The customer calls the PBX. Returns the customer's leg and the agent's.
     #[track_caller]
     fn incoming(self) -> (Leg<'a>, Leg<'a>) {
         let customer = self.carrier.calls(OWN);
         (customer, self.pbx.answers(customer))
     }
 
-    /// The PBX calls a number. Gives the agent's leg and the callee's.
+    /// The PBX calls a number. Returns the agent's leg and the callee's.
     #[track_caller]
     fn outgoing(self, number: &str) -> (Leg<'a>, Leg<'a>) {
         let agent = self.pbx.calls(number);
@@ -120,7 +120,7 @@ fn holds(leg: Leg<'_>, other: Leg<'_>) {
     other.receives("INVITE").with("a=sendonly").answers(leg);
 }
 
-/// For so many seconds, each leg answers every request with 200. Gives what each has received.
+/// For this many seconds, each leg answers every request with 200. Returns what each has received.
 fn settle<const N: usize>(ladder: &Ladder, legs: [Leg<'_>; N], seconds: u64) -> [Vec<Message>; N] {
     let mut received = [const { Vec::new() }; N];
     for _ in 0..seconds * 50 {

@@ -135,7 +135,7 @@ fn digits_reach_the_target() {
 }
 
 #[test]
-fn a_transferred_call_ends_when_its_money_does() {
+fn a_transferred_call_ends_when_its_credit_is_spent() {
     let ladder = Ladder::new(6, RESOURCES);
     ladder.set("tenant acme", "credit = '1.23'");
     let peers = Peers::of(&ladder);

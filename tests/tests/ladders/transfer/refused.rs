@@ -1,4 +1,4 @@
-//! REFERs that are refused. The call goes on, and no channel stays in use.
+//! REFERs that are refused. The call continues, and no channel stays in use.
 
 use super::*;
 

@@ -9,10 +9,10 @@ mod t20_keep_floating;
 // Asserts that calls keep up, with the default thresholds.
 mod t50_flood;
 // Asserts the share of the time for which a limit is fully used.
-mod t60_exact;
+mod t60_cluster_limit;
 // Asserts that no call is shed, with the default thresholds.
 mod t60_soak;
 // Asserts that no call is shed, with the default thresholds.
-mod t60_held;
+mod t60_held_calls;
 // Asserts that no call is shed, with the default thresholds.
 mod t60_full_disk;

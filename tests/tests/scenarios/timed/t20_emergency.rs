@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use peer::load::{LoadArgs, Report};
 use tests::held_calls::HeldCalls;
-use tests::orders::{NUMBER, office};
+use tests::operator::{NUMBER, office};
 use tests::trio::{Setup, Trio};
 use tests::wait;
 

@@ -150,7 +150,7 @@ fn t20_a_former_holder_stops_at_the_first_announcement_that_reaches_it() {
 }
 
 #[test]
-fn t20_a_kept_ipv6_address_goes_at_an_advertisement_or_at_its_limit() {
+fn t20_a_kept_ipv6_address_is_released_at_an_advertisement_or_at_its_limit() {
     let ipv6 = |file: String| {
         file.replace("address = \"10.77.0.10", "address = \"fd00:77::10")
             .replace("/32", "/128")

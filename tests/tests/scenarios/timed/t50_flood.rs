@@ -58,7 +58,7 @@ fn t50_a_flood_of_junk_datagrams_does_not_disturb_calls() {
         .map(|last| {
             let stop = Arc::clone(&stop);
             let sent = Arc::clone(&sent);
-            let from = SocketAddr::from((node.place().address(last), 0));
+            let from = SocketAddr::from((node.loopback().address(last), 0));
             let to = node.sip();
             thread::spawn(move || flood(from, to, &stop, &sent))
         })
@@ -67,7 +67,7 @@ fn t50_a_flood_of_junk_datagrams_does_not_disturb_calls() {
     every_call_completes(&node, Transport::Udp, 100, 500);
     stop.store(true, Ordering::Relaxed);
     for flood in floods {
-        flood.join().expect("the flood ends when told");
+        flood.join().expect("the flood stops on request");
     }
     let sent = sent.load(Ordering::Relaxed);
     let grown = node.resident_kib().saturating_sub(before);
@@ -98,7 +98,7 @@ fn t50_ten_thousand_silent_trunks_do_not_disturb_calls() {
 
 /// Each trunk has ten numbers and its own unreachable target; a thousand trunks per file.
 fn silent_trunks(node: &Node) -> Vec<String> {
-    let unreachable = node.place().address(250);
+    let unreachable = node.loopback().address(250);
     let trunk = |n: usize| {
         let source = format!("127.128.{}.{}", n / 250, 1 + n % 250);
         let port = 10_000 + n;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tests::orders::{Load, office};
+use tests::operator::{Load, office};
 use tests::trio::{Setup, Trio};
 use tests::{http, small_disk, wait};
 

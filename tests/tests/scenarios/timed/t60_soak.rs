@@ -1,4 +1,4 @@
-//! A cluster under a load that goes on and on: afterwards memory, descriptors, threads, timers and ports are where they
+//! A cluster under a long-lasting load: afterwards memory, descriptors, threads, timers and ports are where they
 //! were.
 
 use std::fs;
@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tests::node::Node;
-use tests::orders::{Load, office};
+use tests::operator::{Load, office};
 use tests::process::Process;
 use tests::trio::{Setup, Trio};
 use tests::{length, wait};

@@ -97,9 +97,9 @@ fn measure(options: &Options, kind: Kind, program: Option<&str>) -> Result<f64, 
     );
     node.wait_ready();
     let addresses = Addresses {
-        caller: (node.place().address(21), 5080).into(),
+        caller: (node.loopback().address(21), 5080).into(),
         target: node.sip(),
-        callee: (node.place().address(31), 5080).into(),
+        callee: (node.loopback().address(31), 5080).into(),
     };
     node.apply(&addresses.resources(if kind == Kind::Recorded { "wav" } else { "off" }));
     if kind == Kind::Waiting {
@@ -145,7 +145,7 @@ fn add_queue(node: &Node) -> Result<(), BenchError> {
         "[[trunk]]\nname = 'agents'\nlimits.concurrent = 1\n\
          [[number]]\ne164 = '+49301230000'\nlast = '+49301239999'\ntrunk = 'agents'\ndelivery = ['flow:wait']\n\
          [[flow]]\nname = 'wait'\nsteps = [{{ queue = {{ targets = ['sip:agent@{}'], music = 'music.wav' }} }}]\n",
-        node.place().address(32)
+        node.loopback().address(32)
     ));
     Ok(())
 }

@@ -331,7 +331,7 @@ fn queue(options: &Options) -> Result<String, BenchError> {
     ))
 }
 
-/// Fills the queue, and gives the CPU milliseconds for each of the next callers that is connected and ends.
+/// Fills the queue, and returns the CPU milliseconds for each of the next callers that is connected and ends.
 fn connect(site: &Site, length: u32) -> Result<f64, BenchError> {
     const CONNECTED: u64 = 200;
     site.centre.hold_agents(true);

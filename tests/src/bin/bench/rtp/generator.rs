@@ -145,7 +145,7 @@ impl Generator {
         })
     }
 
-    /// Sends for so long after the warm-up.
+    /// Sends for this long after the warm-up.
     pub fn run(mut self, duration: Duration) -> io::Result<Report> {
         let duration_ns = duration.as_nanos() as u64;
         let calls = self.targets[0].len() as u64;
@@ -245,7 +245,7 @@ impl Generator {
         }
     }
 
-    /// Waits for packets, at most so long.
+    /// Waits for packets, at most this long.
     fn wait(&self, ns: u64) -> io::Result<()> {
         let [ingress, egress] = &self.sockets;
         let mut fds = [

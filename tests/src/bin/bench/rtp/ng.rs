@@ -126,7 +126,7 @@ impl Control {
         ))
     }
 
-    /// Sends an offer or an answer, an offer for this profile; gives what rtpengine makes of it for the other side.
+    /// Sends an offer or an answer, an offer for this profile; returns what rtpengine makes of it for the other side.
     fn request(
         &mut self,
         call: &str,

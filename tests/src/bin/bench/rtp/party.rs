@@ -45,7 +45,7 @@ impl Party {
         input.write_all(text.as_bytes())
     }
 
-    /// Its output up to an empty line; it goes on.
+    /// Its output up to an empty line. The process keeps running.
     pub fn read_block(&mut self) -> io::Result<String> {
         let mut output = BufReader::new(self.child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?);
         let mut text = String::new();

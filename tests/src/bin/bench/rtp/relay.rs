@@ -19,7 +19,7 @@ use crate::system::SUBJECT_CORE;
 const ADDRESS: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 50, 0, 6));
 const FIRST_PORT: usize = 10_000;
 
-/// Starts the relay with `calls` entries, with `srtp` two in a row for each; gives the generator's targets.
+/// Starts the relay with `calls` entries, with `srtp` two in a row for each; returns the generator's targets.
 pub fn start(
     calls: usize,
     srtp: bool,

@@ -1,12 +1,12 @@
 //! Nodes of different sizes: homes by their weights, calls on their threads.
 
-use tests::crowd::Crowd;
+use tests::home_load::HomeLoad;
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
 #[test]
-fn t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up() {
-    let crowd = Crowd {
+fn t60_a_larger_node_joins_and_a_smaller_one_leaves_while_calls_are_up() {
+    let home_load = HomeLoad {
         homes: 6,
         each: 4,
         rate: 20.0,
@@ -15,8 +15,8 @@ fn t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up() {
         homes: 6,
         ..Setup::default()
     };
-    let mut cluster = Trio::start(&setup, |trio| crowd.resources(trio));
-    let calls = crowd.call(&cluster);
+    let mut cluster = Trio::start(&setup, |trio| home_load.resources(trio));
+    let calls = home_load.call(&cluster);
     cluster.add(4, false);
     let file = cluster
         .node_file(cluster.node(4), false)
@@ -51,7 +51,7 @@ fn t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up() {
 #[test]
 fn t60_calls_are_shared_among_the_configured_number_of_threads() {
     for (threads, expected) in [(1, [Some(12.0), None, None]), (3, [Some(4.0); 3])] {
-        let crowd = Crowd {
+        let home_load = HomeLoad {
             homes: 1,
             each: 12,
             rate: 100.0,
@@ -62,8 +62,8 @@ fn t60_calls_are_shared_among_the_configured_number_of_threads() {
             threads,
             ..Setup::default()
         };
-        let cluster = Trio::start(&setup, |trio| crowd.resources(trio));
-        let calls = crowd.call(&cluster);
+        let cluster = Trio::start(&setup, |trio| home_load.resources(trio));
+        let calls = home_load.call(&cluster);
         let carried = |thread| {
             cluster
                 .node(1)

@@ -28,7 +28,7 @@ fn t50_a_port_in_use_gives_one_error_line_and_exit_1() {
 }
 
 #[test]
-fn t50_a_wrong_key_in_the_node_file_is_named_with_its_place_and_exit_2() {
+fn t50_a_wrong_key_in_the_node_file_is_named_with_its_location_and_exit_2() {
     let mut node = Node::new();
     let wrong = node.default_node_file().replace("domain = ", "domian = ");
     node.write_node_file(&wrong);
@@ -88,7 +88,7 @@ fn t50_a_wrong_resource_file_applies_nothing_and_exits_2() {
 }
 
 #[test]
-fn t50_a_reader_that_has_gone_is_no_failure() {
+fn t50_a_closed_stdout_is_no_failure() {
     let node = Node::new();
     // Its credit limits nothing, which is worth a warning.
     let file = "[[tenant]]\nname = \"a\"\ncredit = \"10\"\n\n[[trunk]]\nname = \"t\"\ntenant = \"a\"\n\

@@ -2,16 +2,16 @@
 //! when a zone of three fails.
 
 use serde_json::Value;
-use tests::crowd::Crowd;
+use tests::home_load::HomeLoad;
 use tests::trio::{Setup, Trio, items};
 use tests::{length, wait};
 
 const NODES: u8 = 9;
 
 #[test]
-fn t60_nine_nodes_lose_three_and_gain_one_and_no_call_notices() {
+fn t60_nine_nodes_lose_three_and_gain_one_without_losing_a_call() {
     let each = length(20, 200);
-    let crowd = Crowd {
+    let home_load = HomeLoad {
         homes: NODES,
         each,
         rate: 10.0,
@@ -22,13 +22,13 @@ fn t60_nine_nodes_lose_three_and_gain_one_and_no_call_notices() {
         shard_size: 3,
         ..Setup::default()
     };
-    let mut cluster = Trio::start(&setup, |trio| crowd.resources(trio));
+    let mut cluster = Trio::start(&setup, |trio| home_load.resources(trio));
     await_five_votes(&cluster);
-    let calls = crowd.call(&cluster);
+    let calls = home_load.call(&cluster);
 
     let leader = cluster.await_leader();
     wait::until("shards keep most calls", || {
-        cluster.node(leader).metric("banyan_shard_calls") > Some(crowd.size() as f64 / 2.0)
+        cluster.node(leader).metric("banyan_shard_calls") > Some(home_load.size() as f64 / 2.0)
     });
     let second = voter_besides(&cluster, leader);
     for node in [leader, second] {
@@ -53,8 +53,8 @@ fn t60_nine_nodes_lose_three_and_gain_one_and_no_call_notices() {
 }
 
 #[test]
-fn t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices() {
-    let crowd = Crowd {
+fn t60_nine_nodes_in_three_zones_lose_the_leaders_zone_without_losing_a_call() {
+    let home_load = HomeLoad {
         homes: NODES,
         each: length(10, 200),
         rate: 10.0,
@@ -75,7 +75,7 @@ fn t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices() {
     let mut cluster = Trio::start_with(
         &setup,
         |_, file| (1..=NODES).fold(file, stands),
-        |trio| crowd.resources(trio),
+        |trio| home_load.resources(trio),
     );
     wait::until("no zone has more than two of five votes", || {
         let rows = items(cluster.node(1), "nodes");
@@ -87,7 +87,7 @@ fn t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices() {
         votes.sort_unstable();
         votes == [1, 2, 2]
     });
-    let calls = crowd.call(&cluster);
+    let calls = home_load.call(&cluster);
     let dark = zone(cluster.await_leader());
     for id in (1..=NODES).filter(|id| zone(*id) == dark) {
         cluster.node_mut(id).kill();

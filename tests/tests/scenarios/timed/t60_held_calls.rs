@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use tests::crowd::Crowd;
+use tests::home_load::HomeLoad;
 use tests::trio::{Setup, Trio, items};
 use tests::{length, wait};
 
@@ -12,7 +12,7 @@ const HOMES: u8 = 4;
 #[test]
 fn t60_the_leader_dies_with_thousands_of_calls_up() {
     let each = length(250, 2_500);
-    let crowd = Crowd {
+    let home_load = HomeLoad {
         homes: HOMES,
         each,
         rate: 75.0,
@@ -22,13 +22,13 @@ fn t60_the_leader_dies_with_thousands_of_calls_up() {
         detect: Duration::from_secs(1),
         ..Setup::default()
     };
-    let mut trio = Trio::start(&setup, |trio| crowd.resources(trio));
-    let calls = crowd.call(&trio);
+    let mut trio = Trio::start(&setup, |trio| home_load.resources(trio));
+    let calls = home_load.call(&trio);
     let leader = trio.await_leader();
     let held = held_by(&trio, leader);
     println!(
         "{} calls are up; node {leader} leads and holds {held} of them",
-        crowd.size()
+        home_load.size()
     );
     assert!(held >= each, "the leader holds a home's calls at least");
     trio.node_mut(leader).kill();
@@ -51,7 +51,7 @@ fn t60_the_leader_dies_with_thousands_of_calls_up() {
         // A call has a slot of its trunk and one of its gateway.
         assert_eq!(
             (up.len(), slots),
-            (crowd.size(), 2 * crowd.size()),
+            (home_load.size(), 2 * home_load.size()),
             "as node {} knows",
             node.id()
         );

@@ -12,7 +12,7 @@ use trunk::{Answer, Question, Records};
 
 /// The DNS records and web pages that nodes can reach. Every DNS record has a TTL of 2 s.
 #[derive(Clone)]
-pub struct Outside {
+pub struct Internet {
     dns: Arc<Mutex<State>>,
     services: Arc<Services>,
 }
@@ -25,9 +25,9 @@ struct State {
     dns_delay: Duration,
 }
 
-impl Outside {
-    pub(super) fn new(services: Arc<Services>) -> Outside {
-        Outside {
+impl Internet {
+    pub(super) fn new(services: Arc<Services>) -> Internet {
+        Internet {
             dns: Arc::default(),
             services,
         }
@@ -133,7 +133,7 @@ impl Outside {
     }
 }
 
-impl Resolve for Outside {
+impl Resolve for Internet {
     fn look_up(&self, question: Question) -> BoxFuture<'static, Answer> {
         let state = self.lock();
         let all = state.names.get(&question.name).cloned().unwrap_or_default();

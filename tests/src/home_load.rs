@@ -7,7 +7,7 @@ use crate::trio::Trio;
 
 /// As many calls at each of the homes 1 to `homes`.
 #[derive(Debug, Clone, Copy)]
-pub struct Crowd {
+pub struct HomeLoad {
     /// Number of homes.
     pub homes: u8,
     /// Calls per home.
@@ -19,11 +19,11 @@ pub struct Crowd {
 /// The calls of a crowd, under way.
 #[derive(Debug)]
 pub struct Calls {
-    crowd: Crowd,
+    home_load: HomeLoad,
     loads: Vec<HeldCalls>,
 }
 
-impl Crowd {
+impl HomeLoad {
     /// The cluster's resources: one trunk with a source address per home, and a gateway per home.
     pub fn resources(&self, trio: &Trio) -> String {
         let gateways = (1..=self.homes).map(|home| {
@@ -63,7 +63,7 @@ impl Crowd {
             HeldCalls::start(args)
         };
         let calls = Calls {
-            crowd: self,
+            home_load: self,
             loads: (1..=self.homes).map(load).collect(),
         };
         for load in &calls.loads {
@@ -85,7 +85,7 @@ impl Calls {
     /// # Panics
     /// When a call or a record is lost.
     pub fn all_complete(self, trio: &Trio) {
-        let each = self.crowd.each as u64;
+        let each = self.home_load.each as u64;
         for load in self.loads {
             let report = load.hang_up();
             println!("{report:?}");
@@ -97,8 +97,8 @@ impl Calls {
             );
             assert!(report.failed.is_empty(), "{:?}", report.failed);
         }
-        let records = trio.settle(self.crowd.size());
-        assert_eq!(records.len(), self.crowd.size(), "one record a call");
+        let records = trio.settle(self.home_load.size());
+        assert_eq!(records.len(), self.home_load.size(), "one record a call");
         assert!(
             records
                 .iter()

@@ -7,8 +7,8 @@ use tests::node::Node;
 
 /// Two customers. The bakery pays 0.6 a minute, and the barn has a password.
 fn customers(node: &Node) -> String {
-    let shop = node.place().address(2);
-    let yard = node.place().address(3);
+    let shop = node.loopback().address(2);
+    let yard = node.loopback().address(3);
     format!(
         r#"emergency = {{ numbers = ["112"] }}
 [[tariff]]
@@ -54,8 +54,8 @@ fn json(node: &Node, line: &str) -> Value {
 /// The shop calls the yard.
 fn call(node: &Node) {
     let sip = node.sip();
-    let shop = node.place().address(2);
-    let yard = node.place().address(3);
+    let shop = node.loopback().address(2);
+    let yard = node.loopback().address(3);
     let peers = format!("--target {sip} --listen {shop}:5080 --callee {yard}:5080");
     text(
         node,
@@ -114,7 +114,7 @@ fn t10_a_call_between_two_customers_has_one_record_that_both_see() {
     );
     // The called tenant's trace has its own leg alone.
     let trace = json(&node, &format!("trace {id} {barn}")).to_string();
-    let [shop, yard] = [2, 3].map(|host| format!("{}:5080", node.place().address(host)));
+    let [shop, yard] = [2, 3].map(|host| format!("{}:5080", node.loopback().address(host)));
     assert!(trace.contains(&yard) && !trace.contains(&shop), "{trace}");
     assert_eq!(
         json(&node, "describe tenant bakery")["balance"]["balance"],

@@ -15,7 +15,7 @@ use tests::{length, wait};
 #[test]
 fn t60_a_database_that_has_lost_its_last_records_gets_them_again() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 10));
-    let mut database = Database::start((node.place().address(4), 5432).into());
+    let mut database = Database::start((node.loopback().address(4), 5432).into());
     node.apply(&format!(
         "[[sink]]\nname = \"billing\"\npostgres = \"{}\"\n",
         database.connection()
@@ -67,9 +67,9 @@ mod timed {
 
     /// 100,000 records under `cargo xtask prove`.
     #[test]
-    fn t60_a_database_that_was_away_gets_every_record_and_the_node_needs_no_more_memory() {
+    fn t60_a_database_gets_every_record_after_an_outage_and_memory_stays_bounded() {
         let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 10_000));
-        let mut database = Database::start((node.place().address(4), 5432).into());
+        let mut database = Database::start((node.loopback().address(4), 5432).into());
         node.apply(&format!(
             "[[sink]]\nname = \"billing\"\npostgres = \"{}\"\n",
             database.connection()

@@ -8,13 +8,13 @@ use std::net::{Ipv4Addr, UdpSocket};
 
 /// A block of loopback addresses, held until dropped.
 #[derive(Debug)]
-pub struct Place {
+pub struct LoopbackBlock {
     first: u8,
     second: u8,
     _lock: UdpSocket,
 }
 
-impl Place {
+impl LoopbackBlock {
     /// Takes the first free block, starting where this process is likely to be alone.
     ///
     /// # Errors
@@ -70,9 +70,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_places_never_share_a_block() {
-        let one = Place::take().expect("a block");
-        let two = Place::take().expect("another block");
+    fn two_tests_never_share_a_loopback_block() {
+        let one = LoopbackBlock::take().expect("a block");
+        let two = LoopbackBlock::take().expect("another block");
         assert_ne!(one.network(), two.network());
     }
 }

@@ -11,13 +11,13 @@ use crate::process::Process;
 
 /// A limit on a running process; it has its old one again when this is dropped.
 #[derive(Debug)]
-pub struct Limited {
+pub struct ProcessLimit {
     process: Option<Pid>,
     resource: Resource,
     before: Rlimit,
 }
 
-impl Limited {
+impl ProcessLimit {
     fn set(node: &Node, resource: Resource, to: u64) -> Self {
         let process = i32::try_from(id(node)).ok().and_then(Pid::from_raw);
         // Only root may raise the ceiling again.
@@ -38,7 +38,7 @@ impl Limited {
     }
 }
 
-impl Drop for Limited {
+impl Drop for ProcessLimit {
     fn drop(&mut self) {
         // The process may have ended.
         let _ = prlimit(self.process, self.resource, self.before);
@@ -49,16 +49,16 @@ impl Drop for Limited {
 ///
 /// # Panics
 /// When the limit can't be set.
-pub fn files(node: &Node, more: u64) -> Limited {
+pub fn files(node: &Node, more: u64) -> ProcessLimit {
     let open = fs::read_dir(format!("/proc/{}/fd", id(node))).map_or(0, Iterator::count);
-    Limited::set(node, Resource::Nofile, open as u64 + more)
+    ProcessLimit::set(node, Resource::Nofile, open as u64 + more)
 }
 
 /// Limits a node to `more` additional bytes of address space.
 ///
 /// # Panics
 /// As [`files`].
-pub fn memory(node: &Node, more: u64) -> Limited {
+pub fn memory(node: &Node, more: u64) -> ProcessLimit {
     let status = fs::read_to_string(format!("/proc/{}/status", id(node))).unwrap_or_default();
     let line = status
         .lines()
@@ -69,7 +69,7 @@ pub fn memory(node: &Node, more: u64) -> Limited {
         .next()
         .and_then(|text| text.parse().ok())
         .unwrap_or_default();
-    Limited::set(node, Resource::As, kib * 1_024 + more)
+    ProcessLimit::set(node, Resource::As, kib * 1_024 + more)
 }
 
 /// The clock of a process under Debian's faketime; monotonic time stays what it is.
@@ -109,7 +109,7 @@ impl Clock {
         ]
     }
 
-    /// Sets it so many seconds before or behind.
+    /// Sets it this many seconds before or behind.
     ///
     /// # Panics
     /// As [`Clock::new`].

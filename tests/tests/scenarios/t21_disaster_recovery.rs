@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 use tests::node::Node;
-use tests::orders::{Load, office, office_at};
+use tests::operator::{Load, office, office_at};
 use tests::trio::{Setup, Trio};
 use tests::{http, wait};
 
@@ -80,7 +80,7 @@ fn file_of(dir: &Path, begins: &str) -> PathBuf {
 
 /// Two of three nodes commit a change. One loses its disk and starts, by its old file, with the one that missed it.
 #[test]
-fn t21_an_empty_disk_makes_no_majority_that_forgets_a_change() {
+fn t21_an_empty_disk_forms_no_majority_that_loses_a_change() {
     let mut cluster = trio();
     cluster.node_mut(3).kill();
     let more = "[[tenant]]\nname = \"late\"\n";
@@ -107,7 +107,7 @@ fn t21_an_empty_disk_makes_no_majority_that_forgets_a_change() {
     replace(&mut cluster, 2, 1, 4);
 }
 
-/// A machine is set back to a snapshot of it, while the others went on. Alone or not, the node takes no part any more.
+/// A machine is set back to a snapshot of it, while the others continued. Alone or not, the node takes no part any more.
 #[test]
 fn t21_an_older_copy_of_a_disk_is_refused_and_stays_refused() {
     let mut cluster = trio();
@@ -247,7 +247,7 @@ fn corrupt(log: &Path, from: &[u8], to: &[u8]) {
 }
 
 #[test]
-fn t21_a_state_that_differs_is_fetched_anew_and_a_damaged_snapshot_is_a_lost_disk() {
+fn t21_a_diverged_state_is_resynced_and_a_damaged_snapshot_counts_as_a_lost_disk() {
     let mut cluster = trio();
     cluster.node_mut(3).kill();
     corrupt(
@@ -302,9 +302,9 @@ fn t21_a_state_that_differs_is_fetched_anew_and_a_damaged_snapshot_is_a_lost_dis
 
 /// With no replica to recover from, the node restores the contents of its backup.
 #[test]
-fn t21_a_lone_node_with_a_damaged_log_goes_on_from_its_backup() {
+fn t21_a_lone_node_with_a_damaged_log_is_restored_from_its_backup() {
     let mut node = Node::new();
-    let pbx = (node.place().address(202), 5080).into();
+    let pbx = (node.loopback().address(202), 5080).into();
     node.start();
     node.apply(&office_at(pbx));
     let saved = node.banyan(["backup", "night.backup"]);
@@ -380,7 +380,7 @@ fn t21_damaged_call_records_are_set_aside_and_fetched_from_the_others() {
 }
 
 #[test]
-fn t21_with_all_disks_lost_a_new_cluster_has_what_the_backup_has() {
+fn t21_with_all_disks_lost_a_new_cluster_is_restored_from_the_backup() {
     let mut cluster = trio();
     let elsewhere = TempDir::new().expect("a temporary directory");
     let backup = elsewhere

@@ -180,7 +180,7 @@ fn a_tenant_that_an_earlier_release_has_deleted_keeps_its_id_after_the_upgrade()
 }
 
 #[test]
-fn a_trunk_that_changes_hands_leaves_its_calls_records_and_keys_behind() {
+fn a_trunk_that_moves_to_another_tenant_takes_no_calls_records_or_keys_along() {
     let ladder = traced_cluster(LATEST);
     ladder.add("[[tenant]]\nname = 'buyer'");
     let [_, bank] = clients(&ladder);
@@ -206,7 +206,7 @@ fn a_trunk_that_changes_hands_leaves_its_calls_records_and_keys_behind() {
 }
 
 #[test]
-fn the_registration_of_a_trunk_ends_when_it_changes_hands() {
+fn the_registration_of_a_trunk_ends_when_its_tenant_changes() {
     let ladder = traced_cluster(LATEST);
     let account = "account = [{ username = 'desk', password = 'wharf-83-quince' }]\ndelivery.targets = ['account:1']";
     ladder.set("trunk bank-pbx", account);
@@ -242,7 +242,7 @@ fn a_call_of_the_former_tenant_is_not_transferred_at_the_cost_of_the_new_one() {
 }
 
 #[test]
-fn a_change_of_hands_warns_of_the_targets_that_still_join_both_tenants() {
+fn a_change_of_tenant_warns_of_targets_that_still_join_both_tenants() {
     let ladder = traced_cluster(LATEST);
     let apply = |file: &str| {
         let response = ladder.api().request("POST", "/v1/apply", file);

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use rustix::net::{self, AddressFamily, SocketType};
 use rustix::process::Signal;
+use tests::machine_faults::{self, Clock};
 use tests::node::Node;
-use tests::orders::{Load, first_response_to_invite, held_office_calls, invite, office_at};
-use tests::shortage::{self, Clock};
+use tests::operator::{Load, first_response_to_invite, held_office_calls, invite, office_at};
 use tests::{http, small_disk, wait};
 
 /// The size of the node's file system. A log segment takes 16 MiB, and the next is made in advance.
@@ -45,12 +45,12 @@ fn level(node: &Node, supply: &str) -> f64 {
 }
 
 #[test]
-fn t50_a_machine_that_lacks_something_refuses_new_calls_and_keeps_those_that_are_up() {
+fn t50_a_machine_short_of_resources_refuses_new_calls_and_keeps_established_ones() {
     let mut node = Node::new();
     let clock = Clock::new(node.dir());
     small_disk::start_with(&mut node, &DISK.to_string(), &clock.environment());
     node.wait_ready();
-    let pbx = SocketAddr::from((node.place().address(202), 5080));
+    let pbx = SocketAddr::from((node.loopback().address(202), 5080));
     node.apply(&office_at(pbx));
     let caller = UdpSocket::bind((pbx.ip(), 5090)).expect("the PBX has more than one port");
     let placed = wait::now();
@@ -70,7 +70,7 @@ fn t50_a_machine_that_lacks_something_refuses_new_calls_and_keeps_those_that_are
     small_disk::empty(&node);
     node.wait_ready();
 
-    let few = shortage::files(&node, 24);
+    let few = machine_faults::files(&node, 24);
     assert_refuses(
         &node,
         &caller,
@@ -80,7 +80,7 @@ fn t50_a_machine_that_lacks_something_refuses_new_calls_and_keeps_those_that_are
     drop(few);
     node.wait_ready();
 
-    let little = shortage::memory(&node, 8 << 20);
+    let little = machine_faults::memory(&node, 8 << 20);
     assert_refuses(
         &node,
         &caller,
@@ -126,7 +126,7 @@ fn t50_a_disk_that_hangs_or_becomes_read_only_ends_no_call() {
     let mut node = Node::new();
     node.spawn_by(&small_disk::fragile("96m"));
     node.wait_ready();
-    let pbx = SocketAddr::from((node.place().address(202), 5080));
+    let pbx = SocketAddr::from((node.loopback().address(202), 5080));
     node.apply(&office_at(pbx));
     let caller = UdpSocket::bind((pbx.ip(), 5090)).expect("the PBX has more than one port");
     // A separate socket, because its responses arrive late.
@@ -198,7 +198,7 @@ mod timed {
     fn t50_a_sip_peer_that_does_not_read_loses_its_connection_and_no_call_waits() {
         let mut node = Node::new();
         node.start();
-        let pbx = SocketAddr::from((node.place().address(202), 5080));
+        let pbx = SocketAddr::from((node.loopback().address(202), 5080));
         node.apply(&office_at(pbx));
         let socket = net::socket(AddressFamily::INET, SocketType::STREAM, None).expect("a socket");
         net::bind(&socket, &SocketAddr::new(pbx.ip(), 0)).expect("the PBX's address");
