@@ -3,7 +3,7 @@
 use crate::packages;
 use crate::shell::{self, Failure, Run};
 
-/// Writes `crates/ebpf/bpf/relay.o`.
+/// Writes `crates/ebpf/bpf/relay.o`. An equal object is left alone, so that Cargo builds nothing again.
 pub fn build() -> Result<(), Failure> {
     packages::ensure(&[
         ("clang", "clang"),
@@ -32,5 +32,6 @@ pub fn check() -> Result<(), Failure> {
 
 const BUILD: &str = "set -e; cd \"$1\"; \
                      clang -O2 -g -Wall -Wextra -Werror -target bpfel -mcpu=v3 -fdebug-compilation-dir=. -I/usr/include/$(cc -dumpmachine) \
-                     -DSOURCE_SHA256=\\\"$(sha256sum relay.c | cut -c1-64)\\\" -c relay.c -o relay.o; \
-                     llvm-strip --strip-debug relay.o";
+                     -DSOURCE_SHA256=\\\"$(sha256sum relay.c | cut -c1-64)\\\" -c relay.c -o relay.new; \
+                     llvm-strip --strip-debug relay.new; \
+                     if cmp -s relay.new relay.o; then rm relay.new; else mv relay.new relay.o; fi";

@@ -8,10 +8,8 @@ use crate::shell::{self, Failure, Run};
 
 /// Makes them of the suite's own program and compares.
 pub fn check() -> Result<(), Failure> {
-    let here = std::env::current_exe().map_err(|error| Failure::File {
-        path: "xtask".into(),
-        error,
-    })?;
+    // Not `current_exe`: the stage `build` may have replaced the file of this process.
+    let xtask = shell::banyan().with_file_name("xtask");
     let folders = ENVIRONMENTS.map(|(name, ..)| shell::target().join("twice").join(name));
     for ((_, mask, zone, language), folder) in ENVIRONMENTS.iter().zip(&folders) {
         let made = folder.join("package");
@@ -25,7 +23,7 @@ pub fn check() -> Result<(), Failure> {
                 "sh",
                 mask,
             ])
-            .args([&here, &shell::banyan()])
+            .args([&xtask, &shell::banyan()])
             .env("TZ", zone)
             .env("LC_ALL", language)
             .env("CARGO_TARGET_DIR", folder)
