@@ -1,5 +1,5 @@
 # Alerts for Prometheus: name this file under `rule_files`, and let it scrape `/metrics` of each node.
-# What each means and what to do is in docs/operate/failures.md#machine-faults and
+# What each means and what to do is in docs/operate/overload.md#machine-faults and
 # docs/operate/backup-and-recovery.md#disaster-recovery.
 groups:
   - name: banyan

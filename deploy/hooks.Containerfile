@@ -1,4 +1,4 @@
-# Banyan's image with the hooks of deploy/hooks and the programs that they need: docs/start/install.md.
+# Banyan's image with the hooks of deploy/hooks and the programs that they need: docs/start/kubernetes.md.
 #   podman build --file deploy/hooks.Containerfile --build-arg BANYAN=banyan:VERSION --build-arg CLIENTS=awscli \
 #       --tag registry.example.net/banyan-hooks:VERSION deploy
 ARG BANYAN

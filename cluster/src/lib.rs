@@ -38,7 +38,7 @@ pub use model::billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, Journ
 pub use model::calendar::CalendarReport;
 pub use model::certificate::{CertificateExpired, CertificateNote, SharedCertificate, Wanted};
 pub use model::connections::{Connection, ConnectionUpdate};
-pub use model::health::{Down, Turn, Turned, Watched};
+pub use model::health::{Down, ProbeAssignment, Turn, Turned};
 pub use model::home::{FloatingHome, HomeKind};
 pub use model::outbound_registration::{
     OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate,
@@ -69,7 +69,7 @@ pub use replica::Applied;
 pub use replica::marks::Mark;
 pub use replica::proposer::{Backlog, Pace, Proposer, Urgency};
 pub use seams::Seams;
-pub use services::lease_service::Standing;
+pub use services::lease_service::LeaseStatus;
 pub use state::{
     Calendar, Delta, LiveCall, LiveCallCounts, LiveCalls, Owners, QueueFigures, QueueHistory,
     QueueInterval, Restore, SnapshotError, State, Usage,

@@ -168,7 +168,7 @@ fn home_without_holder(state: &State) -> Option<String> {
     let home = state
         .homes()
         .find(|(_, home)| home.floating().is_some() && home.holder.is_none());
-    let node = || state.nodes().find(|(id, _)| state.is_homeless(*id));
+    let node = || state.nodes().find(|(id, _)| state.has_lost_own_home(*id));
     home.map(|(_, home)| home.name.to_string())
         .or_else(|| node().map(|(id, _)| format!("node {id}'s own address")))
 }

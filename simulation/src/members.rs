@@ -139,7 +139,7 @@ impl Members {
             .iter()
             .filter(|(_, machine)| machine.handle.is_none() && !machine.life.is_over());
         starting
-            .map(|(node, machine)| (*node, machine.config.waiting.words()))
+            .map(|(node, machine)| (*node, machine.config.waiting.message()))
             .collect()
     }
 

@@ -136,8 +136,8 @@ const PUBLIC_PATHS: &[(&str, &str)] = &[("crates/node/src/world/mod.rs", "backgr
 /// The types that own the state of a call. Their fields are not visible outside their folder.
 const CALL_PARTS: &[&str] = &[
     "Call",
-    "Scope",
-    "Identity",
+    "CallContext",
+    "CallProfile",
     "Invitation",
     "Dialer",
     "Application",

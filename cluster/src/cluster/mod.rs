@@ -26,12 +26,14 @@ use crate::config::Config;
 use crate::log::{Log, SyncSample};
 use crate::projection::Projection;
 use crate::raft::removal::{self, Removal};
-use crate::raft::{Change, ChangeError, GroupParams, Leader, Member, OpenError, Raft, condemn};
+use crate::raft::{
+    Change, ChangeError, GroupParams, Leader, Member, OpenError, Raft, mark_diverged,
+};
 use crate::replica::marks::Mark;
 use crate::replica::proposer::{Backlog, Proposer};
 use crate::replica::{Applied, Replica};
 use crate::seams::{Seams, seeded_rng};
-use crate::services::lease_service::{LeaseService, Standing};
+use crate::services::lease_service::{LeaseService, LeaseStatus};
 use crate::shard::{Listeners, MainGroup, ShardId, Shards};
 use crate::state::State;
 use dispatch::{Dispatch, FrameSink};
@@ -49,7 +51,7 @@ pub enum Health {
     /// A write has been in progress for seconds.
     DiskHangs,
     /// A million CDRs wait to be written.
-    CdrsPile,
+    CdrBacklog,
     /// It has stopped permanently: the process should exit with this message.
     Failed(String),
 }
@@ -294,9 +296,9 @@ impl Cluster {
 
     /// Stops this node because its state diverged, and bars a restart from this disk. `agreed` is the last index at
     /// which the states matched.
-    pub async fn condemn(&self, agreed: u64) {
+    pub async fn mark_diverged(&self, agreed: u64) {
         self.shared.leases.relinquish();
-        let why = match condemn(&*self.shared.seams.disk, agreed).await {
+        let why = match mark_diverged(&*self.shared.seams.disk, agreed).await {
             Ok(()) => OpenError::Differs(agreed).to_string(),
             Err(error) => format!(
                 "{}; this can't be recorded on disk: {error}",
@@ -322,8 +324,8 @@ impl Cluster {
     }
 
     /// This node's lease status, and the liveness of the other nodes.
-    pub fn standing(&self) -> Standing {
-        self.shared.leases.standing()
+    pub fn lease_status(&self) -> LeaseStatus {
+        self.shared.leases.lease_status()
     }
 
     /// Sends a frame to another node's [`FrameSink`]. `false` if it is lost: that node can't be reached now.

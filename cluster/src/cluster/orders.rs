@@ -248,7 +248,7 @@ impl Cluster {
     }
 
     /// Extends the reservations of active calls. Does not wait: the result appears in the state.
-    pub fn renew_reserves(&self, calls: Vec<CallId>) {
+    pub fn renew_reservations(&self, calls: Vec<CallId>) {
         self.proposer().submit(
             Command::Balance(Box::new(BalanceOrder::Renew(calls))),
             Urgency::Lazy,
@@ -283,7 +283,7 @@ impl Cluster {
     ///
     /// # Errors
     /// They can't be applied.
-    pub fn rehearse(&self, set: Vec<Resource>) -> Result<Vec<trunk::Applied>, trunk::ApplyError> {
+    pub fn dry_run(&self, set: Vec<Resource>) -> Result<Vec<trunk::Applied>, trunk::ApplyError> {
         loader::check(self, &set)?;
         let resources = self.read(|state| state.resources().clone());
         Arc::unwrap_or_clone(resources).apply(set)

@@ -35,7 +35,7 @@ impl Shared {
             (None, LogHealth::Writing)
                 if self.replica.read(|state| state.cdrs().len()) >= CDRS_MAX =>
             {
-                Health::CdrsPile
+                Health::CdrBacklog
             }
             (None, LogHealth::Writing) => Health::Ready,
         }

@@ -1,7 +1,7 @@
 //! The state machine for the virtual IPs of one machine: each is held until the end of the lease, and removed after it.
 //!
 //! With [`Keeping`], an address stays after the lease, unannounced, until another machine announces it or the limit
-//! passes. Only a lease brings it back. `docs/internals/leases.md` has the safety argument.
+//! passes. Only a lease brings it back. `docs/internals/quorum-loss.md` has the safety argument.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -97,7 +97,7 @@ impl SharedCertificate {
     }
 
     /// Ends the backoff once the cause of the last failure is fixed. `false` if there is nothing to shorten.
-    pub fn hurry(&mut self, now: WallTime) -> bool {
+    pub fn skip_backoff(&mut self, now: WallTime) -> bool {
         let can_skip =
             self.error.is_some() && now < self.not_before && now >= later(self.asked_at, RETRY_MIN);
         if can_skip {
@@ -237,12 +237,12 @@ mod tests {
     fn the_backoff_can_be_shortened_but_not_below_ten_seconds() {
         let mut shared = SharedCertificate::default();
         let wanted = wanted("a");
-        assert!(!shared.hurry(WallTime(DAY)), "nothing has failed");
+        assert!(!shared.skip_backoff(WallTime(DAY)), "nothing has failed");
         shared.begin(WallTime(DAY), &wanted);
         shared.fail(WallTime(DAY + 1), "no".to_owned(), None);
         let now = WallTime(DAY + 10_000);
-        assert!(!shared.hurry(WallTime(now.0 - 1)));
-        assert!(shared.hurry(now) && shared.is_due(now, &wanted));
+        assert!(!shared.skip_backoff(WallTime(now.0 - 1)));
+        assert!(shared.skip_backoff(now) && shared.is_due(now, &wanted));
     }
 
     /// The ordering node may have died: another node retries, after the backoff.

@@ -45,7 +45,7 @@ pub struct Down {
 
 /// A target to probe, and the node that probes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Watched {
+pub struct ProbeAssignment {
     /// Which target, without a user.
     pub target: SipTarget,
     /// The probe's interval and criteria.

@@ -107,7 +107,7 @@ pub struct Place {
 impl Place {
     /// The target of OPTIONS probes. `None` if the account is reachable only over its own connection, whose state
     /// already shows whether it is up.
-    pub fn asked_at(&self) -> Option<SipTarget> {
+    pub fn probe_target(&self) -> Option<SipTarget> {
         let is_reachable = match self.transport {
             Transport::Udp => true,
             Transport::Tcp => !self.behind_nat,

@@ -41,13 +41,13 @@ macro_rules! gates {
 gates! {
     FIRST {
         /// Whether the progress of SRTP streams can be recorded.
-        secures,
+        records_srtp_marks,
         /// Whether registrations with carriers are recorded.
-        enrols
+        records_registrations
     }
     SECOND {
         /// Whether the route of a registration with a carrier is recorded.
-        leads,
+        records_registration_routes,
         /// Whether the step of a call in a flow can be recorded.
         runs_flows,
         /// Whether records can have details of callers.

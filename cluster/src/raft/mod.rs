@@ -64,7 +64,7 @@ pub use newcomer::Waiting;
 pub use open_error::OpenError;
 pub(crate) use pending_answers::PendingAnswers;
 pub use repair::{Repair, RepairError};
-pub(crate) use repair::{condemn, read_divergence};
+pub(crate) use repair::{mark_diverged, read_divergence};
 pub use rollback_guard::OlderCopy;
 pub(crate) use rollback_guard::{read_older_copy, report_durable};
 pub(crate) use store::written_from;

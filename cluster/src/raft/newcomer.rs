@@ -33,7 +33,7 @@ pub struct Waiting(Arc<Mutex<String>>);
 
 impl Waiting {
     /// The message.
-    pub fn words(&self) -> String {
+    pub fn message(&self) -> String {
         self.0
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

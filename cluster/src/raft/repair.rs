@@ -235,7 +235,7 @@ impl Repair {
     ///
     /// # Errors
     /// A majority is reachable, so nothing is lost.
-    pub fn what_may_be_lost(&self) -> Result<String, RepairError> {
+    pub fn describe_loss(&self) -> Result<String, RepairError> {
         let mut there: Vec<u64> = self.reachable.iter().map(|(node, _)| *node).collect();
         there.push(self.node.0);
         if there.len() * 2 > self.voters.len() {
@@ -278,7 +278,7 @@ impl Repair {
     /// # Errors
     /// A majority is there, or the disk can't be written.
     pub async fn continue_alone(self) -> Result<(), RepairError> {
-        self.what_may_be_lost()?;
+        self.describe_loss()?;
         let own = self
             .label
             .membership
@@ -314,7 +314,7 @@ impl Repair {
         let disk = &*self.seams.disk;
         // Mark the disk as diverged, so that the node does not start from a half-finished repair.
         if read_divergence(disk)?.is_none() {
-            condemn(disk, 0).await?;
+            mark_diverged(disk, 0).await?;
         }
         for file in disk
             .list()?
@@ -469,7 +469,7 @@ async fn write(
 }
 
 /// Notes that a disk's state is not that of the others since after an index.
-pub(crate) async fn condemn(disk: &dyn Disk, agreed: u64) -> io::Result<()> {
+pub(crate) async fn mark_diverged(disk: &dyn Disk, agreed: u64) -> io::Result<()> {
     let mut bytes = Vec::new();
     codec::encode(&agreed, &mut bytes);
     write(disk, DIVERGED_FILE, Box::new(std::iter::once(bytes))).await

@@ -46,7 +46,7 @@ struct Inner {
 
 /// A node's view of its own lease and of the other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct LeaseStatus {
     /// The end of this node's lease, if it may send for its homes.
     pub until: Option<Instant>,
     /// The number of stalls that were long enough to void the lease.
@@ -151,7 +151,7 @@ impl LeaseService {
         inner.grantor.lease_runs(node, now)
     }
 
-    pub(crate) fn standing(&self) -> Standing {
+    pub(crate) fn lease_status(&self) -> LeaseStatus {
         let now = self.seams.clock.now();
         let inner = self.lock();
         let until = inner.sends_until(now);
@@ -164,7 +164,7 @@ impl LeaseService {
             .collect();
         let round_trip = inner.round_trips.current();
         let detect_needed = inner.round_trips.detect_needed();
-        Standing {
+        LeaseStatus {
             until,
             stalls: inner.stalls,
             round_trip,

@@ -118,7 +118,7 @@ impl State {
             Command::Health(health) => outcome(self.note_health(batch.node, health)),
             Command::Sink(report) => {
                 let is_deliverer = self.deliverer(&report.sink) == Some(batch.node);
-                let made = self.made_for(&report.sink);
+                let made = self.last_seq_for(&report.sink);
                 outcome(self.sinks.note(batch.node, is_deliverer, made, report))
             }
             Command::Balance(order) => outcome(self.order_balance(order)),
@@ -349,7 +349,7 @@ impl State {
             .resources
             .sinks
             .keys()
-            .map(|sink| (sink, self.made_for(sink)))
+            .map(|sink| (sink, self.last_seq_for(sink)))
             .collect();
         self.sinks
             .follow(&self.resources, |sink| made.get(sink).copied().unwrap_or(0));

@@ -393,7 +393,7 @@ impl State {
             }
             Kept::Delivered(sink, seq) => {
                 // Restored CDR files are not delivered a second time.
-                let delivered = self.made_for(sink).min(*seq);
+                let delivered = self.last_seq_for(sink).min(*seq);
                 self.sinks.begin(sink, self.resources.version, delivered);
             }
             Kept::Prompt(piece) if piece.key().has_owner(&self.resources) => {

@@ -170,7 +170,7 @@ impl Bindings {
             self.soonest
                 .map_or(binding.expires, |soonest| soonest.min(binding.expires)),
         );
-        if let Some(target) = binding.place.asked_at() {
+        if let Some(target) = binding.place.probe_target() {
             self.asked.entry(target).or_default().insert(key.clone());
         }
         for at in sources(&binding.place) {
@@ -198,7 +198,7 @@ impl Bindings {
     }
 
     fn unindex_probe_target(&mut self, key: &Key, place: &Place) {
-        let Some(target) = place.asked_at() else {
+        let Some(target) = place.probe_target() else {
             return;
         };
         let is_last = self

@@ -16,7 +16,7 @@ use super::digest::Mixer;
 use super::outbound_registrations::Candidate;
 use super::placement::score;
 use crate::command::Refused;
-use crate::model::health::{Down, Turn, Turned, Watched};
+use crate::model::health::{Down, ProbeAssignment, Turn, Turned};
 use crate::model::registration::Place;
 use crate::model::version::FIRST;
 
@@ -81,7 +81,7 @@ impl State {
                 .trunks
                 .get(trunk)
                 .filter(|trunk| !trunk.probe.interval.is_zero());
-            if let (Some(owner), Some(target)) = (owner, binding.place.asked_at()) {
+            if let (Some(owner), Some(target)) = (owner, binding.place.probe_target()) {
                 let settings = Probed {
                     probe: owner.probe.clone(),
                     registrar: None,
@@ -134,7 +134,7 @@ impl State {
 
     /// Drops the failure record of a removed binding, unless its address is still probed.
     pub(super) fn forget_health_of(&mut self, place: &Place) {
-        if let Some(target) = place.asked_at()
+        if let Some(target) = place.probe_target()
             && self.down(&target).is_some()
             && self.probed_target(&target).is_none()
         {
@@ -153,7 +153,7 @@ impl State {
     }
 
     /// Every target that is down.
-    pub fn downs(&self) -> impl ExactSizeIterator<Item = (&SipTarget, &Down)> {
+    pub fn down_targets(&self) -> impl ExactSizeIterator<Item = (&SipTarget, &Down)> {
         self.health.down.iter()
     }
 
@@ -163,7 +163,7 @@ impl State {
     }
 
     /// Changes whenever another target may have to be probed, or by another node; see [`State::bindings_version`], too.
-    pub fn watch_version(&self) -> (u64, u64) {
+    pub fn probe_assignments_version(&self) -> (u64, u64) {
         let roster = self
             .roster
             .digest()
@@ -180,7 +180,7 @@ impl State {
     }
 
     /// Every target to probe, with the node that probes it.
-    pub fn watched(&self) -> Vec<Watched> {
+    pub fn probe_assignments(&self) -> Vec<ProbeAssignment> {
         if self.apply_version < FIRST {
             return Vec::new();
         }
@@ -196,10 +196,10 @@ impl State {
         candidates: &[Candidate],
         target: SipTarget,
         probed: ProbedTarget,
-    ) -> Option<Watched> {
+    ) -> Option<ProbeAssignment> {
         let home = self.probing_home(candidates, &target, &probed)?;
         let held = self.home(home)?;
-        Some(Watched {
+        Some(ProbeAssignment {
             is_account: probed.home.is_some(),
             returned_at: self.returned_at(&target),
             target,
@@ -237,8 +237,8 @@ impl State {
             .registrar
             .as_ref()
             .and_then(|name| self.resources.gateways.get(name));
-        let registers =
-            registrar.and_then(|gateway| self.seats(gateway).first().copied().flatten());
+        let registers = registrar
+            .and_then(|gateway| self.registration_homes(gateway).first().copied().flatten());
         registers.or_else(|| {
             let key = target.to_string();
             let best = candidates.iter().min_by_key(|candidate| {

@@ -183,7 +183,7 @@ impl State {
 
     /// Whether a node that serves has lost its own address: it was resumed while it gave that up. It gets it back by
     /// `Return`.
-    pub fn is_homeless(&self, id: NodeId) -> bool {
+    pub fn has_lost_own_home(&self, id: NodeId) -> bool {
         let serves = self
             .roster
             .nodes()

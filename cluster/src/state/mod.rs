@@ -497,7 +497,7 @@ impl State {
 
     /// The legs of these calls that are paid for less than `ahead_ms` more: whether money can be reserved for longer, and the
     /// milliseconds that are left.
-    pub fn paid_until(
+    pub fn expiring_reservations(
         &self,
         calls: &[CallId],
         now: ClusterTime,
@@ -518,7 +518,7 @@ impl State {
     }
 
     /// The time up to which money is reserved, for each answered leg of these calls that needs it.
-    pub fn paid_ends(&self, calls: &[CallId]) -> Vec<(CallId, ClusterTime)> {
+    pub fn reservation_ends(&self, calls: &[CallId]) -> Vec<(CallId, ClusterTime)> {
         self.balances.ends(calls)
     }
 
@@ -658,7 +658,7 @@ impl State {
     }
 
     /// The number of the last line that there is for a sink: of alerts, or of CDRs.
-    pub fn made_for(&self, sink: &Name) -> u64 {
+    pub fn last_seq_for(&self, sink: &Name) -> u64 {
         let is_for_alerts = self
             .resources
             .sinks

@@ -276,7 +276,7 @@ impl State {
             deltas.push(Delta::Availability(id));
             self.take_fixed_homes_back(id, deltas);
             self.place_orphans(deltas);
-        } else if self.is_homeless(id) {
+        } else if self.has_lost_own_home(id) {
             self.take_fixed_homes_back(id, deltas);
         }
         Ok(())

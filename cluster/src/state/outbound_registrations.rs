@@ -109,14 +109,20 @@ pub(super) struct Candidate {
 
 impl State {
     /// The outbound registration of a gateway's account.
-    pub fn enrolment(&self, gateway: &Name, account: u8) -> Option<&OutboundRegistration> {
+    pub fn outbound_registration(
+        &self,
+        gateway: &Name,
+        account: u8,
+    ) -> Option<&OutboundRegistration> {
         self.outbound_registrations
             .all
             .get(&(gateway.clone(), account))
     }
 
     /// All outbound registrations, by gateway and account.
-    pub fn enrolments(&self) -> impl ExactSizeIterator<Item = (&Name, u8, &OutboundRegistration)> {
+    pub fn outbound_registrations(
+        &self,
+    ) -> impl ExactSizeIterator<Item = (&Name, u8, &OutboundRegistration)> {
         self.outbound_registrations
             .all
             .iter()
@@ -124,7 +130,7 @@ impl State {
     }
 
     /// An unexpired registration at a gateway's target, and its route. One made from `home` is preferred.
-    pub fn way(
+    pub fn registration_route(
         &self,
         gateway: &Name,
         target: &SipTarget,
@@ -143,7 +149,7 @@ impl State {
     }
 
     /// The same for any gateway's target that matches.
-    pub fn way_to(
+    pub fn registration_route_to(
         &self,
         home: HomeId,
         is_target: impl Fn(&SipTarget) -> bool,
@@ -185,7 +191,7 @@ impl State {
 
     /// The home from which each account of a gateway is to be registered: at two nodes, as long as there are two. What
     /// can stay where it is stays; the rest goes by rendezvous hashing to nodes that have none of them.
-    pub fn seats(&self, gateway: &Gateway) -> Vec<Option<HomeId>> {
+    pub fn registration_homes(&self, gateway: &Gateway) -> Vec<Option<HomeId>> {
         let candidates = self.sender_candidates();
         let mut chosen = vec![None; gateway.accounts.len()];
         let mut taken: Vec<NodeId> = Vec::with_capacity(chosen.len());
@@ -196,7 +202,7 @@ impl State {
                 .zip(1u8..)
                 .filter(|(assigned, _)| assigned.is_none())
             {
-                let known = self.enrolment(&gateway.name, account);
+                let known = self.outbound_registration(&gateway.name, account);
                 let Some(known) =
                     known.filter(|registration| self.is_claimed(registration) == is_claimed)
                 else {
@@ -227,7 +233,7 @@ impl State {
             let Some(candidate) = best else { continue };
             taken.push(candidate.node);
             let known = self
-                .enrolment(&gateway.name, account)
+                .outbound_registration(&gateway.name, account)
                 .map(|registration| registration.home);
             *assigned = known
                 .filter(|home| candidate.homes.contains(home))
@@ -302,7 +308,7 @@ impl State {
         node: NodeId,
         update: &RegistrationUpdate,
     ) -> Result<(), Refused> {
-        if !self.version().enrols() || !self.holds(node, update.home, update.epoch) {
+        if !self.version().records_registrations() || !self.holds(node, update.home, update.epoch) {
             return Err(Refused::Stale);
         }
         let key = (update.gateway.clone(), update.account);
@@ -317,8 +323,8 @@ impl State {
                         && (registration.node, registration.home, registration.epoch)
                             == (node, update.home, update.epoch)
                 };
-                let is_supported =
-                    self.version().leads() || !matches!(step, RegistrationStep::Led { .. });
+                let is_supported = self.version().records_registration_routes()
+                    || !matches!(step, RegistrationStep::Led { .. });
                 let known = match known {
                     Some(known) if is_owner(&known) && is_supported => known,
                     _ => return Err(Refused::Stale),
@@ -347,8 +353,13 @@ impl State {
             .ok_or(Refused::Stale)?;
         let is_account = username(&self.resources, &update.gateway, update.account)
             .is_some_and(|username| username == name);
-        let is_assigned = self.seats(gateway).get(index).copied().flatten() == Some(update.home);
-        let known = self.enrolment(&update.gateway, update.account);
+        let is_assigned = self
+            .registration_homes(gateway)
+            .get(index)
+            .copied()
+            .flatten()
+            == Some(update.home);
+        let known = self.outbound_registration(&update.gateway, update.account);
         let is_free = known.is_none_or(|registration| {
             !self.is_claimed(registration)
                 || registration.node == node && registration.home == update.home

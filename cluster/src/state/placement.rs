@@ -163,7 +163,7 @@ impl State {
     }
 
     /// The first node that can take homes and adopt calls.
-    pub fn first_able_node(&self) -> Option<NodeId> {
+    pub fn first_available_node(&self) -> Option<NodeId> {
         let mut nodes = self.roster.nodes().iter();
         nodes
             .find(|(_, node)| node.alive && !node.exhausted && node.drained.is_none())
@@ -171,7 +171,7 @@ impl State {
     }
 
     /// Whether a node's hold-down would move a floating home away from it, or leave one without a next holder.
-    pub fn needs_for_homes(&self, node: NodeId) -> bool {
+    pub fn is_needed_for_homes(&self, node: NodeId) -> bool {
         self.roster
             .homes()
             .iter()
@@ -199,7 +199,7 @@ impl State {
 
     /// The pending moves of floating homes, if nothing else changes. Nodes yield in any order, so among equals another
     /// home may move in the end.
-    pub fn moves_ahead(&self) -> BTreeMap<HomeId, NodeId> {
+    pub fn pending_moves(&self) -> BTreeMap<HomeId, NodeId> {
         // Without calls no move waits.
         let mut then = State {
             roster: self.roster.clone(),

@@ -168,7 +168,7 @@ impl Prepaid {
 
     /// The upkeep that nodes perform for their calls four times a second.
     fn renew_due(&mut self) {
-        let ending = self.cluster.state.paid_until(
+        let ending = self.cluster.state.expiring_reservations(
             &live_ids(&self.cluster.state),
             self.cluster.state.time(),
             30_000,
@@ -419,7 +419,8 @@ fn snapshots_and_backups_keep_balances() {
     let (_, copy) = State::from_snapshot(&bytes).unwrap();
     assert_eq!(copy.balance(&name("house")), state.balance(&name("house")));
     assert_eq!(
-        copy.paid_until(&live_ids(&copy), copy.time(), 60_000).len(),
+        copy.expiring_reservations(&live_ids(&copy), copy.time(), 60_000)
+            .len(),
         1
     );
     assert_eq!(

@@ -1,8 +1,8 @@
 //! Target health in the replicated state: which node may report it, and what is retained.
 
 use cluster::{
-    Command, DrainedUntil, Outcome, Place, Rebind, Refused, Register, Registered, State, Turn,
-    Turned, Watched,
+    Command, DrainedUntil, Outcome, Place, ProbeAssignment, Rebind, Refused, Register, Registered,
+    State, Turn, Turned,
 };
 use machine::{ClusterTime, WallTime};
 use record::{Epoch, HomeId, NodeId};
@@ -46,8 +46,8 @@ fn put(cluster: &mut TestCluster, targets: u8, register: bool) {
     ));
 }
 
-fn health_report(watched: &Watched, turn: Turn) -> Command {
-    let Watched {
+fn health_report(watched: &ProbeAssignment, turn: Turn) -> Command {
+    let ProbeAssignment {
         target,
         home,
         epoch,
@@ -61,21 +61,21 @@ fn health_report(watched: &Watched, turn: Turn) -> Command {
     }))
 }
 
-fn watched(cluster: &TestCluster, last: u8) -> Watched {
+fn watched(cluster: &TestCluster, last: u8) -> ProbeAssignment {
     cluster
         .state
-        .watched()
+        .probe_assignments()
         .into_iter()
         .find(|watched| watched.target == target(last))
         .expect("it is asked")
 }
 
 /// The probes of the carrier's targets.
-fn all_watched(cluster: &TestCluster) -> Vec<Watched> {
+fn all_watched(cluster: &TestCluster) -> Vec<ProbeAssignment> {
     let ours: Vec<SipTarget> = (0..=255).map(target).collect();
     cluster
         .state
-        .watched()
+        .probe_assignments()
         .into_iter()
         .filter(|watched| ours.contains(&watched.target))
         .collect()
@@ -139,14 +139,14 @@ fn only_the_prober_reports_and_only_in_its_epoch() {
     let probe = watched(&cluster, 1);
     let other = (1..=3).find(|node| *node != probe.node.0).unwrap();
     let (home, _, epoch) = cluster.home(&format!("n{other}"));
-    let foreign = Watched {
+    let foreign = ProbeAssignment {
         home,
         epoch: Epoch(epoch),
         ..probe.clone()
     };
     assert_eq!(cluster.propose(other, health_report(&foreign, DOWN)), STALE);
     assert_eq!(cluster.propose(other, health_report(&probe, DOWN)), STALE);
-    let unknown = Watched {
+    let unknown = ProbeAssignment {
         target: target(9),
         ..probe.clone()
     };
@@ -202,7 +202,7 @@ fn the_node_that_registers_with_a_gateway_probes_its_targets() {
     let mut cluster = test_cluster(4, 40);
     put(&mut cluster, 40, true);
     let gateway = cluster.state.resources().gateways[&name("carrier")].clone();
-    let seat = cluster.state.seats(&gateway)[0].unwrap();
+    let seat = cluster.state.registration_homes(&gateway)[0].unwrap();
     assert!(all_watched(&cluster).iter().all(|probe| probe.home == seat));
     put(&mut cluster, 40, false);
     assert!(all_watched(&cluster).iter().any(|probe| probe.home != seat));
@@ -212,11 +212,11 @@ fn the_node_that_registers_with_a_gateway_probes_its_targets() {
 fn neither_a_drained_node_nor_an_older_cluster_probes() {
     let mut cluster = TestCluster::new(2);
     put(&mut cluster, 20, false);
-    assert_eq!(cluster.state.watched(), []);
+    assert_eq!(cluster.state.probe_assignments(), []);
 
-    let version = cluster.state.watch_version();
+    let version = cluster.state.probe_assignments_version();
     assert_eq!(cluster.propose(1, Command::RaiseVersion(3)), Outcome::Done);
-    assert_ne!(cluster.state.watch_version(), version);
+    assert_ne!(cluster.state.probe_assignments_version(), version);
     assert!(watchers(&cluster).contains(&1));
     let drain = Command::Drain {
         node: NodeId(1),
@@ -353,7 +353,7 @@ fn accounts_that_are_not_probed() {
         register(&mut cluster, cseq, home, Some((50, transport, behind_nat)));
         cluster
             .state
-            .watched()
+            .probe_assignments()
             .into_iter()
             .any(|probe| probe.home == home)
     };

@@ -414,12 +414,12 @@ fn a_node_that_was_resumed_while_it_gave_up_its_own_address_gets_it_back() {
             Outcome::Done
         );
         assert_eq!(
-            (cluster.holder("n1"), cluster.state.is_homeless(node)),
+            (cluster.holder("n1"), cluster.state.has_lost_own_home(node)),
             (None, version == 3)
         );
         assert_eq!(cluster.propose(1, Command::Return), Outcome::Done);
         assert_eq!(
-            (cluster.holder("n1"), cluster.state.is_homeless(node)),
+            (cluster.holder("n1"), cluster.state.has_lost_own_home(node)),
             (holder, false),
             "version {version}"
         );
@@ -440,7 +440,10 @@ fn a_drained_node_does_not_get_its_own_address_back_by_asking() {
     cluster.yields();
     assert_eq!(cluster.propose(1, Command::Return), Outcome::Done);
     assert_eq!(
-        (cluster.holder("n1"), cluster.state.is_homeless(NodeId(1))),
+        (
+            cluster.holder("n1"),
+            cluster.state.has_lost_own_home(NodeId(1))
+        ),
         (None, false)
     );
 }

@@ -39,7 +39,7 @@ fn every_node_may_send_soon_after_it_has_booted() {
             pause(1).await;
             assert!((1..=3).all(|id| nodes.node(id).may_send()));
         }
-        assert!((1..=3).all(|id| nodes.node(id).standing().stalls == 0));
+        assert!((1..=3).all(|id| nodes.node(id).lease_status().stalls == 0));
     });
 }
 

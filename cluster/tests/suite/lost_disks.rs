@@ -41,16 +41,16 @@ fn two_of_three_empty_nodes_report_that_they_wait_for_the_third() {
         assert!(!first.is_finished() && !second.is_finished());
         assert!(
             waiting
-                .words()
+                .message()
                 .contains("No response yet from 3@10.0.0.3:7000"),
             "{}",
-            waiting.words()
+            waiting.message()
         );
         let (third, _) = begin(&mut nodes, 3);
         for (id, coming) in [(1, first), (2, second), (3, third)] {
             nodes.up.insert(id, coming.await.unwrap());
         }
-        assert_eq!(waiting.words(), "");
+        assert_eq!(waiting.message(), "");
         put(nodes.node(2), "t").await;
         nodes.agree().await;
     });
@@ -76,9 +76,11 @@ fn an_empty_disk_makes_no_majority_that_forgets_what_was_committed() {
                 "they are no majority"
             );
             assert!(
-                waiting.words().contains(&format!("the id {lost} was used")),
+                waiting
+                    .message()
+                    .contains(&format!("the id {lost} was used")),
                 "{}",
-                waiting.words()
+                waiting.message()
             );
 
             nodes.start(3 - lost).await;
@@ -101,9 +103,9 @@ fn an_empty_disk_makes_no_majority_that_forgets_what_was_committed() {
             let (coming, waiting) = begin(&mut nodes, 4);
             pause(1_000).await;
             assert!(
-                waiting.words().contains("`banyan node join 4@"),
+                waiting.message().contains("`banyan node join 4@"),
                 "{}",
-                waiting.words()
+                waiting.message()
             );
             nodes.node(3).join(NodeId(4), peer(4).at).await.unwrap();
             nodes.up.insert(4, coming.await.unwrap());
@@ -133,9 +135,9 @@ fn the_first_node_of_a_grown_cluster_does_not_found_another_when_its_disk_is_los
         pause(20_000).await;
         assert!(!empty.is_finished());
         assert!(
-            waiting.words().contains("the id 1 was used"),
+            waiting.message().contains("the id 1 was used"),
             "{}",
-            waiting.words()
+            waiting.message()
         );
         put(nodes.node(2), "u").await;
         nodes.agree().await;

@@ -53,7 +53,7 @@ fn put(cluster: &mut TestCluster, register: bool) {
 /// The homes of both accounts, and their holders.
 fn assigned_homes(cluster: &TestCluster) -> Vec<(HomeId, u64)> {
     let gateway = cluster.state.resources().gateways[&name("carrier")].clone();
-    let seats = cluster.state.seats(&gateway);
+    let seats = cluster.state.registration_homes(&gateway);
     let held = |home: HomeId| (home, cluster.state.home(home).unwrap().holder.unwrap().0);
     seats
         .into_iter()
@@ -113,10 +113,10 @@ fn an_older_version_refuses_outbound_registrations() {
     put(&mut cluster, true);
     let (home, node) = assigned_homes(&cluster)[0];
     let command = update(&cluster, 1, home, claim(1, home));
-    assert!(!cluster.state.version().enrols());
+    assert!(!cluster.state.version().records_registrations());
     assert_eq!(cluster.propose(node, command.clone()), STALE);
     assert_eq!(cluster.propose(1, Command::RaiseVersion(3)), Outcome::Done);
-    assert!(cluster.state.version().enrols());
+    assert!(cluster.state.version().records_registrations());
     assert_eq!(cluster.propose(node, command), Outcome::Done);
 }
 
@@ -196,7 +196,13 @@ fn a_claim_is_its_nodes_alone_and_ends_with_its_epoch() {
     let command = update(&cluster, 1, next, claim(1, next));
     assert_eq!(cluster.propose(taker, command), Outcome::Done);
     // The former Contact is kept for the next REGISTER, and dropped after it.
-    let former = |state: &State| state.enrolment(&name("carrier"), 1).unwrap().former.clone();
+    let former = |state: &State| {
+        state
+            .outbound_registration(&name("carrier"), 1)
+            .unwrap()
+            .former
+            .clone()
+    };
     assert_eq!(former(&cluster.state), [format!("sip:1@home-{}", home.0)]);
     let command = update(&cluster, 1, next, bound());
     assert_eq!(cluster.propose(taker, command), Outcome::Done);
@@ -217,7 +223,10 @@ fn a_home_that_moves_takes_its_registration_along() {
     let command = update(&cluster, account, home, claim(account, home));
     assert_eq!(cluster.propose(2, command), Outcome::Done);
     // The carrier's binding still points there, so no former Contact has to be removed.
-    let registration = cluster.state.enrolment(&name("carrier"), account).unwrap();
+    let registration = cluster
+        .state
+        .outbound_registration(&name("carrier"), account)
+        .unwrap();
     assert!(
         registration.is_bound(cluster.state.time())
             && registration.former.is_empty()
@@ -249,9 +258,9 @@ fn a_claim_requires_the_account_and_the_assigned_home() {
 fn an_unconfigured_registration_is_forgotten() {
     let mut cluster = test_cluster(2, 0);
     settle(&mut cluster);
-    assert_eq!(cluster.state.enrolments().len(), 2);
+    assert_eq!(cluster.state.outbound_registrations().len(), 2);
     put(&mut cluster, false);
-    assert_eq!(cluster.state.enrolments().len(), 0);
+    assert_eq!(cluster.state.outbound_registrations().len(), 0);
 }
 
 /// RFC 3608 §6.1: bound by a way with this Route.
@@ -271,7 +280,7 @@ fn led(route: &str) -> RegistrationStep {
 
 /// Which of our accounts leads to the carrier from a home, and by which Route.
 fn route(state: &State, home: HomeId) -> Option<(&str, &str)> {
-    let (registration, way) = state.way(
+    let (registration, way) = state.registration_route(
         &name("carrier"),
         &SipTarget::parse("sip:192.0.2.1").unwrap(),
         home,
@@ -292,9 +301,12 @@ fn calls_use_the_route_of_a_registration_until_it_expires() {
     };
     // Nodes of version 3 could not read it.
     assert_eq!(propose(&mut cluster, one, 1, first, led("r1")), STALE);
-    assert!(!cluster.state.version().leads());
+    assert!(!cluster.state.version().records_registration_routes());
     assert_eq!(cluster.propose(1, Command::RaiseVersion(13)), Outcome::Done);
-    assert!(cluster.state.version().leads() && route(&cluster.state, first).is_none());
+    assert!(
+        cluster.state.version().records_registration_routes()
+            && route(&cluster.state, first).is_none()
+    );
     assert_eq!(
         propose(&mut cluster, one, 1, first, led("r1")),
         Outcome::Done
@@ -316,7 +328,7 @@ fn calls_use_the_route_of_a_registration_until_it_expires() {
     assert!(
         cluster
             .state
-            .way(&name("carrier"), &elsewhere, first)
+            .registration_route(&name("carrier"), &elsewhere, first)
             .is_none()
     );
 
@@ -386,13 +398,17 @@ fn a_snapshot_keeps_registrations_and_omits_an_empty_table() {
     );
     let known = |state: &State| {
         state
-            .enrolments()
+            .outbound_registrations()
             .map(|(_, n, registration)| (n, registration.clone()))
             .collect::<Vec<_>>()
     };
     assert_eq!(known(&read), known(&cluster.state));
     assert_eq!(
-        State::from_snapshot(&empty).unwrap().1.enrolments().len(),
+        State::from_snapshot(&empty)
+            .unwrap()
+            .1
+            .outbound_registrations()
+            .len(),
         0
     );
 }

@@ -66,7 +66,7 @@ fn moves_are_known_before_they_are_made() {
     let takers = |cluster: &TestCluster| {
         cluster
             .state
-            .moves_ahead()
+            .pending_moves()
             .into_values()
             .map(|node| node.0)
             .collect::<Vec<_>>()
@@ -157,6 +157,6 @@ proptest! {
     ) {
         let mut cluster = placed(homes, &seats);
         prop_assert!((0..10).any(|_| cluster.yields() == 0));
-        prop_assert!(cluster.state.moves_ahead().is_empty());
+        prop_assert!(cluster.state.pending_moves().is_empty());
     }
 }

@@ -23,8 +23,8 @@ impl ExternalAccount {
     ///
     /// # Errors
     /// The file can't be read, or holds no key. No message quotes it.
-    pub fn check(&self) -> Result<(), String> {
-        self.key().map(drop).map_err(|error| error.to_string())
+    pub fn check(&self) -> Result<(), KeyFileError> {
+        self.key().map(drop)
     }
 
     pub(crate) fn key(&self) -> Result<ExternalAccountKey, KeyFileError> {

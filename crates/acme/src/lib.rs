@@ -15,7 +15,7 @@ mod secrets;
 use std::io;
 
 pub use external::{ExternalAccount, KeyFileError};
-pub use options::{Hook, Options, Proof, Put};
+pub use options::{DnsHook, Install, Options, ValidationMethod};
 pub use renewer::Certificates;
 pub use secrets::{has_unreadable_key, reencrypted};
 

@@ -10,17 +10,18 @@ use env::Clock;
 use crate::external::ExternalAccount;
 
 /// Adds a TXT record to DNS (`add`) or removes it (`del`), by its name and value.
-pub type Hook = Arc<dyn Fn(&str, &str, &str) -> io::Result<()> + Send + Sync>;
+pub type DnsHook = Arc<dyn Fn(&str, &str, &str) -> io::Result<()> + Send + Sync>;
 
 /// Installs a certificate and its key on a node, both in PEM form.
-pub type Put = Box<dyn Fn(&str, &str) -> Result<(), String> + Send>;
+pub type Install =
+    Box<dyn Fn(&str, &str) -> Result<(), Box<dyn std::error::Error + Send + Sync>> + Send>;
 
 /// The challenge that proves control of a name to the CA.
-pub enum Proof {
+pub enum ValidationMethod {
     /// The CA sends an HTTP request, which any node answers at this address (http-01).
     Http(SocketAddr),
     /// The CA queries DNS (dns-01).
-    Dns(Hook),
+    Dns(DnsHook),
 }
 
 /// Options for ordering certificates.
@@ -36,7 +37,7 @@ pub struct Options {
     /// The account that the CA demands, if it does.
     pub external: Option<ExternalAccount>,
     /// The challenge type.
-    pub proof: Proof,
+    pub validation: ValidationMethod,
     /// Installs a certificate.
-    pub put: Put,
+    pub install: Install,
 }

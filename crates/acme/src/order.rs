@@ -11,7 +11,7 @@ use instant_acme::{
 use zeroize::Zeroizing;
 
 use crate::error::OrderError;
-use crate::options::{Hook, Proof};
+use crate::options::{DnsHook, ValidationMethod};
 
 /// An issued certificate chain and its key, in PEM form.
 pub(crate) struct Issued {
@@ -27,7 +27,7 @@ pub(crate) async fn order(
     account: &Account,
     wanted: &Wanted,
     replaces: Option<CertificateIdentifier<'static>>,
-    proof: &Proof,
+    validation: &ValidationMethod,
 ) -> Result<Issued, OrderError> {
     let names: Vec<_> = wanted.names.iter().cloned().map(Identifier::Dns).collect();
     let new = || match wanted.profile.as_deref() {
@@ -44,8 +44,8 @@ pub(crate) async fn order(
         None => account.new_order(&new()).await?,
     };
     let mut records = Vec::new();
-    let issued = finish(&mut order, proof, &mut records).await;
-    if let Proof::Dns(hook) = proof {
+    let issued = finish(&mut order, validation, &mut records).await;
+    if let ValidationMethod::Dns(hook) = validation {
         for (name, value) in records {
             if let Err(error) = run_hook(hook, "del", name, value).await {
                 let error = error.to_string();
@@ -64,7 +64,7 @@ pub(crate) async fn order(
 
 async fn finish(
     order: &mut Order,
-    proof: &Proof,
+    validation: &ValidationMethod,
     records: &mut Vec<(String, String)>,
 ) -> Result<Issued, OrderError> {
     let mut authorizations = order.authorizations();
@@ -72,7 +72,7 @@ async fn finish(
         let mut authorization = authorization?;
         // The CA may still hold a valid authorization for this name.
         if authorization.status != AuthorizationStatus::Valid {
-            complete_challenge(&mut authorization, proof, records).await?;
+            complete_challenge(&mut authorization, validation, records).await?;
         }
     }
     if order.poll_ready(&POLL_POLICY).await? == OrderStatus::Invalid {
@@ -86,12 +86,12 @@ async fn finish(
 /// Runs the challenge that proves control of a name to the CA.
 async fn complete_challenge<'a>(
     authorization: &'a mut AuthorizationHandle<'a>,
-    proof: &Proof,
+    validation: &ValidationMethod,
     records: &mut Vec<(String, String)>,
 ) -> Result<(), OrderError> {
-    let (kind, kind_name) = match proof {
-        Proof::Http(_) => (ChallengeType::Http01, "http-01"),
-        Proof::Dns(_) => (ChallengeType::Dns01, "dns-01"),
+    let (kind, kind_name) = match validation {
+        ValidationMethod::Http(_) => (ChallengeType::Http01, "http-01"),
+        ValidationMethod::Dns(_) => (ChallengeType::Dns01, "dns-01"),
     };
     let name = authorization.identifier().to_string();
     let Some(mut challenge) = authorization.challenge(kind) else {
@@ -100,7 +100,7 @@ async fn complete_challenge<'a>(
             name,
         });
     };
-    if let Proof::Dns(hook) = proof {
+    if let ValidationMethod::Dns(hook) = validation {
         let record = (
             format!("_acme-challenge.{}", name.trim_start_matches("*.")),
             challenge.key_authorization().dns_value(),
@@ -133,7 +133,12 @@ async fn challenge_error(order: &mut Order) -> Option<OrderError> {
     None
 }
 
-async fn run_hook(hook: &Hook, verb: &'static str, name: String, value: String) -> io::Result<()> {
+async fn run_hook(
+    hook: &DnsHook,
+    verb: &'static str,
+    name: String,
+    value: String,
+) -> io::Result<()> {
     let hook = hook.clone();
     tokio::task::spawn_blocking(move || hook(verb, &name, &value))
         .await

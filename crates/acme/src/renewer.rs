@@ -20,7 +20,7 @@ use crate::error::OrderError;
 use crate::external::ExternalAccount;
 use crate::http_client::{RetryAfter, UreqClient};
 use crate::http01::{self, Thumbprint};
-use crate::options::{Options, Proof};
+use crate::options::{Options, ValidationMethod};
 use crate::order::{self, Issued};
 use crate::renewal::{self, RenewalInfoError};
 use crate::secrets::{ACCOUNT, KEY, OWNER};
@@ -140,7 +140,7 @@ impl Renewer {
 
     /// Binds the challenge port, unless it is bound already.
     async fn listen(&mut self) {
-        let Proof::Http(at) = self.options.proof else {
+        let ValidationMethod::Http(at) = self.options.validation else {
             return;
         };
         if self.listener_state == ListenerState::Listening {
@@ -171,7 +171,7 @@ impl Renewer {
         self.installed_chain.clone_from(&shared.chain);
         self.next_renewal_poll = Instant::ZERO;
         let installed = match self.node.unseal(OWNER, KEY, &shared.key) {
-            Some(key) => (self.options.put)(&shared.chain, &key),
+            Some(key) => (self.options.install)(&shared.chain, &key),
             None => Err(UNREADABLE_KEY.into()),
         };
         match installed {
@@ -194,7 +194,7 @@ impl Renewer {
         if !cluster.read(|state| state.version().shares_certificates()) {
             return;
         }
-        if self.skips_backoff.swap(false, Ordering::Relaxed) && shared.hurry(now) {
+        if self.skips_backoff.swap(false, Ordering::Relaxed) && shared.skip_backoff(now) {
             // The leader reads it from the shared state.
             self.replicate(revision, &shared).await;
             return;
@@ -218,7 +218,7 @@ impl Renewer {
     /// Whether another node may still be starting. The CA can send its HTTP challenge to any node, and after a failed
     /// order the next one is minutes away.
     fn awaits_members(&self) -> bool {
-        if !matches!(self.options.proof, Proof::Http(_))
+        if !matches!(self.options.validation, ValidationMethod::Http(_))
             || self.options.clock.now().since(self.started) >= MEMBERS_WAIT_MAX
         {
             return false;
@@ -292,7 +292,7 @@ impl Renewer {
                 } else {
                     None
                 };
-                order::order(&account, &shared.asked, replaces, &self.options.proof).await
+                order::order(&account, &shared.asked, replaces, &self.options.validation).await
             }
             Err(error) => Err(error),
         };

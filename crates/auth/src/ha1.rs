@@ -30,7 +30,7 @@ impl Ha1 {
     }
 
     /// A dummy for unknown users, so that checking them takes as long as checking known ones.
-    pub const fn nobody() -> Ha1 {
+    pub const fn dummy() -> Ha1 {
         Ha1 {
             md5: [0; 16],
             sha256: [0; 32],
@@ -83,7 +83,7 @@ mod tests {
         let text = format!(
             "{:?} {:#?}",
             Ha1::new("a", "b", "canary"),
-            Some(Ha1::nobody())
+            Some(Ha1::dummy())
         );
         assert!(
             text.contains("***") && !text.contains("canary") && !text.contains("00"),

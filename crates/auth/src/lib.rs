@@ -31,4 +31,4 @@ pub use key::{derive, twilio_signature, webhook_signature};
 pub use nonce::{NONCE_LIFETIME, Nonce, NonceKey, NonceText, Use};
 pub use scheme::Scheme;
 pub use seal::Seal;
-pub use server::{Checked, Claim, Taken, check};
+pub use server::{AcceptedDigests, Checked, Claim, check};

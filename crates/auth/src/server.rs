@@ -48,7 +48,7 @@ pub enum Checked {
 
 /// The digest variants that an account accepts.
 #[derive(Debug, Clone, Copy)]
-pub struct Taken<'a> {
+pub struct AcceptedDigests<'a> {
     /// The accepted algorithms; a correct response with any other is rejected (RFC 8760 §2.4).
     pub algorithms: &'a [Algorithm],
     /// Whether responses without `qop` are accepted (RFC 2617 §3.2.2.1, for RFC 2069).
@@ -61,7 +61,7 @@ pub fn check(
     now: ClusterTime,
     claim: &Claim<'_>,
     account: Option<&Ha1>,
-    taken: Taken<'_>,
+    accepted: AcceptedDigests<'_>,
 ) -> Checked {
     let Some(nonce) = key.read(claim.nonce) else {
         return Checked::Foreign;
@@ -74,12 +74,12 @@ pub fn check(
         Some(qop) if qop.eq_ignore_ascii_case(b"auth") => claim.nc.and_then(parse_nonce_count),
         Some(_) => None,
         // Without `nc` the nonce is valid for one request; no other use has count 0.
-        None => taken.without_qop.then_some(0),
+        None => accepted.without_qop.then_some(0),
     };
     let (Some(algorithm), Some(nc)) = (Algorithm::of(claim.algorithm), nc) else {
         return wrong;
     };
-    let dummy = Ha1::nobody();
+    let dummy = Ha1::dummy();
     let ha1 = account.unwrap_or(&dummy).hex(algorithm);
     let nc_text = claim.nc.unwrap_or_default();
     let cnonce = claim.cnonce.unwrap_or_default();
@@ -92,7 +92,7 @@ pub fn check(
     let given = claim.response.to_ascii_lowercase();
     let is_right = bool::from(given.ct_eq(&expected))
         & account.is_some()
-        & taken.algorithms.contains(&algorithm);
+        & accepted.algorithms.contains(&algorithm);
     if !is_right {
         return wrong;
     }
@@ -121,7 +121,7 @@ mod tests {
     use crate::nonce::{NONCE_LIFETIME, Nonce, NonceText};
 
     const NOW: ClusterTime = ClusterTime(5_000_000);
-    const BOTH: Taken<'_> = Taken {
+    const BOTH: AcceptedDigests<'_> = AcceptedDigests {
         algorithms: &[Algorithm::Sha256, Algorithm::Md5],
         without_qop: true,
     };
@@ -148,8 +148,8 @@ mod tests {
         algorithm.hash(&[&ha1().hex(algorithm), nonce, nc, b"0a4f113b", b"auth", &ha2])
     }
 
-    fn only(algorithms: &[Algorithm]) -> Taken<'_> {
-        Taken { algorithms, ..BOTH }
+    fn only(algorithms: &[Algorithm]) -> AcceptedDigests<'_> {
+        AcceptedDigests { algorithms, ..BOTH }
     }
 
     fn claim<'a>(nonce: &'a [u8], response: &'a [u8]) -> Claim<'a> {
@@ -314,7 +314,7 @@ mod tests {
             cnonce: None,
             ..claim(&nonce, &response)
         };
-        let check = |claim: &Claim<'_>, taken| check(&key(), NOW, claim, Some(&ha1()), taken);
+        let check = |claim: &Claim<'_>, accepted| check(&key(), NOW, claim, Some(&ha1()), accepted);
         assert_eq!(
             check(&old, BOTH),
             Checked::Right(Use {
@@ -327,7 +327,7 @@ mod tests {
         assert_eq!(
             check(
                 &old,
-                Taken {
+                AcceptedDigests {
                     without_qop: false,
                     ..BOTH
                 }

@@ -16,7 +16,7 @@ mod transfer;
 mod wire;
 
 pub use base::io::{
-    Arrival, CachedResponse, Event, Input, Output, Proof, Question, RelayChange, TakePorts,
+    Arrival, CachedResponse, Event, Input, LookupRequest, Output, Proof, RelayChange, TakePorts,
 };
 pub use base::io::{Findings, HostFailure};
 pub use base::order::Target as TransferTarget;
@@ -33,7 +33,7 @@ pub use wire::home_status::{HomeStatus, LiveCalls, Standalone};
 pub use wire::interface::Interface;
 pub use wire::next_hop::PeerSource;
 pub use wire::number_query;
-pub use wire::party_assertion::PartyAssertion as Voucher;
+pub use wire::party_assertion::PartyAssertion;
 pub use wire::placing::Placing;
 pub use wire::ports::{Ranges, STREAMS_MAX};
 pub use wire::region::{concerned, planned};

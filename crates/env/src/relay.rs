@@ -97,9 +97,9 @@ pub enum DigitsAs {
     /// As events (RFC 4733).
     Events {
         /// The payload type with which the peer sends events.
-        heard: u8,
+        inbound: u8,
         /// The payload type with which the peer receives events.
-        said: u8,
+        outbound: u8,
         /// The clock rate of their timestamps and durations.
         clock_rate: u32,
     },
@@ -199,7 +199,7 @@ pub enum RelayEvent {
         /// The playback's [`Playback::number`].
         number: u32,
         /// Whether the prompt had any audio.
-        heard: bool,
+        had_audio: bool,
     },
     /// A DTMF digit was received that the other side needs as SIP INFO.
     InfoDigit {

@@ -93,7 +93,7 @@ pub(crate) fn is_blank(text: &str) -> bool {
 ///
 /// # Errors
 /// The cell is neither true nor false.
-pub fn truth(text: &str) -> Result<bool, RowError> {
+pub fn parse_bool(text: &str) -> Result<bool, RowError> {
     if is_blank(text) {
         return Ok(false);
     }

@@ -30,61 +30,16 @@ mod tests;
 mod workbook;
 mod workbook_memory;
 
+pub use blocklist::read_blocklist;
 pub use budget::{Reserve, memory_to_copy};
-pub use cell::{Quoted, truth};
-pub use deck::{Deck, Target};
+pub use cell::{Quoted, parse_bool};
+pub use deck::{Deck, Target, read_deck};
 pub use error::{FileError, MergeError, OptionError, ReadError, RowError};
 pub use export::tariff_to_csv;
-pub use merge::{RateChange, RateChanges};
-pub use numbers::NumberRow;
+pub use merge::{RateChange, RateChanges, merge};
+pub use numbers::{NumberRow, read_numbers};
 pub use options::{BlocklistOptions, NumberOptions, RateOptions};
 pub use reading::{Assumption, ColumnRole, Reading};
 
 /// Receives the number of rows that are read, and the number of all rows.
 pub type Progress<'a> = &'a dyn Fn(usize, usize);
-
-/// Reads a block list, with its error as text.
-pub fn read_blocklist(
-    bytes: &[u8],
-    options: &BlocklistOptions,
-    reading: &mut Reading,
-    reserve: Reserve<'_>,
-) -> Result<Vec<trunk::Pattern>, String> {
-    blocklist::read_blocklist(bytes, options, reading, reserve).map_err(|error| error.to_string())
-}
-
-/// Reads a rate deck, with its error as text.
-pub fn read_deck(
-    bytes: &[u8],
-    given: &RateOptions,
-    target: Target<'_>,
-    reading: &mut Reading,
-    progress: Progress<'_>,
-    reserve: Reserve<'_>,
-) -> Result<Deck, String> {
-    deck::read_deck(bytes, given, target, reading, progress, reserve)
-        .map_err(|error| error.to_string())
-}
-
-/// Reads a list of numbers, with its error as text.
-pub fn read_numbers(
-    bytes: &[u8],
-    options: &NumberOptions,
-    known: (&[&str], &trunk::Resources),
-    reading: &mut Reading,
-    progress: Progress<'_>,
-    reserve: Reserve<'_>,
-) -> Result<Vec<NumberRow>, String> {
-    numbers::read_numbers(bytes, options, known, reading, progress, reserve)
-        .map_err(|error| error.to_string())
-}
-
-/// Merges a deck into a tariff, with its error as text.
-pub fn merge(
-    old: Option<&trunk::Tariff>,
-    deck: &Deck,
-    options: &RateOptions,
-    now: machine::WallTime,
-) -> Result<(trunk::Tariff, RateChanges), String> {
-    merge::merge(old, deck, options, now).map_err(|error| error.to_string())
-}

@@ -244,7 +244,7 @@ impl RelaySession {
             Event::Finished { number, had_audio } => RelayEvent::PlaybackFinished {
                 id,
                 number,
-                heard: had_audio,
+                had_audio,
             },
             Event::Digit(digit) => RelayEvent::Digit { id, digit },
             Event::Undecodable(number) => RelayEvent::Attachment {

@@ -266,7 +266,7 @@ impl Parts {
             "homes that this node holds",
             self.homes.all().len() as u64,
         );
-        let standing = self.site.cluster.cluster().standing();
+        let standing = self.site.cluster.cluster().lease_status();
         let ms = |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         gauge(
             out,
@@ -558,7 +558,7 @@ fn write_sinks(state: &State, out: &mut String) {
                 let _ = writeln!(
                     out,
                     "banyan_{name}{{sink=\"{sink}\"}} {}",
-                    value(progress, state.made_for(sink))
+                    value(progress, state.last_seq_for(sink))
                 );
             }
         };

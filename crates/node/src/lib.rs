@@ -35,10 +35,10 @@ pub use admission::refusals::Refused;
 pub use members::{Load, MemberError};
 pub use node::{Node, NodeHandle};
 pub use observe::call_watch::CallChange;
-pub use observe::ended_calls::{Audience, DeliveryCounts, EndedCall};
+pub use observe::ended_calls::{DeliveryCounts, EndedCall, Subscription};
 pub use observe::metrics::{Drop, Metrics};
 pub use observe::refused_sources::Refusal;
-pub use runtime::pool::{Place, Pool};
+pub use runtime::pool::{Permit, Pool};
 pub use site::config::{ClusterConfig, NodeConfig};
 pub use site::health::{Aspect, Problem, Severity};
 pub use site::networks::{HomeConfig, HomeNetwork, InterfaceConfig, Published};
@@ -74,7 +74,7 @@ pub trait Documents: Send + Sync + 'static {
     fn fetch(&self, page: Page) -> BoxFuture<'static, Result<Option<Vec<u8>>, String>>;
 
     /// Sends the POST of a look-up, and gives the body of a 2xx.
-    fn post(&self, _question: call::Question) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+    fn post(&self, _question: call::LookupRequest) -> BoxFuture<'static, Result<Vec<u8>, String>> {
         Box::pin(async { Err("this node sends no POST".to_owned()) })
     }
 

@@ -39,7 +39,7 @@ impl Flow {
     }
 
     /// A value of `connection`: any connection that the peer has opened to us from its address.
-    pub const CAME: u64 = u64::MAX;
+    pub const INBOUND: u64 = u64::MAX;
 
     /// The remote address of a leg between two calls of the cluster. No packet can come from it.
     pub const INTERNAL: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::BROADCAST), 9);

@@ -351,7 +351,7 @@ impl CallRecord {
 
     /// Whether exactly one early dialog has SDP, and the caller cannot have received other SDP before it, either from
     /// an earlier attempt or from an owner between the first and that of `epoch`.
-    pub fn is_described_once(&self, epoch: Epoch) -> bool {
+    pub fn has_single_early_sdp(&self, epoch: Epoch) -> bool {
         let (Phase::Ringing { early, .. }, [before @ .., current]) =
             (&self.phase, &self.attempts[..])
         else {

@@ -31,7 +31,7 @@ pub trait Host: Send + Sync + 'static {
     ///
     /// # Errors
     /// Its settings can't be used.
-    fn open(&self, sink: &Sink, node: u64) -> Result<Box<dyn Client>, String>;
+    fn open(&self, sink: &Sink, node: u64) -> Result<Box<dyn Client>, SinkError>;
 }
 
 /// Work that a host runs.
@@ -50,16 +50,16 @@ pub trait Client: Send {
         &'a mut self,
         batch: &'a Batch,
         now: WallTime,
-    ) -> BoxFuture<'a, Result<(), String>>;
+    ) -> BoxFuture<'a, Result<(), SinkError>>;
 
     /// Probes the sink.
-    fn reach(&mut self) -> BoxFuture<'_, Result<(), String>>;
+    fn probe(&mut self) -> BoxFuture<'_, Result<(), SinkError>>;
 
     /// Finishes completed work while no record waits.
     ///
     /// # Errors
     /// The next delivery would fail.
-    fn on_idle(&mut self, _now: WallTime) -> Result<(), String> {
+    fn on_idle(&mut self, _now: WallTime) -> Result<(), SinkError> {
         Ok(())
     }
 

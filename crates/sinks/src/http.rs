@@ -14,7 +14,7 @@ use crate::batch::Batch;
 use crate::delivery::Limit;
 use crate::retry_after::retry_after;
 use crate::tls::{TlsError, Trust};
-use crate::{BlockingSink, PATIENCE, SinkError};
+use crate::{BATCH_TIMEOUT, BlockingSink, SinkError};
 
 /// A webhook.
 pub(crate) struct Webhook {
@@ -62,7 +62,7 @@ impl Webhook {
         }
         let config = ureq::Agent::config_builder()
             .tls_config(self.trust.ureq()?)
-            .timeout_global(Some(PATIENCE))
+            .timeout_global(Some(BATCH_TIMEOUT))
             .http_status_as_error(false)
             // A POST that is sent elsewhere may become a GET on the way (RFC 9110 §15.4.2).
             .max_redirects(0)

@@ -26,11 +26,11 @@ use trunk::{Destination, Secret, Sink};
 pub use crate::batch::Batch;
 use crate::delivery::Limit;
 pub use crate::host::{Client, Host, SinkError, Worker};
-pub use crate::supervisor::Keeper;
+pub use crate::supervisor::Supervisor;
 pub use crate::threads::{Deliveries, Options};
 use crate::tls::Trust;
 
-/// The blocking client of one sink. No method blocks for much longer than [`PATIENCE`].
+/// The blocking client of one sink. No method blocks for much longer than [`BATCH_TIMEOUT`].
 trait BlockingSink: Send {
     /// Writes records to the sink; `Ok` once all of them are durable there.
     ///
@@ -116,4 +116,4 @@ fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn BlockingSi
 }
 
 /// The timeout for one batch.
-pub const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
+pub const BATCH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);

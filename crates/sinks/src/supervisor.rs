@@ -13,7 +13,7 @@ use crate::task::{Assignment, DeliveryTask};
 use crate::{Host, Worker};
 
 /// Starts and stops the deliveries of one node.
-pub struct Keeper {
+pub struct Supervisor {
     node: NodeHandle,
     host: Arc<dyn Host>,
     tasks: BTreeMap<Name, TaskHandle>,
@@ -28,10 +28,10 @@ struct TaskHandle {
     worker: Box<dyn Worker>,
 }
 
-impl Keeper {
+impl Supervisor {
     /// Protects the records that sinks lack. Call it before old records are removed.
-    pub fn new(node: NodeHandle, host: Arc<dyn Host>) -> Keeper {
-        let supervisor = Keeper {
+    pub fn new(node: NodeHandle, host: Arc<dyn Host>) -> Supervisor {
+        let supervisor = Supervisor {
             node,
             host,
             tasks: BTreeMap::new(),

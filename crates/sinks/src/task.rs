@@ -128,7 +128,7 @@ impl DeliveryTask {
         let Some(client) = &mut self.client else {
             return Input::Reachable;
         };
-        match client.reach().await {
+        match client.probe().await {
             Ok(()) => Input::Reachable,
             Err(error) => Input::Failed(one_line(&error.to_string())),
         }

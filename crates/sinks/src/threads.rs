@@ -15,7 +15,7 @@ use trunk::Sink;
 
 use crate::batch::Batch;
 use crate::delivery::Limit;
-use crate::{BlockingSink, Client, Host, Keeper, Worker};
+use crate::{BlockingSink, Client, Host, SinkError, Supervisor, Worker};
 
 /// The environment of deliveries.
 #[derive(Clone)]
@@ -39,7 +39,7 @@ impl Deliveries {
     /// The thread can't be created.
     pub fn start(node: NodeHandle, options: Options) -> io::Result<Deliveries> {
         let stop: Arc<AtomicBool> = Arc::default();
-        let work = Keeper::new(node, Arc::new(Threads(options))).run(stop.clone());
+        let work = Supervisor::new(node, Arc::new(Threads(options))).run(stop.clone());
         let supervisor = thread::Builder::new()
             .name("banyan-sinks".to_owned())
             .spawn(move || run_to_completion(work))?;
@@ -80,9 +80,8 @@ impl Host for Threads {
         Box::pin(async move { thread::park_timeout(timeout) })
     }
 
-    fn open(&self, sink: &Sink, node: u64) -> Result<Box<dyn Client>, String> {
-        let client =
-            crate::open(sink, node, &self.0.authorities).map_err(|error| error.to_string())?;
+    fn open(&self, sink: &Sink, node: u64) -> Result<Box<dyn Client>, SinkError> {
+        let client = crate::open(sink, node, &self.0.authorities)?;
         Ok(Box::new(BlockingClient(client)))
     }
 }
@@ -104,20 +103,16 @@ impl Client for BlockingClient {
         &'a mut self,
         batch: &'a Batch,
         now: WallTime,
-    ) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(async move {
-            self.0
-                .deliver(batch, now)
-                .map_err(|error| error.to_string())
-        })
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async move { self.0.deliver(batch, now) })
     }
 
-    fn reach(&mut self) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move { self.0.probe().map_err(|error| error.to_string()) })
+    fn probe(&mut self) -> BoxFuture<'_, Result<(), SinkError>> {
+        Box::pin(async move { self.0.probe() })
     }
 
-    fn on_idle(&mut self, now: WallTime) -> Result<(), String> {
-        self.0.on_idle(now).map_err(|error| error.to_string())
+    fn on_idle(&mut self, now: WallTime) -> Result<(), SinkError> {
+        self.0.on_idle(now)
     }
 
     fn take_newest(&mut self) -> Option<u64> {

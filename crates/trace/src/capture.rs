@@ -120,7 +120,7 @@ mod tests {
         let mut capture = Capture::new(["n1"]);
         let head = Head {
             at_us: 0x0000_0001_0000_0002,
-            way: MessageDirection::In,
+            direction: MessageDirection::In,
             transport: Transport::Tcp,
             local: "192.0.2.2:5060".parse().expect("literal"),
             remote: "192.0.2.1:5060".parse().expect("literal"),
@@ -180,7 +180,7 @@ mod tests {
         let at = "192.0.2.1:5060".parse().expect("literal");
         let head = Head {
             at_us: 0,
-            way: MessageDirection::Out,
+            direction: MessageDirection::Out,
             transport: Transport::Udp,
             local: at,
             remote: at,

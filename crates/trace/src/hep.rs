@@ -76,7 +76,7 @@ mod tests {
     fn a_message_is_encoded_in_hep3_chunks() {
         let head = Head {
             at_us: 1_000_000 * 0x0102_0304 + 5,
-            way: MessageDirection::Out,
+            direction: MessageDirection::Out,
             transport: Transport::Udp,
             local: "192.0.2.1:5060".parse().expect("literal"),
             remote: "192.0.2.2:5061".parse().expect("literal"),

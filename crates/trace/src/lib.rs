@@ -9,7 +9,7 @@
 //! use trace::{Head, Ring, Search, MessageDirection};
 //!
 //! let at = "192.0.2.1:5060".parse()?;
-//! let head = Head { at_us: 0, way: MessageDirection::In, transport: trunk::Transport::Udp, local: at, remote: at };
+//! let head = Head { at_us: 0, direction: MessageDirection::In, transport: trunk::Transport::Udp, local: at, remote: at };
 //! let mut ring = Ring::open(vec![0; 4096]);
 //! ring.push(&head, b"BYE sip:a@b SIP/2.0\r\nCall-ID: one\r\nCSeq: 2 BYE\r\n\r\n");
 //!

@@ -147,7 +147,7 @@ mod tests {
         let at = "192.0.2.1:5060".parse().expect("literal");
         Head {
             at_us,
-            way: MessageDirection::In,
+            direction: MessageDirection::In,
             transport: Transport::Udp,
             local: at,
             remote: at,

@@ -1,4 +1,4 @@
-//! A kept message: `length(4) at(8) way(1) transport(1) local(19) remote(19) message`, numbers in network order. The same
+//! A kept message: `length(4) at(8) direction(1) transport(1) local(19) remote(19) message`, numbers in network order. The same
 //! bytes lie in memory and go to the node that asks.
 
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ pub struct Head {
     /// The time, in microseconds since 1970.
     pub at_us: u64,
     /// The direction.
-    pub way: MessageDirection,
+    pub direction: MessageDirection,
     /// The transport.
     pub transport: Transport,
     /// The node's address.
@@ -39,14 +39,14 @@ pub(crate) const HEAD: usize = 4 + 8 + 2 + 2 * ADDRESS;
 impl Head {
     /// The source and the destination.
     pub fn ends(&self) -> (SocketAddr, SocketAddr) {
-        match self.way {
+        match self.direction {
             MessageDirection::In => (self.remote, self.local),
             MessageDirection::Out | MessageDirection::Unsent => (self.local, self.remote),
         }
     }
 
     pub(crate) fn write(&self, length: u32) -> [u8; HEAD] {
-        let way = match self.way {
+        let direction = match self.direction {
             MessageDirection::In => 0,
             MessageDirection::Out => 1,
             MessageDirection::Unsent => 2,
@@ -59,7 +59,7 @@ impl Head {
         let mut out = [0; HEAD];
         out[..4].copy_from_slice(&length.to_be_bytes());
         out[4..12].copy_from_slice(&self.at_us.to_be_bytes());
-        out[12] = way;
+        out[12] = direction;
         out[13] = transport;
         out[14..14 + ADDRESS].copy_from_slice(&written(self.local));
         out[14 + ADDRESS..].copy_from_slice(&written(self.remote));
@@ -69,11 +69,11 @@ impl Head {
     fn read(bytes: &[u8; HEAD]) -> Option<Head> {
         let (_, rest) = bytes.split_first_chunk::<4>()?;
         let (at, rest) = rest.split_first_chunk::<8>()?;
-        let ([way, transport], ends) = rest.split_first_chunk::<2>()?;
+        let ([direction, transport], ends) = rest.split_first_chunk::<2>()?;
         let (local, remote) = ends.split_at_checked(ADDRESS)?;
         Some(Head {
             at_us: u64::from_be_bytes(*at),
-            way: match way {
+            direction: match direction {
                 0 => MessageDirection::In,
                 1 => MessageDirection::Out,
                 2 => MessageDirection::Unsent,

@@ -151,7 +151,7 @@ mod tests {
     fn head(at_us: u64) -> Head {
         Head {
             at_us,
-            way: MessageDirection::Out,
+            direction: MessageDirection::Out,
             transport: Transport::Tls,
             local: "192.0.2.1:5061".parse().expect("literal"),
             remote: "[2001:db8::2]:40000".parse().expect("literal"),

@@ -387,7 +387,7 @@ mod tests {
         for (at_us, message) in (1..).zip(messages) {
             let head = Head {
                 at_us,
-                way: MessageDirection::In,
+                direction: MessageDirection::In,
                 transport: Transport::Udp,
                 local: at,
                 remote: at,

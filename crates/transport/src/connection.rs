@@ -149,7 +149,7 @@ impl Connection {
         names: Option<&Names>,
         ours: &ClientCertificate,
     ) -> bool {
-        let is_for_inbound = peer.connection == Peer::CAME;
+        let is_for_inbound = peer.connection == Peer::INBOUND;
         match &self.far {
             FarEnd::Address => !peer.secure,
             FarEnd::Inbound(_) => peer.secure && is_for_inbound,

@@ -37,7 +37,7 @@ pub struct Peer {
 impl Peer {
     /// A connection number that means any inbound connection from the peer's address. Nothing listens there, so none is
     /// dialled.
-    pub const CAME: u64 = u64::MAX;
+    pub const INBOUND: u64 = u64::MAX;
 }
 
 /// Whether the source of a message is a configured peer.
@@ -214,7 +214,7 @@ impl Streams {
     pub fn send(&self, peer: Peer, message: Bytes) {
         match self.find(peer, &message) {
             Some(connection) => connection.push(&self.0, message),
-            None if peer.connection == Peer::CAME => self.0.sink.unreachable(peer, message),
+            None if peer.connection == Peer::INBOUND => self.0.sink.unreachable(peer, message),
             None => self.dial(peer, message),
         }
     }

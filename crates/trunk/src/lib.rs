@@ -89,12 +89,14 @@ pub use policy::address_ownership::{Barred, Ownership};
 pub use policy::blocklists::{
     Blocklist, Blocklists, ListChange, ListId, ListKind, Pattern, PatternError,
 };
-pub use policy::headers::{Fate, PLACEHOLDERS, Way, fate, is_hidden, is_same_header};
+pub use policy::headers::{
+    HeaderContext, PLACEHOLDERS, Treatment, is_hidden, is_same_header, treatment,
+};
 pub use policy::identity::{Caller, Given, Presented, Received};
 pub use policy::known_addresses::KnownAddresses;
 pub use policy::public_addresses::{is_public, may_reach};
 pub use policy::quirk::Quirk;
-pub use policy::region::Ours;
+pub use policy::region::LocalAddresses;
 pub use policy::reject::{DestinationRule, NumberField, RateWindow, Reject};
 pub use policy::share::Share;
 pub use policy::suspension::Suspensions;

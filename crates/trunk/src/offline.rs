@@ -52,7 +52,7 @@ impl KnownAddresses for Offline {
         Claims::default()
     }
 
-    fn sources_behind(&self, _: &Name, _: &Host) -> Vec<IpAddr> {
+    fn sources_registered_via(&self, _: &Name, _: &Host) -> Vec<IpAddr> {
         Vec::new()
     }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use env::{BoxFuture, Clock, Spawn as _};
-use sinks::{Client, Host, Worker};
+use sinks::{Client, Host, SinkError, Worker};
 use tokio::sync::Notify;
 
 use super::sink::{MemoryClient, MemorySink};
@@ -58,7 +58,7 @@ impl Host for VirtualHost {
         })
     }
 
-    fn open(&self, _sink: &trunk::Sink, node: u64) -> Result<Box<dyn Client>, String> {
+    fn open(&self, _sink: &trunk::Sink, node: u64) -> Result<Box<dyn Client>, SinkError> {
         Ok(Box::new(MemoryClient::open(self.sink.clone(), node)))
     }
 }

@@ -14,7 +14,7 @@ use cluster::{CdrFilter, State};
 use env::{Clock as _, Spawn as _};
 use machine::Instant;
 use node::NodeHandle;
-use sinks::Keeper;
+use sinks::Supervisor;
 use trunk::{BodyFormat, Destination, Name, Resource, Sink, Start};
 
 use self::host::VirtualHost;
@@ -79,7 +79,7 @@ impl Export {
         let host = VirtualHost::new(spawn.clone(), self.sink.clone());
         spawn.spawn(
             "sinks",
-            Box::pin(Keeper::new(node.clone(), Arc::new(host)).run(Arc::default())),
+            Box::pin(Supervisor::new(node.clone(), Arc::new(host)).run(Arc::default())),
         );
     }
 

@@ -8,7 +8,7 @@ use env::{BoxFuture, Clock as _};
 use machine::{Instant, Rng, WallTime};
 use serde_json::Value;
 use sinks::delivery::Limit;
-use sinks::{Batch, Client};
+use sinks::{Batch, Client, SinkError};
 
 use crate::network::lock;
 use crate::{Plan, Trace, VirtualClock, World};
@@ -91,7 +91,7 @@ impl MemorySink {
             _ => Outcome::Slow,
         };
         let one_way = match outcome {
-            Outcome::Hangs => sinks::PATIENCE / 2,
+            Outcome::Hangs => sinks::BATCH_TIMEOUT / 2,
             Outcome::Slow => Duration::from_millis(200 + self.rng.below(2_000)),
             _ => Duration::from_millis(1 + self.rng.below(20)),
         };
@@ -149,7 +149,7 @@ impl MemoryClient {
     }
 
     /// Sends JSON lines; a probe has none.
-    async fn request(&mut self, lines: &[u8]) -> Result<(), String> {
+    async fn request(&mut self, lines: &[u8]) -> Result<(), SinkError> {
         let records: Result<Vec<Value>, _> = serde_json::Deserializer::from_slice(lines)
             .into_iter()
             .collect();
@@ -171,7 +171,7 @@ impl MemoryClient {
             _ => None,
         };
         if !matches!(outcome, Outcome::Stored | Outcome::Slow) {
-            return Err(format!("{outcome:?}"));
+            return Err(format!("{outcome:?}").into());
         }
         self.acknowledged = records.last().map_or(self.acknowledged, seq_of);
         Ok(())
@@ -183,11 +183,11 @@ impl Client for MemoryClient {
         &'a mut self,
         batch: &'a Batch,
         _now: WallTime,
-    ) -> BoxFuture<'a, Result<(), String>> {
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
         Box::pin(self.request(batch.as_lines()))
     }
 
-    fn reach(&mut self) -> BoxFuture<'_, Result<(), String>> {
+    fn probe(&mut self) -> BoxFuture<'_, Result<(), SinkError>> {
         Box::pin(self.request(&[]))
     }
 

@@ -55,7 +55,7 @@ impl Injector<'_> {
         let error_text = self
             .members
             .config(node)
-            .map(|config| config.waiting.words())
+            .map(|config| config.waiting.message())
             .unwrap_or_default();
         let next = error_text.split_once("set id = ").and_then(|(_, rest)| {
             let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;

@@ -304,7 +304,7 @@ fn exception_for_violation(
     history: &CallHistory,
     cx: &Context<'_>,
 ) -> Option<Exception> {
-    // No other node knows an emergency call that was admitted without a majority (docs/internals/leases.md).
+    // No other node knows an emergency call that was admitted without a majority (docs/internals/quorum-loss.md).
     let is_unrecorded = cx.is_emergency
         && cx.adoption.is_none()
         && cx

@@ -227,7 +227,7 @@ impl Registered {
     fn lacks(&self, now: Instant, state: &State) -> Option<String> {
         let gateway = Name::new(GATEWAY).ok()?;
         let enrolments: Vec<Option<&OutboundRegistration>> = (1..=self.accounts.count)
-            .map(|account| state.enrolment(&gateway, account))
+            .map(|account| state.outbound_registration(&gateway, account))
             .collect();
         for (enrolment, account) in enrolments.iter().zip(1..) {
             let username = accounts::username(account);

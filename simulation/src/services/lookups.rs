@@ -18,7 +18,7 @@ pub(super) struct Pages {
     pub(super) condition: Condition,
     pub(super) bodies: Mutex<BTreeMap<String, Vec<u8>>>,
     pub(super) fetched: Mutex<Vec<String>>,
-    pub(super) posted: Mutex<Vec<call::Question>>,
+    pub(super) posted: Mutex<Vec<call::LookupRequest>>,
 }
 
 impl Pages {
@@ -53,7 +53,7 @@ impl Documents for NodeServices {
         pages.request(&page.address, page.patience, page.bytes_max)
     }
 
-    fn post(&self, question: call::Question) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+    fn post(&self, question: call::LookupRequest) -> BoxFuture<'static, Result<Vec<u8>, String>> {
         if question.url.is_restricted && self.is_private(&question.url) {
             return Box::pin(async { Err("the host has a private address".to_owned()) });
         }

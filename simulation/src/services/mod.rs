@@ -84,7 +84,7 @@ impl Services {
     }
 
     /// The POST requests since the last call.
-    pub fn take_posted(&self) -> Vec<call::Question> {
+    pub fn take_posted(&self) -> Vec<call::LookupRequest> {
         std::mem::take(&mut lock(&self.pages.posted))
     }
 

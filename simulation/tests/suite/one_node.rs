@@ -27,7 +27,7 @@ fn config() -> NodeConfig {
         domain: "sim.example".into(),
         media: at(NODE).ip(),
         media_ports: 10_000..=12_000,
-        media_rest: Duration::from_secs(1),
+        port_quarantine: Duration::from_secs(1),
         ..NodeConfig::new(NodeId(1), "a", vec![(trunk::Transport::Udp, at(NODE))])
     }
 }

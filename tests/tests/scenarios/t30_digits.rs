@@ -172,8 +172,8 @@ impl Relay {
                 relaxed: false,
             },
             egress: DigitsAs::Events {
-                heard: 101,
-                said: 101,
+                inbound: 101,
+                outbound: 101,
                 clock_rate: 8_000,
             },
         };

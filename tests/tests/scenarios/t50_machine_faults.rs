@@ -1,4 +1,4 @@
-//! A machine that fails its node: the table of docs/operate/failures.md#machine-faults, row by row.
+//! A machine that fails its node: the table of docs/operate/overload.md#machine-faults, row by row.
 
 use std::io::{ErrorKind, Write};
 use std::net::{SocketAddr, TcpStream, UdpSocket};

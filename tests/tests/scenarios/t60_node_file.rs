@@ -268,7 +268,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     (
         "[trace]",
         &["disk_days"],
-        "the_oldest_files_go_when_they_are_too_old_or_too_much",
+        "the_oldest_files_are_deleted_at_the_age_or_size_limit",
     ),
 ];
 

@@ -196,7 +196,7 @@ pub(crate) async fn amend(
             .await?;
         let outcome = if dry_run {
             let node = node.clone();
-            permit.run(move |_| node.cluster().rehearse(new)).await?
+            permit.run(move |_| node.cluster().dry_run(new)).await?
         } else {
             match await_large_commit(&node, node.cluster().put_at(Some(all.version), new))
                 .await?

@@ -9,7 +9,7 @@ use axum::extract::{ConnectInfo, State};
 use axum::http::{HeaderMap, header};
 use axum::response::{AppendHeaders, IntoResponse, Json, Response};
 use cluster::{Session, User, UserOrder};
-use node::{NodeHandle, Place, Pool};
+use node::{NodeHandle, Permit, Pool};
 use serde::{Deserialize, Serialize};
 use trunk::{Share, Word};
 use utoipa::ToSchema;
@@ -103,7 +103,7 @@ impl Attempts {
     }
 
     /// One source leaves a part of the queue to the others.
-    fn join_queue(&self, from: Option<IpAddr>) -> Result<Place<IpAddr>, Problem> {
+    fn join_queue(&self, from: Option<IpAddr>) -> Result<Permit<IpAddr>, Problem> {
         let source = from.map(source_of);
         let free = self.waiting.free(passwords::WAITING_MAX);
         if source.is_some_and(|source| !self.waiting.allows(&source, 1, free)) {

@@ -251,7 +251,7 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
 }
 
 fn detect_warning(node: &NodeHandle) -> Option<String> {
-    let standing = node.cluster().standing();
+    let standing = node.cluster().lease_status();
     let round_trip = standing.round_trip.as_millis();
     let needed = standing.detect_needed?.as_millis();
     Some(format!(
@@ -303,7 +303,7 @@ fn moves(state: &cluster::State) -> Vec<Move> {
             calls: state.call_counts().of_home(id),
         })
     };
-    state.moves_ahead().into_iter().filter_map(row).collect()
+    state.pending_moves().into_iter().filter_map(row).collect()
 }
 
 fn is_reporting(node: &NodeHandle, reports: &Reports, id: NodeId) -> bool {

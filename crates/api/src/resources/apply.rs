@@ -203,7 +203,7 @@ pub(crate) async fn put_all(
         let mut stored = client.prepare_to_store(set.resources.clone(), &resources);
         record_authors(node, client, &mut stored, &before, &resources);
         let outcome = if dry_run {
-            node.cluster().rehearse(stored)
+            node.cluster().dry_run(stored)
         } else {
             // If the previous state matters, a concurrent change forces the checks to run again.
             let depends =

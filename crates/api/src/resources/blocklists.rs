@@ -113,7 +113,7 @@ pub(crate) async fn page(
         .after
         .map(|text| Pattern::parse(&text, Some("+")))
         .transpose()
-        .map_err(Problem::bad_request)?;
+        .map_err(|error| Problem::bad_request(error.to_string()))?;
     let prefix = query
         .prefix
         .as_deref()
@@ -161,7 +161,8 @@ pub(crate) async fn entry(
     Query(query): Query<EntryQuery>,
 ) -> Result<Json<BlocklistChange>, Problem> {
     let id = list_id(&node, &client, &list, query.tenant.as_deref())?;
-    let entry = Pattern::parse(&entry, None).map_err(Problem::bad_request)?;
+    let entry =
+        Pattern::parse(&entry, None).map_err(|error| Problem::bad_request(error.to_string()))?;
     let mode = if method == axum::http::Method::DELETE {
         Mode::Remove
     } else {
@@ -215,7 +216,7 @@ pub(crate) async fn load(
         let entries = import::read_blocklist(&body, &options, &mut reading, &|bytes| {
             permit.reserve(bytes)
         });
-        let entries = entries.map_err(|why| vec![why])?;
+        let entries = entries.map_err(|error| vec![error.to_string()])?;
         if reading.problems.is_empty() {
             return Ok(entries);
         }

@@ -12,7 +12,7 @@ pub(crate) fn status(node: &NodeHandle, sink: &Sink) -> Vec<(&'static str, Value
         Some((
             state.sink(&sink.name)?.clone(),
             state.deliverer(&sink.name),
-            state.made_for(&sink.name),
+            state.last_seq_for(&sink.name),
         ))
     });
     let Some((progress, deliverer, made)) = known else {

@@ -235,7 +235,7 @@ fn until_ready(
                         .clone();
                     app.oneshot(request).await.into_response()
                 }
-                None => starting(request.uri().path(), &waiting.words()),
+                None => starting(request.uri().path(), &waiting.message()),
             }
         }
     };

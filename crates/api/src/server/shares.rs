@@ -8,7 +8,7 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use http_body_util::BodyExt as _;
-use node::{NodeHandle, Place, Pool};
+use node::{NodeHandle, Permit, Pool};
 use tokio::sync::Semaphore;
 use trunk::{Name, Share};
 
@@ -120,7 +120,7 @@ impl Default for Shares {
 }
 
 impl SharedPool {
-    fn take(&self, tenant: Option<&Name>, has_shares: bool) -> Result<Place, Problem> {
+    fn take(&self, tenant: Option<&Name>, has_shares: bool) -> Result<Permit, Problem> {
         if has_shares
             && let Some(tenant) = tenant
             && !self.pool.allows(tenant, 1, self.pool.free(self.capacity))

@@ -18,13 +18,13 @@ pub(crate) fn of(state: &State, resource: &Resource) -> Value {
                 .filter_map(sip_target);
             let bound = state.bindings().filter(|(trunk, ..)| **trunk == own.name);
             listed
-                .chain(bound.filter_map(|(_, _, binding)| binding.place.asked_at()))
+                .chain(bound.filter_map(|(_, _, binding)| binding.place.probe_target()))
                 .collect()
         }
         Resource::Number(number) => number.delivery.iter().filter_map(sip_target).collect(),
         _ => Vec::new(),
     };
-    let watched = state.watched();
+    let watched = state.probe_assignments();
     let row = |target: &SipTarget| {
         let watcher = watched
             .iter()

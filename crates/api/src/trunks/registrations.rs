@@ -331,7 +331,7 @@ fn outbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
     };
     node.cluster().read(|state| {
         let visible = state
-            .enrolments()
+            .outbound_registrations()
             .filter(|(gateway, ..)| client.can_see_gateway(gateway, state.resources()));
         visible
             .map(|(gateway, account, registration)| row(state, gateway, account, registration))
@@ -356,7 +356,7 @@ fn outbound_state(
 pub(crate) fn of_gateway(node: &NodeHandle, gateway: &Gateway) -> Value {
     let now = node.cluster().time();
     let accounts = gateway.accounts.iter().zip(1u8..).map(|(account, number)| {
-        let known = node.cluster().read(|state| state.enrolment(&gateway.name, number).cloned());
+        let known = node.cluster().read(|state| state.outbound_registration(&gateway.name, number).cloned());
         json!({
             "account": number,
             "name": account.username,

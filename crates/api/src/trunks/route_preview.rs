@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, State};
 use axum::response::Json;
-use call::reject::{self, Answer};
+use call::reject::{self, LocalResponse};
 use call::{Context, Limited, LimitedBy};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
@@ -209,7 +209,7 @@ fn unpriced_rejection(
     plan: &Plan,
     context: &Context,
     routing: Routing<'_>,
-) -> Option<Answer> {
+) -> Option<LocalResponse> {
     let resources = &context.resources;
     let tenant = resources.tenants.get(trunk.tenant.as_ref()?)?;
     tenant

@@ -29,7 +29,7 @@ pub fn rebuild(file: &Path, report: Report) -> Result {
 /// `banyan node alone`: makes this node the only member, if confirmed with `--yes`.
 pub fn alone(file: &Path, is_confirmed: bool, report: Report) -> Result {
     with_disk(file, async |repair| {
-        let at_risk = repair.what_may_be_lost().map_err(refused)?;
+        let at_risk = repair.describe_loss().map_err(refused)?;
         let result = |changed: bool| json!({"may_be_lost": at_risk, "changed": changed});
         if !is_confirmed {
             report.print(&at_risk, &result(false));

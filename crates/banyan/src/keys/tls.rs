@@ -160,9 +160,9 @@ pub fn check(files: &TlsSection) -> std::result::Result<Vec<CertificateFile>, Fi
     let external = files.acme.as_ref().and_then(external_account);
     external
         .map_or(Ok(()), |account| account.check())
-        .map_err(|message| FileError {
+        .map_err(|error| FileError {
             key: "acme",
-            message,
+            message: error.to_string(),
         })?;
     let read = load(files)?;
     Tls::new(&read, Arc::new(SystemClock::start()))?;

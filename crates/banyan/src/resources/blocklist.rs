@@ -120,7 +120,7 @@ fn entries(client: &Client, Entries { list, entries }: &Entries, mode: &str) -> 
                 "`{entry}` has no + and country code: write +31612345678, or '+882*' for a prefix"
             )))
         }
-        Err(why) => Err(Failure::Usage(why)),
+        Err(why) => Err(Failure::Usage(why.to_string())),
     };
     let body = entries.iter().map(read).collect::<Result<String>>()?;
     let response = client.post(

@@ -13,7 +13,7 @@ use crate::keys::CertificateFile;
 use crate::output::print_text;
 use crate::output::report::Report;
 use crate::resources::files::{nothing_in, read};
-use crate::server::node_config::{MEDIA_REST, stir_authorities};
+use crate::server::node_config::{PORT_QUARANTINE, stir_authorities};
 
 /// `banyan check`.
 pub fn check(files: &[PathBuf], report: Report) -> Result {
@@ -93,7 +93,7 @@ fn capacities(node: &NodeFile) -> Vec<String> {
         )
     });
     let line = |(whose, ports): (String, PortRange)| {
-        let capacity = Capacity::of(&(ports.first..=ports.last), MEDIA_REST);
+        let capacity = Capacity::of(&(ports.first..=ports.last), PORT_QUARANTINE);
         format!(
             "{whose} {ports}: {} calls with media at once; {} new ones a second where a call lasts 3 minutes, {} where it \
              lasts a second; the last {} are kept for emergency calls",

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use acme::{Hook, Options, Proof};
+use acme::{DnsHook, Options, ValidationMethod};
 use cluster::Wanted;
 use config::NodeFile;
 use config::node::AcmeSection;
@@ -40,17 +40,13 @@ pub fn start(
         wanted: wanted(section),
         contact: section.contact.clone(),
         external: tls::external_account(section),
-        proof: section
+        validation: section
             .hook
             .clone()
-            .map_or(Proof::Http(section.listen), |path| {
-                Proof::Dns(dns_hook(path))
+            .map_or(ValidationMethod::Http(section.listen), |path| {
+                ValidationMethod::Dns(dns_hook(path))
             }),
-        put: Box::new(move |chain, key| {
-            certificates
-                .install(chain, key)
-                .map_err(|error| error.to_string())
-        }),
+        install: Box::new(move |chain, key| Ok(certificates.install(chain, key)?)),
     };
     let started = acme::Certificates::start(node.clone(), options);
     started
@@ -71,7 +67,7 @@ fn wanted(section: &AcmeSection) -> Wanted {
     }
 }
 
-fn dns_hook(path: PathBuf) -> Hook {
+fn dns_hook(path: PathBuf) -> DnsHook {
     Arc::new(move |verb, name, value| hook::run(&path, &[verb, name, value], DNS_HOOK_TIMEOUT))
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use config::NodeFile;
 use node::NodeHandle;
 use node::world::archive::{self, Limits};
-use node::world::records::Keeper as Records;
+use node::world::records::Maintenance as Records;
 use sinks::Deliveries;
 use sinks::otlp::{Collector, Traces};
 
@@ -47,7 +47,7 @@ fn start_hep(node: &NodeHandle) {
     let Some(to) = &node.config().collector else {
         return;
     };
-    if let Err(error) = node::world::collector::tell(node, to) {
+    if let Err(error) = node::world::collector::start(node, to) {
         tracing::warn!(%error, "trace.hep {to}: cannot send SIP messages to the collector");
     }
 }
@@ -99,7 +99,7 @@ pub(super) fn start_cdr_delivery(
     let deliveries = Deliveries::start(node.clone(), options).map_err(failed)?;
     Ok((
         deliveries,
-        node::world::records::keep(node, retention(file)).map_err(failed)?,
+        node::world::records::maintain(node, retention(file)).map_err(failed)?,
     ))
 }
 

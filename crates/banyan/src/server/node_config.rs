@@ -1,6 +1,6 @@
 //! Converts a node file to the node's configuration.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use cluster::link::{ClusterKey, ClusterKeys};
 use config::NodeFile;
 use config::node::{OnQuorumLoss, UnknownSources};
 use config::overload::OverloadSection;
-use node::relay::Sound;
+use node::relay::RtpCapture;
 use node::{ClusterConfig, NodeConfig, OverloadLimits, SystemClock};
 
 use crate::failure::{Failure, Result};
@@ -33,7 +33,7 @@ pub(super) fn from_file(file: &NodeFile, certificates: Option<&Certificates>) ->
     config.media = file.media.address;
     config.media_advertise = file.media.advertise;
     config.media_ports = file.media.ports.first..=file.media.ports.last;
-    config.media_rest = MEDIA_REST;
+    config.port_quarantine = PORT_QUARANTINE;
     config.overload = overload_limits(&file.overload);
     config.even_threads = file.node.threads > 0;
     config.trace_bytes = usize::try_from(file.trace.bytes).unwrap_or(usize::MAX);
@@ -112,10 +112,10 @@ pub(super) fn cluster(file: &NodeFile, key: Option<&ClusterKeys>) -> Result<Opti
 }
 
 /// The buffer for captured audio, if the operator enables it.
-pub(super) fn sound(file: &NodeFile, clock: Arc<SystemClock>) -> Option<Arc<Sound>> {
+pub(super) fn sound(file: &NodeFile, clock: Arc<SystemClock>) -> Option<Arc<RtpCapture>> {
     let bytes = usize::try_from(file.trace.sound_bytes).unwrap_or(usize::MAX);
     let advertised = file.media.advertise.map(|seen| (file.media.address, seen));
-    (bytes > 0).then(|| Sound::new(clock, bytes, advertised))
+    (bytes > 0).then(|| RtpCapture::new(clock, bytes, advertised))
 }
 
 /// The CAs that are trusted for STIR signers of incoming calls.
@@ -152,7 +152,7 @@ fn read_stir_file(
 }
 
 /// How long a port pair stays unused between two calls, so that late packets miss the second.
-pub const MEDIA_REST: Duration = Duration::from_secs(2);
+pub const PORT_QUARANTINE: Duration = Duration::from_secs(2);
 
 #[cfg(test)]
 mod tests {

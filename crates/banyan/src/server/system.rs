@@ -31,7 +31,7 @@ pub fn world(
     })?;
     // One core is left to signalling.
     let threads = cores().saturating_sub(1).clamp(1, RELAY_THREADS_MAX);
-    let relay = SocketRelay::start_keeping(
+    let relay = SocketRelay::start_with_capture(
         threads,
         clock.clone(),
         config.and_then(|config| config.sound.clone()),

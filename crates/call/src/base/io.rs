@@ -101,10 +101,10 @@ pub enum Input {
     Hangup(&'static str),
     /// An order of the API.
     Control(Box<Control>),
-    /// The answer to `Output::Ask` for an attempt: the body of a 2xx, if there was one.
+    /// The answer to `Output::Lookup` for an attempt: the body of a 2xx, if there was one.
     Routed(u16, Option<Vec<u8>>),
     /// The caller is first in its queue, and a channel is free.
-    Turn,
+    QueueTurn,
     /// An event of the file or the stream with this number.
     Attachment(u16, AttachmentEvent),
     /// The relay latched onto the address that a peer really sends a stream from.
@@ -179,7 +179,7 @@ pub enum Output {
         draw: u64,
     },
     /// Send a request to a web service; the answer comes back as `Input::Routed`.
-    Ask(Box<Question>),
+    Lookup(Box<LookupRequest>),
     /// Change the media relay.
     Relay(RelayChange),
     /// Report an event for logs and metrics.
@@ -190,7 +190,7 @@ pub enum Output {
 
 /// The POST of a `lookup:` target.
 #[derive(Debug)]
-pub struct Question {
+pub struct LookupRequest {
     /// The attempt that it belongs to.
     pub attempt: u16,
     /// The tenant whose target it is.
@@ -231,7 +231,7 @@ pub enum RelayChange {
     PlayAudio(u8, Option<Box<Playback>>),
     /// The peer of this side sent a digit by INFO, with its duration in milliseconds: send it to the far side on this
     /// stream.
-    Press(u8, Side, char, u16),
+    ConvertDigit(u8, Side, char, u16),
     /// Send a digit of so many milliseconds to a side, on this stream.
     SendDigit(u8, Side, char, u16),
     /// Add or change the attachment with this number on a stream; `None` removes it.

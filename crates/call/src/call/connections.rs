@@ -117,7 +117,7 @@ impl Call {
     pub(super) fn follow_caller(&mut self) {
         if let Some(invitation) = &mut self.invitation
             && let Some(flow) = self.dialogs.flow_mut(Side::Ingress)
-            && flow.connection == Flow::CAME
+            && flow.connection == Flow::INBOUND
         {
             *invitation.flow_mut() = *flow;
         }
@@ -337,7 +337,7 @@ impl Call {
         if !self.cx.context().status.is_open(flow.connection) {
             *self.flow_mut(side).expect("the side has a flow") = Flow {
                 remote,
-                connection: Flow::CAME,
+                connection: Flow::INBOUND,
                 ..flow
             };
         }

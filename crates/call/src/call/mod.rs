@@ -284,7 +284,7 @@ impl Call {
             Input::Routed(attempt, body) => {
                 self.dial(|dialer, cx, _| dialer.routed(cx, attempt, body.as_deref()))
             }
-            Input::Turn => self.run(|runner| runner.turn()),
+            Input::QueueTurn => self.run(|runner| runner.turn()),
             Input::Attachment(number, event) => {
                 if let Some(mut serving) = self.serving() {
                     serving.attachment_event(number, event);

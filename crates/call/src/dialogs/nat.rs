@@ -74,7 +74,7 @@ impl Dialogs {
                 return;
             };
             let is_lost = leg.flow.is_reliable()
-                && (*disconnected.of(side) || leg.flow.connection == Flow::CAME);
+                && (*disconnected.of(side) || leg.flow.connection == Flow::INBOUND);
             let peer = KnownPeer {
                 side,
                 flow: leg.flow,
@@ -89,7 +89,7 @@ impl Dialogs {
                 let flow = Flow {
                     remote,
                     connection: if leg.flow.is_reliable() {
-                        Flow::CAME
+                        Flow::INBOUND
                     } else {
                         0
                     },

@@ -465,7 +465,7 @@ impl Runner<'_> {
         }) = self.app.bot
         {
             self.cx
-                .relay(RelayChange::Press(stream, Side::Ingress, digit, ms));
+                .relay(RelayChange::ConvertDigit(stream, Side::Ingress, digit, ms));
             return None;
         }
         self.receive(IvrEvent::Digit(digit))

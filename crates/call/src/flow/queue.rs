@@ -1,4 +1,4 @@
-//! The step `queue`: the caller waits with music until `Input::Turn` reports a free channel.
+//! The step `queue`: the caller waits with music until `Input::QueueTurn` reports a free channel.
 //!
 //! Its place is in its record. The state orders the callers, and keeps a freed channel for the first of them.
 

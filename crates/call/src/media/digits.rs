@@ -249,8 +249,8 @@ pub(crate) fn conversion(
                 outbound,
                 clock_rate,
             } => DigitsAs::Events {
-                heard: inbound,
-                said: outbound,
+                inbound,
+                outbound,
                 clock_rate,
             },
             LegMode::Info => DigitsAs::Info,
@@ -275,7 +275,9 @@ pub(crate) fn received_event_payloads(digits: Option<Digits>) -> u128 {
         .into_iter()
         .flatten();
     sides.fold(0, |all, side| match side {
-        DigitsAs::Events { heard, .. } => all | 1u128.checked_shl(heard.into()).unwrap_or_default(),
+        DigitsAs::Events { inbound, .. } => {
+            all | 1u128.checked_shl(inbound.into()).unwrap_or_default()
+        }
         DigitsAs::Tones { .. } | DigitsAs::Info => all,
     })
 }

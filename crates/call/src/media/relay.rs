@@ -305,7 +305,12 @@ impl Media {
         let stream = Session::parse(&theirs)
             .ok()
             .and_then(|session| u8::try_from(session.media().iter().position(is_audio)?).ok());
-        Some(RelayChange::Press(stream.unwrap_or(0), side, digit, ms))
+        Some(RelayChange::ConvertDigit(
+            stream.unwrap_or(0),
+            side,
+            digit,
+            ms,
+        ))
     }
 
     /// Holds a message whose SDP has more streams than there are ports, and asks for more. Gives any other back.

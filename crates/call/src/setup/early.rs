@@ -269,7 +269,9 @@ impl Ringing<'_> {
         };
         match self.media.convert_info(self.cx, side, request) {
             // A conversion needs the sender's RTP, which many peers don't send before the answer.
-            Some(RelayChange::Press(stream, ..)) if is_decodable(&self.media.callee_sdp(fork)) => {
+            Some(RelayChange::ConvertDigit(stream, ..))
+                if is_decodable(&self.media.callee_sdp(fork)) =>
+            {
                 if self.media.describe_audio() {
                     self.dialer.relay_early(
                         self.cx,
@@ -339,7 +341,7 @@ impl Ringing<'_> {
         if self.dialer.attempt().is_some() {
             *self.dialogs.early_mut() = restored;
         }
-        if record.is_described_once(self.cx.context().epoch) {
+        if record.has_single_early_sdp(self.cx.context().epoch) {
             self.media.rebuild_first_sdp(self.cx);
         }
         if let Some(early) = described.zip(self.flow(Side::Egress)) {

@@ -166,7 +166,7 @@ pub(crate) fn note(
         .stored_name(&caller.number)
         .or(findings.name.as_deref());
     if let Party::Gateway { .. } = arrival.party {
-        caller.display = resources.name_shown(called, caller.display.take(), known);
+        caller.display = resources.display_name_for(called, caller.display.take(), known);
     }
     if !arrival.has_details {
         return None;

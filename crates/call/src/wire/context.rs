@@ -9,8 +9,8 @@ use record::{Epoch, HomeId};
 use siphasher::sip128::{Hasher128, SipHasher24};
 use trunk::settings::Settings;
 use trunk::{
-    Barred, Caller, Features, Hop, Host, KnownAddresses, Ours, Ownership, Party, Received,
-    Registrations, Reject, Resources, Routing, TargetHealth, Transport, Trunk,
+    Barred, Caller, Features, Hop, Host, KnownAddresses, LocalAddresses, Ownership, Party,
+    Received, Registrations, Reject, Resources, Routing, TargetHealth, Transport, Trunk,
 };
 
 use crate::wire::home_status::{HomeStatus, LiveCalls};
@@ -153,7 +153,7 @@ impl Context {
             return None;
         }
         let signalling = self.published();
-        let ours = |interface: &Interface| Ours {
+        let ours = |interface: &Interface| LocalAddresses {
             signalling: &signalling,
             media: is_anchored.then(|| interface.public_media()),
         };

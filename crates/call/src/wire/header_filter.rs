@@ -1,10 +1,10 @@
-//! Filters the header fields relayed from one leg to the other (RFC 3323, RFC 3325 §7). `trunk::fate` has the rules;
+//! Filters the header fields relayed from one leg to the other (RFC 3323, RFC 3325 §7). `trunk::treatment` has the rules;
 //! this module supplies the sender and recipient, and recognises withheld numbers.
 
 use sip::{Header, Message, Name};
 use smallvec::SmallVec;
 use trunk::settings::Settings;
-use trunk::{Fate, Way};
+use trunk::{HeaderContext, Treatment};
 
 use crate::wire::placing::INTERNAL;
 
@@ -12,7 +12,7 @@ use crate::wire::placing::INTERNAL;
 pub(crate) struct HeaderFilter<'a> {
     from: Option<&'a Settings>,
     to: Option<&'a Settings>,
-    way: Way,
+    way: HeaderContext,
     /// The digits of withheld numbers: nothing that holds them goes to a customer.
     withheld_numbers: SmallVec<[SmallVec<[u8; SUFFIX_DIGITS]>; 2]>,
 }
@@ -36,7 +36,7 @@ impl<'a> HeaderFilter<'a> {
         HeaderFilter {
             from,
             to,
-            way: Way {
+            way: HeaderContext {
                 to_carrier,
                 withheld,
             },
@@ -71,7 +71,7 @@ impl<'a> HeaderFilter<'a> {
         let Ok(name) = std::str::from_utf8(header.name) else {
             return false;
         };
-        trunk::fate(name, self.way) == Fate::Passes
+        trunk::treatment(name, self.way) == Treatment::Passes
             && allows_header(self.from, name)
             && allows_header(self.to, name)
             && !(self.hides_caller() && self.reveals_withheld(header))
@@ -137,7 +137,7 @@ fn number_of(address: &[u8]) -> Option<SmallVec<[u8; SUFFIX_DIGITS]>> {
 /// The number of trailing digits that identify a phone number.
 const SUFFIX_DIGITS: usize = 8;
 
-/// Header fields that a B2BUA writes itself for each leg: those of `trunk::fate` that most messages have, by number.
+/// Header fields that a B2BUA writes itself for each leg: those of `trunk::treatment` that most messages have, by number.
 fn is_ours(header: &Header<'_>) -> bool {
     matches!(
         header.id,

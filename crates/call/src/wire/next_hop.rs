@@ -172,7 +172,7 @@ impl PeerSource {
             connection,
             ..
         } = self.flow;
-        connection != Flow::CAME
+        connection != Flow::INBOUND
             && context.has_socket(transport, local)
             && !context.status.is_open(connection)
     }

@@ -4,6 +4,7 @@ use std::str;
 
 use bytes::Bytes;
 use sip::{Contact, Message, Method, Name};
+use thiserror::Error;
 use trunk::Listing;
 
 use crate::wire::client_request::{ClientRequest, contact};
@@ -71,17 +72,28 @@ impl NumberInvite<'_> {
     }
 }
 
+/// Why a final response has no listing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum ListingError {
+    /// A redirect whose first Contact has no routing number.
+    #[error("the redirect has no usable routing number")]
+    NoRoutingNumber,
+    /// A status that is neither a redirect nor "not found".
+    #[error("the server answered {0}")]
+    Status(u16),
+}
+
 /// The listing of the number `e164` in a final response.
 ///
 /// # Errors
 /// Why the response has none.
-pub fn listing(e164: &str, response: &Message<'_>) -> Result<Listing, String> {
+pub fn listing(e164: &str, response: &Message<'_>) -> Result<Listing, ListingError> {
     match response.status().unwrap_or_default() {
         300..=302 => redirect_target(response)
             .and_then(|uri| Listing::in_uri(e164, &uri))
-            .ok_or_else(|| "the redirect has no usable routing number".to_owned()),
+            .ok_or(ListingError::NoRoutingNumber),
         404 | 604 => Ok(Listing::Unlisted),
-        status => Err(format!("the server answered {status}")),
+        status => Err(ListingError::Status(status)),
     }
 }
 

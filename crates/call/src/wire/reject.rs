@@ -27,9 +27,6 @@ pub struct LocalResponse {
     pub challenge: Vec<u8>,
 }
 
-/// The name by which other crates know it.
-pub type Answer = LocalResponse;
-
 impl LocalResponse {
     /// A status with its reason.
     pub fn new(status: u16, text: impl Into<String>) -> LocalResponse {

@@ -9,8 +9,8 @@ use crate::ladder::*;
 
 const EVENTS: &str = "a=rtpmap:101 telephone-event/8000\r\n";
 const AS_EVENTS: DigitsAs = DigitsAs::Events {
-    heard: 101,
-    said: 101,
+    inbound: 101,
+    outbound: 101,
     clock_rate: 8_000,
 };
 const AS_TONES: DigitsAs = DigitsAs::Tones {
@@ -218,8 +218,8 @@ fn events_take_a_number_that_is_free_and_each_side_keeps_its_own() {
     );
     // The callee sends with the payload type in our SDP, and receives with that in its own (RFC 3264 §5.1).
     let egress = DigitsAs::Events {
-        heard: 96,
-        said: 97,
+        inbound: 96,
+        outbound: 97,
         clock_rate: 8_000,
     };
     assert_eq!(
@@ -349,8 +349,8 @@ fn added_events_have_the_clock_rate_of_the_audio() {
         ok.text
     );
     let ingress = DigitsAs::Events {
-        heard: 110,
-        said: 110,
+        inbound: 110,
+        outbound: 110,
         clock_rate: 48_000,
     };
     assert_eq!(

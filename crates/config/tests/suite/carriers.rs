@@ -106,7 +106,10 @@ fn outbound_settings_that_can_not_work_are_refused() {
 
 #[test]
 fn the_examples_of_the_page_are_valid_and_are_printed_as_they_were_read() {
-    let page = include_str!("../../../../docs/connect/carriers.md");
+    let page = concat!(
+        include_str!("../../../../docs/connect/carriers.md"),
+        include_str!("../../../../docs/connect/header-rules.md"),
+    );
     let (_, page) = page
         .split_once("\n## Request format\n")
         .expect("the page has that section");

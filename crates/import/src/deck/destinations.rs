@@ -100,7 +100,7 @@ impl Destinations {
 
     pub(super) fn prefixes(&self, row: Row<'_>) -> Result<Vec<SmolStr>, RowError> {
         let digits = match self.form {
-            Form::Whole(at) if cell::truth(row.get(self.exact))? => {
+            Form::Whole(at) if cell::parse_bool(row.get(self.exact))? => {
                 return Ok(vec![exact(row.get(at))?.into()]);
             }
             Form::Whole(at) if self.dash_joins && split_at_dash(row.get(at)).is_some() => {
@@ -150,7 +150,7 @@ impl Destinations {
                 .iter()
                 .map(|prefix| international(prefix))
                 .collect::<Result<Vec<_>, RowError>>()?,
-            None if cell::truth(row.get(self.exact))? => text
+            None if cell::parse_bool(row.get(self.exact))? => text
                 .split(',')
                 .map(|origin| exact(origin.trim()).map(str::to_owned))
                 .collect::<Result<_, RowError>>()?,

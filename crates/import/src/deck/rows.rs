@@ -224,7 +224,8 @@ impl<'a> RowReader<'a> {
                 ));
             }
         }
-        let is_set = |text: &str| cell::truth(text) != Ok(false) && text.parse::<f64>() != Ok(0.0);
+        let is_set =
+            |text: &str| cell::parse_bool(text) != Ok(false) && text.parse::<f64>() != Ok(0.0);
         for (at, warning) in &self.columns.unsupported {
             if is_set(row.get(*at)) {
                 reading.warn(warning);
@@ -254,7 +255,7 @@ impl<'a> RowReader<'a> {
             destination: self.name(row),
             blocked: state == State::Blocked,
             imported: match self.columns.imported_block {
-                Some(at) => cell::truth(row.get(at))?,
+                Some(at) => cell::parse_bool(row.get(at))?,
                 None => state == State::Blocked,
             },
             rare: Rare::new(RareRateSettings {

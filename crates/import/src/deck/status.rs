@@ -143,7 +143,7 @@ pub(super) fn of_whole_text(text: &str) -> Status {
 
 /// A cell that is a boolean, or names a status; `meaning` is the one that stands for yes.
 fn flag(text: &str, meaning: Status) -> Result<bool, RowError> {
-    cell::truth(text).or_else(|why| match phrase(text) {
+    cell::parse_bool(text).or_else(|why| match phrase(text) {
         Phrase::Whole(status) | Phrase::Leading(status) if status == meaning => Ok(true),
         Phrase::Whole(Status::Blocked) if meaning == Status::Priced => Ok(false),
         _ => Err(why),

@@ -331,7 +331,7 @@ impl<'a> Column<'a> {
         if self.is_identifier()
             && self
                 .distinct_values()
-                .any(|text| cell::truth(text).is_err())
+                .any(|text| cell::parse_bool(text).is_err())
         {
             return false;
         }
@@ -339,7 +339,7 @@ impl<'a> Column<'a> {
             self.is_identifier() || self.has_word(COMPARISONS) || self.has_word(KINDS_OF_NUMBERS);
         let has = |flag: bool| {
             self.distinct_values()
-                .any(|text| cell::truth(text) == Ok(flag))
+                .any(|text| cell::parse_bool(text) == Ok(flag))
         };
         (self.has_word(NEGATIVE_STATES) && has(true))
             || (self.has_word(POSITIVE_STATES) && has(false))
@@ -350,9 +350,10 @@ impl<'a> Column<'a> {
     fn has_both_flags(&self) -> bool {
         let has = |flag: bool| {
             self.distinct_values()
-                .any(|text| cell::truth(text) == Ok(flag))
+                .any(|text| cell::parse_bool(text) == Ok(flag))
         };
-        self.distinct_values().all(|text| cell::truth(text).is_ok())
+        self.distinct_values()
+            .all(|text| cell::parse_bool(text).is_ok())
             && has(true)
             && (has(false) || self.has_empty_cells)
     }

@@ -399,7 +399,7 @@ pub static PLANTS: &[Plant] = &[
     )
     .by_test("a_node_whose_shard_log_was_set_back_is_given_it_again"),
     plant("callee-is-a-stranger", "the late BYE of a callee that no gateway admits gets no answer", "I-8")
-        .by_test("the_late_bye_of_a_callee_at_an_unknown_address_gets_481_and_a_strangers_gets_nothing"),
+        .by_test("a_late_bye_from_an_unknown_address_gets_481_only_if_it_is_a_callees"),
     plant(
         "bye-into-the-old-connection",
         "a callee's 2xx on another connection does not draw our BYE there",

@@ -191,7 +191,7 @@ impl Converter {
         length: usize,
     ) -> Option<(RtpHeader, usize)> {
         let start = header_length(buffer.get(..length)?)?;
-        let is_event = matches!(self.from, DigitsAs::Events { heard: payload, .. } if payload == header.payload);
+        let is_event = matches!(self.from, DigitsAs::Events { inbound: payload, .. } if payload == header.payload);
         let number = match self.numbers.take(&header) {
             Order::Next(number) => number,
             Order::Late(number) => {
@@ -378,9 +378,9 @@ impl Converter {
         let is_tone = matches!(self.from, DigitsAs::Tones { .. }) && self.tones.suspects();
         match self.to {
             DigitsAs::Info if is_event => Action::Omit,
-            DigitsAs::Events { said: payload, .. } if !self.presses.is_empty() => {
-                self.send_event(header, payload, slot, buffer)
-            }
+            DigitsAs::Events {
+                outbound: payload, ..
+            } if !self.presses.is_empty() => self.send_event(header, payload, slot, buffer),
             DigitsAs::Info | DigitsAs::Events { .. } if is_tone => Action::Mute,
             DigitsAs::Info | DigitsAs::Events { .. } => Action::Pass,
             DigitsAs::Tones { law, .. } => {

@@ -117,8 +117,8 @@ fn a_transform_changes_the_packet_of_its_own_link_only() {
     let mut router = router([false; 3]);
     let methods = (
         DigitsAs::Events {
-            heard: 101,
-            said: 101,
+            inbound: 101,
+            outbound: 101,
             clock_rate: 8_000,
         },
         DigitsAs::Tones {

@@ -74,8 +74,8 @@ fn rtcp(session: &mut RelaySession, side: RelaySide, words: &[u32]) -> Vec<u32> 
 #[test]
 fn reports_match_the_stream_without_the_packets_of_converted_digits() {
     let ingress = DigitsAs::Events {
-        heard: 101,
-        said: 101,
+        inbound: 101,
+        outbound: 101,
         clock_rate: 8_000,
     };
     let mut session = session(|entry| {

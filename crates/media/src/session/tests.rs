@@ -131,8 +131,8 @@ fn a_stream_whose_sides_agree_on_digits_has_no_detector() {
     );
 
     let ingress = DigitsAs::Events {
-        heard: 101,
-        said: 101,
+        inbound: 101,
+        outbound: 101,
         clock_rate: 8_000,
     };
     let digits = Some(Digits {
@@ -808,8 +808,8 @@ fn converted_digits_are_secured() {
     use env::{DigitsAs, Law};
     let (mut entry, _) = secured(1);
     let egress = DigitsAs::Events {
-        heard: 101,
-        said: 101,
+        inbound: 101,
+        outbound: 101,
         clock_rate: 8_000,
     };
     entry.digits = Some(Digits {

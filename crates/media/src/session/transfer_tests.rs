@@ -222,8 +222,8 @@ fn converted_digits_are_not_delayed_past_a_playback() {
     let (mut entry, mut caller, mut callee) = call(false);
     entry.digits = Some(Digits {
         ingress: DigitsAs::Events {
-            heard: 101,
-            said: 101,
+            inbound: 101,
+            outbound: 101,
             clock_rate: 8_000,
         },
         egress: DigitsAs::Info,

@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use auth::{Algorithm, Checked, Claim, Nonce, Taken};
-use call::reject::{self, Answer};
+use auth::{AcceptedDigests, Algorithm, Checked, Claim, Nonce};
+use call::reject::{self, LocalResponse};
 use machine::museum::planted;
 use sip::{Credentials, Message, Method, Name, Writer};
 use trunk::settings::{AuthMethod, DigestAlgorithm, Qop};
@@ -29,7 +29,7 @@ pub(crate) enum Identification {
     /// The sender must authenticate; these are the header lines of the challenge.
     Challenged(Vec<u8>),
     /// Policy rejects the request.
-    Refused(Answer),
+    Refused(LocalResponse),
     /// No party matches.
     Unknown,
     /// The source is banned for guessing passwords; its request is dropped.
@@ -463,7 +463,7 @@ impl Authenticator {
             None => Vec::new(),
         };
         let without_qop = account.is_none_or(|(trunk, _)| trunk.access.qop == Qop::Optional);
-        let taken = Taken {
+        let taken = AcceptedDigests {
             algorithms: &taken,
             without_qop,
         };

@@ -193,8 +193,10 @@ impl NumberLookups {
             let is_call = response.status().is_some_and(|status| status < 300);
             if let Some(sender) = sender.take() {
                 // Nobody waits for a late result.
-                let _ =
-                    sender.send(number_query::listing(&query.e164, response).map_err(Arc::from));
+                let _ = sender.send(
+                    number_query::listing(&query.e164, response)
+                        .map_err(|error| Arc::from(error.to_string())),
+                );
                 if is_call {
                     let id = self.site.random.unique_id();
                     let pending = self.requests.clone();

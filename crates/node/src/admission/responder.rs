@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use call::reject::Answer;
+use call::reject::LocalResponse;
 use call::{CachedResponse, Flow, PeerSource, route};
 use sip::Method;
 use sip::verdict::{self, Extensions, Rules, Verdict};
@@ -90,7 +90,7 @@ impl Responder {
     }
 
     /// Sends a policy rejection with its reason.
-    pub(crate) fn refuse_with(&self, incoming: &Incoming<'_>, answer: &Answer) {
+    pub(crate) fn refuse_with(&self, incoming: &Incoming<'_>, answer: &LocalResponse) {
         self.refuse(
             incoming,
             answer.status,
@@ -112,9 +112,9 @@ impl Responder {
 
     /// Builds a 503 with Retry-After that names the exhausted system resource.
     pub(crate) fn lacking(&self, incoming: &Incoming<'_>, what: &'static str) -> Bytes {
-        let answer = Answer {
+        let answer = LocalResponse {
             retry_after_s: Some(self.site.random.retry_after()),
-            ..Answer::new(503, what)
+            ..LocalResponse::new(503, what)
         };
         incoming.stateless().refuse(&incoming.message, &answer)
     }

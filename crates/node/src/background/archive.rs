@@ -299,7 +299,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_files_go_when_they_are_too_old_or_too_much() {
+    fn the_oldest_files_are_deleted_at_the_age_or_size_limit() {
         let file = |last_s: u64, bytes| Written {
             path: PathBuf::new(),
             bytes,

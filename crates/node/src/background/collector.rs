@@ -25,7 +25,7 @@ const RESOLVE_US: u64 = 60_000_000;
 ///
 /// # Errors
 /// The thread can't be created.
-pub fn tell(node: &NodeHandle, to: &str) -> io::Result<()> {
+pub fn start(node: &NodeHandle, to: &str) -> io::Result<()> {
     let site = &node.parts.site;
     let Some(trace_buffer) = &site.trace_buffer else {
         return Ok(());

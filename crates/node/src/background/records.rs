@@ -13,7 +13,7 @@ use machine::WallTime;
 use crate::NodeHandle;
 
 /// Maintains the files until it is dropped. Drop it before the node.
-pub struct Keeper {
+pub struct Maintenance {
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -22,7 +22,7 @@ pub struct Keeper {
 ///
 /// # Errors
 /// The thread can't be created.
-pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
+pub fn maintain(node: &NodeHandle, retention: Retention) -> io::Result<Maintenance> {
     let cluster = node.cluster().clone();
     let (stop, stopped) = channel();
     let system = node.parts.site.metrics.system.clone();
@@ -63,7 +63,7 @@ pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
     let thread = thread::Builder::new()
         .name("banyan-records".to_owned())
         .spawn(work)?;
-    Ok(Keeper {
+    Ok(Maintenance {
         stop: Some(stop),
         thread: Some(thread),
     })
@@ -79,7 +79,7 @@ fn age_by_own_clock(
     Some(retention.age? + Duration::from_millis(ahead_ms))
 }
 
-impl Drop for Keeper {
+impl Drop for Maintenance {
     fn drop(&mut self) {
         self.stop = None;
         if let Some(thread) = self.thread.take() {

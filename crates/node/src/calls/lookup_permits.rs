@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
-use call::Question;
+use call::LookupRequest;
 use thiserror::Error;
 use trunk::{Name, Share};
 
 use crate::lock;
-use crate::runtime::pool::{Place, Pool};
+use crate::runtime::pool::{Permit, Pool};
 
 /// The look-ups in progress at this node.
 pub(crate) struct LookupPermits {
@@ -20,7 +20,7 @@ pub(crate) struct LookupPermits {
 /// Counts a look-up until it is dropped.
 pub(crate) struct LookupPermit {
     _host: Arc<Pool>,
-    _permits: [Place; 2],
+    _permits: [Permit; 2],
 }
 
 /// Why a look-up is not sent.
@@ -47,7 +47,7 @@ impl LookupPermits {
     /// Takes a permit for a look-up.
     pub(crate) fn take(
         &self,
-        question: &Question,
+        question: &LookupRequest,
         has_shares: bool,
     ) -> Result<LookupPermit, LookupLimit> {
         let mut by_host = lock(&self.by_host);
@@ -101,7 +101,7 @@ mod tests {
         host: &str,
         has_shares: bool,
     ) -> Vec<LookupPermit> {
-        let question = Question {
+        let question = LookupRequest {
             attempt: 0,
             tenant: Name::new(tenant).ok(),
             url: ServiceUrl::of_lookup(&format!("https://{host}/route")).expect("a URL"),

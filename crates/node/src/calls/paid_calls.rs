@@ -24,14 +24,14 @@ pub(crate) fn enforce(site: &Site, calls: &Dispatcher) {
     let own = own_calls(site, calls);
     let ending = site
         .cluster
-        .read(|state| state.paid_until(&own, now, RENEW_MS));
+        .read(|state| state.expiring_reservations(&own, now, RENEW_MS));
     let renewed: Vec<CallId> = ending
         .iter()
         .filter(|(_, has_more, _)| *has_more)
         .map(|(id, ..)| *id)
         .collect();
     if !renewed.is_empty() {
-        site.cluster.cluster().renew_reserves(renewed);
+        site.cluster.cluster().renew_reservations(renewed);
     }
     for (id, ..) in ending
         .iter()
@@ -54,7 +54,7 @@ pub(crate) fn limit_rules(site: &Site, calls: &Dispatcher) {
     let now = site.now();
     let time = site.cluster.cluster().time();
     let own = own_calls(site, calls);
-    let mut all = site.cluster.read(|state| state.paid_ends(&own));
+    let mut all = site.cluster.read(|state| state.reservation_ends(&own));
     // The earliest of a call's reservations comes last, and stays in the map.
     all.sort_by_key(|(_, end)| std::cmp::Reverse(*end));
     let left = all.into_iter().map(|(id, end)| {

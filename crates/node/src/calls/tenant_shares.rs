@@ -7,7 +7,7 @@ use trunk::{Name, Share};
 use crate::calls::Calls;
 use crate::calls::call_table::Live;
 use crate::lock;
-use crate::runtime::pool::{Place, Pool};
+use crate::runtime::pool::{Permit, Pool};
 
 /// The pools that the calls of all threads and homes share. Each home counts its own ports.
 pub(crate) struct CallPools {
@@ -31,10 +31,10 @@ impl Default for CallPools {
 /// The permits that one call holds for its tenant.
 pub(crate) struct CallPermits {
     tenant: Name,
-    _call: Place,
-    unanswered: Option<Place>,
-    ports: Option<Place>,
-    transcoding: Option<Place>,
+    _call: Permit,
+    unanswered: Option<Permit>,
+    ports: Option<Permit>,
+    transcoding: Option<Permit>,
     /// A bit for each stream that `transcoding` counts.
     transcoded_streams: u32,
 }

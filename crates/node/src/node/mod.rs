@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex};
 
-use call::reject::Answer;
+use call::reject::LocalResponse;
 use call::{CallId, Context, NodeId};
 use env::BoxFuture;
 use machine::Rng;
@@ -16,7 +16,7 @@ use trunk::{Party, Plan, Resource, SipTarget, Transport};
 
 use crate::apply_listener::ApplyListener;
 use crate::observe::call_watch::{CallChange, CallWatch};
-use crate::observe::ended_calls::{Audience, EndedCalls};
+use crate::observe::ended_calls::{EndedCalls, Subscription};
 use crate::observe::shed_reason::ShedReason;
 use crate::observe::trace_buffer::TraceBuffer;
 use crate::parts::Parts;
@@ -450,7 +450,7 @@ impl NodeHandle {
         called: &str,
         caller_id: &str,
         numbers: &[trunk::LookedUp],
-    ) -> Option<(Arc<Context>, Result<Plan, Answer>)> {
+    ) -> Option<(Arc<Context>, Result<Plan, LocalResponse>)> {
         self.plan_at(caller, called, caller_id, self.wall(), numbers)
     }
 
@@ -462,7 +462,7 @@ impl NodeHandle {
         caller_id: &str,
         at: machine::WallTime,
         numbers: &[trunk::LookedUp],
-    ) -> Option<(Arc<Context>, Result<Plan, Answer>)> {
+    ) -> Option<(Arc<Context>, Result<Plan, LocalResponse>)> {
         let homes = &self.parts.homes;
         let first = homes.all().into_iter().next()?;
         let parties = call::concerned(caller, called, &first.context().resources);
@@ -482,7 +482,7 @@ impl NodeHandle {
     }
 
     /// Subscribes to the calls that end on this node. At most `waiting_max` are queued.
-    pub fn ended_calls(&self, waiting_max: usize) -> Audience {
+    pub fn ended_calls(&self, waiting_max: usize) -> Subscription {
         self.parts.site.ended_calls.listen(waiting_max)
     }
 

@@ -62,7 +62,7 @@ async fn tick(parts: Arc<Parts>) {
                 parts.calls.common.sessions.handle_event(event);
             }
             for call in parts.site.cluster.read(cluster::State::queue_turns) {
-                parts.calls.send(call, Msg::input(Input::Turn));
+                parts.calls.send(call, Msg::input(Input::QueueTurn));
             }
         }
     }

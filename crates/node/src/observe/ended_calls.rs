@@ -31,11 +31,11 @@ pub struct DeliveryCounts {
 
 /// The subscriber's side of the subscription.
 #[derive(Debug)]
-pub struct Audience {
+pub struct Subscription {
     /// The calls. It never ends while the node is there.
     pub calls: Receiver<EndedCall>,
     /// The delivery counters.
-    pub told: Arc<DeliveryCounts>,
+    pub counts: Arc<DeliveryCounts>,
 }
 
 /// Publishes ended calls to the subscriber, if there is one.
@@ -49,12 +49,12 @@ pub(crate) struct EndedCalls {
 
 impl EndedCalls {
     /// Subscribes to ended calls. There is at most one subscriber.
-    pub(crate) fn listen(&self, waiting_max: usize) -> Audience {
+    pub(crate) fn listen(&self, waiting_max: usize) -> Subscription {
         let (sender, calls) = sync_channel(waiting_max);
         let _ = self.listener.set(sender);
-        Audience {
+        Subscription {
             calls,
-            told: self.counts.clone(),
+            counts: self.counts.clone(),
         }
     }
 

@@ -161,7 +161,7 @@ impl TraceBuffer {
             }
         }
         let was_on_the_wire =
-            head.way != MessageDirection::Unsent && head.remote != call::Flow::INTERNAL;
+            head.direction != MessageDirection::Unsent && head.remote != call::Flow::INTERNAL;
         if was_on_the_wire && let Some(collector) = self.collector.get() {
             // Messages are dropped if the collector falls behind.
             let _ = collector.try_send((head, message.to_vec()));
@@ -256,12 +256,12 @@ impl Witness for TraceBuffer {
 
 fn head(
     at_us: u64,
-    way: MessageDirection,
+    direction: MessageDirection,
     (transport, local, remote): (Transport, SocketAddr, SocketAddr),
 ) -> Head {
     Head {
         at_us,
-        way,
+        direction,
         transport,
         local,
         remote,

@@ -42,7 +42,7 @@ pub use prompts::{PromptError, decode as decode_prompt, read as read_prompt};
 pub use rule_table::RuleTable;
 pub use shared::Shared;
 use sockets::Sockets;
-pub use sound::Sound;
+pub use sound::RtpCapture;
 pub use steps::{PACKET_MAX, PLAYBACK_INTERVAL, SWEEP, SharedSession, Step, next_playback};
 use thread::{RelayThread, Slot};
 
@@ -80,17 +80,17 @@ impl SocketRelay {
     /// # Errors
     /// A thread or its epoll instance can't be created.
     pub fn start(threads: usize, clock: Arc<dyn Clock>) -> io::Result<SocketRelay> {
-        Self::start_keeping(threads, clock, None)
+        Self::start_with_capture(threads, clock, None)
     }
 
     /// Like [`SocketRelay::start`], and captures RTP into `sound`.
     ///
     /// # Errors
     /// As [`SocketRelay::start`].
-    pub fn start_keeping(
+    pub fn start_with_capture(
         threads: usize,
         clock: Arc<dyn Clock>,
-        sound: Option<Arc<Sound>>,
+        sound: Option<Arc<RtpCapture>>,
     ) -> io::Result<SocketRelay> {
         let shared = Shared::new(sound);
         let start_pool = |name: &str| {

@@ -10,7 +10,7 @@ use machine::Instant;
 
 use super::attachments::Consumers;
 use super::kernel::Kernel;
-use super::{RuleTable, SharedSession, Sound, lock};
+use super::{RtpCapture, RuleTable, SharedSession, lock};
 
 /// The state that all threads of a relay and its control side share.
 #[derive(Default)]
@@ -21,14 +21,14 @@ pub struct Shared {
     /// The local addresses that go on without a lease.
     pub(super) except: Mutex<Exempt>,
     /// The RTP capture buffer, if capture is on.
-    pub(super) sound: Option<Arc<Sound>>,
+    pub(super) sound: Option<Arc<RtpCapture>>,
     pub(super) consumers: Consumers,
     pub(super) kernel: OnceLock<Kernel>,
 }
 
 impl Shared {
     /// The state of a relay whose lease has no end yet. It captures RTP into `sound`.
-    pub fn new(sound: Option<Arc<Sound>>) -> Arc<Shared> {
+    pub fn new(sound: Option<Arc<RtpCapture>>) -> Arc<Shared> {
         Arc::new(Shared {
             until: AtomicU64::new(u64::MAX),
             sound,

@@ -13,22 +13,22 @@ use trunk::Transport;
 use super::lock;
 
 /// RTP packets, each behind the id of its call.
-pub struct Sound {
+pub struct RtpCapture {
     clock: Arc<dyn Clock>,
     /// An address of ours that is bound, and the one that peers see in its place.
     advertised: Option<(IpAddr, IpAddr)>,
     ring: Mutex<Ring<Vec<u8>>>,
 }
 
-impl Sound {
+impl RtpCapture {
     /// A buffer of `bytes` bytes. Packets received on the first address of `advertised` are recorded as sent to the
     /// second.
     pub fn new(
         clock: Arc<dyn Clock>,
         bytes: usize,
         advertised: Option<(IpAddr, IpAddr)>,
-    ) -> Arc<Sound> {
-        Arc::new(Sound {
+    ) -> Arc<RtpCapture> {
+        Arc::new(RtpCapture {
             clock,
             advertised,
             ring: Mutex::new(Ring::open(vec![0; bytes])),
@@ -47,7 +47,7 @@ impl Sound {
         let at_us = self.clock.wall_us();
         let head = Head {
             at_us,
-            way: MessageDirection::In,
+            direction: MessageDirection::In,
             transport: Transport::Udp,
             local,
             remote: from,
@@ -87,9 +87,9 @@ impl Sound {
     }
 }
 
-impl std::fmt::Debug for Sound {
+impl std::fmt::Debug for RtpCapture {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Sound")
+        f.write_str("RtpCapture")
     }
 }
 
@@ -107,7 +107,7 @@ mod tests {
     async fn the_packets_of_a_call_are_found_and_the_oldest_make_room() {
         let at = |text: &str| text.parse::<SocketAddr>().expect("literal");
         let (bound, seen) = (at("0.0.0.0:9").ip(), at("192.0.2.1:9").ip());
-        let sound = Sound::new(Arc::new(SystemClock::start()), 2_000, Some((bound, seen)));
+        let sound = RtpCapture::new(Arc::new(SystemClock::start()), 2_000, Some((bound, seen)));
         for number in 0..100u8 {
             let copy = CapturedPacket {
                 call: u64::from(number % 2),

@@ -168,7 +168,7 @@ impl AccountRegistrations {
             }
             Err(InvalidRegister::Request(why)) => {
                 self.responder
-                    .refuse_with(incoming, &reject::Answer::new(400, why));
+                    .refuse_with(incoming, &reject::LocalResponse::new(400, why));
             }
         }
     }

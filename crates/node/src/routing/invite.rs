@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use call::{Arrival, Findings, Input, InviteKey, Proof, Voucher, route};
+use call::{Arrival, Findings, Input, InviteKey, PartyAssertion, Proof, route};
 use machine::museum::planted;
 use transport::Standing;
 use trunk::{Name, Party, Transport, Trunk};
@@ -109,8 +109,8 @@ impl Invites {
 
     /// The INVITE of a transfer: it replaces a leg of another call, or begins a call of the transferor.
     fn receive_internal(&self, incoming: &Incoming<'_>, key: InviteKey) {
-        let Some(Voucher { party, .. }) =
-            Voucher::read(&incoming.context.secret, &incoming.message)
+        let Some(PartyAssertion { party, .. }) =
+            PartyAssertion::read(&incoming.context.secret, &incoming.message)
         else {
             return;
         };
@@ -295,12 +295,13 @@ impl Invites {
             && !incoming.flow.is_internal()
             && call::takes_replaces(incoming.context, &party, &incoming.message)
         {
-            let voucher = Voucher::new(party, proof.map(|proof| proof.used));
-            let Some(vouched) = voucher.attach(&incoming.context.secret, &incoming.message) else {
+            let assertion = PartyAssertion::new(party, proof.map(|proof| proof.used));
+            let Some(asserted) = assertion.attach(&incoming.context.secret, &incoming.message)
+            else {
                 return;
             };
             return self.replace(&Incoming {
-                message: vouched.view(),
+                message: asserted.view(),
                 ..*incoming
             });
         }

@@ -423,8 +423,10 @@ impl Switch {
         }
         // Allow lists REFER for this party, so 405 would be wrong (RFC 3261 §8.2.1).
         if method == Method::Refer && access.is_some_and(|access| access.serves(name)) {
-            let answer =
-                call::reject::Answer::new(403, "transfer: send REFER in the dialog of the call");
+            let answer = call::reject::LocalResponse::new(
+                403,
+                "transfer: send REFER in the dialog of the call",
+            );
             return self.responder.refuse_with(incoming, &answer);
         }
         self.responder.refuse_method(incoming, access);
@@ -498,7 +500,7 @@ impl Switch {
             return;
         }
         match sender_of(&view) {
-            Some(call) if flow.connection == Flow::CAME && !self.calls.has(call) => {
+            Some(call) if flow.connection == Flow::INBOUND && !self.calls.has(call) => {
                 self.forwarding.return_unsent(call, &flow, message.bytes())
             }
             Some(call) => {

@@ -40,7 +40,7 @@ impl<K: Ord + Clone> Pool<K> {
             .unwrap_or(0)
     }
 
-    /// The permits that are left of `capacity`, if every user of the pool holds a [`Place`].
+    /// The permits that are left of `capacity`, if every user of the pool holds a [`Permit`].
     pub fn free(&self, capacity: usize) -> usize {
         capacity.saturating_sub(lock(&self.counts).total)
     }
@@ -52,13 +52,13 @@ impl<K: Ord + Clone> Pool<K> {
     }
 
     /// Counts permits until the result is dropped. Those without a holder are in no share.
-    pub fn hold(&self, holder: Option<K>, amount: usize) -> Place<K> {
+    pub fn hold(&self, holder: Option<K>, amount: usize) -> Permit<K> {
         let mut counts = lock(&self.counts);
         counts.total += amount;
         if let Some(holder) = &holder {
             *counts.by_holder.entry(holder.clone()).or_default() += amount;
         }
-        Place {
+        Permit {
             counts: self.counts.clone(),
             holder,
             amount,
@@ -67,20 +67,20 @@ impl<K: Ord + Clone> Pool<K> {
 }
 
 /// Permits that are in use. Dropping it returns them.
-pub struct Place<K: Ord = Name> {
+pub struct Permit<K: Ord = Name> {
     counts: Arc<Mutex<Counts<K>>>,
     holder: Option<K>,
     amount: usize,
 }
 
-impl<K: Ord> Place<K> {
+impl<K: Ord> Permit<K> {
     /// Their number.
     pub const fn amount(&self) -> usize {
         self.amount
     }
 }
 
-impl<K: Ord> Drop for Place<K> {
+impl<K: Ord> Drop for Permit<K> {
     fn drop(&mut self) {
         let mut counts = lock(&self.counts);
         counts.total -= self.amount;

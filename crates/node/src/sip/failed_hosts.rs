@@ -95,7 +95,7 @@ impl FailedHosts {
     fn registered_at(&self, host: SocketAddr) -> BTreeSet<NodeId> {
         self.site.cluster.read(|state| {
             let mut nodes = BTreeSet::new();
-            for (_, _, registration) in state.enrolments() {
+            for (_, _, registration) in state.outbound_registrations() {
                 if registration
                     .way
                     .as_ref()

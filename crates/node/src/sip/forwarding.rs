@@ -134,7 +134,7 @@ impl Forwarding {
             is_open.then_some((
                 binding.node,
                 Flow {
-                    connection: Flow::CAME,
+                    connection: Flow::INBOUND,
                     ..binding.place.flow
                 },
             ))

@@ -36,7 +36,7 @@ impl Locator {
     ) -> Vec<Hop> {
         let home = context.home;
         let registrar = self.site.cluster.read(|state| {
-            let (_, way) = state.way_to(home, |target| {
+            let (_, way) = state.registration_route_to(home, |target| {
                 context
                     .resources
                     .proxy_to(target)

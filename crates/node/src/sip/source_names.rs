@@ -113,7 +113,7 @@ impl SourceNames {
         let mut registrars = lock(&self.registrars);
         self.site.cluster.read(|state| {
             for (way, expires) in state
-                .enrolments()
+                .outbound_registrations()
                 .filter_map(|(_, _, registration)| registration.way.as_ref())
             {
                 let next_hop = state

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use call::Secret;
-use call::reject::Answer;
+use call::reject::LocalResponse;
 use sip::verdict::{Reject, Rules};
 use sip::{Message, Name, Writer, response_to};
 use trunk::settings::Access;
@@ -33,7 +33,7 @@ pub(crate) struct Stateless<'a> {
 
 impl Stateless<'_> {
     /// A status, with a Warning that gives the reason.
-    pub(crate) fn refuse(&self, request: &Message<'_>, answer: &Answer) -> Bytes {
+    pub(crate) fn refuse(&self, request: &Message<'_>, answer: &LocalResponse) -> Bytes {
         self.write(request, answer.status, |writer| {
             let mut code = Vec::with_capacity(4);
             sip::push_number(&mut code, u32::from(answer.warning));

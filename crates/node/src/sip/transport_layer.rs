@@ -189,7 +189,7 @@ impl TransportLayer {
         let is_registered = self.forwarding.registered_connection(&lost).is_some();
         let flow = if is_registered {
             Flow {
-                connection: Flow::CAME,
+                connection: Flow::INBOUND,
                 ..lost
             }
         } else {
@@ -242,7 +242,7 @@ impl TransportLayer {
     /// The connection to use for a peer that has registered at another home, and the node that has it.
     fn connection_elsewhere(&self, flow: Flow, message: &[u8]) -> Option<(NodeId, Flow)> {
         // Any other message over TLS is for a peer that must show a certificate.
-        let takes_inbound = flow.connection == Flow::CAME
+        let takes_inbound = flow.connection == Flow::INBOUND
             || (flow.transport, flow.connection) == (Transport::Tcp, 0);
         if !takes_inbound || self.streams.reaches(peer(flow), message) {
             return None;
@@ -262,8 +262,8 @@ impl TransportLayer {
             }
         }
         let elsewhere = |bytes: &[u8]| match Message::parse(bytes, Framing::Stream) {
-            // A `CAME` flow is an inbound connection, and its peer has no listener to dial.
-            Ok(message) if flow.connection != Flow::CAME => self.address_to_dial(flow, &message),
+            // A `INBOUND` flow is an inbound connection, and its peer has no listener to dial.
+            Ok(message) if flow.connection != Flow::INBOUND => self.address_to_dial(flow, &message),
             _ => flow.remote,
         };
         self.streams.send_or(peer(flow), bytes, elsewhere);
@@ -383,7 +383,7 @@ impl TransportLayer {
     }
 }
 
-const _: () = assert!(Flow::CAME == Peer::CAME);
+const _: () = assert!(Flow::INBOUND == Peer::INBOUND);
 
 /// Converts a connection to a call's flow.
 pub(crate) fn flow(peer: Peer) -> Flow {

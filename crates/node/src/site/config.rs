@@ -13,7 +13,7 @@ use transaction::Times;
 use transport::{StreamLimits, Tls};
 use trunk::{Name, Transport};
 
-use crate::relay::Sound;
+use crate::relay::RtpCapture;
 use crate::site::networks::{HomeNetwork, InterfaceConfig};
 use crate::site::overload_limits::OverloadLimits;
 
@@ -58,7 +58,7 @@ pub struct NodeConfig {
     /// The folder from which the relay reads the prompts that are not uploaded. `None`: it has another source.
     pub prompts: Option<std::path::PathBuf>,
     /// The quarantine of a port pair between calls.
-    pub media_rest: Duration,
+    pub port_quarantine: Duration,
     /// Whether each thread gets the same share of the calls; otherwise a thread gets some once those before it are busy.
     pub even_threads: bool,
     /// The actor of an answered call stops after one to two times this without a message.
@@ -82,7 +82,7 @@ pub struct NodeConfig {
     /// Whether the messages of selected trunks are written to disk.
     pub trace_disk: bool,
     /// The audio of recent calls, if it may be kept.
-    pub sound: Option<Arc<Sound>>,
+    pub sound: Option<Arc<RtpCapture>>,
     /// The storage of recordings.
     pub recordings: Option<Arc<attachments::Recordings>>,
     /// Who may play them: `user:NAME` or `token:NAME`.
@@ -144,7 +144,7 @@ impl NodeConfig {
             media_ports: 10_000..=20_000,
             tenant_networks: Vec::new(),
             prompts: None,
-            media_rest: Duration::from_secs(2),
+            port_quarantine: Duration::from_secs(2),
             even_threads: false,
             passivate_after: Duration::from_millis(300),
             times: Times::default(),

@@ -8,7 +8,7 @@ use machine::Instant;
 use trunk::{Name, Resources, Share};
 
 use crate::lock;
-use crate::runtime::pool::{Place, Pool};
+use crate::runtime::pool::{Permit, Pool};
 
 /// The port pairs of one home.
 pub(crate) struct HomePorts {
@@ -103,7 +103,7 @@ impl HomePorts {
     }
 
     /// Counts the pairs of a tenant's call, until the result is dropped.
-    pub(crate) fn count(&self, tenant: &Name, pairs: usize) -> Place {
+    pub(crate) fn count(&self, tenant: &Name, pairs: usize) -> Permit {
         self.tenants.hold(Some(tenant.clone()), pairs)
     }
 
@@ -142,7 +142,7 @@ impl HomePorts {
 /// The pairs of one caller in its customer's share.
 pub(crate) struct WaitingCaller {
     trunk: Name,
-    permit: Place<Customer>,
+    permit: Permit<Customer>,
 }
 
 impl WaitingCaller {

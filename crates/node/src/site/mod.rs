@@ -201,9 +201,12 @@ impl Site {
     /// Reports to the cluster whether this node's floating homes should go to other nodes.
     pub(crate) fn report_impairment(&self) {
         let node = self.cluster.node();
-        let (first_able, is_needed) = self
-            .cluster
-            .read(|state| (state.first_able_node(), state.needs_for_homes(node)));
+        let (first_able, is_needed) = self.cluster.read(|state| {
+            (
+                state.first_available_node(),
+                state.is_needed_for_homes(node),
+            )
+        });
         let is_last_resort = self.health.update_last_resort(node, first_able);
         let is_held_down = self.health.is_held_down(self.now()) && !is_needed && !is_last_resort;
         let is_unproven = self

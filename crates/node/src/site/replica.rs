@@ -177,7 +177,8 @@ impl Replica {
 
     /// Whether SRTP may be used, because every node supports it.
     pub(crate) fn secures(&self) -> bool {
-        self.cluster.read(|state| state.version().secures())
+        self.cluster
+            .read(|state| state.version().records_srtp_marks())
     }
 
     /// Whether records may have details of callers: every node can read them.
@@ -324,7 +325,7 @@ impl Replica {
         }
         if self
             .cluster
-            .read(|state| state.is_homeless(self.cluster.node()))
+            .read(|state| state.has_lost_own_home(self.cluster.node()))
         {
             self.commit(Command::Return).await;
         }
@@ -408,7 +409,7 @@ impl Replica {
             Health::DiskFull => Some("the disk is full"),
             Health::DiskReadOnly => Some("the disk is read-only"),
             Health::DiskHangs => Some("the disk does not answer"),
-            Health::CdrsPile => Some("too many call detail records wait to be written"),
+            Health::CdrBacklog => Some("too many call detail records wait to be written"),
             Health::Failed(_) => Some("the log has failed"),
         }
     }

@@ -151,7 +151,7 @@ impl Reporter {
             commit_p50_us: quantile_us(&recent, 500),
             commit_p99_us: quantile_us(&recent, 990),
             waiting: status.backlog.commands as u64,
-            lights: self.site.cluster.cluster().standing().lights,
+            lights: self.site.cluster.cluster().lease_status().lights,
             marks: self.site.cluster.cluster().marks(),
             wall: Some(self.site.world.clock.wall()),
             counted: self.site.counted_time(),
@@ -174,7 +174,7 @@ impl Reporter {
                 "this node's state differs from the majority's, so it exits; its files are kept"
             );
             let site = self.site.clone();
-            let task = async move { site.cluster.cluster().condemn(agreed).await };
+            let task = async move { site.cluster.cluster().mark_diverged(agreed).await };
             self.site.spawn("condemn", task);
         }
     }

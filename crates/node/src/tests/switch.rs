@@ -165,7 +165,7 @@ async fn an_unknown_source_is_listed_with_its_request_and_advice() {
 
 /// After a redirect a callee can be at an address that no gateway admits. Its BYE shows a tag that only we could make.
 #[tokio::test]
-async fn the_late_bye_of_a_callee_at_an_unknown_address_gets_481_and_a_strangers_gets_nothing() {
+async fn a_late_bye_from_an_unknown_address_gets_481_only_if_it_is_a_callees() {
     let bench = Bench::start().await;
     let invite = request(
         "INVITE",

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::Watched;
+use cluster::ProbeAssignment;
 use machine::Instant;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use trunk::SipTarget;
@@ -50,7 +50,7 @@ pub(super) enum Event {
 pub(super) struct Assignment {
     pub(super) placements: Vec<Placement>,
     /// The targets to probe, in order.
-    pub(super) targets: Vec<Watched>,
+    pub(super) targets: Vec<ProbeAssignment>,
     /// Whether the party's previous actor has failed, and may have left claims behind.
     pub(super) follows_failure: bool,
     /// The probes that the previous actor has suspended.

@@ -1,4 +1,4 @@
-//! Which node registers each account of a gateway, according to the replicated state (`cluster::State::seats`).
+//! Which node registers each account of a gateway, according to the replicated state (`cluster::State::registration_homes`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -97,7 +97,7 @@ pub(super) fn all(
 ) -> BTreeMap<PartyId, Vec<Placement>> {
     let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
     // An older node could not apply the claim.
-    if !state.version().enrols() {
+    if !state.version().records_registrations() {
         return all;
     }
     for gateway in state
@@ -106,7 +106,7 @@ pub(super) fn all(
         .values()
         .filter(|gateway| gateway.register)
     {
-        let mut homes = state.seats(gateway);
+        let mut homes = state.registration_homes(gateway);
         if planted("everyone-registers") {
             homes.fill(
                 state
@@ -120,7 +120,7 @@ pub(super) fn all(
                 continue;
             };
             let claim = match state
-                .enrolment(&gateway.name, account)
+                .outbound_registration(&gateway.name, account)
                 .filter(|registration| state.is_claimed(registration))
             {
                 Some(registration) if registration.node == node => {

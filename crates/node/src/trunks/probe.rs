@@ -5,7 +5,7 @@
 
 use std::future::Future;
 
-use cluster::{Command, Outcome, Turn, Turned, Watched};
+use cluster::{Command, Outcome, ProbeAssignment, Turn, Turned};
 use futures::FutureExt as _;
 use machine::{Instant, Machine};
 use trunk::prober::{Input, Output, Prober, is_alive};
@@ -17,7 +17,7 @@ use crate::observe::metrics::add;
 
 /// One target that this node probes.
 pub(super) struct Probe {
-    watched: Watched,
+    watched: ProbeAssignment,
     prober: Prober,
     /// The requests without a response so far. Each selects the target's next host, so the probe stays with one that responds.
     timeouts: usize,
@@ -43,7 +43,7 @@ pub(super) enum Event {
 
 impl Probe {
     /// Starts to probe a target.
-    pub(super) fn start(ops: &mut Operations, watched: Watched) -> Probe {
+    pub(super) fn start(ops: &mut Operations, watched: ProbeAssignment) -> Probe {
         let site = ops.services().site();
         let is_down = site
             .cluster
@@ -68,7 +68,7 @@ impl Probe {
         this
     }
 
-    pub(super) fn watched(&self) -> &Watched {
+    pub(super) fn watched(&self) -> &ProbeAssignment {
         &self.watched
     }
 
@@ -201,7 +201,7 @@ impl Probe {
 async fn send(
     services: &Services,
     party: &trunk::Party,
-    watched: &Watched,
+    watched: &ProbeAssignment,
     timeouts: usize,
 ) -> Input {
     let cluster = &services.site().cluster;

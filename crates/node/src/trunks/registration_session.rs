@@ -99,7 +99,7 @@ impl Session {
         let site = services.site();
         let known = site.cluster.read(|state| {
             state
-                .enrolment(&account.gateway.name, account.account)
+                .outbound_registration(&account.gateway.name, account.account)
                 .cloned()
         });
         // A claim keeps the expiry only of its own Contact.
@@ -150,10 +150,14 @@ impl Session {
     pub(super) fn claimed(&mut self, contact: String, address: Address) {
         let gateway = &self.account.gateway.name;
         let account = self.account.account;
-        let former = self
-            .site
-            .cluster
-            .read(|state| Some(state.enrolment(gateway, account)?.former.clone()));
+        let former = self.site.cluster.read(|state| {
+            Some(
+                state
+                    .outbound_registration(gateway, account)?
+                    .former
+                    .clone(),
+            )
+        });
         self.former = former.unwrap_or_default();
         self.contact = contact;
         self.committed = None;
@@ -447,7 +451,10 @@ impl Session {
         self.former.clear();
         let at = self.site.wall();
         // An older node could not decode the next hop.
-        let stores_route = self.site.cluster.read(|state| state.version().leads());
+        let stores_route = self
+            .site
+            .cluster
+            .read(|state| state.version().records_registration_routes());
         let next_hop = if stores_route { self.next_hop() } else { None };
         match next_hop {
             Some(route) => RegistrationStep::Led {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use call::client_request::{self, ClientRequest};
 use call::{CallId, Flow, HostFailure};
-use cluster::{Command, Outcome, RegistrationStep, RegistrationUpdate, Watched};
+use cluster::{Command, Outcome, ProbeAssignment, RegistrationStep, RegistrationUpdate};
 use futures::future::{Either, select};
 use machine::Instant;
 use sip::OwnedMessage;
@@ -298,7 +298,7 @@ impl Services {
         &self,
         home: &Home,
         party: &Party,
-        watched: &Watched,
+        watched: &ProbeAssignment,
         timeouts: usize,
     ) -> Probed {
         let own = if watched.is_account {
@@ -342,14 +342,14 @@ impl Services {
     }
 
     /// Notifies the registrations at a target that their registrar has failed a probe.
-    pub(super) fn report_failed_probe(&self, watched: &Watched) {
+    pub(super) fn report_failed_probe(&self, watched: &ProbeAssignment) {
         let registrar = self.site.cluster.read(|state| {
             // A carrier that is down may just ignore OPTIONS.
             if state.down(&watched.target).is_some() {
                 return None;
             }
-            let (_, route) =
-                state.way_to(watched.home, |target| target.peer() == watched.target)?;
+            let (_, route) = state
+                .registration_route_to(watched.home, |target| target.peer() == watched.target)?;
             Some(route.address)
         });
         if let Some(registrar) = registrar {
@@ -373,7 +373,7 @@ impl Services {
         }
         let registered = self.site.cluster.read(|state| {
             let (registration, registrar_route) =
-                state.way_to(home.id, |registrar| registrar.peer() == *target)?;
+                state.registration_route_to(home.id, |registrar| registrar.peer() == *target)?;
             let hop = Hop {
                 transport: registrar_route.transport,
                 address: registrar_route.address,

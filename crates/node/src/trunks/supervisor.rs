@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cluster::Watched;
+use cluster::ProbeAssignment;
 use machine::Instant;
 use ractor::{
     Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, SpawnErr,
@@ -36,7 +36,7 @@ pub(crate) struct Trunks {
 #[derive(Default)]
 struct Work {
     placements: BTreeMap<PartyId, Vec<Placement>>,
-    targets: BTreeMap<PartyId, Vec<Watched>>,
+    targets: BTreeMap<PartyId, Vec<ProbeAssignment>>,
     owners: Owners,
     targets_read: Option<ReadVersions>,
 }
@@ -183,7 +183,7 @@ impl Work {
             .update(&site.cluster.resources(), &*site.world.spawn);
         let (version, bindings) = site
             .cluster
-            .read(|state| (state.watch_version(), state.bindings_version()));
+            .read(|state| (state.probe_assignments_version(), state.bindings_version()));
         let is_current = self.targets_read.as_ref().is_some_and(|read| {
             (read.version, read.is_active) == (version, is_active)
                 && (read.bindings == bindings || now.since(read.at) < BINDINGS_INTERVAL)
@@ -199,7 +199,7 @@ impl Work {
         });
         let targets = site.cluster.read(|state| {
             let all = if is_active {
-                state.watched()
+                state.probe_assignments()
             } else {
                 Vec::new()
             };
@@ -215,12 +215,12 @@ impl Work {
 fn by_owner(
     state: &cluster::State,
     owners: &Owners,
-    targets: impl Iterator<Item = Watched>,
-) -> BTreeMap<PartyId, Vec<Watched>> {
+    targets: impl Iterator<Item = ProbeAssignment>,
+) -> BTreeMap<PartyId, Vec<ProbeAssignment>> {
     let registered = std::cell::LazyCell::new(|| -> BTreeMap<_, _> {
         state
             .bindings()
-            .filter_map(|(trunk, _, binding)| Some((binding.place.asked_at()?, trunk)))
+            .filter_map(|(trunk, _, binding)| Some((binding.place.probe_target()?, trunk)))
             .collect()
     });
     let mut grouped: BTreeMap<_, Vec<_>> = BTreeMap::new();

@@ -96,7 +96,7 @@ impl Documents for Web {
         })
     }
 
-    fn post(&self, question: call::Question) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+    fn post(&self, question: call::LookupRequest) -> BoxFuture<'static, Result<Vec<u8>, String>> {
         let agent = if question.url.is_restricted {
             self.tenants.clone()
         } else {
@@ -164,7 +164,7 @@ fn get(agent: &Agent, page: &Page) -> Result<Option<Vec<u8>>, HttpError> {
     Ok(Some(body))
 }
 
-fn post(agent: &Agent, question: &call::Question) -> Result<Vec<u8>, HttpError> {
+fn post(agent: &Agent, question: &call::LookupRequest) -> Result<Vec<u8>, HttpError> {
     let request = agent
         .post(question.url.address())
         .config()

@@ -24,7 +24,7 @@ use trunk::Sasl;
 use self::error::{Fault, TopicError, cause};
 use crate::batch::Batch;
 use crate::tls::{Check, Trust};
-use crate::{BlockingSink, PATIENCE, SinkError};
+use crate::{BATCH_TIMEOUT, BlockingSink, SinkError};
 
 /// A topic, and the connections to its brokers.
 pub(crate) struct Topic {
@@ -74,7 +74,7 @@ impl Topic {
             name: name.to_owned(),
             tls,
             login,
-            time_limit: PATIENCE,
+            time_limit: BATCH_TIMEOUT,
             listed_at: WallTime(0),
             connected: None,
         }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use env::Clock;
 use machine::Instant;
 use node::world::agent;
-use node::{Audience, EndedCall, NodeHandle};
+use node::{EndedCall, NodeHandle, Subscription};
 
 use crate::Options;
 use crate::retry_after::retry_after;
@@ -49,7 +49,7 @@ impl Traces {
             url: traces_url(&collector.endpoint),
             headers: headers(&collector.headers),
             clock: options.clock,
-            audience: node.ended_calls(WAITING_MAX),
+            subscription: node.ended_calls(WAITING_MAX),
             stop: stop.clone(),
             last_warning: None,
         };
@@ -84,7 +84,7 @@ struct Exporter {
     url: String,
     headers: Vec<(String, String)>,
     clock: Arc<dyn Clock>,
-    audience: Audience,
+    subscription: Subscription,
     stop: Arc<AtomicBool>,
     /// The time of the last logged collector failure, and the number of calls lost by then.
     last_warning: Option<(Instant, u64)>,
@@ -115,13 +115,13 @@ impl Exporter {
         while calls.len() < BATCH_MAX && deadline.is_none_or(|deadline| self.clock.now() < deadline)
         {
             if self.stop.load(Ordering::Relaxed) {
-                match self.audience.calls.try_recv() {
+                match self.subscription.calls.try_recv() {
                     Ok(call) => calls.push(call),
                     Err(TryRecvError::Empty | TryRecvError::Disconnected) => break,
                 }
                 continue;
             }
-            match self.audience.calls.recv_timeout(POLL_INTERVAL) {
+            match self.subscription.calls.recv_timeout(POLL_INTERVAL) {
                 Ok(call) => {
                     calls.push(call);
                     deadline.get_or_insert_with(|| self.clock.now() + BATCH_DELAY);
@@ -142,7 +142,7 @@ impl Exporter {
             let (outcome, retry_delay) = self.post(&body);
             match outcome {
                 Outcome::Accepted(rejected, why) => {
-                    add(&self.audience.told.delivered, count);
+                    add(&self.subscription.counts.delivered, count);
                     match rejected {
                         0 => self.log_recovery(),
                         _ => self.warn_of_failure(&format!("it rejected {rejected} spans: {why}")),
@@ -153,7 +153,7 @@ impl Exporter {
                     self.warn_of_failure(&why)
                 }
                 Outcome::Permanent(why) | Outcome::Retryable(why) => {
-                    add(&self.audience.told.lost, count);
+                    add(&self.subscription.counts.lost, count);
                     self.warn_of_failure(&why);
                     return;
                 }
@@ -198,7 +198,7 @@ impl Exporter {
         {
             return;
         }
-        let lost = self.audience.told.lost.load(Ordering::Relaxed);
+        let lost = self.subscription.counts.lost.load(Ordering::Relaxed);
         let hint = if self.url.contains(":4317/") {
             "; 4317 is its port for gRPC, and 4318 that for HTTP"
         } else {
@@ -216,7 +216,7 @@ impl Exporter {
         let Some((_, before)) = self.last_warning.take() else {
             return;
         };
-        let lost = self.audience.told.lost.load(Ordering::Relaxed) - before;
+        let lost = self.subscription.counts.lost.load(Ordering::Relaxed) - before;
         tracing::info!(
             lost,
             "trace.otlp {}: it takes traces again",

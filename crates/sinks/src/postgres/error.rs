@@ -7,7 +7,7 @@ use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 
 use crate::tls::TlsError;
-use crate::{PATIENCE, SinkError};
+use crate::{BATCH_TIMEOUT, SinkError};
 
 /// Why a sink can't be opened.
 #[derive(Debug, thiserror::Error)]
@@ -78,7 +78,7 @@ impl fmt::Display for TableError {
             Fault::Timeout => write!(
                 f,
                 "the database did not answer within {} s",
-                PATIENCE.as_secs()
+                BATCH_TIMEOUT.as_secs()
             ),
             Fault::Conflict(number) => write!(
                 f,

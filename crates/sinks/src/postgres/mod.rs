@@ -18,7 +18,7 @@ use tokio_postgres::{Client, Error};
 use self::connector::Connector;
 use self::error::{Fault, OpenError, TableError};
 use crate::batch::Batch;
-use crate::{BlockingSink, PATIENCE, SinkError};
+use crate::{BATCH_TIMEOUT, BlockingSink, SinkError};
 
 /// A table, and the connection to its database.
 pub(crate) struct Table {
@@ -116,7 +116,7 @@ impl Table {
             }
             Ok((client, None))
         };
-        let limited = async { tokio::time::timeout(PATIENCE, work).await };
+        let limited = async { tokio::time::timeout(BATCH_TIMEOUT, work).await };
         match self
             .runtime
             .block_on(limited)

@@ -486,7 +486,7 @@ async fn an_inbound_connection_is_reused_only_for_its_own_peer() {
     came.write(&message("here I am")).await;
     assert!(matches!(world.next_event().await, SinkEvent::Message(..)));
     let phone = Peer {
-        connection: Peer::CAME,
+        connection: Peer::INBOUND,
         ..peer
     };
     world.streams.send(phone, request("phone.invalid", "call"));

@@ -345,7 +345,7 @@ settings! {
         /// Its own SIP domain.
         3 domain: Option<String> = None, Text(TextKind::Domain);
         /// The amount by which its calls may exceed its payments, in the currency of its tariff: `"0"` makes it
-        /// prepaid. None: no credit limit. See [Balances](../billing/fraud.md#balances).
+        /// prepaid. None: no credit limit. See [Balances](../billing/balances.md).
         4 credit: Option<Money> = None, Any, since 13;
         /// The most that its calls may cost in any hour, in the currency of its tariff. See [Fraud](../billing/fraud.md).
         5 cap_per_hour: Option<Money> = None, Any, since 14;

@@ -147,7 +147,7 @@ impl<'a> Ownership<'a> {
         let Some(trunk) = self.trunk else {
             return false;
         };
-        let sources = self.known.sources_behind(trunk, host);
+        let sources = self.known.sources_registered_via(trunk, host);
         sources
             .into_iter()
             .any(|source| may_name_private(source.to_canonical(), canonical(at).ip()))

@@ -38,7 +38,7 @@ impl Headers {
 
 /// The treatment of a header field between two legs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum Treatment {
     /// Copied unchanged.
     Passes,
     /// Regenerated for the other leg, or omitted.
@@ -49,7 +49,7 @@ pub enum Fate {
 
 /// The properties of a message that determine which header fields pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Way {
+pub struct HeaderContext {
     /// To a carrier: inside the trust domain (RFC 3325 §7). Customers are not.
     pub to_carrier: bool,
     /// Its sender withholds its number.
@@ -57,10 +57,10 @@ pub struct Way {
 }
 
 /// The treatment of a header field. `name` may be compact, and may end in blanks.
-pub fn fate(name: &str, context: Way) -> Fate {
+pub fn treatment(name: &str, context: HeaderContext) -> Treatment {
     let name = full_name(name);
     if planted("insides-shown") {
-        return Fate::Passes;
+        return Treatment::Passes;
     }
     let row = TABLE
         .iter()
@@ -71,37 +71,37 @@ pub fn fate(name: &str, context: Way) -> Fate {
     };
     match row {
         Some((_, [carrier, customer, withheld_carrier, withheld_customer])) => match context {
-            Way {
+            HeaderContext {
                 to_carrier: true,
                 withheld: false,
             } => *carrier,
-            Way {
+            HeaderContext {
                 to_carrier: false,
                 withheld: false,
             } => *customer,
-            Way {
+            HeaderContext {
                 to_carrier: true,
                 withheld: true,
             } => *withheld_carrier,
-            Way {
+            HeaderContext {
                 to_carrier: false,
                 withheld: true,
             } => *withheld_customer,
         },
-        None if INTERNAL_PREFIXES.iter().any(|prefix| starts(prefix)) => Fate::Dropped,
-        None => Fate::Passes,
+        None if INTERNAL_PREFIXES.iter().any(|prefix| starts(prefix)) => Treatment::Dropped,
+        None => Treatment::Passes,
     }
 }
 
 /// Whether a header field is specific to one leg or reveals our topology. Such a field never passes.
 pub fn is_hidden(name: &str) -> bool {
-    fate(
+    treatment(
         name,
-        Way {
+        HeaderContext {
             to_carrier: true,
             withheld: false,
         },
-    ) != Fate::Passes
+    ) != Treatment::Passes
 }
 
 /// Whether two names mean the same header field, compact or not.
@@ -123,11 +123,11 @@ pub const PLACEHOLDERS: &[&str] = &[
 
 /// Header fields and their treatment: towards a carrier, towards a customer, and both again for a sender that withholds
 /// its number. Unlisted fields pass.
-type Row = (&'static [&'static str], [Fate; 4]);
+type Row = (&'static [&'static str], [Treatment; 4]);
 
 /// The table of all header fields.
 const TABLE: &[Row] = {
-    use Fate::{Dropped, Passes, Replaced};
+    use Treatment::{Dropped, Passes, Replaced};
     &[
         // One dialog's, or one hop's (RFC 7092 §3.1.3).
         (
@@ -339,16 +339,16 @@ mod tests {
         ] {
             for name in names.split(' ') {
                 let fates = ways.map(|(to_carrier, withheld)| {
-                    match fate(
+                    match treatment(
                         name,
-                        Way {
+                        HeaderContext {
                             to_carrier,
                             withheld,
                         },
                     ) {
-                        Fate::Passes => 'p',
-                        Fate::Replaced => 'r',
-                        Fate::Dropped => 'd',
+                        Treatment::Passes => 'p',
+                        Treatment::Replaced => 'r',
+                        Treatment::Dropped => 'd',
                     }
                 });
                 assert_eq!(String::from_iter(fates), expected, "{name}");
@@ -358,17 +358,17 @@ mod tests {
 
     /// `docs/reference/sip-behaviour.md` shows this table.
     #[test]
-    fn the_manual_shows_the_same_fates() {
+    fn the_manual_shows_the_same_treatments() {
         let page = include_str!("../../../../docs/reference/sip-behaviour.md");
         let table = page
             .split("## Header fields")
             .nth(1)
             .and_then(|rest| rest.split("\n\n").nth(2));
         let rows = table.expect("a table").lines().skip(2);
-        let word = |fate: &Fate| match fate {
-            Fate::Passes => "passed",
-            Fate::Replaced => "replaced",
-            Fate::Dropped => "dropped",
+        let word = |treatment: &Treatment| match treatment {
+            Treatment::Passes => "passed",
+            Treatment::Replaced => "replaced",
+            Treatment::Dropped => "dropped",
         };
         let shown: Vec<Vec<&str>> = rows
             .map(|row| row.trim_matches('|').split('|').map(str::trim).collect())

@@ -350,7 +350,7 @@ impl Resources {
 
     /// The display name for a call from a gateway to one of our numbers: the CNAM result if look-ups are on, else the
     /// carrier's name if the trunk passes it.
-    pub fn name_shown(
+    pub fn display_name_for(
         &self,
         called: &str,
         given: Option<String>,

@@ -16,7 +16,7 @@ pub trait KnownAddresses: Debug + Send + Sync {
     fn registered_sources(&self) -> Claims;
 
     /// The source addresses of a trunk's registrations that have this host as their next hop.
-    fn sources_behind(&self, trunk: &Name, next_hop: &Host) -> Vec<IpAddr>;
+    fn sources_registered_via(&self, trunk: &Name, next_hop: &Host) -> Vec<IpAddr>;
 
     /// The addresses of the host names that the provider has given trunks as targets.
     fn resolved_targets(&self) -> Claims;

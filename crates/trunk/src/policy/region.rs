@@ -8,7 +8,7 @@ use crate::value::party::Party;
 
 /// Our addresses, as peers see them.
 #[derive(Debug, Clone, Copy)]
-pub struct Ours<'a> {
+pub struct LocalAddresses<'a> {
     /// Of SIP.
     pub signalling: &'a [IpAddr],
     /// Of RTP, where it goes through us.
@@ -28,7 +28,7 @@ impl Party {
     }
 }
 
-impl Ours<'_> {
+impl LocalAddresses<'_> {
     /// The reason for rejection if our addresses are not published by the trunk's region. A gateway, or a trunk without
     /// a region, accepts any address.
     pub fn outside_region(self, party: &Party, resources: &Resources) -> Option<String> {
@@ -82,7 +82,7 @@ mod tests {
             ];
             resources.apply(set).expect("all names exist");
             let signalling = [at(signalling)];
-            let ours = Ours {
+            let ours = LocalAddresses {
                 signalling: &signalling,
                 media: media.map(at),
             };

@@ -7,7 +7,7 @@ use crate::policy::headers::{fill, is_same_header};
 use crate::value::words::words;
 
 settings! {
-    /// Changes of header fields, applied in order: [header rules](../connect/carriers.md#header-rules).
+    /// Changes of header fields, applied in order: [header rules](../connect/header-rules.md).
     HeaderRule {
         /// The field that is changed.
         1 header: String = String::new(), Text(TextKind::HeaderName);

@@ -17,7 +17,7 @@ settings! {
         /// Header fields that carry the number onwards.
         3 send: Vec<IdentityHeader> = vec![IdentityHeader::From, IdentityHeader::Pai], SomeOf;
         /// The treatment of a foreign caller ID: `replace` by the trunk's default, `refuse` the call, `pass` it. A
-        /// [forwarded call](../connect/stir-shaken.md#forwarded-calls) always keeps its caller ID.
+        /// [forwarded call](../connect/caller-id.md#allowed-caller-ids) always keeps its caller ID.
         4 on_foreign: OnForeign = OnForeign::Replace, OneOf;
         /// The form that called numbers must have: `e164` international with or without the plus, `+e164` with it.
         /// A number of others must then have a length that its country uses.

@@ -342,7 +342,7 @@ fn fr13_cnam_is_looked_up_only_where_enabled() {
         };
         let resources = Set::new().trunk(own).number(called).build();
         let caller = resources.caller_from_gateway(&Identity::default(), &all());
-        resources.name_shown("+31201111111", caller.display, found)
+        resources.display_name_for("+31201111111", caller.display, found)
     };
     for (of_number, of_trunk) in [(true, false), (false, true), (true, true)] {
         let found = shown(of_number, of_trunk, DisplayName::Cnam, Some("JANE DOE"));

@@ -146,7 +146,7 @@ impl KnownAddresses for RegisteredFrom {
         false
     }
 
-    fn sources_behind(&self, _: &Name, _: &Host) -> Vec<IpAddr> {
+    fn sources_registered_via(&self, _: &Name, _: &Host) -> Vec<IpAddr> {
         vec![self.0]
     }
 }

@@ -87,12 +87,12 @@ pub(super) fn build(
             at: rfc3339_us(traced.head.at_us),
             after_us: traced.head.at_us - began,
             node: traced.node.0,
-            direction: if traced.head.way == MessageDirection::In {
+            direction: if traced.head.direction == MessageDirection::In {
                 "in"
             } else {
                 "out"
             },
-            sent: traced.head.way != MessageDirection::Unsent,
+            sent: traced.head.direction != MessageDirection::Unsent,
             transport: traced.head.transport.word(),
             source: source.to_string(),
             destination: destination.to_string(),
@@ -159,7 +159,7 @@ fn summarize_calls(
         let Some(call) = calls.iter_mut().find(|call| call.id == leg.call) else {
             continue;
         };
-        if traced.head.way == MessageDirection::Out && call.status.is_none() {
+        if traced.head.direction == MessageDirection::Out && call.status.is_none() {
             call.reason = None;
         }
         let final_status = line

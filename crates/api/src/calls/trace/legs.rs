@@ -23,7 +23,7 @@ pub(super) fn legs(
 ) -> BTreeMap<String, Leg> {
     let mut legs: BTreeMap<String, Leg> = BTreeMap::new();
     for (traced, line) in all.iter().zip(lines) {
-        let side = if traced.head.way == MessageDirection::In {
+        let side = if traced.head.direction == MessageDirection::In {
             Side::Ingress
         } else {
             Side::Egress

@@ -78,7 +78,12 @@ pub(crate) async fn trace(
         remove_carrier_legs(&node, &view, &id, &mut all);
     }
     // Within one microsecond, a received message sorts before the messages that it caused.
-    all.sort_by_key(|traced| (traced.head.at_us, traced.head.way != MessageDirection::In));
+    all.sort_by_key(|traced| {
+        (
+            traced.head.at_us,
+            traced.head.direction != MessageDirection::In,
+        )
+    });
     if all.is_empty() {
         return Err(Problem::not_found(explain_no_messages(&id, &trace_replies)));
     }
@@ -175,7 +180,7 @@ fn capture(node: &NodeHandle, all: &[TracedMessage<'_>], sound: &[TracedMessage<
     // Omit messages that were never sent.
     let messages = all
         .iter()
-        .filter(|traced| traced.head.way != MessageDirection::Unsent)
+        .filter(|traced| traced.head.direction != MessageDirection::Unsent)
         .map(|traced| (traced, !sound.is_empty()));
     let mut packets: Vec<_> = messages
         .chain(sound.iter().map(|traced| (traced, false)))

@@ -52,7 +52,7 @@ pub(super) async fn retain_own_calls(
     let own = own.await.unwrap_or_default();
     let mut opened: BTreeSet<(&str, Vec<u8>)> = BTreeSet::new();
     for (traced, line) in all.iter().zip(&lines) {
-        if traced.head.way != MessageDirection::In
+        if traced.head.direction != MessageDirection::In
             && line.status.is_none()
             && let Ok(message) = sip::Message::parse(traced.message, sip::Framing::Datagram)
             && let Ok(Some(tag)) = message.from_tag()
@@ -93,7 +93,12 @@ pub(super) fn remove_carrier_legs(
     id: &str,
     all: &mut Vec<TracedMessage<'_>>,
 ) {
-    all.sort_by_key(|traced| (traced.head.at_us, traced.head.way != MessageDirection::In));
+    all.sort_by_key(|traced| {
+        (
+            traced.head.at_us,
+            traced.head.direction != MessageDirection::In,
+        )
+    });
     let lines: Vec<Line> = all.iter().map(|traced| Line::of(traced.message)).collect();
     let legs = legs(node, all, &lines);
     let hidden: BTreeSet<&str> = all
@@ -104,7 +109,8 @@ pub(super) fn remove_carrier_legs(
             match view.gateway_at(remote.ip(), remote.port()) {
                 Some(is_own) => !is_own,
                 None => {
-                    traced.head.way != MessageDirection::In && has_withheld_number(traced.message)
+                    traced.head.direction != MessageDirection::In
+                        && has_withheld_number(traced.message)
                 }
             }
         })
@@ -159,7 +165,7 @@ pub(super) fn hide_far_sources(messages: &[TracedMessage<'_>], packets: &mut [Tr
     let mut offered = BTreeSet::new();
     for traced in messages
         .iter()
-        .filter(|traced| traced.head.way == MessageDirection::Out)
+        .filter(|traced| traced.head.direction == MessageDirection::Out)
     {
         let text = String::from_utf8_lossy(traced.message);
         let media = text.lines().filter_map(|line| line.strip_prefix("m="));

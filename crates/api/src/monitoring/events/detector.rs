@@ -332,13 +332,13 @@ fn target_owners(target: &SipTarget, resources: &Resources) -> BTreeSet<TenantId
 
 fn targets_down(state: &cluster::State) -> BTreeMap<SipTarget, u16> {
     state
-        .downs()
+        .down_targets()
         .map(|(target, down)| (target.clone(), down.status))
         .collect()
 }
 
 fn versions(state: &cluster::State) -> (u64, (u64, u64)) {
-    (state.bindings_version(), state.watch_version())
+    (state.bindings_version(), state.probe_assignments_version())
 }
 
 fn known_registrations(node: &NodeHandle) -> BTreeMap<String, Registration> {

@@ -126,7 +126,7 @@ fn read(
         &report,
         &reserve,
     );
-    let rows = rows.map_err(|why| Refusal::Content(why, Box::new(file.clone())))?;
+    let rows = rows.map_err(|error| Refusal::Content(error.to_string(), Box::new(file.clone())))?;
     progress.begin("comparing");
     let mut summary = NumberChanges::default();
     let mut changed = Vec::new();
@@ -203,7 +203,7 @@ fn cell_value(text: &str, schema: Option<&Value>) -> Value {
     match (kind, serde_json::from_str::<Value>(text)) {
         _ if text.is_empty() => Value::Null,
         (Some("string"), _) => text.into(),
-        (Some("boolean"), _) => import::truth(text).map_or_else(|_| text.into(), Value::from),
+        (Some("boolean"), _) => import::parse_bool(text).map_or_else(|_| text.into(), Value::from),
         (Some("array"), Ok(list @ Value::Array(_))) => list,
         (Some("array"), _) => text.split(',').map(str::trim).collect(),
         (_, Ok(value)) => value,

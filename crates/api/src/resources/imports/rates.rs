@@ -111,8 +111,8 @@ async fn run(
         let merged = permit
             .run(move |_| import::merge(old.as_deref(), &deck, &given, now))
             .await?;
-        let (mut tariff, mut summary) =
-            merged.map_err(|why| Refusal::Content(why, Box::new(reading.clone())))?;
+        let (mut tariff, mut summary) = merged
+            .map_err(|error| Refusal::Content(error.to_string(), Box::new(reading.clone())))?;
         let version = node.cluster().read(|state| state.apply_version());
         if tariff.key_newer_than(version).as_deref() == Some("imports") {
             tariff.imports = None;
@@ -123,7 +123,7 @@ async fn run(
         let set = vec![Resource::Tariff(tariff)];
         let outcome = if options.dry_run {
             let node = node.clone();
-            permit.run(move |_| node.cluster().rehearse(set)).await?
+            permit.run(move |_| node.cluster().dry_run(set)).await?
         } else {
             progress.begin("storing");
             match await_large_commit(&node, node.cluster().put_at(seen, set))
@@ -178,6 +178,7 @@ async fn read(
         };
         match room.and_then(|()| {
             import::read_deck(&body, &options, target, &mut reading, &report, &reserve)
+                .map_err(|error| error.to_string())
         }) {
             Ok(deck) => {
                 Refusal::of_bad_rows(&reading, options.skip_bad_rows).map(|()| (deck, reading))

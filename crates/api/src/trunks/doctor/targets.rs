@@ -122,7 +122,10 @@ impl Walk<'_> {
                     .node
                     .cluster()
                     .read(|state| state.bindings_of(&owner.name, *account));
-                for target in bound.iter().filter_map(|binding| binding.place.asked_at()) {
+                for target in bound
+                    .iter()
+                    .filter_map(|binding| binding.place.probe_target())
+                {
                     self.add(owner, target, true);
                 }
             }

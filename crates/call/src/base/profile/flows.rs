@@ -32,8 +32,8 @@ impl CallProfile {
         }
         let local = self.context.address(flow.transport, flow.remote)?;
         // The connection of a registration is found from any home.
-        let connection = if flow.connection == Flow::CAME {
-            Flow::CAME
+        let connection = if flow.connection == Flow::INBOUND {
+            Flow::INBOUND
         } else {
             0
         };
@@ -73,7 +73,7 @@ impl CallProfile {
             return known;
         };
         let reuses = known.transport != Transport::Tls
-            || known.connection == Flow::CAME
+            || known.connection == Flow::INBOUND
             || self
                 .settings(side)
                 .is_none_or(|settings| settings.tls.reuse_inbound);

@@ -8,7 +8,7 @@ use trunk::{Chosen, InFlow, ServiceUrl, Target, TargetSpec};
 
 use super::{Dialer, DialerEvent};
 use crate::base::call_context::CallContext;
-use crate::base::io::{Output, Question};
+use crate::base::io::{LookupRequest, Output};
 use crate::wire::next_hop::target_address;
 use crate::wire::reject::LocalResponse;
 
@@ -52,7 +52,7 @@ impl Dialer {
         let seconds = cx.wall().0.div_euclid(1_000);
         let signature = auth::webhook_signature(key.as_bytes(), seconds, &body);
         self.current().respond_by = Some(cx.now() + timeout);
-        let question = Question {
+        let lookup_request = LookupRequest {
             attempt,
             tenant,
             url: url.clone(),
@@ -60,7 +60,7 @@ impl Dialer {
             signature,
             timeout,
         };
-        cx.output(Output::Ask(Box::new(question)));
+        cx.output(Output::Lookup(Box::new(lookup_request)));
         None
     }
 

@@ -357,7 +357,7 @@ fn connection_to(target: &trunk::Target) -> u64 {
             .as_ref()
             .is_some_and(|registered| registered.route.is_empty());
     if came && target.transport == Transport::Tls {
-        Flow::CAME
+        Flow::INBOUND
     } else {
         0
     }

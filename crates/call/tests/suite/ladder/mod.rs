@@ -106,7 +106,7 @@ pub struct World {
     /// The playbacks to the caller.
     pub playbacks: Vec<Option<env::Playback>>,
     /// What web services were asked.
-    pub questions: Vec<call::Question>,
+    pub lookup_requests: Vec<call::LookupRequest>,
     /// The number of changes to the files and streams of the call.
     pub attached: usize,
     /// The WebSocket streams that the call has opened.
@@ -280,7 +280,7 @@ impl World {
             free: vec![true; 8],
             sought: Vec::new(),
             playbacks: Vec::new(),
-            questions: Vec::new(),
+            lookup_requests: Vec::new(),
             attached: 0,
             streams: Vec::new(),
         };
@@ -381,7 +381,7 @@ impl World {
                 Output::Relay(call::RelayChange::PlayAudio(_, playback)) => {
                     self.playbacks.push(playback.map(|boxed| *boxed))
                 }
-                Output::Relay(call::RelayChange::Press(index, side, digit, ms)) => {
+                Output::Relay(call::RelayChange::ConvertDigit(index, side, digit, ms)) => {
                     self.relay.push(format!("{index} {side:?} {digit} {ms}"))
                 }
                 Output::Relay(call::RelayChange::Recorded(mark)) => {
@@ -411,7 +411,7 @@ impl World {
                     }
                 }
                 Output::Relay(call::RelayChange::Pause(..)) | Output::Locate { .. } => {}
-                Output::Ask(question) => self.questions.push(*question),
+                Output::Lookup(lookup_request) => self.lookup_requests.push(*lookup_request),
                 Output::LocatePeer { name, wanted, .. } => self.sought.push((name, wanted)),
             }
         }

@@ -10,8 +10,8 @@ const TONES: DigitsAs = DigitsAs::Tones {
     relaxed: false,
 };
 const EVENTS: DigitsAs = DigitsAs::Events {
-    heard: 101,
-    said: 96,
+    inbound: 101,
+    outbound: 96,
     clock_rate: 8_000,
 };
 const SSRC: u32 = 0x0708_090A;
@@ -187,8 +187,8 @@ fn all_keys_go_through_tones_events_and_tones_again() {
 
 /// The same events, to be read again.
 const BACK: DigitsAs = DigitsAs::Events {
-    heard: 96,
-    said: 101,
+    inbound: 96,
+    outbound: 101,
     clock_rate: 8_000,
 };
 
@@ -365,8 +365,8 @@ fn a_late_packet_takes_no_number_of_another() {
 #[test]
 fn durations_are_in_the_clock_rate_of_the_events() {
     let wide = DigitsAs::Events {
-        heard: 96,
-        said: 96,
+        inbound: 96,
+        outbound: 96,
         clock_rate: 48_000,
     };
     let mut sender = Converter::new(DigitsAs::Info, wide);
@@ -387,8 +387,8 @@ fn durations_are_in_the_clock_rate_of_the_events() {
 #[test]
 fn a_long_digit_is_sent_in_segments_and_received_as_one() {
     let wide = DigitsAs::Events {
-        heard: 96,
-        said: 96,
+        inbound: 96,
+        outbound: 96,
         clock_rate: 48_000,
     };
     let mut sender = Converter::new(DigitsAs::Info, wide);

@@ -527,7 +527,7 @@ impl CallActor {
                 Output::Relay(RelayChange::LastPacket) => {
                     self.report_last_packet(state.id, call, self.time(state.since));
                 }
-                Output::Ask(question) => self.send_lookup(me, &state.tasks, *question),
+                Output::Lookup(question) => self.send_lookup(me, &state.tasks, *question),
                 Output::Relay(change) => self.relay(me, state.id, &state.committer, change),
                 Output::Event(event) => self.calls.handle_event(state.id, event),
                 Output::Ended(cached) => {
@@ -628,7 +628,7 @@ impl CallActor {
         });
     }
 
-    fn send_lookup(&self, me: &ActorRef<Msg>, tasks: &Arc<()>, question: call::Question) {
+    fn send_lookup(&self, me: &ActorRef<Msg>, tasks: &Arc<()>, question: call::LookupRequest) {
         let me = me.clone();
         let attempt = question.attempt;
         let site = &self.calls.site;
@@ -689,7 +689,7 @@ impl CallActor {
                     media.send(media::Msg::Play(index, playback));
                 }
             }
-            RelayChange::Press(index, side, digit, ms) => {
+            RelayChange::ConvertDigit(index, side, digit, ms) => {
                 if let Some((_, media)) = self.calls.media(id) {
                     media.send(media::Msg::Dtmf(index, side, digit, ms));
                 }

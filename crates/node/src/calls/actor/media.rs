@@ -328,9 +328,9 @@ impl MediaActor {
                 add_many(&self.calls.site.metrics.srtp_forged, packets);
                 Input::Forged
             }
-            RelayEvent::PlaybackFinished { number, heard, .. } => {
-                Input::PlaybackFinished(number, heard)
-            }
+            RelayEvent::PlaybackFinished {
+                number, had_audio, ..
+            } => Input::PlaybackFinished(number, had_audio),
             RelayEvent::InfoDigit {
                 side, digit, ms, ..
             } => Input::InfoDigit(side_of(side), digit, ms),

@@ -27,7 +27,7 @@ impl KnownAddresses for NodeAddresses {
             .read(|state| state.registered_sources().clone())
     }
 
-    fn sources_behind(&self, trunk: &Name, next_hop: &Host) -> Vec<IpAddr> {
+    fn sources_registered_via(&self, trunk: &Name, next_hop: &Host) -> Vec<IpAddr> {
         self.cluster.read(|state| {
             let accounts = state
                 .resources()

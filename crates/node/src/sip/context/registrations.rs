@@ -70,7 +70,7 @@ impl Registrations for HomeRegistrations {
 
     fn at_gateway(&self, gateway: &Name, target: &SipTarget) -> Option<Registration> {
         self.cluster.read(|state| {
-            let (registration, way) = state.way(gateway, target, self.home)?;
+            let (registration, way) = state.registration_route(gateway, target, self.home)?;
             Some(Registration {
                 route: way.route.clone(),
                 user: registration.username.clone(),

@@ -379,7 +379,7 @@ impl HomeController {
         let mut random = self.site.random.generator();
         let mut ports = PortPool::new(
             config.media_ports.clone(),
-            self.site.config.media_rest,
+            self.site.config.port_quarantine,
             &mut random,
         )?;
         let awaited = shards.awaited_ports(home);

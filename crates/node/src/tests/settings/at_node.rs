@@ -288,7 +288,7 @@ pub(super) fn port(text: &str) -> String {
 }
 
 /// A carrier calls the number of `it`: the name that `it` is shown.
-pub(super) fn name_shown(text: &str) -> String {
+pub(super) fn display_name_for(text: &str) -> String {
     play(text, async |bench, peer| {
         let call = invite("one", 1, bench.callee.at).replace("+493012345678", "+31207000001");
         bench.callee.send(bench.sip, &call).await;

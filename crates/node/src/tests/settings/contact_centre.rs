@@ -41,7 +41,7 @@ fn lookups() -> Table {
             "",
         );
         w.commit_all();
-        w.questions.pop().expect("the service is asked")
+        w.lookup_requests.pop().expect("the service is asked")
     };
     Table::new("[trunk.delivery]")
         .key(

@@ -90,7 +90,7 @@ fn names() -> Table {
         .key(
             "cnam_lookup",
             [("false", "none"), ("true", "JANE DOE")],
-            |setting| at_node::name_shown(&format!("{AT}{setting}{NUMBER}")),
+            |setting| at_node::display_name_for(&format!("{AT}{setting}{NUMBER}")),
         )
         .shared(
             "charge_info",
@@ -278,6 +278,6 @@ fn number() -> Table {
         .key("cnam_lookup", [("false", "none"), ("true", "JANE DOE")], |setting| {
             const AT: &str = "[[trunk]]\nname = 'it'\nmedia.mode = 'direct'\ndelivery.targets = ['sip:AT-IT']\n\
                 [cnam]\nurl = 'https://names.example/one?number={number}'\n";
-            at_node::name_shown(&format!("{AT}{setting}e164 = '+31207000001'\ntrunk = 'it'\n"))
+            at_node::display_name_for(&format!("{AT}{setting}e164 = '+31207000001'\ntrunk = 'it'\n"))
         })
 }

@@ -255,13 +255,13 @@ fn cnam() -> Table {
                 ("'https://names.example/one?number={number}'", "JANE DOE"),
                 ("'https://names.example/other?number={number}'", "JOHN ROE"),
             ],
-            |setting| at_node::name_shown(&format!("{NUMBER}{setting}")),
+            |setting| at_node::display_name_for(&format!("{NUMBER}{setting}")),
         )
         .key(
             "timeout",
             [("'2s'", "JANE DOE"), ("'100ms'", "none")],
             |setting| {
-                at_node::name_shown(&format!(
+                at_node::display_name_for(&format!(
                     "{NUMBER}{setting}url = 'https://names.example/slow?number={{number}}'\n"
                 ))
             },

@@ -64,7 +64,7 @@ settings! {
         /// The price of a minute if the caller's or the callee's US state is unknown.
         12 indeterminate: Option<UnitPrice> = None, Any, since 14, rare true;
         /// An import sets this on the blocked rates of a deck, so that the next deck replaces them. Other blocks
-        /// [stay](../billing/import.md#what-a-deck-leaves).
+        /// [stay](../billing/updating-rates.md#rates-that-a-deck-does-not-replace).
         13 imported: bool = false, Any, since 15;
     }
 }

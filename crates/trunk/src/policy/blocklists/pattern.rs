@@ -44,11 +44,7 @@ impl Pattern {
     ///
     /// # Errors
     /// The text is not a number or a prefix.
-    pub fn parse(written: &str, country_code: Option<&str>) -> Result<Pattern, String> {
-        Pattern::parse_typed(written, country_code).map_err(|error| error.to_string())
-    }
-
-    fn parse_typed(written: &str, country_code: Option<&str>) -> Result<Pattern, PatternError> {
+    pub fn parse(written: &str, country_code: Option<&str>) -> Result<Pattern, PatternError> {
         let text = compact(written);
         let (text, is_prefix) = text
             .strip_suffix('*')
