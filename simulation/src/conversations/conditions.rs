@@ -16,7 +16,7 @@ pub(super) struct Conditions {
     outages: Vec<Outage>,
     /// The last moment at which a fault lasted, or the cluster changed or lacked a holder for a floating home.
     fault_at: Option<Instant>,
-    /// The life of each ready node, its leader, and the sum of the epochs of all homes.
+    /// The id and process number of each ready node, its leader, and the sum of the epochs of all homes.
     cluster: Vec<(u64, u64, Option<u64>, u64)>,
     /// When that changed.
     changes: Vec<Instant>,
@@ -52,10 +52,10 @@ impl Conditions {
                     .all(|(_, home)| home.floating().is_none() || home.holder.is_some());
                 state.homes().map(|(_, home)| home.epoch.0).sum()
             });
-            let life = members.life(id).map_or(0, |life| life.number());
+            let process_number = members.life(id).map_or(0, |life| life.number());
             cluster.push((
                 id,
-                life,
+                process_number,
                 node.cluster().status().leader.map(|leader| leader.0),
                 epochs,
             ));

@@ -58,7 +58,7 @@ pub struct Played {
     pub number: u32,
     /// The features that took effect in it.
     pub features: Features,
-    /// Whether a fault met it.
+    /// Whether a fault affected it.
     pub is_disturbed: bool,
     /// The number of its steps that no party was able to take.
     pub steps_not_taken: usize,
@@ -184,30 +184,20 @@ impl Conversations {
 
     /// Judges the records and recordings once the world is quiet, and reports all violations and exceptions.
     pub fn judge(&mut self, world: &World, members: &Members, oracle: &Oracle) -> Vec<Played> {
-        for (at, found) in self
-            .neighbours
-            .iter()
-            .flat_map(|neighbours| &neighbours.violations)
-        {
-            oracle.found(*at, neighbours::APART, found.clone());
-        }
-        for (at, found) in self
-            .neighbours
-            .iter()
-            .flat_map(|neighbours| &neighbours.month_closing.violations)
-        {
-            oracle.found(*at, neighbours::closing::NUMBERED, found.clone());
-        }
-        if self
-            .neighbours
-            .as_ref()
-            .is_some_and(|neighbours| !neighbours.is_over())
-        {
-            oracle.found(
-                world.clock.now(),
-                oracle::REQUESTS,
-                "the neighbours do not come to an end".to_owned(),
-            );
+        if let Some(neighbours) = &self.neighbours {
+            for (at, found) in &neighbours.violations {
+                oracle.found(*at, neighbours::APART, found.clone());
+            }
+            for (at, found) in &neighbours.month_closing.violations {
+                oracle.found(*at, neighbours::closing::NUMBERED, found.clone());
+            }
+            if !neighbours.is_over() {
+                oracle.found(
+                    world.clock.now(),
+                    oracle::REQUESTS,
+                    "the neighbours do not come to an end".to_owned(),
+                );
+            }
         }
         if self.tenants.is_empty() {
             return Vec::new();

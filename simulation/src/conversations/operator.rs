@@ -87,7 +87,7 @@ impl Operator {
         changes.any(|change| {
             change
                 .finished
-                .is_none_or(|finished| since < finished + SPREADS)
+                .is_none_or(|finished| since < finished + PROPAGATION)
         })
     }
 
@@ -98,7 +98,7 @@ impl Operator {
             .last()
             .filter(|change| change.action != Feature::Reprice && change.revoked.is_none())?;
         let since = change.confirmed?;
-        (now >= since + SPREADS).then_some((change.action, since))
+        (now >= since + PROPAGATION).then_some((change.action, since))
     }
 
     pub fn begin(&mut self, now: Instant, hosts: &Hosts, action: Feature) {
@@ -163,14 +163,15 @@ impl Operator {
         self.sent += 1;
         let is_deleted = next.method == "DELETE" && response.status == 404 && is_calm;
         if response.status >= 300 && !is_deleted {
-            self.retry_at = now + SPREADS;
+            self.retry_at = now + PROPAGATION;
             // This node may not have applied the change before.
             let before = self
                 .changes
                 .iter()
                 .filter_map(|change| change.finished)
                 .max();
-            if response.status == 404 && before.is_some_and(|finished| now < finished + SPREADS) {
+            if response.status == 404 && before.is_some_and(|finished| now < finished + PROPAGATION)
+            {
                 return None;
             }
             return Some(format!(
@@ -190,7 +191,7 @@ impl Operator {
         None
     }
 
-    /// Takes the last change to its next state. It is revoked only in calm, when no earlier attempt can still take effect.
+    /// Takes the last change to its next state. It is revoked only outside faults, when no earlier attempt can still take effect.
     fn advance(&mut self, now: Instant, is_calm: bool) {
         let Some(change) = self.changes.last_mut() else {
             return;
@@ -198,7 +199,7 @@ impl Operator {
         let confirmed = *change.confirmed.get_or_insert(now);
         if self.undo.is_empty() {
             change.finished.get_or_insert(now);
-        } else if is_calm && now >= confirmed + LASTS {
+        } else if is_calm && now >= confirmed + CHANGE_DURATION {
             change.revoked = Some(now);
             self.requests = std::mem::take(&mut self.undo).into();
         }
@@ -228,5 +229,5 @@ fn deletions(hosts: &Hosts) -> Vec<Request> {
 
 const SERIAL: &str = "SERIAL";
 /// The time until all nodes have applied a change, and legs that were admitted before it have been sent.
-const SPREADS: Duration = Duration::from_millis(500);
-const LASTS: Duration = Duration::from_secs(6);
+const PROPAGATION: Duration = Duration::from_millis(500);
+const CHANGE_DURATION: Duration = Duration::from_secs(6);

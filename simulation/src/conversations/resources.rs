@@ -9,7 +9,7 @@ use super::script::{Feature, Features};
 use super::tone::Tone;
 use crate::services::Services;
 
-/// The way from one of the tenant's numbers to a person.
+/// The route from one of the tenant's numbers to a person.
 pub(super) struct Delivery<'a> {
     hosts: &'a Hosts,
     pub number: Number,

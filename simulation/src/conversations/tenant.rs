@@ -237,8 +237,9 @@ impl Tenant {
             .iter()
             .map(|conversation| conversation::channels(conversation, tick.now))
             .collect::<Option<_>>()?;
-        let range =
-            bounds.iter().map(|bound| bound.0).sum()..=bounds.iter().map(|bound| bound.1).sum();
+        let fewest: usize = bounds.iter().map(|(fewest, _)| fewest).sum();
+        let most: usize = bounds.iter().map(|(_, most)| most).sum();
+        let range = fewest..=most;
         let scope = Scope::Trunk(self.name());
         let node = tick
             .members

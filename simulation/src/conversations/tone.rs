@@ -116,14 +116,12 @@ impl Detector {
     }
 
     fn count(&mut self, now: Instant, sound: Sound) {
-        self.run = (
-            sound,
-            if sound == self.run.0 {
-                self.run.1 + 1
-            } else {
-                1
-            },
-        );
+        let frames = if sound == self.run.0 {
+            self.run.1 + 1
+        } else {
+            1
+        };
+        self.run = (sound, frames);
         self.key = self
             .key
             .filter(|(_, frames)| *frames < 3)

@@ -20,11 +20,11 @@ use crate::sip_text::{SipText, Start, header};
 pub struct Acknowledged {
     effects: Arc<Effects>,
     /// The faults of nodes and of their links.
-    troubles: Vec<Fault>,
+    node_faults: Vec<Fault>,
     /// By Call-ID, since when a callee has retransmitted a 2xx without getting an ACK.
-    waits: BTreeMap<String, Instant>,
+    unacked_since: BTreeMap<String, Instant>,
     /// The same of a reliable 18x (RFC 3262 §3).
-    early: BTreeMap<String, Instant>,
+    unpracked_since: BTreeMap<String, Instant>,
     /// By Call-ID, the CSeq and the RAck of a caller's last PRACK.
     pracks: BTreeMap<String, (u32, String)>,
     /// By Call-ID, the RSeq of the 18x whose PRACK a node has answered, and how often that came again.
@@ -43,36 +43,36 @@ fn is_committed(state: &State, call_id: &str) -> bool {
     })
 }
 
-/// Whether a copy of the state has the call, whatever has become of it.
-fn lives(state: &State, number: u32) -> bool {
+/// Whether a replica has the call, in any phase.
+fn has_call(state: &State, number: u32) -> bool {
     record_of(state, number).is_some()
 }
 
 impl Acknowledged {
     /// Creates the check for a run with these faults.
     pub fn new(faults: &[Fault], effects: Arc<Effects>) -> Acknowledged {
-        let befalls_peers =
+        let affects_only_peers =
             |kind: Kind| kind.is_peer_behaviour() || matches!(kind, Kind::Loss | Kind::Duplication);
-        let troubles = faults
+        let node_faults = faults
             .iter()
-            .filter(|fault| !befalls_peers(fault.kind))
+            .filter(|fault| !affects_only_peers(fault.kind))
             .copied()
             .collect();
         Acknowledged {
             effects,
-            troubles,
-            waits: BTreeMap::new(),
-            early: BTreeMap::new(),
+            node_faults,
+            unacked_since: BTreeMap::new(),
+            unpracked_since: BTreeMap::new(),
             pracks: BTreeMap::new(),
             settled: BTreeMap::new(),
         }
     }
 
     /// Whether a node had a fault in this interval or shortly before it.
-    fn is_troubled(&self, from: Instant, until: Instant) -> bool {
-        self.troubles
+    fn had_node_fault(&self, from: Instant, until: Instant) -> bool {
+        self.node_faults
             .iter()
-            .any(|fault| fault.from <= until && from <= fault.until + SETTLES)
+            .any(|fault| fault.from <= until && from <= fault.until + RECOVERY)
     }
 
     /// The exception for a final response that gets no ACK, if any.
@@ -81,44 +81,49 @@ impl Acknowledged {
             return Some(Exception::CorruptedMessage);
         }
         // Adoptions are tracked only for the calls of the plan's callers.
-        let was_away = |node| {
+        let was_unavailable = |node| {
             sent.is_of_conversation() && self.effects.was_unavailable(node, Instant::ZERO, sent.at)
         };
         let is_lost = self.effects.adoption(number).is_some()
-            || crate::plan::node_at(sent.to.ip()).is_some_and(was_away);
+            || crate::plan::node_at(sent.to.ip()).is_some_and(was_unavailable);
         is_lost.then_some(Exception::FixedHomeLost)
     }
 
-    fn is_acknowledged(&mut self, message: &SipText<'_>) {
-        self.waits.remove(message.call_id);
+    fn record_ack(&mut self, message: &SipText<'_>) {
+        self.unacked_since.remove(message.call_id);
     }
 
     /// Observes a callee's reliable 18x. Reports one that is retransmitted for longer than a PRACK can take, unless a
     /// fault affected a node or this call.
-    fn progresses(&mut self, sent: &Sent<'_>, message: &SipText<'_>) -> Option<String> {
+    fn check_reliable_18x(&mut self, sent: &Sent<'_>, message: &SipText<'_>) -> Option<String> {
         header(sent.bytes, "RSeq")?;
         let since = *self
-            .early
+            .unpracked_since
             .entry(message.call_id.to_owned())
             .or_insert(sent.at);
         let number = message.number?;
-        if sent.at.since(since) <= EARLY_PATIENCE + self.effects.delay(number) {
+        if sent.at.since(since) <= PRACK_WAIT_MAX + self.effects.delay(number) {
             return None;
         }
-        let troubled = self
-            .is_troubled(since, sent.at)
+        let delayed = self
+            .had_node_fault(since, sent.at)
             .then_some(Exception::DelayedByFault);
-        let exception = self.effects.harm_or_adoption(number).or(troubled);
+        let exception = self.effects.harm_or_adoption(number).or(delayed);
         let rings = |node: &node::NodeHandle| {
             let phase = |state: &State| record_of(state, number).map(|record| record.phase.clone());
             node.is_ready() && matches!(node.cluster().read(phase), Some(Phase::Ringing { .. }))
         };
-        (sent.nodes.iter().all(rings) && !self.effects.excuses(number, exception))
-            .then(|| format!("call #{number}: {} has no PRACK for its 18x", sent.from))
+        if !sent.nodes.iter().all(rings) || self.effects.excuses(number, exception) {
+            return None;
+        }
+        Some(format!(
+            "call #{number}: {} has no PRACK for its 18x",
+            sent.from
+        ))
     }
 
     /// Handles a node's response to a caller's PRACK, which completes the 18x it named (RFC 3262 §3).
-    fn settles(&mut self, message: &SipText<'_>) {
+    fn record_prack_response(&mut self, message: &SipText<'_>) {
         if let Some((_, rack)) = self
             .pracks
             .get(message.call_id)
@@ -152,18 +157,21 @@ impl Acknowledged {
         })
     }
 
-    /// Records a callee's retransmitted 2xx. Returns its wait for the ACK, if that exceeds `PATIENCE`.
-    fn repeats(&mut self, at: Instant, message: &SipText<'_>) -> Option<Duration> {
-        let calm = self
-            .troubles
+    /// Records a callee's retransmitted 2xx. Returns its wait for the ACK, if that exceeds `ACK_WAIT_MAX`.
+    fn record_retransmission(&mut self, at: Instant, message: &SipText<'_>) -> Option<Duration> {
+        let faults_end = self
+            .node_faults
             .iter()
             .map(|fault| fault.until)
             .fold(CALM, Instant::max);
-        if at < calm + SETTLES {
+        if at < faults_end + RECOVERY {
             return None;
         }
-        let since = *self.waits.entry(message.call_id.to_owned()).or_insert(at);
-        Some(at.since(since)).filter(|waited| *waited > PATIENCE)
+        let since = *self
+            .unacked_since
+            .entry(message.call_id.to_owned())
+            .or_insert(at);
+        Some(at.since(since)).filter(|waited| *waited > ACK_WAIT_MAX)
     }
 }
 
@@ -179,11 +187,11 @@ impl Invariant for Acknowledged {
         let message = sent.message?;
         match (message.start, message.cseq) {
             (Start::Request("ACK"), _) if sent.life.node() != 0 => {
-                self.is_acknowledged(&message);
+                self.record_ack(&message);
                 None
             }
             (Start::Request("PRACK"), _) if is_callee(sent.to.ip()) => {
-                self.early.remove(message.call_id);
+                self.unpracked_since.remove(message.call_id);
                 None
             }
             (Start::Request("PRACK"), (cseq, _)) if is_caller(sent.from.ip()) => {
@@ -192,52 +200,51 @@ impl Invariant for Acknowledged {
                 None
             }
             (Start::Response(200), (_, "PRACK")) if is_caller(sent.to.ip()) => {
-                self.settles(&message);
+                self.record_prack_response(&message);
                 None
             }
             (Start::Response(101..200), (_, "INVITE")) if is_caller(sent.to.ip()) => {
                 self.check_repeated_18x(sent, &message)
             }
             (Start::Response(101..200), (_, "INVITE")) if is_callee(sent.from.ip()) => {
-                self.progresses(sent, &message)
+                self.check_reliable_18x(sent, &message)
             }
             (Start::Response(status @ 200..), (_, "INVITE"))
                 if sent.life.node() == 0 && !is_caller(sent.from.ip()) =>
             {
-                let waited = self.repeats(sent.at, &message)?;
+                let waited = self.record_retransmission(sent.at, &message)?;
                 let number = message.number?;
 
                 let is_committed = |node: &node::NodeHandle| {
                     node.cluster().read(|state| match status {
                         ..300 => is_committed(state, message.call_id),
-                        _ => lives(state, number),
+                        _ => has_call(state, number),
                     })
                 };
                 let is_owed = sent
                     .nodes
                     .iter()
                     .all(|node| node.is_ready() && is_committed(node));
-                (is_owed && !self.effects.excuses(number, self.exception(number, sent))).then(
-                    || {
-                        let ms = waited.as_millis();
-                        format!(
-                            "call #{number}: {} has repeated its answer for {ms} ms",
-                            sent.from
-                        )
-                    },
-                )
+                if !is_owed || self.effects.excuses(number, self.exception(number, sent)) {
+                    return None;
+                }
+                let ms = waited.as_millis();
+                Some(format!(
+                    "call #{number}: {} has repeated its answer for {ms} ms",
+                    sent.from
+                ))
             }
             _ => None,
         }
     }
 }
 
-/// After how much calm the homes are held and calls are rebuilt.
-const SETTLES: Duration = Duration::from_secs(5);
+/// The time after the last fault by which all homes have a holder and all calls are restored.
+const RECOVERY: Duration = Duration::from_secs(5);
 /// Just under T2, the longest interval between two copies of a 2xx: the second shows that the first was ignored.
-const PATIENCE: Duration = Duration::from_millis(3_500);
+const ACK_WAIT_MAX: Duration = Duration::from_millis(3_500);
 /// A little less than until the third copy of an 18x, which comes after 3 times T1 (RFC 3262 §3).
-const EARLY_PATIENCE: Duration = Duration::from_millis(1_400);
+const PRACK_WAIT_MAX: Duration = Duration::from_millis(1_400);
 
 #[cfg(test)]
 mod tests {
@@ -257,19 +264,22 @@ mod tests {
             number: None,
         };
         let mut acknowledged = Acknowledged::new(&[], Arc::default());
-        let after = |ms| CALM + SETTLES + Duration::from_millis(ms);
-        assert_eq!(acknowledged.repeats(CALM, &answer), None);
-        assert_eq!(acknowledged.repeats(after(0), &answer), None);
+        let after = |ms| CALM + RECOVERY + Duration::from_millis(ms);
+        assert_eq!(acknowledged.record_retransmission(CALM, &answer), None);
+        assert_eq!(acknowledged.record_retransmission(after(0), &answer), None);
         assert_eq!(
-            acknowledged.repeats(after(500), &answer),
+            acknowledged.record_retransmission(after(500), &answer),
             None,
             "its ACK may be on its way"
         );
         assert_eq!(
-            acknowledged.repeats(after(4_500), &answer),
+            acknowledged.record_retransmission(after(4_500), &answer),
             Some(Duration::from_millis(4_500))
         );
-        acknowledged.is_acknowledged(&answer);
-        assert_eq!(acknowledged.repeats(after(8_500), &answer), None);
+        acknowledged.record_ack(&answer);
+        assert_eq!(
+            acknowledged.record_retransmission(after(8_500), &answer),
+            None
+        );
     }
 }

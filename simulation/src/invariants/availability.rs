@@ -18,7 +18,7 @@ pub struct NodesAreAvailable {
 }
 
 impl NodesAreAvailable {
-    fn sees(&mut self, at: Instant, node: u64, excuse: Option<&str>) -> Option<String> {
+    fn observe(&mut self, at: Instant, node: u64, excuse: Option<&str>) -> Option<String> {
         let Some(reported) = excuse else {
             self.since.remove(&node);
             return None;
@@ -36,7 +36,7 @@ impl NodesAreAvailable {
 }
 
 /// Whether a reason for not serving is valid even though a serving leader is reachable.
-fn holds(reason: &str) -> bool {
+fn is_valid_reason(reason: &str) -> bool {
     ![
         "the node starts",
         "the log has failed",
@@ -56,7 +56,7 @@ impl Invariant for NodesAreAvailable {
         let leading = view.nodes.iter().find(leads).map(NodeHandle::cluster);
         let leader = leading.map(|cluster| cluster.node().0);
         // A node that is not, or not yet, a member has nothing to serve.
-        let is_stranger = |id: u64| {
+        let is_non_member = |id: u64| {
             leading.is_some_and(|leader| leader.read(|state| state.node(NodeId(id)).is_none()))
         };
         self.since.retain(|node, _| view.up.contains(node));
@@ -68,19 +68,19 @@ impl Invariant for NodesAreAvailable {
                 .iter()
                 .find(|node| node.cluster().node().0 == *id);
             let reported = match node {
-                _ if is_stranger(*id) => None,
+                _ if is_non_member(*id) => None,
                 Some(node) if node.is_ready() => None,
                 Some(node) => Some(node.why_not_ready()),
                 None => view
                     .waiting
                     .iter()
-                    .find(|(waits, _)| waits == id)
-                    .map(|(_, words)| words.as_str()),
+                    .find(|(waiting, _)| waiting == id)
+                    .map(|(_, reason)| reason.as_str()),
             };
-            self.sees(
+            self.observe(
                 view.at,
                 *id,
-                reported.filter(|reason| reaches_leader && !holds(reason)),
+                reported.filter(|reason| reaches_leader && !is_valid_reason(reason)),
             )
         })
     }
@@ -96,15 +96,15 @@ mod tests {
     fn i47_unavailability_without_a_valid_reason_is_found_after_five_seconds() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         let mut invariant = NodesAreAvailable::default();
-        assert_eq!(invariant.sees(at(0), 1, Some("")), None);
+        assert_eq!(invariant.observe(at(0), 1, Some("")), None);
         assert_eq!(
-            invariant.sees(at(4_000), 1, None),
+            invariant.observe(at(4_000), 1, None),
             None,
             "it serves for a moment"
         );
-        assert_eq!(invariant.sees(at(4_010), 1, Some("")), None);
-        assert_eq!(invariant.sees(at(9_000), 1, Some("")), None);
-        assert!(invariant.sees(at(9_020), 1, Some("")).is_some());
-        assert!(holds("the node drains") && !holds("the node starts"));
+        assert_eq!(invariant.observe(at(4_010), 1, Some("")), None);
+        assert_eq!(invariant.observe(at(9_000), 1, Some("")), None);
+        assert!(invariant.observe(at(9_020), 1, Some("")).is_some());
+        assert!(is_valid_reason("the node drains") && !is_valid_reason("the node starts"));
     }
 }

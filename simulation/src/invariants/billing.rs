@@ -8,7 +8,7 @@ use super::{Invariant, View};
 #[derive(Debug, Default)]
 pub struct NoNegativeBill;
 
-fn wrong(cdr: &Cdr) -> Option<String> {
+fn check_order(cdr: &Cdr) -> Option<String> {
     let times = [
         Some(cdr.started_at),
         cdr.ringing_at,
@@ -16,8 +16,8 @@ fn wrong(cdr: &Cdr) -> Option<String> {
         Some(cdr.ended_at),
     ];
     let known: Vec<_> = times.into_iter().flatten().collect();
-    let falls = known.windows(2).any(|pair| pair[0] > pair[1]);
-    falls.then(|| {
+    let decreases = known.windows(2).any(|pair| pair[0] > pair[1]);
+    decreases.then(|| {
         format!(
             "call {} has times {:?}",
             cdr.id,
@@ -34,7 +34,7 @@ impl Invariant for NoNegativeBill {
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed.iter().find_map(|node| {
             node.cluster()
-                .read(|state| state.cdrs().find_map(|(_, cdr)| wrong(cdr)))
+                .read(|state| state.cdrs().find_map(|(_, cdr)| check_order(cdr)))
         })
     }
 }

@@ -10,11 +10,11 @@ use super::{Invariant, View};
 use crate::accounts::Pbx;
 use crate::plan::FIRST;
 
-/// The PBX's binding, in every copy that has come so far.
+/// The PBX's binding, in every replica that has applied it.
 #[derive(Debug)]
 pub struct BindingReplicated {
     desk: Arc<Pbx>,
-    /// The least index at which any copy had it.
+    /// The lowest index at which any replica had it.
     since: Option<u64>,
 }
 
@@ -24,7 +24,7 @@ impl BindingReplicated {
         BindingReplicated { desk, since: None }
     }
 
-    fn has(&self, state: &State) -> bool {
+    fn has_binding(&self, state: &State) -> bool {
         let contact = self.desk.contact();
         Name::new("desk").is_ok_and(|name| {
             state
@@ -45,7 +45,7 @@ impl Invariant for BindingReplicated {
         }
         for node in view.changed {
             let applied = node.cluster().applied();
-            if node.cluster().read(|state| self.has(state)) {
+            if node.cluster().read(|state| self.has_binding(state)) {
                 self.since = Some(self.since.map_or(applied, |since| since.min(applied)));
             } else if self.since.is_some_and(|since| applied > since) {
                 return Some(format!(

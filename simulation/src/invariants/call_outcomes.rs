@@ -463,22 +463,17 @@ fn is_excused(end: &End, ended: Instant, cx: &Context<'_>) -> bool {
         .node
         .is_some_and(|node| cx.effects.was_unavailable(node, end.began, ended));
     // A node that was stopped or drained, and could not hand its homes over.
-    let stops = |fault: &&Fault| {
+    let is_stop = |fault: &&Fault| {
         let stops = matches!(fault.kind, Kind::Restart | Kind::DrainAndResume);
         stops && fault.from <= ended && end.began <= fault.until + DRAIN_MAX
     };
-    let stuck = cx
-        .plan
-        .faults
-        .iter()
-        .filter(stops)
-        .enumerate()
-        .any(|(others, fault)| {
-            others > 0
-                || cx
-                    .effects
-                    .lacked_quorum(fault.from, fault.until + DRAIN_MAX)
-        });
+    let stops = cx.plan.faults.iter().filter(is_stop);
+    let stuck = stops.enumerate().any(|(earlier_stops, fault)| {
+        earlier_stops > 0
+            || cx
+                .effects
+                .lacked_quorum(fault.from, fault.until + DRAIN_MAX)
+    });
 
     was_unavailable
         || stuck
@@ -511,12 +506,12 @@ fn was_connection_refused(end: &End, ended: Instant, cx: &Context<'_>) -> bool {
 /// and the successor knows only the winning answer.
 fn was_sent_to_lost_home(end: &End, cx: &Context<'_>) -> bool {
     let lost = |at: Instant| cx.effects.any_unavailable(at, at + CROSSING);
-    let is_away = |at: Instant| {
+    let is_unavailable = |at: Instant| {
         cx.node
             .is_some_and(|node| cx.effects.was_unavailable(node, at, at + CROSSING))
     };
     end.answered
-        .is_some_and(|at| (cx.adoption.is_some() && lost(at)) || is_away(at))
+        .is_some_and(|at| (cx.adoption.is_some() && lost(at)) || is_unavailable(at))
 }
 
 /// When the other ends of a call have ended.

@@ -33,7 +33,7 @@ impl OneCdrPerCall {
         }
     }
 
-    fn made(&mut self, number: u64, call: CallId) -> Option<String> {
+    fn record_cdr(&mut self, number: u64, call: CallId) -> Option<String> {
         let known = *self.by_number.entry(number).or_insert(call);
         if known != call {
             return Some(format!(
@@ -63,16 +63,14 @@ impl Invariant for OneCdrPerCall {
             });
             node.cluster().read(|state| {
                 self.admitted.extend(state.live().iter().map(LiveCall::id));
-                self.lost.extend(
-                    state
-                        .shards()
-                        .iter()
-                        .filter(|(_, shard)| shard.lost_at.is_some())
-                        .map(|(id, _)| id),
-                );
+                for (id, shard) in state.shards().iter() {
+                    if shard.lost_at.is_some() {
+                        self.lost.insert(id);
+                    }
+                }
                 let twice = state
                     .cdrs()
-                    .find_map(|(number, cdr)| self.made(number, cdr.id));
+                    .find_map(|(number, cdr)| self.record_cdr(number, cdr.id));
                 let early = || {
                     let early = state
                         .cdrs()
@@ -104,7 +102,7 @@ impl Invariant for OneCdrPerCall {
                 let call = cdr["id"]
                     .as_str()
                     .and_then(|id| CallId::from_hex(id.as_bytes()));
-                if let Some(twice) = call.and_then(|call| self.made(number, call)) {
+                if let Some(twice) = call.and_then(|call| self.record_cdr(number, call)) {
                     return Some(twice);
                 }
             }
@@ -140,10 +138,17 @@ mod tests {
     #[test]
     fn i28_a_second_cdr_of_a_call_and_a_number_of_two_calls_are_found() {
         let mut cdrs = OneCdrPerCall::default();
-        assert_eq!(cdrs.made(1, CallId(10)), None);
-        assert_eq!(cdrs.made(1, CallId(10)), None, "another node has it too");
-        assert_eq!(cdrs.made(2, CallId(11)), None);
-        assert!(cdrs.made(3, CallId(10)).is_some(), "a second CDR");
-        assert!(cdrs.made(2, CallId(12)).is_some(), "one number, two calls");
+        assert_eq!(cdrs.record_cdr(1, CallId(10)), None);
+        assert_eq!(
+            cdrs.record_cdr(1, CallId(10)),
+            None,
+            "another node has it too"
+        );
+        assert_eq!(cdrs.record_cdr(2, CallId(11)), None);
+        assert!(cdrs.record_cdr(3, CallId(10)).is_some(), "a second CDR");
+        assert!(
+            cdrs.record_cdr(2, CallId(12)).is_some(),
+            "one number, two calls"
+        );
     }
 }

@@ -36,22 +36,22 @@ impl Invariant for OneClaimant {
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
-        let may =
+        let may_send =
             |node: &&NodeHandle| view.up.contains(&node.cluster().node().0) && node.is_ready();
         let claims: Vec<_> = view
             .nodes
             .iter()
-            .filter(may)
+            .filter(may_send)
             .map(|node| (node, held(node)))
             .collect();
-        claims.iter().find_map(|(newer, theirs)| {
-            claims.iter().find_map(|(older, its)| {
+        claims.iter().find_map(|(newer, newer_epochs)| {
+            claims.iter().find_map(|(older, older_epochs)| {
                 let id = older.cluster().node();
-                let home = its
-                    .iter()
-                    .find(|(home, epoch)| theirs.get(home).is_some_and(|other| other > epoch))?;
-                let wrong = newer.cluster().read(|state| is_evicted(state, id));
-                wrong.then(|| {
+                let home = older_epochs.iter().find(|(home, epoch)| {
+                    newer_epochs.get(home).is_some_and(|other| other > epoch)
+                })?;
+                let is_violation = newer.cluster().read(|state| is_evicted(state, id));
+                is_violation.then(|| {
                     format!(
                         "node {} may send for home {}, and node {id} too",
                         newer.cluster().node(),

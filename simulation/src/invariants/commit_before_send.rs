@@ -25,16 +25,16 @@ pub struct CommitBeforeSend {
     variety: Variety,
     /// The branches of INVITEs to callees, by Call-ID: an ACK with one of them is of a refusal.
     invites: BTreeMap<String, BTreeSet<String>>,
-    /// The branches of INVITEs that opened something, by call: each is an attempt.
+    /// The branches of initial INVITEs, by call: each is an attempt.
     attempts: BTreeMap<u32, BTreeSet<String>>,
     /// The Call-ID of the last of them.
     newest: BTreeMap<u32, String>,
-    /// Calls that some copy has had, and since when.
+    /// Calls that some replica has had, and since when.
     admitted: BTreeMap<u32, Instant>,
     /// Calls that some callee has answered or refused: their CANCEL comes too late.
     decided: BTreeSet<u32>,
     /// The CSeq of each caller's newest INVITE outside a dialog.
-    asked: BTreeMap<u32, u32>,
+    invite_cseq: BTreeMap<u32, u32>,
     /// Whether floating addresses are kept without a majority, and so carry emergency calls too.
     keeps_floating: bool,
     /// The violations of early ACKs after a DNS fault, by call. A successor that can't resolve its target gives the
@@ -74,7 +74,7 @@ enum Promise {
 }
 
 impl Promise {
-    const fn words(self) -> &'static str {
+    const fn description(self) -> &'static str {
         match self {
             Promise::Trying => "a provisional answer to the caller",
             Promise::Invite(_) => "a fresh INVITE to the callee",
@@ -147,7 +147,7 @@ impl CommitBeforeSend {
             newest: BTreeMap::new(),
             admitted: BTreeMap::new(),
             decided: BTreeSet::new(),
-            asked: BTreeMap::new(),
+            invite_cseq: BTreeMap::new(),
             keeps_floating: false,
             early_acks: BTreeMap::new(),
         }
@@ -173,7 +173,10 @@ impl CommitBeforeSend {
                 let number = message.number?;
                 let attempts = self.attempts.entry(number).or_default();
                 let fresh = attempts.insert(message.branch.to_owned());
-                let promise = fresh.then_some(Promise::Invite(attempts.len()))?;
+                if !fresh {
+                    return None;
+                }
+                let promise = Promise::Invite(attempts.len());
                 self.newest.insert(number, message.call_id.to_owned());
                 Some(promise)
             }
@@ -206,7 +209,9 @@ impl CommitBeforeSend {
 
     /// Whether a response is to the first INVITE of a call, or to one that its caller has followed by another.
     fn is_superseded(&self, message: &SipText<'_>) -> bool {
-        let newest = message.number.and_then(|number| self.asked.get(&number));
+        let newest = message
+            .number
+            .and_then(|number| self.invite_cseq.get(&number));
         message.cseq.0 == 1 || newest.is_some_and(|newest| message.cseq.0 < *newest)
     }
 
@@ -273,7 +278,7 @@ impl Invariant for CommitBeforeSend {
             self.decided.extend(message.number);
         }
         if node == 0 && message.start == Start::Request("INVITE") && message.to_tag.is_empty() {
-            self.asked
+            self.invite_cseq
                 .extend(message.number.map(|number| (number, message.cseq.0)));
         }
         if node != 0 && sent.node(node).is_none() {
@@ -305,17 +310,18 @@ impl Invariant for CommitBeforeSend {
             cluster.applied() >= applied
                 && promise.is_allowed_by(self::known(handle, sent.nodes, number))
         };
-        let wrong = !sent.nodes.iter().any(is_allowed_by)
+        let is_violation = !sent.nodes.iter().any(is_allowed_by)
             && !self.needs_no_commit(promise, number)
             && !self
                 .effects
                 .excuses(number, self.exception(promise, number, sent));
-        let found = wrong.then(|| {
-            format!(
-                "node {node} sends {} of call #{number}: {known:?}",
-                promise.words()
-            )
-        })?;
+        if !is_violation {
+            return None;
+        }
+        let found = format!(
+            "node {node} sends {} of call #{number}: {known:?}",
+            promise.description()
+        );
         if matches!(promise, Promise::Ack)
             && self.effects.counts().keys().any(|kind| kind.needs_names())
         {

@@ -12,22 +12,22 @@ use super::{Invariant, View};
 pub struct NothingLost {
     /// The last entry that any node has applied.
     applied: u64,
-    /// The node that leads with less, and since when.
-    behind: Option<(u64, Instant)>,
+    /// The leader whose log ends before that entry, and since when.
+    lagging_leader: Option<(u64, Instant)>,
 }
 
 impl NothingLost {
-    /// A node leads and serves with a log that ends here.
-    fn leads(&mut self, at: Instant, node: u64, last: u64) -> Option<String> {
+    /// Checks a serving leader whose log ends at index `last`.
+    fn check_leader(&mut self, at: Instant, node: u64, last: u64) -> Option<String> {
         if last >= self.applied {
-            self.behind = self.behind.filter(|(known, _)| *known != node);
+            self.lagging_leader = self.lagging_leader.filter(|(known, _)| *known != node);
             return None;
         }
         let since = self
-            .behind
+            .lagging_leader
             .filter(|(known, _)| *known == node)
             .map_or(at, |(_, since)| since);
-        self.behind = Some((node, since));
+        self.lagging_leader = Some((node, since));
         let applied = self.applied;
         (at.since(since) > DEPOSED_FOR).then(|| {
             format!(
@@ -56,7 +56,7 @@ impl Invariant for NothingLost {
                     .iter()
                     .find(|member| member.node == own)?
                     .matched?;
-                self.leads(view.at, own.0, last)
+                self.check_leader(view.at, own.0, last)
             })
     }
 }
@@ -73,12 +73,16 @@ mod tests {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         let mut lost = NothingLost {
             applied: 9,
-            behind: None,
+            lagging_leader: None,
         };
-        assert_eq!(lost.leads(at(0), 1, 9), None);
-        assert_eq!(lost.leads(at(10), 1, 8), None, "another may lead by now");
-        assert_eq!(lost.leads(at(20), 2, 9), None);
-        assert_eq!(lost.leads(at(900), 1, 8), None);
-        assert!(lost.leads(at(1_100), 1, 8).is_some());
+        assert_eq!(lost.check_leader(at(0), 1, 9), None);
+        assert_eq!(
+            lost.check_leader(at(10), 1, 8),
+            None,
+            "another may lead by now"
+        );
+        assert_eq!(lost.check_leader(at(20), 2, 9), None);
+        assert_eq!(lost.check_leader(at(900), 1, 8), None);
+        assert!(lost.check_leader(at(1_100), 1, 8).is_some());
     }
 }

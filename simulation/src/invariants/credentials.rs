@@ -42,8 +42,8 @@ impl NoLeak {
     }
 
     /// Whether the account's own callee has redirected this call, and `to` is in the network that gateways trust.
-    fn follows_redirect(&self, number: Option<u32>, to: IpAddr, proof: &str) -> bool {
-        let owner = field(proof, "username")
+    fn follows_redirect(&self, number: Option<u32>, to: IpAddr, credentials: &str) -> bool {
+        let owner = field(credentials, "username")
             .and_then(|username| self.owners.get(username))
             .copied();
         plan::is_callee(to)
@@ -53,9 +53,9 @@ impl NoLeak {
     }
 
     /// Checks credentials that are sent to an address, and returns the violation, if any.
-    fn leaks(&self, to: IpAddr, proof: &str) -> Option<String> {
-        let username = field(proof, "username").unwrap_or_default();
-        let realm = field(proof, "realm").unwrap_or_default();
+    fn find_leak(&self, to: IpAddr, credentials: &str) -> Option<String> {
+        let username = field(credentials, "username").unwrap_or_default();
+        let realm = field(credentials, "realm").unwrap_or_default();
         // The name of a callee may lead there: a successor looks it up again, and it is that gateway's target then.
         let is_own_name = |at: &IpAddr| plan::is_callee(*at) && to == plan::nobody().ip();
         if !self
@@ -91,12 +91,12 @@ impl Invariant for NoLeak {
             return Some(format!("{} is sent a password", sent.to));
         }
         let number = sent.message?.number;
-        let proofs = ["Authorization", "Proxy-Authorization"]
+        let all_credentials = ["Authorization", "Proxy-Authorization"]
             .into_iter()
             .flat_map(|name| headers(sent.bytes, name));
-        proofs
-            .filter(|proof| !self.follows_redirect(number, sent.to.ip(), proof))
-            .find_map(|proof| self.leaks(sent.to.ip(), proof))
+        all_credentials
+            .filter(|credentials| !self.follows_redirect(number, sent.to.ip(), credentials))
+            .find_map(|credentials| self.find_leak(sent.to.ip(), credentials))
     }
 }
 
@@ -113,23 +113,30 @@ mod tests {
             registered: vec!["acct-1".into()],
             redirected: BTreeSet::new(),
         };
-        let proof = |username: &str, realm: &str| {
+        let credentials = |username: &str, realm: &str| {
             format!("Digest username=\"{username}\", realm=\"{realm}\"")
         };
-        assert_eq!(no_leak.leaks(ip(1), &proof("acct-1", REALM)), None);
-        assert!(
-            no_leak
-                .leaks(ip(1), &proof("acct-1", "elsewhere.example"))
-                .is_some()
-        );
-        assert!(no_leak.leaks(ip(2), &proof("acct-1", REALM)).is_some());
         assert_eq!(
-            no_leak.leaks(ip(2), &proof("callee-0", "elsewhere.example")),
+            no_leak.find_leak(ip(1), &credentials("acct-1", REALM)),
             None
         );
         assert!(
             no_leak
-                .leaks(ip(1), &proof("desk-1", "sim.example"))
+                .find_leak(ip(1), &credentials("acct-1", "elsewhere.example"))
+                .is_some()
+        );
+        assert!(
+            no_leak
+                .find_leak(ip(2), &credentials("acct-1", REALM))
+                .is_some()
+        );
+        assert_eq!(
+            no_leak.find_leak(ip(2), &credentials("callee-0", "elsewhere.example")),
+            None
+        );
+        assert!(
+            no_leak
+                .find_leak(ip(1), &credentials("desk-1", "sim.example"))
                 .is_some(),
             "nobody proves a trunk's"
         );

@@ -41,7 +41,7 @@ impl LeavesDeadLink {
             })
     }
 
-    fn keeps_home(&mut self, view: &View<'_>, node: &NodeHandle) -> Option<String> {
+    fn check_homes_moved(&mut self, view: &View<'_>, node: &NodeHandle) -> Option<String> {
         let id = node.cluster().node();
         let can_take_homes = |other: &&NodeHandle| {
             let other_id = other.cluster().node();
@@ -52,9 +52,9 @@ impl LeavesDeadLink {
             *unsupported_at = view.at;
         }
         let since = self.wire.dead_since(id.0)?;
-        let overlaps = |fault: &Fault| fault.from <= view.at && since <= fault.until + SETTLES;
+        let overlaps = |fault: &Fault| fault.from <= view.at && since <= fault.until + STARTUP;
         if view.at.since(since) < LEAVES_WITHIN
-            || since < *unsupported_at + SETTLES
+            || since < *unsupported_at + STARTUP
             || self.other_faults.iter().any(overlaps)
         {
             return None;
@@ -67,7 +67,7 @@ impl LeavesDeadLink {
         holds.then(|| format!("node {id} keeps a home {LEAVES_WITHIN:?} after its link has died"))
     }
 
-    fn blames_wrongly(&mut self, at: Instant, node: &NodeHandle) -> Option<String> {
+    fn check_reported_problem(&mut self, at: Instant, node: &NodeHandle) -> Option<String> {
         let id = node.cluster().node();
         if self.wire.has_dead_link(id.0)
             || self.wire.has_any_dead_link() && self.dead_at.contains_key(&id.0)
@@ -80,8 +80,8 @@ impl LeavesDeadLink {
             .any(|problem| problem.aspect == Aspect::Reachability && problem.stops_calls());
         // Only a reply ends the verdict, and another fault may delay that.
         let may_still_blame = self.dead_at.get(&id.0).is_some_and(|dead_at| {
-            let delays = |fault: &Fault| fault.from <= at && at <= fault.until + SETTLES * 3;
-            at <= *dead_at + SETTLES || self.other_faults.iter().any(delays)
+            let delays = |fault: &Fault| fault.from <= at && at <= fault.until + STARTUP * 3;
+            at <= *dead_at + STARTUP || self.other_faults.iter().any(delays)
         });
         (blames && !may_still_blame).then(|| format!("node {id} blames its working link"))
     }
@@ -96,19 +96,19 @@ impl Invariant for LeavesDeadLink {
         if view.at < self.next {
             return None;
         }
-        self.next = view.at + EVERY;
+        self.next = view.at + CHECK_INTERVAL;
         let mut found = None;
         for node in view.nodes {
             found = found
-                .or(self.keeps_home(view, node))
-                .or(self.blames_wrongly(view.at, node));
+                .or(self.check_homes_moved(view, node))
+                .or(self.check_reported_problem(view.at, node));
         }
         found
     }
 }
 
-const EVERY: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The manual's limit.
 const LEAVES_WITHIN: Duration = Duration::from_secs(5);
 /// The time in which a node that has started learns of the others, and has its first probes answered.
-const SETTLES: Duration = Duration::from_secs(3);
+const STARTUP: Duration = Duration::from_secs(3);

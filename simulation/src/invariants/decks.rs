@@ -5,7 +5,7 @@ use trunk::{Money, Name, Rate, Resource, Tariff};
 use super::{Invariant, View};
 
 const NAME: &str = "deck";
-/// About three chunks.
+/// Enough rates for about three chunks.
 const RATES: usize = 6_000;
 
 /// A tariff that no trunk names, whose rates all have this price.

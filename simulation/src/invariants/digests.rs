@@ -1,4 +1,4 @@
-//! I-31: the state's digest is equal at the same index of the log, on all nodes and in all their lives.
+//! I-31: the state's digest is equal at the same index of the log, on all nodes and across restarts.
 
 use std::collections::BTreeMap;
 
@@ -30,14 +30,15 @@ impl Invariant for EqualDigests {
         view.changed.iter().find_map(|node| {
             let cluster = node.cluster();
             let index = cluster.applied();
-            // Before its first entry, a new life has what its last snapshot held.
-            (index > 0).then(|| {
-                self.compare(
-                    cluster.node().0,
-                    index,
-                    cluster.read(cluster::State::digest),
-                )
-            })?
+            // Before its first entry, a restarted process has what its last snapshot held.
+            if index == 0 {
+                return None;
+            }
+            self.compare(
+                cluster.node().0,
+                index,
+                cluster.read(cluster::State::digest),
+            )
         })
     }
 

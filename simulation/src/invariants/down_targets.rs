@@ -14,9 +14,9 @@ use crate::sip_text::Start;
 /// agreed on it continuously since before the caller's first INVITE.
 #[derive(Debug, Default)]
 pub struct LiveFirst {
-    asked: BTreeMap<u32, Instant>,
+    invited_at: BTreeMap<u32, Instant>,
     judged: BTreeSet<CallId>,
-    /// Of each target whether it is down, as far as all copies agree, and since when.
+    /// Whether each target is down, if all replicas agree, and since when.
     known: BTreeMap<SipTarget, (Option<bool>, Instant)>,
 }
 
@@ -28,17 +28,17 @@ fn sip_target(target: &Target) -> Option<SipTarget> {
 }
 
 impl LiveFirst {
-    fn knew(&self, target: &SipTarget, asked: Instant) -> Option<bool> {
+    fn was_known_down(&self, target: &SipTarget, invited_at: Instant) -> Option<bool> {
         let (is_down, since) = self.known.get(target)?;
-        if *since < asked { *is_down } else { None }
+        if *since < invited_at { *is_down } else { None }
     }
 
-    /// A target that was down precedes one that was up.
-    fn wrong(&self, record: &CallRecord) -> Option<String> {
-        let asked = *self.asked.get(&number_of(record)?)?;
+    /// Reports a target that was down and precedes one that was up.
+    fn check_order(&self, record: &CallRecord) -> Option<String> {
+        let invited_at = *self.invited_at.get(&number_of(record)?)?;
         let mut targets = record.admit.plan.targets.iter().filter_map(sip_target);
-        let down = targets.find(|target| self.knew(target, asked) == Some(true))?;
-        let up = targets.find(|target| self.knew(target, asked) == Some(false))?;
+        let down = targets.find(|target| self.was_known_down(target, invited_at) == Some(true))?;
+        let up = targets.find(|target| self.was_known_down(target, invited_at) == Some(false))?;
         Some(format!(
             "call {} tries {down}, which is down, before {up}",
             record.id
@@ -56,7 +56,7 @@ impl Invariant for LiveFirst {
             .message
             .filter(|message| message.start == Start::Request("INVITE"))?;
         if is_caller(sent.from.ip()) {
-            self.asked.entry(message.number?).or_insert(sent.at);
+            self.invited_at.entry(message.number?).or_insert(sent.at);
         }
         None
     }
@@ -70,14 +70,14 @@ impl Invariant for LiveFirst {
                 for target in record.admit.plan.targets.iter().filter_map(sip_target) {
                     self.known.entry(target).or_insert((None, view.at));
                 }
-                self.agree(view);
-                if let Some(found) = self.wrong(&record) {
+                self.record_agreed_states(view);
+                if let Some(found) = self.check_order(&record) {
                     return Some(found);
                 }
             }
         }
         if !view.changed.is_empty() {
-            self.agree(view);
+            self.record_agreed_states(view);
         }
         None
     }
@@ -85,14 +85,14 @@ impl Invariant for LiveFirst {
 
 impl LiveFirst {
     /// Records the target states on which all replicas agree now.
-    fn agree(&mut self, view: &View<'_>) {
+    fn record_agreed_states(&mut self, view: &View<'_>) {
         for (target, (known, since)) in &mut self.known {
-            let mut opinions = view
+            let mut states = view
                 .nodes
                 .iter()
                 .map(|node| node.cluster().read(|state| state.down(target).is_some()));
-            let first = opinions.next();
-            let agreed = first.filter(|first| opinions.all(|other| other == *first));
+            let first = states.next();
+            let agreed = first.filter(|first| states.all(|other| other == *first));
             if agreed != *known {
                 *known = agreed;
                 *since = view.at;

@@ -15,18 +15,18 @@ use super::{Invariant, Sent, View};
 pub struct DrainedIsEmpty {
     /// Since when a node has held homes although it is drained and nothing kept it.
     since: BTreeMap<u64, Instant>,
-    /// When all copies were last at the same place of the log.
-    equal: Option<Instant>,
+    /// When all replicas last had the same applied index.
+    in_sync_at: Option<Instant>,
     /// The nodes that have set up a call over a stream. Their moves may wait for one that rings.
     with_streams: BTreeSet<u64>,
 }
 
 /// The nodes that are drained and hold floating homes that another node could take.
 fn undrained(state: &State) -> Vec<u64> {
-    let takes = |but| {
+    let has_other_candidate = |drained_id| {
         state
             .nodes()
-            .any(|(id, node)| id != but && node.alive && node.drained.is_none())
+            .any(|(id, node)| id != drained_id && node.alive && node.drained.is_none())
     };
     let holds = |id| {
         state
@@ -38,7 +38,7 @@ fn undrained(state: &State) -> Vec<u64> {
         .filter(|(_, node)| node.alive && node.drained.is_some());
     drained
         .map(|(id, _)| id)
-        .filter(|id| takes(*id) && holds(*id))
+        .filter(|id| has_other_candidate(*id) && holds(*id))
         .map(|id| id.0)
         .collect()
 }
@@ -54,7 +54,7 @@ impl DrainedIsEmpty {
             } else {
                 Duration::ZERO
             };
-            (at.since(since) > PATIENCE + ringing)
+            (at.since(since) > HANDOVER_MAX + ringing)
                 .then(|| format!("node {node} is drained and keeps a home"))
         })
     }
@@ -77,7 +77,7 @@ impl Invariant for DrainedIsEmpty {
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
-        let joined = |node: &u64| {
+        let is_connected = |node: &u64| {
             view.up
                 .iter()
                 .all(|peer| peer == node || view.links.are_connected(*node, *peer))
@@ -87,16 +87,18 @@ impl Invariant for DrainedIsEmpty {
             .iter()
             .max_by_key(|node| node.cluster().applied())?;
         let all = newest.cluster().status().members.len();
-        let behind = |node: &NodeHandle| node.cluster().applied() < newest.cluster().applied();
-        if !view.nodes.iter().any(behind) {
-            self.equal = Some(view.at);
+        let lags = |node: &NodeHandle| node.cluster().applied() < newest.cluster().applied();
+        if !view.nodes.iter().any(lags) {
+            self.in_sync_at = Some(view.at);
         }
         // On slow links some replica always lags, and a home moves slowly.
-        let quick = self
-            .equal
-            .is_some_and(|equal| view.at.since(equal) < LAG_MAX);
-        let undisturbed =
-            quick && view.nodes.len() == all && view.up.len() == all && view.up.iter().all(joined);
+        let is_in_sync = self
+            .in_sync_at
+            .is_some_and(|in_sync_at| view.at.since(in_sync_at) < LAG_MAX);
+        let undisturbed = is_in_sync
+            && view.nodes.len() == all
+            && view.up.len() == all
+            && view.up.iter().all(is_connected);
         let undrained = if undisturbed {
             newest.cluster().read(undrained)
         } else {
@@ -107,7 +109,7 @@ impl Invariant for DrainedIsEmpty {
 }
 
 /// Homes move one by one, each after its pending messages are sent; slow disks and links add to that.
-const PATIENCE: Duration = Duration::from_millis(3_500);
+const HANDOVER_MAX: Duration = Duration::from_millis(3_500);
 
 /// The wait for ringing calls that docs/operate/failures.md states.
 const RINGING_MAX: Duration = Duration::from_secs(15);

@@ -8,7 +8,7 @@ use crate::plan::Plan;
 /// I-8 of the log, wherever no disk forgets what it held.
 #[derive(Debug)]
 pub struct Durable {
-    watches: bool,
+    is_enabled: bool,
     /// The newest entry that was looked for.
     newest: u64,
 }
@@ -23,7 +23,7 @@ impl Durable {
     /// Creates the check for a plan.
     pub fn new(plan: &Plan) -> Durable {
         Durable {
-            watches: !disks_forget(plan),
+            is_enabled: !disks_forget(plan),
             newest: 0,
         }
     }
@@ -49,7 +49,7 @@ impl Invariant for Durable {
             .iter()
             .max_by_key(|node| node.cluster().applied())?;
         let status = newest.cluster().status();
-        if !self.watches || status.applied <= self.newest {
+        if !self.is_enabled || status.applied <= self.newest {
             return None;
         }
         self.newest = status.applied;
@@ -59,8 +59,8 @@ impl Invariant for Durable {
             node.is_some_and(|node| node.cluster().durable() <= status.applied)
         };
         let without = voters().filter(|member| lacks(member.node)).count();
-        let wrong = !may_be_on_disks(voters().count(), without);
-        wrong.then(|| {
+        let is_violation = !may_be_on_disks(voters().count(), without);
+        is_violation.then(|| {
             let node = newest.cluster().node();
             let applied = status.applied;
             format!("node {node} has applied entry {applied}, and {without} disks don't have it")

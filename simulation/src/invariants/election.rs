@@ -24,7 +24,7 @@ impl LeaderIsElected {
     /// None where operators change the members, or not all nodes vote.
     pub fn new(plan: &Plan) -> Option<LeaderIsElected> {
         use Kind::*;
-        let is_for_good = |kind: Kind| {
+        let is_permanent = |kind: Kind| {
             kind.is_mistake()
                 || matches!(
                     kind,
@@ -44,7 +44,8 @@ impl LeaderIsElected {
                 SlowLink | Flapping | OneWay | DiskFull | LongPause
             )
         });
-        let is_judged = plan.nodes <= 5 && !plan.faults.iter().any(|fault| is_for_good(fault.kind));
+        let is_judged =
+            plan.nodes <= 5 && !plan.faults.iter().any(|fault| is_permanent(fault.kind));
         is_judged.then(|| LeaderIsElected {
             voters: plan.nodes as usize,
             excuses: excuses.copied().collect(),

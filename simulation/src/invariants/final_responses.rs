@@ -24,10 +24,10 @@ pub struct OneFinal {
     ended: BTreeSet<String>,
     /// The Call-IDs under which each callee was invited, by call; a gateway's target that others send calls to as well is
     /// invited once for each (I-25).
-    asked: BTreeMap<(u32, IpAddr, String), Vec<String>>,
-    /// The Call-IDs under which each callee has challenged: it is asked once more, with an answer.
+    invited_as: BTreeMap<(u32, IpAddr, String), Vec<String>>,
+    /// The Call-IDs under which each callee has challenged: it is invited once more, with credentials.
     challenged: BTreeMap<(u32, IpAddr), BTreeSet<String>>,
-    /// Emergency calls that were answered before any record showed it, with the node and its life.
+    /// Emergency calls that were answered before any record showed it, with the node and its process number.
     unrecorded: BTreeMap<u32, (u64, u64)>,
 }
 
@@ -39,7 +39,7 @@ impl OneFinal {
             variety,
             finals: BTreeMap::new(),
             ended: BTreeSet::new(),
-            asked: BTreeMap::new(),
+            invited_as: BTreeMap::new(),
             challenged: BTreeMap::new(),
             unrecorded: BTreeMap::new(),
         }
@@ -95,43 +95,43 @@ impl OneFinal {
         sent: &Sent<'_>,
         message: &SipText<'_>,
     ) -> bool {
-        let life = (sent.life.node(), sent.life.number());
+        let sender = (sent.life.node(), sent.life.number());
         let is_recorded = || {
             let mut all = sent.nodes.iter().flat_map(records);
             all.any(|record| {
                 number_of(&record) == Some(number) && matches!(record.phase, Phase::Answered { .. })
             })
         };
-        let answers_help =
+        let answers_emergency =
             message.is_final_to_invite() == Some(200) && self.variety.is_emergency(number);
         let is_first = || {
             !self
                 .finals
                 .contains_key(&(message.call_id.to_owned(), message.cseq.0))
         };
-        if answers_help && is_first() && !is_recorded() {
-            self.unrecorded.entry(number).or_insert(life);
+        if answers_emergency && is_first() && !is_recorded() {
+            self.unrecorded.entry(number).or_insert(sender);
         }
-        self.unrecorded.get(&number).is_some_and(|by| *by != life)
+        self.unrecorded.get(&number).is_some_and(|by| *by != sender)
     }
 
     fn invited(
         &mut self,
         number: u32,
         callee: IpAddr,
-        why: String,
+        target: String,
         message: &SipText<'_>,
     ) -> Option<String> {
-        let asked = self.asked.entry((number, callee, why)).or_default();
-        if !asked.iter().any(|known| known == message.call_id) {
-            asked.push(message.call_id.to_owned());
+        let invited_as = self.invited_as.entry((number, callee, target)).or_default();
+        if !invited_as.iter().any(|known| known == message.call_id) {
+            invited_as.push(message.call_id.to_owned());
         }
         let challenged = self
             .challenged
             .get(&(number, callee))
             .map_or(0, BTreeSet::len);
-        (asked.len() > 1 + challenged)
-            .then(|| format!("{callee} was invited as {}", asked.join(" and ")))
+        (invited_as.len() > 1 + challenged)
+            .then(|| format!("{callee} was invited as {}", invited_as.join(" and ")))
     }
 }
 
@@ -175,15 +175,15 @@ impl Invariant for OneFinal {
             (None, Start::Request("INVITE"))
                 if is_callee(sent.to.ip()) && message.to_tag.is_empty() =>
             {
-                let (whom, uri) = to_and_request_uri(sent.bytes)?;
+                let (to_uri, uri) = to_and_request_uri(sent.bytes)?;
                 // A call that is forwarded is for another number.
                 let user = || uri.split('@').next().unwrap_or_default().to_owned();
-                let why = if whom == uri {
+                let target = if to_uri == uri {
                     user()
                 } else {
-                    format!("{uri} for {whom}")
+                    format!("{uri} for {to_uri}")
                 };
-                self.invited(number, sent.to.ip(), why, &message)
+                self.invited(number, sent.to.ip(), target, &message)
             }
             _ => None,
         };

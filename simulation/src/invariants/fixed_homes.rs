@@ -23,19 +23,19 @@ pub struct Rehomed {
     effects: Arc<Effects>,
     nodes: u64,
     /// When the last fault ends.
-    calm: Instant,
-    /// The index of the newest copy that was looked at.
+    faults_end: Instant,
+    /// The highest applied index that was checked.
     newest: u64,
     /// Whether callers, and callees, forbid re-INVITEs.
     forbid: [bool; 2],
     /// Whether there are calls that can lose their home.
-    watches: bool,
+    has_fixed_homes: bool,
     /// Which home each live call had when it was last seen, whose own address that is, and the call's number.
     homes: BTreeMap<CallId, (HomeId, Option<NodeId>, Option<u32>)>,
     /// The node whose own address the peers of an adopted call use until they get a re-INVITE.
     known: BTreeMap<u32, Option<NodeId>>,
-    /// Adopted calls that are there again.
-    back: BTreeSet<u32>,
+    /// Adopted calls that have returned to that address.
+    returned: BTreeSet<u32>,
     /// The node whose own address each call was placed to.
     called: BTreeMap<u32, u64>,
     /// Calls whose callers were sent a 2xx.
@@ -61,16 +61,16 @@ impl Rehomed {
             .collect();
         let forbid = [variety.trunk_forbids, variety.gateways_forbid];
         let homes = BTreeMap::new();
-        let watches = variety.homes != Homes::Floating;
+        let has_fixed_homes = variety.homes != Homes::Floating;
         Rehomed {
             known: BTreeMap::new(),
-            back: BTreeSet::new(),
+            returned: BTreeSet::new(),
             effects,
             nodes,
-            calm: plan.calm,
+            faults_end: plan.calm,
             newest: 0,
             forbid,
-            watches,
+            has_fixed_homes,
             homes,
             called,
             answered: BTreeSet::new(),
@@ -85,20 +85,18 @@ impl Rehomed {
         for record in state.calls() {
             let owner = owner(state, record.home);
             let read = || (record.home, owner, number_of(record));
-            let (home, whose, number) = self.homes.entry(record.id).or_insert_with(read);
-            let before = (
-                std::mem::replace(home, record.home),
-                std::mem::replace(whose, owner),
-            );
-            if before.0 != record.home
-                && (owner.is_none() || before.1 != owner)
+            let (home, home_owner, number) = self.homes.entry(record.id).or_insert_with(read);
+            let previous_home = std::mem::replace(home, record.home);
+            let previous_owner = std::mem::replace(home_owner, owner);
+            if previous_home != record.home
+                && (owner.is_none() || previous_owner != owner)
                 && let Some(number) = *number
             {
-                let known = *self.known.entry(number).or_insert(before.1);
+                let known = *self.known.entry(number).or_insert(previous_owner);
                 if owner.is_some() && known == owner {
-                    self.back.insert(number);
+                    self.returned.insert(number);
                 } else {
-                    self.back.remove(&number);
+                    self.returned.remove(&number);
                 }
                 let answered = matches!(record.phase, Phase::Answered { .. });
                 self.effects.adopt(number, Adoption { at, answered });
@@ -112,13 +110,13 @@ impl Rehomed {
             .reinvited
             .get(&number)
             .and_then(|reinvited| reinvited[side]);
-        // An adoption is seen at the next look.
-        let reinvited = reinvited.is_some_and(|reinvited| reinvited + LOOK >= adoption.at);
+        // An adoption is noticed only at the next check.
+        let reinvited = reinvited.is_some_and(|reinvited| reinvited + CHECK_SLACK >= adoption.at);
         !reinvited && !self.forbid[side]
     }
 
     fn missing_reinvite(&self, at: Instant, state: &State) -> Option<String> {
-        if at.since(self.calm) < SETTLES {
+        if at.since(self.faults_end) < REINVITED_WITHIN {
             return None;
         }
         state.calls().find_map(|record| {
@@ -126,8 +124,8 @@ impl Rehomed {
             let adoption = self
                 .effects
                 .adoption(number)
-                .filter(|adoption| adoption.answered && at.since(adoption.at) > SETTLES)?;
-            if self.back.contains(&number) {
+                .filter(|adoption| adoption.answered && at.since(adoption.at) > REINVITED_WITHIN)?;
+            if self.returned.contains(&number) {
                 return None;
             }
             let side = (0..2).find(|side| self.lacks_reinvite(number, &adoption, *side))?;
@@ -195,7 +193,7 @@ impl Invariant for Rehomed {
             .get(&number)
             .is_some_and(|called| node_at(from) != Some(*called));
         if elsewhere && self.effects.adoption(number).is_none() {
-            // It may be adopted and end between two looks.
+            // It may be adopted and end between two checks.
             self.effects.adopt(
                 number,
                 Adoption {
@@ -214,10 +212,10 @@ impl Invariant for Rehomed {
         };
         self.reinvited.entry(number).or_default()[side] = Some(sent.at);
         self.known.remove(&number);
-        self.back.remove(&number);
+        self.returned.remove(&number);
         let named = contact(sent.bytes);
-        let strange = named != Some(from) && !self.effects.is_corrupted(number);
-        strange.then(|| format!("a re-INVITE of call #{number} from {from} names {named:?}"))
+        let is_wrong = named != Some(from) && !self.effects.is_corrupted(number);
+        is_wrong.then(|| format!("a re-INVITE of call #{number} from {from} names {named:?}"))
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
@@ -232,12 +230,10 @@ impl Invariant for Rehomed {
                 )
             });
             node.cluster().read(|state| {
-                self.homes.extend(kept.iter().map(|record| {
-                    (
-                        record.id,
-                        (record.home, owner(state, record.home), number_of(record)),
-                    )
-                }))
+                for record in &kept {
+                    let entry = (record.home, owner(state, record.home), number_of(record));
+                    self.homes.insert(record.id, entry);
+                }
             });
         }
 
@@ -248,19 +244,19 @@ impl Invariant for Rehomed {
                     .iter()
                     .any(|(_, at)| node_at(at.ip()) == Some(machine))
         };
-        let takes = |machine: &u64| {
+        let accepts_calls = |machine: &u64| {
             let here = view.nodes.iter().find(|node| serves(node, *machine));
             here.is_some_and(|node| node.is_ready() && view.up.contains(&node.cluster().node().0))
         };
         for id in 1..=self.nodes {
-            if !takes(&id) {
+            if !accepts_calls(&id) {
                 self.effects.record_unavailable(id, view.at);
             }
         }
-        if !self.watches {
+        if !self.has_fixed_homes {
             return None;
         }
-        // Copies that lag would show calls in the homes that they had.
+        // A lagging replica would show calls in their former homes.
         let applied = |node: &&NodeHandle| node.cluster().applied();
         let newest = view
             .changed
@@ -275,7 +271,7 @@ impl Invariant for Rehomed {
     }
 }
 
-/// Between two looks, and some more.
-const LOOK: Duration = Duration::from_millis(10);
+/// A little more than the interval between two checks.
+const CHECK_SLACK: Duration = Duration::from_millis(10);
 /// Time without faults after which every peer has had its re-INVITE. Includes the wait for a missing ACK.
-const SETTLES: Duration = Duration::from_secs(5);
+const REINVITED_WITHIN: Duration = Duration::from_secs(5);

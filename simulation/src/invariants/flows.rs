@@ -137,7 +137,7 @@ mod tests {
         assert_eq!(
             flows.on_node_request(at(0), (1, home), &bye),
             None,
-            "nobody spoke before"
+            "the peer has sent no request yet"
         );
         flows.on_peer_request(at(0), (2, home), &bye);
         assert_eq!(

@@ -9,26 +9,26 @@ use machine::Instant;
 #[derive(Debug)]
 pub(super) struct GracePeriod<T> {
     since: BTreeMap<T, Instant>,
-    patience: Duration,
+    duration: Duration,
 }
 
 impl<T: Copy + Ord> GracePeriod<T> {
-    pub(super) const fn new(patience: Duration) -> GracePeriod<T> {
+    pub(super) const fn new(duration: Duration) -> GracePeriod<T> {
         GracePeriod {
             since: BTreeMap::new(),
-            patience,
+            duration,
         }
     }
 
     /// Records the items present now. Returns one that has persisted too long.
-    pub(super) fn see(&mut self, now: Instant, seen: Vec<T>) -> Option<T> {
+    pub(super) fn observe(&mut self, now: Instant, seen: Vec<T>) -> Option<T> {
         self.since = seen
             .into_iter()
             .map(|key| (key, self.since.get(&key).copied().unwrap_or(now)))
             .collect();
         self.since
             .iter()
-            .find(|(_, since)| now.since(**since) > self.patience)
+            .find(|(_, since)| now.since(**since) > self.duration)
             .map(|(key, _)| *key)
     }
 }

@@ -17,8 +17,8 @@ use crate::fault::Effects;
 #[derive(Debug)]
 pub struct RightNextHop {
     effects: Arc<Effects>,
-    /// The Via of each request of a peer, and where it came from, by its branch and by whose it is.
-    asked: BTreeMap<(String, IpAddr), (String, SocketAddr)>,
+    /// The top Via and the source of each request of a peer, by its branch and the peer's address.
+    requests: BTreeMap<(String, IpAddr), (String, SocketAddr)>,
     /// The peers' remote targets and route sets, by Call-ID and peer tag.
     dialogs: BTreeMap<(String, String), RemoteState>,
     /// Branches of the nodes' requests: a retransmission keeps its destination.
@@ -32,14 +32,14 @@ pub struct RightNextHop {
 struct RemoteState {
     target: String,
     routes: Vec<String>,
-    /// The target before, and until when it was that.
+    /// The previous target, and when it was replaced.
     before: Option<(String, Instant)>,
     /// A requested new target and the CSeq of that request; it applies once the request is accepted.
-    asked: Option<(u32, String)>,
+    pending_target: Option<(u32, String)>,
 }
 
 impl RemoteState {
-    fn moves(&mut self, at: Instant, target: &str) {
+    fn set_target(&mut self, at: Instant, target: &str) {
         if self.target != target && !self.target.is_empty() {
             self.before = Some((std::mem::take(&mut self.target), at));
         }
@@ -47,16 +47,22 @@ impl RemoteState {
     }
 
     /// Checks a request sent to `to` with these routes, and returns the violation, if any.
-    fn breaks(&self, at: Instant, to: SocketAddr, uri: &str, routes: &[String]) -> Option<String> {
+    fn check_request(
+        &self,
+        at: Instant,
+        to: SocketAddr,
+        uri: &str,
+        routes: &[String],
+    ) -> Option<String> {
         let recent = self
             .before
             .as_ref()
             .filter(|(_, until)| at.since(*until) < COMMITTED_WITHIN);
-        let asked = self.asked.as_ref().map(|(_, target)| target);
+        let pending_target = self.pending_target.as_ref().map(|(_, target)| target);
         let targets = recent
             .map(|(target, _)| target)
             .into_iter()
-            .chain(asked)
+            .chain(pending_target)
             .chain([&self.target]);
         let hops: Vec<Hop> = targets
             .map(|target| Hop::of(target, &self.routes))
@@ -66,7 +72,7 @@ impl RemoteState {
             return None;
         }
         let Hop {
-            uri: due,
+            uri: expected,
             to: address,
             routes: by,
         } = hops.last()?;
@@ -74,7 +80,7 @@ impl RemoteState {
             .map(|address| address.to_string())
             .unwrap_or_default();
         Some(format!(
-            "for {uri} by {routes:?} goes to {to}; due is {address} for {due} by {by:?}"
+            "for {uri} by {routes:?} goes to {to}; due is {address} for {expected} by {by:?}"
         ))
     }
 }
@@ -84,7 +90,7 @@ impl RightNextHop {
     pub fn new(effects: Arc<Effects>) -> RightNextHop {
         RightNextHop {
             effects,
-            asked: BTreeMap::new(),
+            requests: BTreeMap::new(),
             dialogs: BTreeMap::new(),
             sent: BTreeSet::new(),
             opened: BTreeSet::new(),
@@ -98,7 +104,7 @@ impl RightNextHop {
         let (tag, routes) = match message.start {
             Start::Request(..) => {
                 let via = message.vias.first().cloned().unwrap_or_default();
-                self.asked
+                self.requests
                     .insert((message.branch.clone(), from.ip()), (via, from));
                 (&message.from_tag, message.record_routes.clone())
             }
@@ -115,13 +121,13 @@ impl RightNextHop {
         let Some(target) = message.contact.as_deref() else {
             return;
         };
-        let later = match message.status() {
+        let is_mid_dialog = match message.status() {
             None => !message.to_tag.is_empty(),
             Some(_) => !self.opened.contains(id),
         };
         let key = (id.clone(), tag.clone());
-        // rsip reads no name that has a space behind it: of a dialog that begins so nothing is known.
-        if later && !self.dialogs.contains_key(&key) {
+        // rsip does not parse a header name that is followed by a space, so a dialog that began with one is unknown.
+        if is_mid_dialog && !self.dialogs.contains_key(&key) {
             return;
         }
         let remote = self.dialogs.entry(key).or_default();
@@ -129,10 +135,10 @@ impl RightNextHop {
         if remote.target.is_empty() {
             remote.routes = routes;
         }
-        if later && message.status().is_none() {
-            remote.asked = Some((message.cseq.0, target.to_owned()));
+        if is_mid_dialog && message.status().is_none() {
+            remote.pending_target = Some((message.cseq.0, target.to_owned()));
         } else {
-            remote.moves(at, target);
+            remote.set_target(at, target);
         }
     }
 
@@ -148,17 +154,18 @@ impl RightNextHop {
                 let key = (message.call_id.clone(), message.from_tag.clone());
                 if *status >= 200
                     && let Some(remote) = self.dialogs.get_mut(&key)
-                    && let Some((_, target)) =
-                        remote.asked.take_if(|(cseq, _)| *cseq == message.cseq.0)
+                    && let Some((_, target)) = remote
+                        .pending_target
+                        .take_if(|(cseq, _)| *cseq == message.cseq.0)
                     && *status < 300
                 {
-                    remote.moves(at, &target);
+                    remote.set_target(at, &target);
                 }
-                let (via, source) = self.asked.get(&(message.branch.clone(), to.ip()))?;
-                let due = of_response(via, *source)?;
-                (due != to).then(|| {
+                let (via, source) = self.requests.get(&(message.branch.clone(), to.ip()))?;
+                let expected = of_response(via, *source)?;
+                (expected != to).then(|| {
                     format!(
-                        "{status} to {} goes to {to}; due is {due}",
+                        "{status} to {} goes to {to}; due is {expected}",
                         message.cseq.1.as_str()
                     )
                 })
@@ -175,7 +182,7 @@ impl RightNextHop {
                     .dialogs
                     .get(&(message.call_id.clone(), message.to_tag.clone()))?;
                 remote
-                    .breaks(at, to, uri, &message.routes)
+                    .check_request(at, to, uri, &message.routes)
                     .map(|found| format!("{} {found}", method.as_str()))
             }
         }
@@ -280,12 +287,12 @@ mod tests {
     #[test]
     fn i43_a_new_remote_target_applies_after_a_delay() {
         let mut remote = RemoteState::default();
-        let later = Instant::ZERO + COMMITTED_WITHIN;
-        remote.moves(Instant::ZERO, "sip:b@10.0.2.1:5060");
-        remote.moves(Instant::ZERO, "sip:b@10.0.2.1:5066");
+        let is_mid_dialog = Instant::ZERO + COMMITTED_WITHIN;
+        remote.set_target(Instant::ZERO, "sip:b@10.0.2.1:5060");
+        remote.set_target(Instant::ZERO, "sip:b@10.0.2.1:5066");
         let goes = |at, port: u16| {
             remote
-                .breaks(
+                .check_request(
                     at,
                     ([10, 0, 2, 1], port).into(),
                     &format!("sip:b@10.0.2.1:{port}"),
@@ -294,6 +301,6 @@ mod tests {
                 .is_none()
         };
         assert!(goes(Instant::ZERO, 5060) && goes(Instant::ZERO, 5066));
-        assert!(goes(later, 5066) && !goes(later, 5060));
+        assert!(goes(is_mid_dialog, 5066) && !goes(is_mid_dialog, 5060));
     }
 }

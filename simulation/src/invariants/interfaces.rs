@@ -1,4 +1,4 @@
-//! I-7 of machines: a floating address is on one machine at a time, for as long as its guard lives.
+//! I-7 of machines: a floating address is on one machine at a time, for as long as its guard runs.
 
 use std::sync::Arc;
 

@@ -33,46 +33,45 @@ struct KeptSafely {
     /// For each call whose BYE was answered at a kept address: by which incarnation, and since when that has a lease.
     answered: BTreeMap<u32, (call::Incarnation, Option<Instant>)>,
     /// Whether nothing but partitions and crashes happens, so that a node with a lease reaches the others at once.
-    is_prompt: bool,
+    has_no_delays: bool,
 }
 
 impl KeptSafely {
     fn new(plan: &Plan, guards: Arc<Guards>) -> Option<KeptSafely> {
         use crate::fault::Kind::{Crash, CrashOfTwo, Isolation};
-        let is_prompt = plan
+        let has_no_delays = plan
             .faults
             .iter()
             .all(|fault| matches!(fault.kind, Crash | CrashOfTwo | Isolation));
         let limit = plan.keeps_floating()?;
         let variety = plan.variety;
-        let (peers_sent, hung_up, answered) = Default::default();
+
         Some(KeptSafely {
             guards,
             limit,
             variety,
-            peers_sent,
-            hung_up,
-            answered,
-            is_prompt,
+            peers_sent: BTreeMap::new(),
+            hung_up: BTreeSet::new(),
+            answered: BTreeMap::new(),
+            has_no_delays,
         })
     }
 
     /// Checks that calls end in the state soon after the node that answered their BYE has rejoined.
     fn unrecorded_end(&mut self, view: &View<'_>) -> Option<String> {
         let clusters = || view.nodes.iter().map(node::NodeHandle::cluster);
-        for (number, (life, since)) in &mut self.answered {
+        for (number, (answered_by, since)) in &mut self.answered {
             let rejoined = clusters()
-                .find(|cluster| cluster.booted().incarnation == *life && cluster.may_send());
+                .find(|cluster| cluster.booted().incarnation == *answered_by && cluster.may_send());
             let is_live = |state: &cluster::State| {
                 state
                     .live()
                     .iter()
                     .any(|call| live_number(call) == Some(*number))
             };
-            *since = rejoined
-                .filter(|cluster| cluster.read(is_live))
-                .map(|_| since.unwrap_or(view.at));
-            if since.is_some_and(|since| view.at.since(since) > REPORTED) {
+            let is_still_live = rejoined.is_some_and(|cluster| cluster.read(is_live));
+            *since = is_still_live.then(|| since.unwrap_or(view.at));
+            if since.is_some_and(|since| view.at.since(since) > REPORTED_WITHIN) {
                 return Some(format!(
                     "call #{number} lives on, though the node that answered its BYE has rejoined"
                 ));
@@ -93,7 +92,7 @@ fn judge(now: Instant, limit: Duration, kept: &Holding, all: &[Holding]) -> Opti
     let is_silent = |holding: &&Holding| {
         holding.address == address
             && now < holding.until
-            && now.since(holding.observed.announced) > REPEAT
+            && now.since(holding.observed.announced) > ANNOUNCEMENT_GAP_MAX
     };
     if observed.announced >= until {
         Some(format!("node {node} announces {address} without a lease"))
@@ -122,7 +121,7 @@ impl Invariant for KeptSafely {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
-        let node = sent.life.node();
+        let node = sent.answered_by.node();
         if node == 0 {
             self.peers_sent
                 .extend(message.number.map(|number| (number, sent.at)));
@@ -140,7 +139,7 @@ impl Invariant for KeptSafely {
         if self.variety.is_emergency(number) || sent.is_of_emergency_conversation() {
             return None;
         }
-        if self.is_prompt && is_ok_to_bye(sent) {
+        if self.has_no_delays && is_ok_to_bye(sent) {
             self.answered.entry(number).or_insert((incarnation, None));
         }
         let is_reaction = self
@@ -148,7 +147,7 @@ impl Invariant for KeptSafely {
             .get(&number)
             .is_some_and(|at| sent.at.since(*at) <= REACTION);
         // A fault may have delayed the peer's message, or the node's handling of it. `ExceptKept` counts the call.
-        let is_excused = self.hung_up.contains(&number) || !self.is_prompt;
+        let is_excused = self.hung_up.contains(&number) || !self.has_no_delays;
         (!is_reaction && !is_excused).then(|| {
             format!(
                 "node {node} sends {:?} of call #{number} from {} unasked",
@@ -167,7 +166,7 @@ impl Invariant for KeptSafely {
 
 /// The sender's incarnation, if it has no lease and its guard keeps the source address.
 fn unleased_sender(guards: &Guards, sent: &Sent<'_>) -> Option<call::Incarnation> {
-    let node = sent.life.node();
+    let node = sent.answered_by.node();
     let cluster = sent
         .nodes
         .iter()
@@ -241,8 +240,8 @@ impl Invariant for ExceptKept {
 }
 
 /// A new holder announces once a second.
-const REPEAT: Duration = Duration::from_millis(1_100);
+const ANNOUNCEMENT_GAP_MAX: Duration = Duration::from_millis(1_100);
 /// The transit of a message, and the delay of a late thread in both directions.
 const REACTION: Duration = Duration::from_millis(100);
 /// The time for a takeover and a report. A holder that is not notified probes the peers only after 5 s.
-const REPORTED: Duration = Duration::from_secs(2);
+const REPORTED_WITHIN: Duration = Duration::from_secs(2);

@@ -9,7 +9,7 @@ use trunk::{Scope, Side};
 
 use super::{AppliedIndexes, Invariant, View};
 
-/// I-1 and I-6, as each node's own copy of the state has it.
+/// I-1 and I-6, in each node's replica.
 #[derive(Debug, Default)]
 pub struct Limits {
     /// Each scope's limit and excess calls in each node's replica at the last check.
@@ -20,7 +20,7 @@ pub struct Limits {
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Counted {
     limit: Option<u32>,
-    /// The resources' version: between two looks a limit may have been lowered, lifted and lowered again.
+    /// The resources' version: between two checks a limit may have been lowered, lifted and lowered again.
     version: u64,
     /// The calls that count, where there are more than the limit.
     calls: BTreeSet<CallId>,
@@ -82,19 +82,19 @@ fn count(state: &State, scope: &Scope, held: &[(CallId, Side)]) -> Counted {
 }
 
 /// The slots of each scope, one scope after the other.
-fn by_scope(state: &State, mut each: impl FnMut(&Scope, &[(CallId, Side)])) {
-    let mut of = None;
+fn visit_scopes(state: &State, mut visit: impl FnMut(&Scope, &[(CallId, Side)])) {
+    let mut current = None;
     let mut held = Vec::new();
     for (scope, call, side) in state.slots() {
-        if let Some(before) = of.filter(|before: &&Scope| !std::ptr::eq(*before, scope)) {
-            each(before, &held);
+        if let Some(before) = current.filter(|before: &&Scope| !std::ptr::eq(*before, scope)) {
+            visit(before, &held);
             held.clear();
         }
-        of = Some(scope);
+        current = Some(scope);
         held.push((call, side));
     }
-    if let Some(last) = of {
-        each(last, &held);
+    if let Some(last) = current {
+        visit(last, &held);
     }
 }
 
@@ -105,11 +105,11 @@ impl Limits {
             self.applied_indexes.has_skipped(node, applied) || !self.last.contains_key(&node);
         let last = self.last.entry(node).or_default();
         // Forget scopes that are empty now: their state does not constrain later calls, under any limit.
-        let mut before_now = std::mem::take(last);
+        let mut previous = std::mem::take(last);
         let mut found = None;
-        by_scope(state, |scope, held| {
+        visit_scopes(state, |scope, held| {
             let now = count(state, scope, held);
-            let before = before_now.remove(scope);
+            let before = previous.remove(scope);
             if found.is_none() && !is_new && !now.may_follow(before.as_ref()) {
                 found = Some(format!(
                     "on node {node}, {} carries {} and has lent {} of {:?}",

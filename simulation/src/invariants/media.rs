@@ -149,7 +149,7 @@ pub fn judge(
             .faults
             .iter()
             .filter(|fault| fault.kind == Kind::Corruption);
-        corruptions.any(|fault| fault.from <= at && at < fault.until + AFTER)
+        corruptions.any(|fault| fault.from <= at && at < fault.until + FAULT_AFTERMATH)
     };
     let mut misdirected = received.misdirected.iter();
     let misdirected = misdirected.find(|(at, number, _)| {
@@ -159,8 +159,8 @@ pub fn judge(
                 corrupts(*at).then_some(Exception::CorruptedMessage),
             )
     });
-    if let Some((_, _, said)) = misdirected {
-        oracle.found(at, CROSSED, said.clone());
+    if let Some((_, _, description)) = misdirected {
+        oracle.found(at, CROSSED, description.clone());
     }
     for ((number, end), reception) in &received.ends {
         if is_skipped(plan, *number, *end, effects) {
@@ -197,7 +197,7 @@ fn bound(
         } else {
             fault.until
         };
-        if fault.from > until || over + AFTER < from {
+        if fault.from > until || over + FAULT_AFTERMATH < from {
             continue;
         }
         match fault.kind {
@@ -213,13 +213,13 @@ fn bound(
             _ => return None,
         }
     }
-    let rests = [MOVE, TAKEOVER].get(deaths)?;
-    Some(reception.every * 2 + *rests)
+    let interruption = [MOVE, TAKEOVER].get(deaths)?;
+    Some(reception.every * 2 + *interruption)
 }
 
-/// Until what a fault has left behind is gone.
-const AFTER: Duration = Duration::from_secs(4);
-/// A home that moves in order.
+/// How long the effects of a fault may outlast it.
+const FAULT_AFTERMATH: Duration = Duration::from_secs(4);
+/// The gap while a home is handed over gracefully.
 const MOVE: Duration = Duration::from_millis(500);
 /// The silence after which a node counts as dead, an election if it led, what is left of its lease, and a commit;
 /// in a fixed home a re-INVITE to each peer as well.

@@ -60,7 +60,7 @@ impl SilentMinority {
             || voters.any(|set| set.intersection(reachable).count() >= needed(set.len()))
     }
 
-    fn is_cut_off(&mut self, at: Instant, node: u64, cut_off: bool) {
+    fn set_cut_off(&mut self, at: Instant, node: u64, cut_off: bool) {
         if cut_off {
             self.since.entry(node).or_insert(at);
         } else {
@@ -80,16 +80,16 @@ impl Invariant for SilentMinority {
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         // If all nodes run and are connected, none is cut off, whichever are voters.
-        let is_everybody = self.voters.len() == view.up.len()
+        let are_all_voters_up = self.voters.len() == view.up.len()
             && self
                 .voters
                 .values()
                 .flatten()
                 .all(|voter| view.up.contains(voter));
-        if view.at > CALM && self.since.is_empty() && is_everybody && !view.up.is_empty() {
+        if view.at > CALM && self.since.is_empty() && are_all_voters_up && !view.up.is_empty() {
             return None;
         }
-        // A change of members counts from when it is in a log, and need move no copy.
+        // A membership change takes effect once it is in a log, even before a replica applies it.
         for node in view.nodes {
             let members = node.cluster().status().members;
             let voters = members
@@ -130,9 +130,9 @@ impl Invariant for SilentMinority {
         for (node, reachable) in &reachable {
             // A leader must reach a majority; a follower need only reach the leader. During a membership change nodes
             // disagree on the voters: a majority of either set will do.
-            let led = !reachable.is_disjoint(&may_lead);
+            let reaches_leader = !reachable.is_disjoint(&may_lead);
             quorum |= newest.is_none_or(|set| set.intersection(reachable).count() * 2 > set.len());
-            self.is_cut_off(view.at, *node, !led);
+            self.set_cut_off(view.at, *node, !reaches_leader);
         }
         if !quorum {
             self.effects.no_quorum(view.at);
@@ -151,7 +151,7 @@ mod tests {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         let mut invariant =
             SilentMinority::new(vec![home], Duration::from_millis(250), Arc::default());
-        invariant.is_cut_off(at(100), 1, true);
+        invariant.set_cut_off(at(100), 1, true);
         assert_eq!(invariant.check_send(at(350), 1, home), None);
         assert!(invariant.check_send(at(400), 1, home).is_some());
         assert_eq!(
@@ -160,7 +160,7 @@ mod tests {
             "its own, fixed, home"
         );
         assert_eq!(invariant.check_send(at(400), 2, home), None);
-        invariant.is_cut_off(at(500), 1, false);
+        invariant.set_cut_off(at(500), 1, false);
         assert_eq!(invariant.check_send(at(501), 1, home), None);
     }
 }

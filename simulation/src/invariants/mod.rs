@@ -233,7 +233,7 @@ pub(crate) fn live_number(call: LiveCall<'_>) -> Option<u32> {
     number_in(call.numbers()[1].as_bytes())
 }
 
-/// A call's record in a copy of the main group's state.
+/// A call's record in a replica of the main group.
 pub(crate) fn record_of(state: &State, number: u32) -> Option<&Arc<CallRecord>> {
     state
         .calls()
@@ -243,13 +243,13 @@ pub(crate) fn record_of(state: &State, number: u32) -> Option<&Arc<CallRecord>> 
 /// The records of a node's own calls that its shards keep.
 pub(crate) fn in_shards(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
     let shards = node.cluster().shards();
-    let life = node.cluster().booted().incarnation;
+    let incarnation = node.cluster().booted().incarnation;
     let mut own = Vec::new();
     shards.read(|_, _, state| {
         own.extend(
             state
                 .calls()
-                .filter(|record| record.id.incarnation() == life)
+                .filter(|record| record.id.incarnation() == incarnation)
                 .cloned(),
         )
     });
@@ -491,10 +491,10 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     let effects = &world.effects;
     let homes: Vec<IpAddr> = (0..plan.homes).map(plan::home).collect();
     let minority = SilentMinority::new(homes.clone(), detect / 2, effects.clone());
-    let early = CommitBeforeSend::new(effects.clone(), plan.variety)
+    let commit_before_send = CommitBeforeSend::new(effects.clone(), plan.variety)
         .keeping(plan.keeps_floating().is_some());
-    let mut all = of_channels();
-    all.extend(of_attempts(plan, world));
+    let mut all = channel_invariants();
+    all.extend(attempt_invariants(plan, world));
     all.extend::<[Box<dyn Invariant>; _]>([
         Box::new(CountedOnce::new(plan)),
         Box::new(NoFalseRefusal::new(effects.clone())),
@@ -511,7 +511,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
             plan,
             world,
             keep_floating::is_ok_to_bye,
-            early,
+            commit_before_send,
         )),
         Box::new(Sequence::new(effects.clone())),
         Box::new(OneFinal::new(effects.clone(), plan.variety)),
@@ -584,7 +584,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
 }
 
 /// The invariants about the channels that calls hold and wait for.
-fn of_channels() -> Vec<Box<dyn Invariant>> {
+fn channel_invariants() -> Vec<Box<dyn Invariant>> {
     vec![
         Box::new(Limits::default()),
         Box::new(Slots::default()),
@@ -593,7 +593,7 @@ fn of_channels() -> Vec<Box<dyn Invariant>> {
 }
 
 /// The observer of DNS faults, and I-9 for the legs of calls with parties of their own.
-fn of_attempts(plan: &Plan, world: &World) -> Vec<Box<dyn Invariant>> {
+fn attempt_invariants(plan: &Plan, world: &World) -> Vec<Box<dyn Invariant>> {
     let legs = commit_before_leg::CommitBeforeLeg::new(world.effects.clone());
     let mut all: Vec<Box<dyn Invariant>> = vec![Box::new(ExceptKept::new(
         plan,
@@ -621,13 +621,18 @@ pub fn of_accounts(
         desk,
     } = settled;
     let effects = world.effects.clone();
-    let forged = CorruptionCheck(Box::new(move || {
+    let corruption_check = CorruptionCheck(Box::new(move || {
         effects.counts().contains_key(&Kind::Corruption)
     }));
     let from = accounts::settled(plan, accounts);
     let mut all: Vec<Box<dyn Invariant>> = vec![
         Box::new(OneRegistrant::default()),
-        Box::new(Registered::new(registrar.clone(), *accounts, from, forged)),
+        Box::new(Registered::new(
+            registrar.clone(),
+            *accounts,
+            from,
+            corruption_check,
+        )),
         Box::new(NoLeak::new(plan, accounts)),
         Box::new(UnknownSourcesIgnored),
     ];

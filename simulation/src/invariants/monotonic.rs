@@ -1,6 +1,6 @@
-//! I-31: what is recorded never goes back. In no copy does the cluster's time fall, does an answered call ring again,
-//! does an ACK that came become missing, or an attempt or a reservation of CSeqs become less: a command that is
-//! applied twice, or by the wrong node, does such things.
+//! I-31: recorded state never regresses. In no replica does the cluster's time decrease, an answered call ring again,
+//! or a received ACK, an attempt or a reservation of CSeqs disappear. A command that is applied twice, or by the wrong
+//! node, would have such effects.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use machine::ClusterTime;
 
 use super::{Invariant, View, records};
 
-/// I-31 as each call sees it, in each node's own copy.
+/// I-31 for each call, in each node's replica.
 #[derive(Debug, Default)]
 pub struct Monotonic {
     last: BTreeMap<u64, (u64, ClusterTime, BTreeMap<CallId, Progress>)>,
@@ -214,15 +214,17 @@ mod tests {
                 },
             ),
         ] {
-            let mut forward = Monotonic::default();
-            assert_eq!(forward.compare(1, 5, ClusterTime(1), one(before)), None);
+            let mut invariant = Monotonic::default();
+            assert_eq!(invariant.compare(1, 5, ClusterTime(1), one(before)), None);
             assert_eq!(
-                forward.compare(2, 6, ClusterTime(1), one(after)),
+                invariant.compare(2, 6, ClusterTime(1), one(after)),
                 None,
                 "another copy"
             );
             assert!(
-                forward.compare(1, 6, ClusterTime(1), one(after)).is_some(),
+                invariant
+                    .compare(1, 6, ClusterTime(1), one(after))
+                    .is_some(),
                 "{before:?} {after:?}"
             );
         }
@@ -262,15 +264,18 @@ mod tests {
 
     #[test]
     fn i31_decreasing_time_is_found_except_after_a_restart() {
-        let mut forward = Monotonic::default();
-        assert_eq!(forward.compare(1, 5, ClusterTime(9), BTreeMap::new()), None);
+        let mut invariant = Monotonic::default();
         assert_eq!(
-            forward.compare(1, 2, ClusterTime(4), BTreeMap::new()),
+            invariant.compare(1, 5, ClusterTime(9), BTreeMap::new()),
+            None
+        );
+        assert_eq!(
+            invariant.compare(1, 2, ClusterTime(4), BTreeMap::new()),
             None,
             "it replays its log"
         );
         assert!(
-            forward
+            invariant
                 .compare(1, 3, ClusterTime(3), BTreeMap::new())
                 .is_some()
         );

@@ -113,7 +113,7 @@ impl Invariant for OneOffer {
             last_sent.entry(version).or_insert_with(|| text.to_owned());
         }
         // A released fork has its own dialog and gets one SDP, which rejects its offer.
-        let is_let_go = message.cseq.1 == "ACK"
+        let is_released_fork = message.cseq.1 == "ACK"
             && text
                 .lines()
                 .filter(|line| line.starts_with("m="))
@@ -121,7 +121,7 @@ impl Invariant for OneOffer {
         let leg = format!(
             "{}{}",
             message.call_id,
-            if is_let_go { message.to_tag } else { "" }
+            if is_released_fork { message.to_tag } else { "" }
         );
         let found = self.check_sent((leg, sent.to), version, text);
         found.map(|found| format!("call #{number}: {found}"))

@@ -21,7 +21,7 @@ pub fn judge(
     plan: &Plan,
 ) {
     for (number, history) in &histories.calls {
-        let Some((end, from, until)) = stays(history, at) else {
+        let Some((end, from, until)) = lingering_end(history, at) else {
             continue;
         };
         if until.since(from) <= BYE_WITHIN + effects.delay(*number) {
@@ -47,10 +47,12 @@ pub fn judge(
         } else {
             from
         };
-        let amid = |fault: &crate::fault::Fault| {
-            !is_tracked_by_call(fault.kind) && fault.from <= until && since < fault.until + AFTER
+        let overlaps = |fault: &crate::fault::Fault| {
+            !is_tracked_by_call(fault.kind)
+                && fault.from <= until
+                && since < fault.until + FAULT_AFTERMATH
         };
-        if effects.any_unavailable(since, until) || plan.faults.iter().any(amid) {
+        if effects.any_unavailable(since, until) || plan.faults.iter().any(overlaps) {
             effects.except(*number, Exception::DelayedByFault);
             continue;
         }
@@ -92,32 +94,33 @@ pub(super) fn may_be_uncommitted(
 }
 
 /// An end that was answered and stayed up for long after the other had left; since when, and until when.
-fn stays(history: &CallHistory, at: Instant) -> Option<(&End, Instant, Instant)> {
+fn lingering_end(history: &CallHistory, at: Instant) -> Option<(&End, Instant, Instant)> {
     let answered = |end: &&End| end.answered.is_some();
     let caller = history.caller.as_ref().filter(answered)?;
     let callee = history.callees.iter().find(answered)?;
-    let over = |end: &End| match &end.ended {
+    let left_at = |end: &End| match &end.ended {
         // It has left when it sent the BYE.
         Some((timed_out, Outcome::TimedOut("answer to BYE"))) => *timed_out - BYE_TIMEOUT,
         Some((ended, _)) => *ended,
         None => at,
     };
-    let (first, last) = if over(caller) < over(callee) {
+    let (first, last) = if left_at(caller) < left_at(callee) {
         (caller, callee)
     } else {
         (callee, caller)
     };
-    (over(last).since(over(first)) > BYE_WITHIN).then(|| (last, over(first), over(last)))
+    (left_at(last).since(left_at(first)) > BYE_WITHIN)
+        .then(|| (last, left_at(first), left_at(last)))
 }
 
 /// A BYE goes through at once; one that is challenged, a little later.
 const BYE_WITHIN: Duration = Duration::from_secs(2);
-/// A peer whose BYE was lost with its connection is probed within this time of calm.
+/// A peer whose BYE was lost with its connection is probed within this time after the last fault.
 const FOUND_WITHIN: Duration = Duration::from_secs(5);
 /// 64·T1.
 const BYE_TIMEOUT: Duration = Duration::from_secs(32);
 /// Time for a message sent during a fault to be retransmitted (T2) and relayed.
-const AFTER: Duration = Duration::from_secs(8);
+const FAULT_AFTERMATH: Duration = Duration::from_secs(8);
 
 #[cfg(test)]
 mod tests {
@@ -152,15 +155,15 @@ mod tests {
             caller: Some(end(caller)),
             callees: vec![end(callee)],
         };
-        assert!(stays(&history(5_000, 5_010), at(9_000)).is_none());
+        assert!(lingering_end(&history(5_000, 5_010), at(9_000)).is_none());
         let left = history(5_000, 9_000);
-        let found = stays(&left, at(9_000)).map(|(_, from, until)| (from, until));
+        let found = lingering_end(&left, at(9_000)).map(|(_, from, until)| (from, until));
         assert_eq!(found, Some((at(5_000), at(9_000))));
 
         let mut unanswered = history(0, 9_000);
         unanswered.caller.as_mut().unwrap().ended =
             Some((at(37_000), Outcome::TimedOut("answer to BYE")));
-        let found = stays(&unanswered, at(40_000)).map(|(_, from, until)| (from, until));
+        let found = lingering_end(&unanswered, at(40_000)).map(|(_, from, until)| (from, until));
         assert_eq!(found, Some((at(5_000), at(9_000))));
     }
 }

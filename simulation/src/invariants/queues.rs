@@ -19,8 +19,8 @@ pub struct InOrder {
 /// For each caller and its flow: when it joined, and whether it has a channel.
 type Callers = BTreeMap<(CallId, Name), (ClusterTime, bool)>;
 
-/// Compares two looks at the callers that wait for one limit. `free` is the number of free channels at the second.
-fn breach(before: &Callers, now: &Callers, free: usize) -> Option<String> {
+/// Compares two snapshots of the callers that wait for one limit. `free` is the number of free channels at the second.
+fn find_violation(before: &Callers, now: &Callers, free: usize) -> Option<String> {
     let both = || {
         now.iter()
             .filter_map(|(call, now)| Some((call.0, *before.get(call)?, *now)))
@@ -88,7 +88,7 @@ impl Invariant for InOrder {
             let cluster = node.cluster();
             let id = cluster.node().0;
             let now = cluster.read(read);
-            // Within a leap a caller may have been served and returned to its place.
+            // Within skipped entries a caller may have been served and returned to its place.
             let has_skipped = self.applied_indexes.has_skipped(id, cluster.applied());
             let before = self.last.entry(id).or_default();
             let found = now.iter().find_map(|(scope, callers)| {
@@ -97,7 +97,7 @@ impl Invariant for InOrder {
                 } else {
                     cluster.read(|state| free_channels(state, scope))
                 };
-                breach(before.get(scope)?, callers, free)
+                find_violation(before.get(scope)?, callers, free)
             });
             *before = now;
             found.map(|found| format!("on node {id}, {found}"))
@@ -122,9 +122,15 @@ mod tests {
     #[test]
     fn i65_a_lost_place_and_a_passed_caller_are_found() {
         let waiting = callers([(5, false), (7, false)]);
-        assert_eq!(breach(&waiting, &callers([(5, true), (7, false)]), 0), None);
-        assert_eq!(breach(&waiting, &callers([(5, false), (7, true)]), 1), None);
-        assert!(breach(&waiting, &callers([(5, false), (7, true)]), 0).is_some());
-        assert!(breach(&waiting, &callers([(9, false), (7, false)]), 1).is_some());
+        assert_eq!(
+            find_violation(&waiting, &callers([(5, true), (7, false)]), 0),
+            None
+        );
+        assert_eq!(
+            find_violation(&waiting, &callers([(5, false), (7, true)]), 1),
+            None
+        );
+        assert!(find_violation(&waiting, &callers([(5, false), (7, true)]), 0).is_some());
+        assert!(find_violation(&waiting, &callers([(9, false), (7, false)]), 1).is_some());
     }
 }

@@ -28,14 +28,14 @@ pub struct Redirected {
     max_hops: u8,
     /// Whether calls to untrusted Contacts are forwarded, so that the next attempt need not be a Contact of the 3xx.
     forwards: bool,
-    /// Gateways' targets, from their hosts on.
+    /// The gateways' targets, without scheme and user.
     gateways: BTreeSet<String>,
     /// The calls to the PBX that registers. They go to its Contact, and it redirects none.
     to_desk: BTreeSet<u32>,
     calls: BTreeMap<u32, Chain>,
     /// Of each call, how many attempts were seen, and for whom the last one was.
     parties: BTreeMap<CallId, (usize, Party)>,
-    has_moved: bool,
+    has_redirects: bool,
 }
 
 /// The attempts of a call so far.
@@ -57,11 +57,11 @@ struct Attempt {
     /// Its Request-URI.
     uri: String,
     /// The URI in To: after a redirect, that of the redirecting server.
-    whom: String,
+    to_uri: String,
     at: SocketAddr,
     hops: u8,
     /// The Contacts of its 3xx, best first.
-    moved: Vec<String>,
+    contacts_offered: Vec<String>,
     /// Whether its 3xx was acknowledged before the next attempt, and whether it rang before that.
     acknowledged: bool,
     late: bool,
@@ -71,10 +71,10 @@ struct Attempt {
 struct Invite<'a> {
     call_id: &'a str,
     uri: &'a str,
-    whom: &'a str,
+    to_uri: &'a str,
     at: SocketAddr,
     /// Whether the caller got a ringing response and the sending node must know it.
-    knows: bool,
+    sender_knows_ringing: bool,
 }
 
 fn uri_in(value: &str) -> Option<&str> {
@@ -118,7 +118,7 @@ impl Chain {
         let Invite {
             call_id,
             uri,
-            whom,
+            to_uri,
             at,
             ..
         } = *invite;
@@ -130,51 +130,58 @@ impl Chain {
             return (known.uri != uri)
                 .then(|| format!("the INVITE for {} goes to {uri}, too", known.uri));
         }
-        let followed = (uri != whom).then(|| self.follows(invite, max_hops));
-        let hops = followed.as_ref().map_or_else(
-            || {
-                self.forwarder_of(uri)
-                    .filter(|attempt| attempt.uri.split('@').next() != uri.split('@').next())
-                    .map_or(0, |attempt| attempt.hops + 1)
-            },
-            |followed| *followed.as_ref().unwrap_or(&0),
-        );
+        let followed = (uri != to_uri).then(|| self.check_redirect(invite, max_hops));
+        let hops = match &followed {
+            Some(Ok(hops)) => *hops,
+            Some(Err(_)) => 0,
+            None => self
+                .forwarder_of(uri)
+                .filter(|attempt| attempt.uri.split('@').next() != uri.split('@').next())
+                .map_or(0, |attempt| attempt.hops + 1),
+        };
         let foreign = || {
             let host = uri.split_once('@').map_or("", |(_, host)| host);
-            (uri == whom && !gateways.contains(host))
+            (uri == to_uri && !gateways.contains(host))
                 .then(|| format!("{uri} is no gateway's target"))
         };
-        let wrong = followed.and_then(Result::err).or_else(foreign);
-        let wrong = if strict {
-            wrong.or_else(|| self.skips_best(uri, max_hops))
+        let violation = followed.and_then(Result::err).or_else(foreign);
+        let violation = if strict {
+            violation.or_else(|| self.skips_best(uri, max_hops))
         } else {
-            wrong
+            violation
         };
         let call_id = call_id.to_owned();
         let uri = uri.to_owned();
-        let whom = whom.to_owned();
+        let to_uri = to_uri.to_owned();
         self.attempts.push(Attempt {
             call_id,
             uri,
-            whom,
+            to_uri,
             at,
             hops,
-            moved: Vec::new(),
+            contacts_offered: Vec::new(),
             acknowledged: false,
             late: false,
         });
-        wrong
+        violation
     }
 
     /// Checks a followed redirect. Returns the length of the chain, or the violation.
-    fn follows(&self, invite: &Invite<'_>, max_hops: u8) -> Result<u8, String> {
-        let Invite { uri, whom, at, .. } = *invite;
+    fn check_redirect(&self, invite: &Invite<'_>, max_hops: u8) -> Result<u8, String> {
+        let Invite {
+            uri, to_uri, at, ..
+        } = *invite;
         let mut servers = self
             .attempts
             .iter()
             .rev()
-            .filter(|attempt| attempt.uri == whom);
-        let server = servers.find(|attempt| attempt.moved.iter().any(|contact| contact == uri));
+            .filter(|attempt| attempt.uri == to_uri);
+        let server = servers.find(|attempt| {
+            attempt
+                .contacts_offered
+                .iter()
+                .any(|contact| contact == uri)
+        });
         let Some(server) = server else {
             return Err(format!("nobody has sent it on to {uri}"));
         };
@@ -185,11 +192,11 @@ impl Chain {
         let again = self
             .attempts
             .iter()
-            .find(|attempt| attempt.uri == uri && (attempt.whom != whom || attempt.at == at));
+            .find(|attempt| attempt.uri == uri && (attempt.to_uri != to_uri || attempt.at == at));
         if again.is_some() {
             return Err(format!("it is sent on to {uri}, where it has been"));
         }
-        if server.late && invite.knows {
+        if server.late && invite.sender_knows_ringing {
             return Err(format!("it is sent on to {uri}, and rang before"));
         }
         let hops = server.hops + 1;
@@ -214,7 +221,7 @@ impl Chain {
         };
         self.attempts
             .iter()
-            .find(|attempt| attempt.moved.iter().any(has_number))
+            .find(|attempt| attempt.contacts_offered.iter().any(has_number))
     }
 
     /// The Contact to try next, according to the last attempt's 3xx.
@@ -225,11 +232,15 @@ impl Chain {
             .filter(|last| last.acknowledged && !self.rang && last.hops < max_hops)?;
         let (_, before) = self.attempts.split_last()?;
         // A Contact from an earlier 3xx may still be queued.
-        let waits = |contact: &String| before.iter().any(|attempt| attempt.moved.contains(contact));
+        let waits = |contact: &String| {
+            before
+                .iter()
+                .any(|attempt| attempt.contacts_offered.contains(contact))
+        };
         let fresh =
             |contact: &&String| !self.attempts.iter().any(|attempt| attempt.uri == **contact);
         let mut good = last
-            .moved
+            .contacts_offered
             .iter()
             .filter(|contact| classify(contact) != ContactClass::Untrusted)
             .filter(fresh);
@@ -275,7 +286,7 @@ impl Redirected {
             gateways: gateways.collect(),
             calls: BTreeMap::new(),
             parties: BTreeMap::new(),
-            has_moved: false,
+            has_redirects: false,
         }
     }
 
@@ -296,15 +307,15 @@ impl Redirected {
                 .find(|attempt| attempt.call_id == message.call_id)
         {
             // A callee that has forgotten the call may return other Contacts the next time.
-            if attempt.moved.is_empty() {
+            if attempt.contacts_offered.is_empty() {
                 attempt.late = chain.rings.is_some();
             }
             let fresh = contacts(bytes)
                 .into_iter()
-                .filter(|contact| !attempt.moved.contains(contact));
+                .filter(|contact| !attempt.contacts_offered.contains(contact));
             let fresh: Vec<String> = fresh.collect();
-            attempt.moved.extend(fresh);
-            self.has_moved = true;
+            attempt.contacts_offered.extend(fresh);
+            self.has_redirects = true;
         }
     }
 
@@ -345,29 +356,29 @@ impl Redirected {
             is_redirected && is_decision && !self.effects.excuses(number, self.exception(number));
         let is_peers = !is_caller(to) && plan::node_at(to).is_none();
         if message.start == Start::Request("INVITE") && is_peers && message.to_tag.is_empty() {
-            let (whom, uri) = to_and_request_uri(sent.bytes)?;
+            let (to_uri, uri) = to_and_request_uri(sent.bytes)?;
             let chain = self.calls.entry(number).or_default();
             // Ringing is committed after the 18x is sent to the caller, and may be lost with its node.
-            let knows = chain
+            let sender_knows_ringing = chain
                 .rings
                 .is_some_and(|since| !self.effects.any_unavailable(since, sent.at));
             let invite = Invite {
                 call_id: message.call_id,
                 uri,
-                whom,
+                to_uri,
                 at: sent.to,
-                knows,
+                sender_knows_ringing,
             };
-            if !knows
-                && uri != whom
+            if !sender_knows_ringing
+                && uri != to_uri
                 && chain
                     .attempts
                     .iter()
-                    .any(|attempt| attempt.late && attempt.uri == whom)
+                    .any(|attempt| attempt.late && attempt.uri == to_uri)
             {
                 self.effects.except(number, Exception::RingingLost);
             }
-            let is_forwarded = self.forwards && uri == whom && chain.forwarder_of(uri).is_some();
+            let is_forwarded = self.forwards && uri == to_uri && chain.forwarder_of(uri).is_some();
             return chain.record_attempt(
                 &invite,
                 &self.gateways,
@@ -379,8 +390,9 @@ impl Redirected {
         match (message.start, message.cseq.1) {
             (Start::Request("ACK"), _) if is_callee(to) => {
                 let last = chain.attempts.last_mut();
-                let last =
-                    last.filter(|last| last.call_id == message.call_id && !last.moved.is_empty())?;
+                let last = last.filter(|last| {
+                    last.call_id == message.call_id && !last.contacts_offered.is_empty()
+                })?;
                 last.acknowledged = true;
                 None
             }
@@ -400,9 +412,9 @@ impl Redirected {
     }
 
     /// Checks the call records of a replica, and returns the violation, if any.
-    fn of_state(&mut self, state: &State, in_shards: &[Arc<CallRecord>]) -> Option<String> {
+    fn check_state(&mut self, state: &State, in_shards: &[Arc<CallRecord>]) -> Option<String> {
         for record in state.calls().chain(in_shards) {
-            // Another copy may have come further.
+            // Another replica may have applied more.
             let seen = self
                 .parties
                 .get(&record.id)
@@ -413,7 +425,7 @@ impl Redirected {
                 self.parties
                     .insert(record.id, (record.attempts.len(), tried.party.clone()));
             }
-            if let Some(found) = of_record(record) {
+            if let Some(found) = check_record(record) {
                 return Some(format!(
                     "call #{}: {found}",
                     number_of(record).unwrap_or_default()
@@ -441,23 +453,23 @@ impl Redirected {
             // Both are made in one step. A forwarded leg may have been redirected again, and stays its payer's.
             let next = state.cdrs().find(|(other, _)| *other == number + 1);
             let has_forwarded_leg = next.and_then(|(_, next)| next.linked) == Some(cdr.id);
-            let by = match known {
+            let is_right_party = match known {
                 _ if redirect.forwarded || has_forwarded_leg => true,
                 Some((_, Party::Gateway { name })) => cdr.gateway.as_ref() == Some(name),
                 Some((_, Party::Trunk { .. })) => false,
                 None => true,
             };
-            let lacks = redirect.forwarded && cdr.linked.is_none() && !has_forwarded_leg;
+            let lacks_forwarded_leg = redirect.forwarded && cdr.linked.is_none() && !has_forwarded_leg;
             let trunk = &cdr.trunk;
             let gateway = &cdr.gateway;
-            (trunk.as_ref() != Some(&owner) || !by || lacks).then(|| {
-                let lacks = if lacks {
+            (trunk.as_ref() != Some(&owner) || !is_right_party || lacks_forwarded_leg).then(|| {
+                let lacks_forwarded_leg = if lacks_forwarded_leg {
                     ", and no trunk has forwarded it"
                 } else {
                     ""
                 };
                 format!(
-                    "CDR {number}, sent on by {}, is of {trunk:?} and {gateway:?}{lacks}",
+                    "CDR {number}, sent on by {}, is of {trunk:?} and {gateway:?}{lacks_forwarded_leg}",
                     redirect.server
                 )
             })
@@ -465,31 +477,31 @@ impl Redirected {
     }
 }
 
-/// Whether a call that was sent on holds what it held before, for the same party.
-fn of_record(record: &CallRecord) -> Option<String> {
+/// Checks that a redirected call keeps its slots and its party.
+fn check_record(record: &CallRecord) -> Option<String> {
     // A caller that waits between two attempts, or whose callee was replaced, holds no slot of that callee.
     if record.is_in_flow() && !record.has_target_slots() || record.transfers.is_some() {
         return None;
     }
-    let sent_on = record
+    let redirected_target = record
         .target()
         .filter(|target| target.redirected.is_some())?;
-    let server = sent_on
+    let server = redirected_target
         .redirected
         .as_ref()
         .map_or("", |by| by.server.as_str());
     let index = usize::from(record.attempts.last()?.target);
     let mut before = record.admit.plan.targets.get(..index)?.iter().rev();
     let before = before.find(|target| target.uri == server)?;
-    let forwarded = sent_on.forwarded.is_some();
+    let forwarded = redirected_target.forwarded.is_some();
     let forwarder = Scope::Trunk(redirects::forwarder());
     if forwarded && !record.slots.iter().any(|slot| slot.scope == forwarder) {
         return Some("it is forwarded, and holds no slot of the trunk that does so".to_owned());
     }
-    if !forwarded && before.party != sent_on.party {
+    if !forwarded && before.party != redirected_target.party {
         return Some(format!(
             "{:?} sent it on, and {:?} calls",
-            before.party, sent_on.party
+            before.party, redirected_target.party
         ));
     }
     let wanted = record.admit.plan.slots.iter().chain(&before.slots);
@@ -530,12 +542,12 @@ impl Invariant for Redirected {
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         // Skip this until a call has been redirected.
-        if !self.has_moved {
+        if !self.has_redirects {
             return None;
         }
         view.changed.iter().find_map(|node| {
             let own = super::in_shards(node);
-            node.cluster().read(|state| self.of_state(state, &own))
+            node.cluster().read(|state| self.check_state(state, &own))
         })
     }
 }
@@ -548,12 +560,12 @@ mod tests {
     const B: &str = "sip:1@10.0.2.2:5060";
     const C: &str = "sip:1@10.0.2.3:5060";
 
-    /// A call that A has sent on to these.
-    fn moved(contacts: &[&str]) -> Chain {
+    /// A call that A has redirected to these Contacts.
+    fn redirected_chain(contacts: &[&str]) -> Chain {
         let mut chain = Chain::default();
         assert_eq!(record_attempt(&mut chain, "a", A, A), None);
         let attempt = chain.attempts.last_mut().expect("it was asked");
-        attempt.moved = contacts
+        attempt.contacts_offered = contacts
             .iter()
             .map(|contact| (*contact).to_owned())
             .collect();
@@ -561,16 +573,16 @@ mod tests {
         chain
     }
 
-    fn record_attempt(chain: &mut Chain, call_id: &str, uri: &str, whom: &str) -> Option<String> {
+    fn record_attempt(chain: &mut Chain, call_id: &str, uri: &str, to_uri: &str) -> Option<String> {
         let gateways = ["10.0.2.1:5060", "10.0.2.3:5060"].map(String::from).into();
         let at = ([10, 0, 2, 1], 5060).into();
         chain.record_attempt(
             &Invite {
                 call_id,
                 uri,
-                whom,
+                to_uri,
                 at,
-                knows: true,
+                sender_knows_ringing: true,
             },
             &gateways,
             1,
@@ -580,7 +592,7 @@ mod tests {
 
     #[test]
     fn i25_a_redirect_is_followed_once_and_retransmissions_do_not_count() {
-        let mut chain = moved(&[B]);
+        let mut chain = redirected_chain(&[B]);
         assert_eq!(record_attempt(&mut chain, "b", B, A), None);
         assert_eq!(
             record_attempt(&mut chain, "b", B, A),
@@ -606,7 +618,7 @@ mod tests {
             A,
         ] {
             assert!(
-                record_attempt(&mut moved(&[uri]), "b", uri, "sip:1@10.0.2.9").is_some(),
+                record_attempt(&mut redirected_chain(&[uri]), "b", uri, "sip:1@10.0.2.9").is_some(),
                 "{uri}: nobody sent it"
             );
         }
@@ -616,13 +628,17 @@ mod tests {
             "sip:1@rebound.sim.example",
         ] {
             assert!(
-                record_attempt(&mut moved(&[uri]), "b", uri, A).is_some(),
+                record_attempt(&mut redirected_chain(&[uri]), "b", uri, A).is_some(),
                 "{uri}"
             );
         }
-        let mut chain = moved(&[B]);
+        let mut chain = redirected_chain(&[B]);
         assert_eq!(record_attempt(&mut chain, "b", B, A), None);
-        chain.attempts.last_mut().expect("it was asked").moved = vec![A.to_owned(), C.to_owned()];
+        chain
+            .attempts
+            .last_mut()
+            .expect("it was asked")
+            .contacts_offered = vec![A.to_owned(), C.to_owned()];
         assert!(
             record_attempt(&mut chain, "c", C, B).is_some(),
             "two redirects in a row"
@@ -636,18 +652,18 @@ mod tests {
 
     #[test]
     fn i25_the_preferred_contact_is_tried_first() {
-        let mut chain = moved(&["sip:1@10.0.4.1", C, B]);
+        let mut chain = redirected_chain(&["sip:1@10.0.4.1", C, B]);
         assert!(record_attempt(&mut chain, "b", B, A).is_some());
         assert_eq!(
-            record_attempt(&mut moved(&["sip:1@10.0.4.1", C, B]), "c", C, A),
+            record_attempt(&mut redirected_chain(&["sip:1@10.0.4.1", C, B]), "c", C, A),
             None
         );
         assert!(
-            record_attempt(&mut moved(&[B]), "d", C, C).is_some(),
+            record_attempt(&mut redirected_chain(&[B]), "d", C, C).is_some(),
             "the next gateway, though the call was sent on"
         );
         assert_eq!(
-            record_attempt(&mut moved(&["sip:1@10.0.4.1"]), "d", C, C),
+            record_attempt(&mut redirected_chain(&["sip:1@10.0.4.1"]), "d", C, C),
             None
         );
     }

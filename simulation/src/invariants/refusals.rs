@@ -20,15 +20,15 @@ use crate::sip_text::Start;
 #[derive(Debug)]
 pub struct NoFalseRefusal {
     effects: Arc<Effects>,
-    /// When some copy last had a scope that was full, or a tenant that had spent its money, or may have had one between two looks: it caught up by several
-    /// entries, or several calls ended.
+    /// When a replica last had a full scope or a tenant without credit. It may also have had one between two checks,
+    /// if it caught up by several entries or several calls ended.
     full: Option<Instant>,
-    /// When a copy was last seen to be full, without counting what is lent to shards.
+    /// When a replica was last seen to be full, without counting what is lent to shards.
     seen_full: Option<Instant>,
-    /// Up to where each node's copy was looked at.
+    /// The progress of each node's replica at the last check.
     seen: BTreeMap<u64, Progress>,
     /// The time of each call's first INVITE: a retransmission gets the decision made for the first.
-    asked: BTreeMap<u32, Instant>,
+    invited_at: BTreeMap<u32, Instant>,
     /// Calls that were refused; their answers may be retransmitted, much later.
     refused: BTreeSet<u32>,
 }
@@ -81,10 +81,10 @@ impl Progress {
         }
     }
 
-    /// Whether it hides what was true on the way from `before`: a copy caught up, several calls ended, or a limit was
+    /// Whether it hides what was true on the way from `before`: a replica caught up, several calls ended, or a limit was
     /// lowered and raised in one batch.
     fn hides(self, before: Progress) -> bool {
-        self.applied > before.applied + AT_ONCE
+        self.applied > before.applied + ENTRIES_PER_CHECK_MAX
             || self.cdrs > before.cdrs + 1
             || self.resources > before.resources + 1
     }
@@ -98,7 +98,7 @@ impl NoFalseRefusal {
             full: None,
             seen_full: None,
             seen: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            invited_at: BTreeMap::new(),
             refused: BTreeSet::new(),
         }
     }
@@ -111,12 +111,13 @@ impl NoFalseRefusal {
         })
     }
 
-    fn refuses(&mut self, at: Instant, number: u32, full_now: bool) -> bool {
-        let asked = self.asked.get(&number).copied().unwrap_or(at);
-        let lately = self
+    /// Records a refusal, and returns whether it is justified or a retransmission.
+    fn record_refusal(&mut self, at: Instant, number: u32, full_now: bool) -> bool {
+        let invited_at = self.invited_at.get(&number).copied().unwrap_or(at);
+        let was_full = self
             .full
-            .is_some_and(|full| full >= asked || at.since(full) < RECENT);
-        !self.refused.insert(number) || lately || full_now
+            .is_some_and(|full| full >= invited_at || at.since(full) < RECENT);
+        !self.refused.insert(number) || was_full || full_now
     }
 }
 
@@ -129,7 +130,7 @@ impl Invariant for NoFalseRefusal {
         let message = sent.message?;
         if sent.life.node() == 0 {
             if message.start == Start::Request("INVITE") {
-                self.asked.entry(message.number?).or_insert(sent.at);
+                self.invited_at.entry(message.number?).or_insert(sent.at);
             }
             return None;
         }
@@ -137,12 +138,8 @@ impl Invariant for NoFalseRefusal {
             return None;
         };
         let number = message.number?;
-        let contains_words = |words: &[u8]| {
-            sent.bytes
-                .windows(words.len())
-                .any(|window| window == words)
-        };
-        if !contains_words(LIMITED) && !contains_words(PAID_LEGS) && !contains_words(UNPAID) {
+        let contains = |text: &[u8]| sent.bytes.windows(text.len()).any(|window| window == text);
+        if !contains(LIMITED) && !contains(PAID_LEGS) && !contains(UNPAID) {
             return None;
         }
         self.effects.limit(number);
@@ -166,14 +163,17 @@ impl Invariant for NoFalseRefusal {
             .nodes
             .iter()
             .any(|node| has_skipped(node) || self.is_full(node));
-        let asked = self.asked.get(&number).copied().unwrap_or(sent.at);
-        let is_proven = self.seen_full.is_some_and(|full| full + RECENT > asked)
+        let invited_at = self.invited_at.get(&number).copied().unwrap_or(sent.at);
+        let is_proven = self
+            .seen_full
+            .is_some_and(|full| full + RECENT > invited_at)
             || sent.nodes.iter().any(is_seen_full);
         if !is_proven {
             self.effects.except(number, Exception::LimitUnobserved);
         }
-        let right = self.refuses(sent.at, number, full_now);
-        (!right).then(|| format!("call #{number} receives {status} although no limit is reached"))
+        let is_justified = self.record_refusal(sent.at, number, full_now);
+        (!is_justified)
+            .then(|| format!("call #{number} receives {status} although no limit is reached"))
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
@@ -197,9 +197,9 @@ impl Invariant for NoFalseRefusal {
 const LIMITED: &[u8] = b"limits.concurrent";
 const PAID_LEGS: &[u8] = b"limits.paid_legs";
 const UNPAID: &[u8] = b"tenant.credit";
-/// Entries that a copy takes between two looks when it is not catching up.
-const AT_ONCE: u64 = 4;
-/// A commit over slow links to a slow disk, and the answer's way.
+/// Entries that a replica applies between two checks when it is not catching up.
+const ENTRIES_PER_CHECK_MAX: u64 = 4;
+/// A commit over slow links to a slow disk, and the response's transit.
 const RECENT: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
@@ -210,16 +210,19 @@ mod tests {
     fn i2_a_refusal_with_room_is_found_and_its_repetition_is_not_another() {
         let mut refusals = NoFalseRefusal::new(Arc::default());
         let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
-        assert!(!refusals.refuses(at(1), 1, false), "nothing was ever full");
-        refusals.full = Some(at(2));
-        assert!(refusals.refuses(at(4), 2, false));
         assert!(
-            !refusals.refuses(at(9), 3, false),
+            !refusals.record_refusal(at(1), 1, false),
+            "nothing was ever full"
+        );
+        refusals.full = Some(at(2));
+        assert!(refusals.record_refusal(at(4), 2, false));
+        assert!(
+            !refusals.record_refusal(at(9), 3, false),
             "it was full too long ago"
         );
-        assert!(refusals.refuses(at(9), 4, true));
+        assert!(refusals.record_refusal(at(9), 4, true));
         assert!(
-            refusals.refuses(at(60), 4, false),
+            refusals.record_refusal(at(60), 4, false),
             "a retransmitted refusal"
         );
     }

@@ -42,20 +42,20 @@ struct Series {
     /// Whether any attempt got a 200.
     was_granted: bool,
     /// The first send time of each REGISTER that does not answer a challenge.
-    asked: Vec<Instant>,
+    sent_at: Vec<Instant>,
     /// The number of those since the last 200.
     failed_attempts: u32,
 }
 
 impl OneRegistrant {
     /// Checks a REGISTER from a node.
-    fn registers(
+    fn check_register(
         &mut self,
         at: Instant,
         (node, source): (u64, IpAddr),
         message: &SipText<'_>,
         user: &str,
-        answers: bool,
+        has_credentials: bool,
     ) -> Option<String> {
         let account = self.accounts.entry(user.to_owned()).or_default();
         let Some(index) = account
@@ -71,11 +71,11 @@ impl OneRegistrant {
                 is_at_first: true,
                 may_have_wrong_password: false,
                 was_granted: false,
-                asked: vec![at],
+                sent_at: vec![at],
                 failed_attempts: 1,
             };
             account.series.push(series);
-            return account.storm(at);
+            return account.check_rate(at);
         };
         if index + 1 < account.series.len() {
             let newer = account.series.last().map_or(0, |series| series.node);
@@ -88,7 +88,7 @@ impl OneRegistrant {
             return None;
         }
         series.cseq = message.cseq.0;
-        if answers {
+        if has_credentials {
             series.may_have_wrong_password = !series.was_granted;
             return None;
         }
@@ -99,10 +99,10 @@ impl OneRegistrant {
             && !series.may_have_wrong_password;
         series.is_at_first = source == series.first_source;
         series.may_have_wrong_password = false;
-        let before = series.asked.last().copied().unwrap_or_default();
+        let before = series.sent_at.last().copied().unwrap_or_default();
         let waited = at.since(before);
-        let least = least_wait(series.failed_attempts);
-        series.asked.push(at);
+        let least = retry_interval_min(series.failed_attempts);
+        series.sent_at.push(at);
         series.failed_attempts += u32::from(!is_fallback);
         if waited < least && !is_fallback {
             let failed_attempts = series.failed_attempts - 1;
@@ -110,11 +110,11 @@ impl OneRegistrant {
                 "{user}: node {node} asks again after {waited:?}, {failed_attempts} times in vain"
             ));
         }
-        account.storm(at)
+        account.check_rate(at)
     }
 
     /// Records a registration that the registrar granted.
-    fn granted(&mut self, message: &SipText<'_>) {
+    fn record_grant(&mut self, message: &SipText<'_>) {
         let all = self
             .accounts
             .values_mut()
@@ -128,22 +128,22 @@ impl OneRegistrant {
 
 impl Account {
     /// Reports too many recent REGISTERs.
-    fn storm(&self, at: Instant) -> Option<String> {
-        let recent = |asked: &&Instant| at.since(**asked) < WINDOW;
+    fn check_rate(&self, at: Instant) -> Option<String> {
+        let recent = |sent_at: &&Instant| at.since(**sent_at) < WINDOW;
         let count = self
             .series
             .iter()
-            .flat_map(|series| &series.asked)
+            .flat_map(|series| &series.sent_at)
             .filter(recent)
             .count();
-        (count > STORM).then(|| format!("it was asked {count} times in {WINDOW:?}"))
+        (count > REGISTERS_MAX).then(|| format!("it was asked {count} times in {WINDOW:?}"))
     }
 }
 
 /// The minimum time between two REGISTERs of a series after `failed_attempts` without a 200, per `trunk::registrar`: at least
 /// half of 2 s doubled for each failure up to 5 min; one second after a 200, whatever it grants. Reduced by a fiftieth,
 /// since a node's clock may run fast.
-fn least_wait(failed_attempts: u32) -> Duration {
+fn retry_interval_min(failed_attempts: u32) -> Duration {
     let least = match failed_attempts {
         0 => Duration::from_secs(1),
         failures => Duration::from_secs(1 << (failures - 1).min(7)),
@@ -167,17 +167,17 @@ impl Invariant for OneRegistrant {
                     .1
                     .split_once('@')?
                     .0;
-                let answers = header(sent.bytes, "Authorization").is_some();
-                self.registers(
+                let has_credentials = header(sent.bytes, "Authorization").is_some();
+                self.check_register(
                     sent.at,
                     (sent.life.node(), sent.from.ip()),
                     &message,
                     user,
-                    answers,
+                    has_credentials,
                 )
             }
             Start::Response(200) if sent.from == accounts::at() => {
-                self.granted(&message);
+                self.record_grant(&message);
                 None
             }
             _ => None,
@@ -194,7 +194,7 @@ pub struct Registered {
     settled: Instant,
     /// Whether the network has changed bytes: a registrar that misread us is not asked again for long.
     is_corrupted: CorruptionCheck,
-    lacks: Option<Instant>,
+    missing_since: Option<Instant>,
 }
 
 /// Whether any message was corrupted.
@@ -202,7 +202,7 @@ pub struct CorruptionCheck(pub Box<dyn Fn() -> bool + Send>);
 
 impl std::fmt::Debug for CorruptionCheck {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Forged")
+        f.write_str("CorruptionCheck")
     }
 }
 
@@ -219,27 +219,29 @@ impl Registered {
             accounts,
             settled,
             is_corrupted,
-            lacks: None,
+            missing_since: None,
         }
     }
 
     /// Checks the registrations in a replica, and describes any that is missing.
-    fn lacks(&self, now: Instant, state: &State) -> Option<String> {
+    fn find_missing(&self, now: Instant, state: &State) -> Option<String> {
         let gateway = Name::new(GATEWAY).ok()?;
-        let enrolments: Vec<Option<&OutboundRegistration>> = (1..=self.accounts.count)
+        let registrations: Vec<Option<&OutboundRegistration>> = (1..=self.accounts.count)
             .map(|account| state.outbound_registration(&gateway, account))
             .collect();
-        for (enrolment, account) in enrolments.iter().zip(1..) {
+        for (registration, account) in registrations.iter().zip(1..) {
             let username = accounts::username(account);
             let bound = self.registrar.bound(&username, now);
-            let Some(enrolment) = enrolment.filter(|enrolment| state.is_claimed(enrolment)) else {
+            let Some(registration) =
+                registration.filter(|registration| state.is_claimed(registration))
+            else {
                 return Some(format!("nobody registers {username}"));
             };
-            if !bound.contains_key(&enrolment.contact) {
+            if !bound.contains_key(&registration.contact) {
                 let has: Vec<&String> = bound.keys().collect();
                 return Some(format!(
                     "{username} is to be at {}, the registrar has {has:?}",
-                    enrolment.contact
+                    registration.contact
                 ));
             }
         }
@@ -249,17 +251,17 @@ impl Registered {
                 .is_some_and(|home| home.floating().is_some())
         };
         if !floating_holders(state).is_empty()
-            && !enrolments
+            && !registrations
                 .iter()
                 .flatten()
-                .all(|enrolment| is_floating(enrolment.home))
+                .all(|registration| is_floating(registration.home))
         {
             return Some(
                 "an account is registered from a fixed home, although a floating one is held"
                     .to_owned(),
             );
         }
-        match enrolments.as_slice() {
+        match registrations.as_slice() {
             [Some(first), Some(second)]
                 if first.node == second.node && eligible_nodes(state) > 1 =>
             {
@@ -311,17 +313,17 @@ impl Invariant for Registered {
         if !has_majority {
             return None;
         }
-        let lacks = ready
+        let missing = ready
             .first()?
             .cluster()
-            .read(|state| self.lacks(view.at, state));
-        let Some(lacks) = lacks else {
-            self.lacks = None;
+            .read(|state| self.find_missing(view.at, state));
+        let Some(missing) = missing else {
+            self.missing_since = None;
             return None;
         };
         // A recent message may still be in flight.
-        let since = *self.lacks.get_or_insert(view.at);
-        (view.at.since(since) >= MOMENT).then_some(lacks)
+        let since = *self.missing_since.get_or_insert(view.at);
+        (view.at.since(since) >= MISSING_MAX).then_some(missing)
     }
 }
 
@@ -329,9 +331,9 @@ impl Invariant for Registered {
 /// granted and every second request fails. Each takeover restarts the registration; it takes the end of a lease (250
 /// ms), and happens to a home a few times in fifteen seconds of faults.
 const WINDOW: Duration = Duration::from_secs(10);
-const STORM: usize = 5 + 15;
+const REGISTERS_MAX: usize = 5 + 15;
 /// Time that a registration may be missing once all has settled: a REGISTER, a challenge and its answer.
-const MOMENT: Duration = Duration::from_millis(500);
+const MISSING_MAX: Duration = Duration::from_millis(500);
 
 #[cfg(test)]
 mod tests {
@@ -361,37 +363,37 @@ mod tests {
     fn i23_a_former_owner_that_keeps_registering_is_found() {
         let mut one = OneRegistrant::default();
         assert_eq!(
-            one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false),
+            one.check_register(at(0), (1, SOURCE), &message("a", 1), "u", false),
             None
         );
         assert_eq!(
-            one.registers(at(5), (1, SOURCE), &message("a", 2), "u", true),
+            one.check_register(at(5), (1, SOURCE), &message("a", 2), "u", true),
             None
         );
         assert_eq!(
-            one.registers(at(900), (2, SOURCE), &message("b", 1), "u", false),
+            one.check_register(at(900), (2, SOURCE), &message("b", 1), "u", false),
             None
         );
         assert_eq!(
-            one.registers(at(900), (1, SOURCE), &message("c", 1), "another", false),
+            one.check_register(at(900), (1, SOURCE), &message("c", 1), "another", false),
             None
         );
         assert!(
-            one.registers(at(950), (1, SOURCE), &message("a", 2), "u", true)
+            one.check_register(at(950), (1, SOURCE), &message("a", 2), "u", true)
                 .is_some(),
-            "a copy is a word, too"
+            "a retransmission counts too"
         );
     }
 
     #[test]
     fn i23_only_an_attempt_without_credentials_continues_from_another_address() {
-        for (answers, is_found) in [(false, false), (true, true)] {
+        for (has_credentials, is_found) in [(false, false), (true, true)] {
             let mut one = OneRegistrant::default();
-            one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false);
-            if answers {
-                one.registers(at(5), (1, SOURCE), &message("a", 2), "u", true);
+            one.check_register(at(0), (1, SOURCE), &message("a", 1), "u", false);
+            if has_credentials {
+                one.check_register(at(5), (1, SOURCE), &message("a", 2), "u", true);
             }
-            let found = one.registers(
+            let found = one.check_register(
                 at(10),
                 (1, [192, 0, 2, 1].into()),
                 &message("a", 3),
@@ -406,26 +408,26 @@ mod tests {
     fn i23_a_node_that_retries_too_soon_is_found() {
         let mut one = OneRegistrant::default();
         assert_eq!(
-            one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false),
+            one.check_register(at(0), (1, SOURCE), &message("a", 1), "u", false),
             None
         );
         assert_eq!(
-            one.registers(at(500), (1, SOURCE), &message("a", 1), "u", false),
+            one.check_register(at(500), (1, SOURCE), &message("a", 1), "u", false),
             None,
-            "Timer E is no question"
+            "a retransmission by Timer E is no new attempt"
         );
         assert_eq!(
-            one.registers(at(1_000), (1, SOURCE), &message("a", 2), "u", false),
+            one.check_register(at(1_000), (1, SOURCE), &message("a", 2), "u", false),
             None
         );
         assert!(
-            one.registers(at(2_500), (1, SOURCE), &message("a", 3), "u", false)
+            one.check_register(at(2_500), (1, SOURCE), &message("a", 3), "u", false)
                 .is_some(),
             "2 s are the least"
         );
-        one.granted(&message("a", 3));
+        one.record_grant(&message("a", 3));
         assert_eq!(
-            one.registers(at(5_500), (1, SOURCE), &message("a", 4), "u", false),
+            one.check_register(at(5_500), (1, SOURCE), &message("a", 4), "u", false),
             None
         );
     }
@@ -433,15 +435,15 @@ mod tests {
     #[test]
     fn i23_many_owners_in_a_short_time_are_a_storm() {
         let mut one = OneRegistrant::default();
-        let names: Vec<String> = (0..=STORM).map(|n| format!("s{n}")).collect();
+        let names: Vec<String> = (0..=REGISTERS_MAX).map(|n| format!("s{n}")).collect();
         let found: Vec<bool> = names
             .iter()
             .zip(0..)
             .map(|(id, n)| {
-                one.registers(at(n), (n, SOURCE), &message(id, 1), "u", false)
+                one.check_register(at(n), (n, SOURCE), &message(id, 1), "u", false)
                     .is_some()
             })
             .collect();
-        assert_eq!(found.iter().position(|found| *found), Some(STORM));
+        assert_eq!(found.iter().position(|found| *found), Some(REGISTERS_MAX));
     }
 }

@@ -52,7 +52,7 @@ impl Invariant for OneSender {
         if !self.last.contains_key(&home) {
             return None;
         }
-        // A process that starts is seen at the next look.
+        // A process that starts has no handle until the next check.
         let handle = sent
             .nodes
             .iter()

@@ -32,7 +32,7 @@ struct Leg {
 }
 
 impl Leg {
-    fn sends(&mut self, message: &SipText<'_>, method: &str) -> Option<String> {
+    fn check_request(&mut self, message: &SipText<'_>, method: &str) -> Option<String> {
         let (number, _) = message.cseq;
         if self.cseq > 0 && message.from_tag != self.from_tag {
             return Some(format!(
@@ -62,8 +62,8 @@ impl Leg {
         {
             self.cseq = std::mem::replace(&mut self.invite_cseq, number);
         }
-        let wrong = number <= self.cseq && self.cseq > 0;
-        let found = wrong.then(|| format!("{method} has CSeq {number} after {}", self.cseq));
+        let is_reused = number <= self.cseq && self.cseq > 0;
+        let found = is_reused.then(|| format!("{method} has CSeq {number} after {}", self.cseq));
         self.branches.insert(message.branch.to_owned(), number);
         self.cseq = self.cseq.max(number);
         found
@@ -82,7 +82,7 @@ impl Sequence {
     }
 
     /// Notes our response to an INVITE. The early dialog that a 200 confirms continues as the leg.
-    fn responds(&mut self, message: &SipText<'_>, status: u16, peer: IpAddr) {
+    fn record_response(&mut self, message: &SipText<'_>, status: u16, peer: IpAddr) {
         let key = (message.call_id.to_owned(), peer);
         if (101..200).contains(&status) && !self.legs.contains_key(&key) {
             self.early
@@ -146,7 +146,7 @@ impl Invariant for Sequence {
             return None;
         }
         if let (Start::Response(status), "INVITE") = (message.start, message.cseq.1) {
-            self.responds(&message, status, sent.to.ip());
+            self.record_response(&message, status, sent.to.ip());
         }
         let Start::Request(method) = message.start else {
             return None;
@@ -159,7 +159,7 @@ impl Invariant for Sequence {
             .legs
             .entry((format!("{}{dialog}", message.call_id), sent.to.ip()))
             .or_default();
-        leg.sends(&message, method)
+        leg.check_request(&message, method)
             .map(|found| format!("call #{number}: {found}"))
     }
 }
@@ -209,7 +209,7 @@ mod tests {
         for method in ["OPTIONS", "REFER", "NOTIFY"] {
             let mut leg = Leg::default();
             assert_eq!(
-                leg.sends(
+                leg.check_request(
                     &SipText {
                         to_tag: "u",
                         ..message("BYE", 3, "a", "t")
@@ -219,7 +219,8 @@ mod tests {
                 None
             );
             assert!(
-                leg.sends(&message(method, 2, "b", "t"), method).is_some(),
+                leg.check_request(&message(method, 2, "b", "t"), method)
+                    .is_some(),
                 "{method}"
             );
         }
@@ -228,30 +229,35 @@ mod tests {
     #[test]
     fn i12_a_reused_number_and_a_new_tag_are_found() {
         let mut leg = Leg::default();
-        assert_eq!(leg.sends(&message("INVITE", 1, "a", "t"), "INVITE"), None);
         assert_eq!(
-            leg.sends(&message("INVITE", 1, "a", "t"), "INVITE"),
+            leg.check_request(&message("INVITE", 1, "a", "t"), "INVITE"),
+            None
+        );
+        assert_eq!(
+            leg.check_request(&message("INVITE", 1, "a", "t"), "INVITE"),
             None,
             "sent again"
         );
-        assert_eq!(leg.sends(&message("ACK", 1, "b", "t"), "ACK"), None);
+        assert_eq!(leg.check_request(&message("ACK", 1, "b", "t"), "ACK"), None);
         assert!(
-            leg.sends(&message("BYE", 1, "c", "t"), "BYE").is_some(),
+            leg.check_request(&message("BYE", 1, "c", "t"), "BYE")
+                .is_some(),
             "the number of the INVITE"
         );
-        assert_eq!(leg.sends(&message("BYE", 2, "d", "t"), "BYE"), None);
+        assert_eq!(leg.check_request(&message("BYE", 2, "d", "t"), "BYE"), None);
         assert_eq!(
-            leg.sends(&message("INVITE", 1, "a", "t"), "INVITE"),
+            leg.check_request(&message("INVITE", 1, "a", "t"), "INVITE"),
             None,
             "sent again after a newer one"
         );
         assert!(
-            leg.sends(&message("INVITE", 2, "a", "t"), "INVITE")
+            leg.check_request(&message("INVITE", 2, "a", "t"), "INVITE")
                 .is_some(),
             "another number, an old branch"
         );
         assert!(
-            leg.sends(&message("BYE", 3, "e", "u"), "BYE").is_some(),
+            leg.check_request(&message("BYE", 3, "e", "u"), "BYE")
+                .is_some(),
             "another tag"
         );
     }

@@ -18,7 +18,7 @@ use crate::world::DETECT;
 pub struct CallsAwaited {
     /// For a moment a node may still be leaving a home that it is given again.
     open: GracePeriod<(NodeId, HomeId)>,
-    /// When each wait began. A node's reckoning of the time goes back when it applies an old batch late.
+    /// When each wait began. A node's estimate of the time goes back when it applies an old batch late.
     first_seen: BTreeMap<(HomeId, ClusterTime), Instant>,
 }
 
@@ -46,17 +46,17 @@ impl Invariant for CallsAwaited {
             for (home, claimed_at, address) in awaiting(handle) {
                 let since = *self.first_seen.entry((home, claimed_at)).or_insert(view.at);
                 let is_open = handle.addresses().iter().any(|(_, at)| at.ip() == address);
-                if is_open && view.at.since(since) < DETECT * PATIENCE {
+                if is_open && view.at.since(since) < DETECT * WAIT_IN_DETECTS {
                     early.push((handle.cluster().node(), home));
                 }
             }
         }
-        let (node, home) = self.open.see(view.at, early)?;
+        let (node, home) = self.open.observe(view.at, early)?;
         Some(format!("node {node} has opened home {}", home.0))
     }
 }
 
-/// The homes of a node that should wait, by its own reckoning: since when, and at which address.
+/// The homes of a node that should wait, by its own clock: since when, and at which address.
 fn awaiting(handle: &NodeHandle) -> Vec<(HomeId, ClusterTime, IpAddr)> {
     let node = handle.cluster().node();
     let now = handle.cluster().time();
@@ -66,7 +66,7 @@ fn awaiting(handle: &NodeHandle) -> Vec<(HomeId, ClusterTime, IpAddr)> {
             Some((id, state.shards().claimed_at(id)?, home.floating()?.address))
         });
         claimed
-            .filter(|(_, at, _)| now.since(*at) < DETECT * PATIENCE)
+            .filter(|(_, at, _)| now.since(*at) < DETECT * WAIT_IN_DETECTS)
             .collect()
     });
     claimed.retain(|(home, ..)| !has_every_record(handle, *home));
@@ -80,9 +80,16 @@ fn has_every_record(handle: &NodeHandle, home: HomeId) -> bool {
     let epoch = handle
         .cluster()
         .read(|state| state.home(home).map(|entry| entry.epoch));
-    let is_missing = |call: LiveCall<'_>| matches!(call, LiveCall::Summary(summary) if summary.home == home && Some(summary.epoch) < epoch && shards.record(summary.id).is_none());
+    let is_missing = |call: LiveCall<'_>| match call {
+        LiveCall::Summary(summary) => {
+            summary.home == home
+                && Some(summary.epoch) < epoch
+                && shards.record(summary.id).is_none()
+        }
+        LiveCall::Full(_) => false,
+    };
     shards.has_read_frozen_calls(home) && !live.iter().any(is_missing)
 }
 
-/// So many times `cluster.detect` (docs/internals/shards.md).
-const PATIENCE: u32 = 6;
+/// The longest wait, in multiples of `cluster.detect` (docs/internals/shards.md).
+const WAIT_IN_DETECTS: u32 = 6;

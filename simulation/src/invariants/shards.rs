@@ -19,21 +19,26 @@ use crate::plan::{Plan, trunk_name};
 /// I-52, of the trunk that callers use.
 #[derive(Debug, Default)]
 pub struct WithinGrant {
-    /// Since when each node's copy has had more in use and lent than the limit.
-    beyond: BTreeMap<NodeId, Instant>,
+    /// Since when each node's replica has had more in use and lent than the limit.
+    exceeded_since: BTreeMap<NodeId, Instant>,
     seen: BTreeSet<CallId>,
 }
 
 /// Checks a shard's permits against its grant, if neither replica has read more than the other has written.
-fn unlent(main: &State, id: ShardId, copy: &ShardState, scope: &Scope) -> Option<String> {
+fn check_grant(main: &State, id: ShardId, replica: &ShardState, scope: &Scope) -> Option<String> {
     let shard = main
         .shards()
         .get(id)
         .filter(|shard| shard.lost_at.is_none())?;
     let orders = shard.orders(u64::MAX);
-    let unread = copy.events(orders.read);
-    let is_spent = |events: &&ShardEvent| matches!(events, ShardEvent::Admitted(admitted) | ShardEvent::AdmittedFree(admitted) if admitted.summary.caller.scope() == *scope);
-    let has = copy.tokens(scope) + unread.messages.iter().filter(is_spent).count() as u32;
+    let unread = replica.events(orders.read);
+    let is_spent = |event: &&ShardEvent| match event {
+        ShardEvent::Admitted(admitted) | ShardEvent::AdmittedFree(admitted) => {
+            admitted.summary.caller.scope() == *scope
+        }
+        _ => false,
+    };
+    let has = replica.tokens(scope) + unread.messages.iter().filter(is_spent).count() as u32;
     let lent = shard.lent(scope);
     (unread.after == orders.read && unread.read <= orders.after && has > lent).then(|| {
         format!(
@@ -43,9 +48,13 @@ fn unlent(main: &State, id: ShardId, copy: &ShardState, scope: &Scope) -> Option
     })
 }
 
-fn is_beyond(state: &State, scope: &Scope) -> bool {
-    let helped = state.calls().filter(|call| call.admit.emergency).count() as u32;
-    let taken = state.usage(scope).concurrent.saturating_sub(helped) + state.shards().lent(scope);
+fn exceeds_limit(state: &State, scope: &Scope) -> bool {
+    let emergency_calls = state.calls().filter(|call| call.admit.emergency).count() as u32;
+    let taken = state
+        .usage(scope)
+        .concurrent
+        .saturating_sub(emergency_calls)
+        + state.shards().lent(scope);
     state
         .resources()
         .concurrent(scope)
@@ -63,23 +72,23 @@ impl Invariant for WithinGrant {
         for node in view.changed {
             let cluster = node.cluster();
             let id = node.cluster().node();
-            cluster.shards().read(|shard, _, copy| {
+            cluster.shards().read(|shard, _, replica| {
                 found = found
                     .take()
-                    .or_else(|| cluster.read(|main| unlent(main, shard, copy, &scope)));
+                    .or_else(|| cluster.read(|main| check_grant(main, shard, replica, &scope)));
             });
-            if !cluster.read(|state| is_beyond(state, &scope))
+            if !cluster.read(|state| exceeds_limit(state, &scope))
                 || !view.up.contains(&id.0)
                 || !cluster.may_send()
             {
-                self.beyond.remove(&id);
+                self.exceeded_since.remove(&id);
             } else {
-                self.beyond.entry(id).or_insert(view.at);
+                self.exceeded_since.entry(id).or_insert(view.at);
             }
             let is_known = self
-                .beyond
+                .exceeded_since
                 .get(&id)
-                .is_some_and(|since| view.at.since(*since) > UNDER_WAY);
+                .is_some_and(|since| view.at.since(*since) > ADMISSION_MAX);
             for record in in_shards(node) {
                 if self.seen.insert(record.id) && is_known && record.admit.party.scope() == scope {
                     found = Some(format!(
@@ -97,7 +106,7 @@ impl Invariant for WithinGrant {
 #[derive(Debug)]
 pub struct EqualShards {
     disks_forget: bool,
-    /// The first copy that was seen of each shard at each of its last indexes, and who was compared with it.
+    /// The first state seen of each shard at each index, and the nodes that were compared with it.
     seen: BTreeMap<(ShardId, u64), (ShardState, BTreeSet<NodeId>)>,
 }
 
@@ -131,12 +140,12 @@ impl Invariant for EqualShards {
         let mut found = None;
         let mut fresh = Vec::new();
         for node in view.changed.iter().map(node::NodeHandle::cluster) {
-            node.shards().read(|id, (index, _), copy| {
+            node.shards().read(|id, (index, _), replica| {
                 let (first, compared) = self.seen.entry((id, index)).or_insert_with(|| {
                     fresh.push((id, index));
-                    (copy.clone(), BTreeSet::new())
+                    (replica.clone(), BTreeSet::new())
                 });
-                if index > 0 && compared.insert(node.node()) && first != copy {
+                if index > 0 && compared.insert(node.node()) && first != replica {
                     found = Some(format!(
                         "node {} has another state of shard {id} at index {index}",
                         node.node()
@@ -168,8 +177,8 @@ impl Invariant for EqualShards {
     fn end(&mut self, view: &View<'_>) -> Option<String> {
         let mut left = None;
         for node in view.nodes {
-            node.cluster().shards().read(|id, _, copy| {
-                left = left.or(copy.calls().next().map(|record| (id, record.id)))
+            node.cluster().shards().read(|id, _, replica| {
+                left = left.or(replica.calls().next().map(|record| (id, record.id)))
             });
         }
         left.map(|(shard, call)| format!("shard {shard} keeps call {call} when all have ended"))
@@ -177,4 +186,4 @@ impl Invariant for EqualShards {
 }
 
 /// No admission waits longer for a shard.
-const UNDER_WAY: Duration = Duration::from_millis(750);
+const ADMISSION_MAX: Duration = Duration::from_millis(750);

@@ -9,21 +9,21 @@ use machine::Instant;
 
 use super::{Invariant, View};
 
-/// I-3, I-4 and I-5, as each node's own copy has it: sums at every look, slot by slot once a second.
+/// I-3, I-4 and I-5, in each node's replica: sums at every check, slot by slot once a second.
 #[derive(Debug, Default)]
 pub struct Slots {
-    /// When each node's copy was last looked at slot by slot.
+    /// When each node's replica was last checked slot by slot.
     last: BTreeMap<u64, Instant>,
 }
 
 /// Live calls hold all slots, and no more than there are.
-fn sums_differ(state: &State) -> Option<String> {
+fn check_sums(state: &State) -> Option<String> {
     let held = state.slots().count();
     let named: usize = state.live().iter().map(|call| call.slots().len()).sum();
     (held != named).then(|| format!("{held} slots are held, and live calls name {named}"))
 }
 
-fn wrong(state: &State) -> Option<String> {
+fn check_each_slot(state: &State) -> Option<String> {
     let mut held: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for (scope, call, side) in state.slots() {
         held.entry(scope).or_default().insert((call, side));
@@ -66,18 +66,18 @@ impl Invariant for Slots {
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed.iter().find_map(|node| {
             let id = node.cluster().node().0;
-            let known = self
+            let is_recently_checked = self
                 .last
                 .get(&id)
-                .is_some_and(|last| view.at.since(*last) < EACH);
-            if !known {
+                .is_some_and(|last| view.at.since(*last) < FULL_CHECK_INTERVAL);
+            if !is_recently_checked {
                 self.last.insert(id, view.at);
             }
             let found = node.cluster().read(|state| {
-                if known {
-                    sums_differ(state)
+                if is_recently_checked {
+                    check_sums(state)
                 } else {
-                    wrong(state)
+                    check_each_slot(state)
                 }
             });
             found.map(|found| format!("on node {id}, {found}"))
@@ -96,4 +96,4 @@ impl Invariant for Slots {
     }
 }
 
-const EACH: Duration = Duration::from_secs(1);
+const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(1);

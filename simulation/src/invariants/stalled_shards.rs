@@ -34,7 +34,7 @@ impl NoShardStall {
         let is_main_group_healthy = plan.faults.iter().all(|fault| fault.kind.needs_shards());
         NoShardStall {
             is_main_group_healthy,
-            waiting: GracePeriod::new(PATIENCE),
+            waiting: GracePeriod::new(WAIT_MAX),
         }
     }
 }
@@ -63,7 +63,7 @@ impl Invariant for NoShardStall {
                 });
             }
         }
-        Some(match self.waiting.see(view.at, seen)? {
+        Some(match self.waiting.observe(view.at, seen)? {
             Wait::Call(node) => format!("a call of node {node} waits for its shard"),
             Wait::ShardEvent(node, shard, _) => {
                 format!("node {node} has news of shard {shard} that nobody carries")
@@ -73,7 +73,7 @@ impl Invariant for NoShardStall {
 }
 
 /// An election of the main group, and a snapshot that a shard's upkeep waits for, take less.
-const PATIENCE: Duration = Duration::from_millis(1_500);
+const WAIT_MAX: Duration = Duration::from_millis(1_500);
 
 #[cfg(test)]
 mod tests {
@@ -84,10 +84,10 @@ mod tests {
     #[test]
     fn i55_a_lasting_wait_is_found_and_a_break_resets_it() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        let mut lasting = GracePeriod::new(PATIENCE);
-        assert_eq!(lasting.see(at(0), vec!['a', 'b']), None);
-        assert_eq!(lasting.see(at(800), vec!['b']), None);
-        assert_eq!(lasting.see(at(1_500), vec!['a', 'b']), None);
-        assert_eq!(lasting.see(at(1_501), vec!['a', 'b']), Some('b'));
+        let mut lasting = GracePeriod::new(WAIT_MAX);
+        assert_eq!(lasting.observe(at(0), vec!['a', 'b']), None);
+        assert_eq!(lasting.observe(at(800), vec!['b']), None);
+        assert_eq!(lasting.observe(at(1_500), vec!['a', 'b']), None);
+        assert_eq!(lasting.observe(at(1_501), vec!['a', 'b']), Some('b'));
     }
 }

@@ -159,7 +159,7 @@ mod tests {
                 &plan
             )),
             Some(span(0, 9_000)),
-            "it never heard"
+            "it never received RTP"
         );
         reception.times = (1..9).map(|second| at(second * 1_000)).collect();
         assert_eq!(

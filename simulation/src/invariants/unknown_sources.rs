@@ -3,7 +3,7 @@
 use super::{Invariant, Sent, View};
 use crate::accounts::{self, STRANGERS_NUMBER};
 
-/// I-36 on the wire and in the state. That no deadline and no task is left is asked when all is over (`scenario.rs`).
+/// I-36 on the wire and in the state. The end of a run also checks that no timer and no task is left.
 #[derive(Debug, Default)]
 pub struct UnknownSourcesIgnored;
 

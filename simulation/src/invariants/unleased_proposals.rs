@@ -26,14 +26,14 @@ struct Unleased {
 
 impl NoProposalWithoutLease {
     /// Records the nodes without a lease. Returns one that has begun to wait for a shard.
-    fn see(&mut self, now: Instant, mute: Vec<Unleased>) -> Option<NodeId> {
+    fn observe(&mut self, now: Instant, unleased: Vec<Unleased>) -> Option<NodeId> {
         let before = std::mem::take(&mut self.quiet);
         let mut found = None;
         for Unleased {
             node,
             sent_until,
             waits,
-        } in mute
+        } in unleased
         {
             let since = before
                 .get(&node)
@@ -41,7 +41,7 @@ impl NoProposalWithoutLease {
                 .map_or(now, |entry| entry.1);
             if !waits {
                 self.quiet.insert(node, (sent_until, since));
-            } else if now.since(since) > LAST_BEAT {
+            } else if now.since(since) > PROPOSAL_DELAY_MAX {
                 found = Some(node);
             }
         }
@@ -56,20 +56,20 @@ impl Invariant for NoProposalWithoutLease {
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let nodes = view.nodes.iter().map(NodeHandle::cluster);
-        let mute = nodes
+        let unleased = nodes
             .filter(|cluster| view.up.contains(&cluster.node().0) && !cluster.may_send())
             .map(|cluster| Unleased {
                 node: cluster.node(),
                 sent_until: cluster.sends_until(),
                 waits: !cluster.shards().longest_wait().is_zero(),
             });
-        let node = self.see(view.at, mute.collect())?;
+        let node = self.observe(view.at, unleased.collect())?;
         Some(format!("a call of node {node} waits for its shard"))
     }
 }
 
 /// Proposals made under the lease have been sent within this time.
-const LAST_BEAT: Duration = Duration::from_millis(200);
+const PROPOSAL_DELAY_MAX: Duration = Duration::from_millis(200);
 
 #[cfg(test)]
 mod tests {
@@ -83,7 +83,7 @@ mod tests {
             (1_200, 900, false),
             (1_201, 1_199, false),
         ] {
-            let mute = |until, waits| {
+            let unleased = |until, waits| {
                 vec![Unleased {
                     node: NodeId(1),
                     sent_until: Some(at(until)),
@@ -91,9 +91,11 @@ mod tests {
                 }]
             };
             let mut invariant = NoProposalWithoutLease::default();
-            assert_eq!(invariant.see(at(1_000), mute(900, false)), None);
+            assert_eq!(invariant.observe(at(1_000), unleased(900, false)), None);
             assert_eq!(
-                invariant.see(at(ms), mute(sent_until, true)).is_some(),
+                invariant
+                    .observe(at(ms), unleased(sent_until, true))
+                    .is_some(),
                 is_found,
                 "{ms} {sent_until}"
             );

@@ -1,10 +1,10 @@
-//! I-34: no command means what some member's program does not know.
+//! I-34: commands use no version that a member's program does not support.
 
 use cluster::State;
 
 use super::{Invariant, View};
 
-/// I-34, by each copy of the state.
+/// I-34, in each replica.
 #[derive(Clone, Copy, Debug)]
 pub struct VersionSupported;
 
@@ -13,13 +13,13 @@ fn unsupported_version(
     supports: impl IntoIterator<Item = (u64, u32)>,
 ) -> Option<String> {
     let mut known = supports.into_iter();
-    let (node, knows) = known.find(|(_, knows)| *knows < version)?;
+    let (node, supported) = known.find(|(_, supported)| *supported < version)?;
     Some(format!(
-        "commands are at version {version}, and node {node} knows {knows}"
+        "commands are at version {version}, and node {node} knows {supported}"
     ))
 }
 
-fn of_state(state: &State) -> Option<String> {
+fn check_state(state: &State) -> Option<String> {
     unsupported_version(
         state.apply_version(),
         state.nodes().map(|(id, node)| (id.0, node.supports)),
@@ -34,7 +34,7 @@ impl Invariant for VersionSupported {
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed
             .iter()
-            .find_map(|node| node.cluster().read(of_state))
+            .find_map(|node| node.cluster().read(check_state))
     }
 }
 

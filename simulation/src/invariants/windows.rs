@@ -23,7 +23,7 @@ pub struct CountedOnce {
     variety: Variety,
     /// Whether most clocks may be wrong by days. Only they measure an outage of all nodes, which may then end the window.
     may_misjudge_outages: bool,
-    /// The numbers of all CDRs that were looked at.
+    /// The numbers of all CDRs that were checked.
     seen: BTreeSet<u64>,
     /// The numbers of the CDRs of admitted calls: a refused call has no attempts.
     admitted: BTreeSet<u64>,
@@ -51,7 +51,7 @@ impl CountedOnce {
         }
     }
 
-    fn see(&mut self, state: &State) {
+    fn observe(&mut self, state: &State) {
         for (number, cdr) in state.cdrs() {
             let trunk = cdr.trunk.as_ref().map_or("", trunk::Name::as_str);
             let texts = (trunk, &*cdr.facts.to, &*cdr.reason);
@@ -98,12 +98,12 @@ impl CountedOnce {
                 .and_then(conversations::conversation_of)
                 .is_none()
         {
-            let of = if is_linked {
+            let numbers = if is_linked {
                 &mut self.forwarded
             } else {
                 &mut self.admitted
             };
-            of.insert(number);
+            numbers.insert(number);
             if is_linked {
                 self.forwarders.extend(trunk::Name::new(trunk).ok());
             }
@@ -132,7 +132,7 @@ impl Invariant for CountedOnce {
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         for node in view.changed {
-            node.cluster().read(|state| self.see(state));
+            node.cluster().read(|state| self.observe(state));
         }
         None
     }

@@ -46,8 +46,9 @@ pub(super) fn poll_agenda(conversation: &mut Conversation, cx: &mut Context<'_>)
     if let (Some((Endpoint::Bot(_), since)), Some(customer)) =
         (conversation.steady, conversation.customer())
         && cx.now >= since + SPACING * 8
-        && !std::mem::replace(&mut conversation.agenda.has_probed_bot, true)
+        && !conversation.agenda.has_probed_bot
     {
+        conversation.agenda.has_probed_bot = true;
         press(conversation, cx, customer);
     }
     for index in 0..conversation.agenda.steps.len() {
@@ -63,7 +64,7 @@ pub(super) fn poll_agenda(conversation: &mut Conversation, cx: &mut Context<'_>)
             continue;
         }
         let step = step.clone();
-        if take(conversation, cx, &step, *route) {
+        if take_step(conversation, cx, &step, *route) {
             tracing::debug!(
                 "#{} takes `{}`",
                 conversation.call_number(),
@@ -78,7 +79,12 @@ pub(super) fn poll_agenda(conversation: &mut Conversation, cx: &mut Context<'_>)
 }
 
 /// Returns whether the step's party was able to take it.
-fn take(conversation: &mut Conversation, cx: &mut Context<'_>, step: &Step, route: usize) -> bool {
+fn take_step(
+    conversation: &mut Conversation,
+    cx: &mut Context<'_>,
+    step: &Step,
+    route: usize,
+) -> bool {
     use Feature::{Block, Delete, Reprice, Suspend, SuspendHangUp};
     match step.action {
         action if action.is_transfer() => {
@@ -98,7 +104,10 @@ fn take(conversation: &mut Conversation, cx: &mut Context<'_>, step: &Step, rout
             conversation.hang_up(cx, leg);
         }
         Feature::Hold | Feature::Reinvite | Feature::Refresh | Feature::Recode | Feature::Digit => {
-            if !actor(conversation, step).is_some_and(|leg| act(conversation, cx, leg, step)) {
+            let Some(leg) = actor(conversation, step) else {
+                return false;
+            };
+            if !act(conversation, cx, leg, step) {
                 return false;
             }
         }
@@ -143,12 +152,9 @@ fn press(conversation: &mut Conversation, cx: &mut Context<'_>, index: usize) ->
     else {
         return false;
     };
-    if let Some(key) = audio::expect_digit(
-        conversation,
-        cx,
-        conversation.legs[index].role != Role::Customer,
-        &format!("{mode:?}"),
-    ) {
+    let is_for_customer = conversation.legs[index].role != Role::Customer;
+    if let Some(key) = audio::expect_digit(conversation, cx, is_for_customer, &format!("{mode:?}"))
+    {
         conversation.legs[index]
             .phone
             .press(&mut cx.devices[device], key);
@@ -176,16 +182,15 @@ fn conclude(conversation: &mut Conversation, cx: &mut Context<'_>) {
     if conversation.has(Feature::Long) {
         conversation.note(Feature::Long);
     }
-    if std::mem::replace(&mut conversation.agenda.has_probed, true) {
-        conversation.hang_up(
-            cx,
-            if conversation.script.id.is_multiple_of(2) {
-                customer
-            } else {
-                partner
-            },
-        );
+    if conversation.agenda.has_probed {
+        let leg = if conversation.script.id.is_multiple_of(2) {
+            customer
+        } else {
+            partner
+        };
+        conversation.hang_up(cx, leg);
     } else {
+        conversation.agenda.has_probed = true;
         press(conversation, cx, customer);
         press(conversation, cx, partner);
     }

@@ -25,7 +25,7 @@ pub(super) struct Leg {
     pub speaker: Speaker,
     /// The rate that its carrier's leg has, if any.
     pub rate: Option<Rate>,
-    /// Whether a fault has met its set-up or its end.
+    /// Whether a fault has overlapped its set-up or its end.
     pub is_timing_disturbed: bool,
     /// Whether it was part of a connection between the customer and a person.
     pub was_connected: bool,
@@ -189,8 +189,8 @@ impl Conversation {
             if is_answered {
                 leg.confirmed_at = Some(cx.now);
             }
-            let has_ended =
-                !leg.phone.is_live() && !std::mem::replace(&mut leg.is_end_handled, true);
+            let has_ended = !leg.phone.is_live() && !leg.is_end_handled;
+            leg.is_end_handled |= has_ended;
             for event in std::mem::take(&mut leg.phone.events) {
                 match event {
                     Event::Refused(change, status) => self.check_refusal(cx, index, change, status),

@@ -74,7 +74,7 @@ pub(super) struct Conversation {
     streams: Vec<Stream>,
     /// The leg that the customer is connected to.
     partner: Option<usize>,
-    /// The way to the next partner, while there is none.
+    /// The route to the next partner, while there is none.
     route: Option<Route>,
     transfer: Option<Transfer>,
     /// The routes that have reached their person.
@@ -83,7 +83,7 @@ pub(super) struct Conversation {
     transferred_at: Option<Instant>,
     /// The end of a long outage in which a party has given up. Only then can the cluster learn of that.
     outage_end: Option<Instant>,
-    /// Whether one did while the recordings were paused.
+    /// Whether a transfer took effect while the recordings were paused.
     was_transferred_in_pause: bool,
     /// Whether the API has taken the caller from a flow.
     is_redirected_by_order: bool,
@@ -210,7 +210,7 @@ impl Conversation {
             self.deadlines.extend();
         }
         if let Some(overdue) = self.deadlines.update(cx.now, is_calm, unmet).cloned() {
-            self.miss(cx, overdue);
+            self.report_overdue(cx, overdue);
         } else if self.deadlines.needs_extension(cx.now) {
             self.verdict.exceptions.insert(Exception::DelayedByFault);
             self.probe_legs(cx);
@@ -286,7 +286,7 @@ impl Conversation {
     }
 
     /// Reports an overdue expectation, and ends the conversation, since nothing after it could be judged.
-    fn miss(&mut self, cx: &mut Context<'_>, overdue: Expectation) {
+    fn report_overdue(&mut self, cx: &mut Context<'_>, overdue: Expectation) {
         if overdue.clause == SERVED && self.fail_silently(cx) {
             return;
         }
@@ -341,9 +341,9 @@ impl Conversation {
         })
     }
 
-    /// The words by which the signatures of known failures distinguish conversations.
+    /// The tags by which the signatures of known failures distinguish conversations.
     fn circumstances(&self, cx: &Context<'_>) -> String {
-        let words = [
+        let tags = [
             (
                 self.legs
                     .iter()
@@ -434,12 +434,12 @@ impl Conversation {
             (self.verdict.disturbed_at.is_some(), "disturbed"),
             (self.uses_fixed_home(cx), "fixed-home"),
         ];
-        let words: Vec<&str> = words
+        let tags: Vec<&str> = tags
             .into_iter()
             .filter(|(applies, _)| *applies)
             .map(|(_, word)| word)
             .collect();
-        format!(" [{}]", words.join(" "))
+        format!(" [{}]", tags.join(" "))
     }
 
     /// Whether the trunk may have been deleted between the INVITE of a carrier's leg and its ACK.

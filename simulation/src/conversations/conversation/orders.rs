@@ -101,7 +101,7 @@ impl Orders {
     /// Whether a prompt may replace a party's audio.
     pub fn is_playing(&self, now: Instant) -> bool {
         matches!(self.pending, Some((Order::Play(_), ..)))
-            || self.prompt.is_some_and(|(at, _)| now < at + PROMPT)
+            || self.prompt.is_some_and(|(at, _)| now < at + PROMPT_TIME)
     }
 }
 
@@ -239,27 +239,19 @@ pub(super) fn poll_orders(conversation: &mut Conversation, cx: &mut Context<'_>)
                 conversation.call_number()
             );
         }
+        let waits_since = since.max(conversation.verdict.disturbed_at.unwrap_or(since));
         match response {
             Some(response) if response.status < 300 => {
                 handle_success(conversation, cx, order, &response)
             }
             Some(response) => handle_refusal(conversation, cx, order, since, &response),
-            None if cx
-                .now
-                .since(since.max(conversation.verdict.disturbed_at.unwrap_or(since)))
-                > RESPONSE_MAX =>
-            {
-                handle_refusal(
-                    conversation,
-                    cx,
-                    order,
-                    cx.now,
-                    &Response {
-                        status: 503,
-                        body: String::new(),
-                        bytes: Default::default(),
-                    },
-                );
+            None if cx.now.since(waits_since) > RESPONSE_MAX => {
+                let timeout = Response {
+                    status: 503,
+                    body: String::new(),
+                    bytes: Default::default(),
+                };
+                handle_refusal(conversation, cx, order, cx.now, &timeout);
             }
             None => conversation.orders.pending = Some((order, since, call)),
         }
@@ -287,7 +279,7 @@ pub(super) fn poll_orders(conversation: &mut Conversation, cx: &mut Context<'_>)
     if let Some((since, Some(listener))) = conversation
         .orders
         .prompt
-        .take_if(|(at, _)| cx.now >= *at + PROMPT)
+        .take_if(|(at, _)| cx.now >= *at + PROMPT_TIME)
     {
         let phone = &conversation.legs[listener].phone;
         let is_owed = phone.is_stable()
@@ -301,13 +293,10 @@ pub(super) fn poll_orders(conversation: &mut Conversation, cx: &mut Context<'_>)
                 conversation.legs[listener].role,
                 conversation.circumstances(cx)
             );
-            conversation.verdict.fail_unless(
-                conversation
-                    .verdict
-                    .if_disturbed(since, Exception::AudioGap),
-                REQUESTS,
-                found,
-            );
+            let exception = conversation
+                .verdict
+                .if_disturbed(since, Exception::AudioGap);
+            conversation.verdict.fail_unless(exception, REQUESTS, found);
         }
     }
 }
@@ -320,7 +309,9 @@ fn poll_pause(conversation: &mut Conversation, cx: &Context<'_>) {
                 leg.phone.tone = Tone::Voice(conversation.script.id, leg.speaker);
             }
         }
-        Pause::Draining(since) if conversation.orders.is_ready() && cx.now >= since + DRAINS => {
+        Pause::Draining(since)
+            if conversation.orders.is_ready() && cx.now >= since + DRAIN_TIME =>
+        {
             // An INFO may be retransmitted until the faults are over.
             let is_delayed = conversation.verdict.disturbed_at == Some(cx.now)
                 || cx.conditions.had_fault(&[Kind::Delay], cx.now, cx.now);
@@ -348,7 +339,8 @@ fn handle_success(
     let body: Value = serde_json::from_str(&response.body).unwrap_or_default();
     match order {
         Order::Search => {
-            return conversation.orders.id = body["items"][0]["id"].as_str().map(str::to_owned);
+            conversation.orders.id = body["items"][0]["id"].as_str().map(str::to_owned);
+            return;
         }
         Order::Place => conversation.orders.id = body["id"].as_str().map(str::to_owned),
         Order::Transfer => transfer::accept_transfer(conversation, cx),
@@ -380,7 +372,7 @@ fn handle_success(
 fn send_pause_markers(conversation: &mut Conversation, cx: &mut Context<'_>) {
     conversation.note(Feature::Pause);
     conversation.events.push("recording-paused");
-    conversation.orders.pause = Pause::Secret(cx.now + SECRET);
+    conversation.orders.pause = Pause::Secret(cx.now + SECRET_TIME);
     for index in [conversation.customer(), conversation.partner]
         .into_iter()
         .flatten()
@@ -443,13 +435,10 @@ fn handle_refusal(
         && (cx.hosts.has(Feature::Direct) || may_have_ended && detail.contains("has ended"));
     if is_connected && !is_allowed && conversation.phase == Phase::Running {
         let found = format!("{found}{}", conversation.circumstances(cx));
-        conversation.verdict.fail_unless(
-            conversation
-                .verdict
-                .if_disturbed(since, Exception::Unavailable),
-            REQUESTS,
-            found,
-        );
+        let exception = conversation
+            .verdict
+            .if_disturbed(since, Exception::Unavailable);
+        conversation.verdict.fail_unless(exception, REQUESTS, found);
     }
 }
 
@@ -466,14 +455,8 @@ fn send(conversation: &mut Conversation, cx: &Context<'_>, order: Order, request
         idempotency_key,
         ..request
     };
-    conversation.orders.pending = Some((
-        order,
-        cx.now,
-        ApiCall::new(
-            request,
-            conversation.orders.count + usize::from(conversation.script.id),
-        ),
-    ));
+    let node_index = conversation.orders.count + usize::from(conversation.script.id);
+    conversation.orders.pending = Some((order, cx.now, ApiCall::new(request, node_index)));
 }
 
 fn path(conversation: &Conversation) -> String {
@@ -487,8 +470,8 @@ fn path(conversation: &Conversation) -> String {
     )
 }
 
-const PROMPT: Duration = Duration::from_secs(1);
-const SECRET: Duration = Duration::from_secs(4);
-const DRAINS: Duration = Duration::from_millis(600);
+const PROMPT_TIME: Duration = Duration::from_secs(1);
+const SECRET_TIME: Duration = Duration::from_secs(4);
+const DRAIN_TIME: Duration = Duration::from_millis(600);
 /// The API gives up after 8 s, and is asked once more.
 const RESPONSE_MAX: Duration = Duration::from_secs(18);

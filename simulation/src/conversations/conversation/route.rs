@@ -1,4 +1,4 @@
-//! A caller's way through look-ups, menus, bots, queues and hunting to a person. I-51 and I-70.
+//! A caller's route through look-ups, menus, bots, queues and hunting to a person. I-51 and I-70.
 
 use std::time::Duration;
 
@@ -82,7 +82,7 @@ impl Route {
         self.enter(now, Stage::Hunt);
         let (stage, since) = self.stage();
         let is_engaged =
-            self.features.has(Feature::Queue) && stage == Stage::Hunt && now < since + ENGAGED;
+            self.features.has(Feature::Queue) && stage == Stage::Hunt && now < since + AGENT_BUSY;
         match party {
             Party::Absent => 180,
             Party::Moved => 302,
@@ -115,11 +115,11 @@ impl Route {
         match self.stage().0 {
             // A placed call's first party rings. A look-up and the connection to a bot may time out.
             Stage::Start => second * 8,
-            Stage::Menu => MENU_PART * 4 + KEY_AGAIN + second * 4,
-            Stage::Bot => BOT_TALKS + second * 3,
+            Stage::Menu => MENU_PART * 4 + KEY_REPEAT_INTERVAL + second * 4,
+            Stage::Bot => BOT_DURATION + second * 3,
             Stage::Hunt if has(Feature::Overflow) => WAIT_MAX + second * 2,
             Stage::Hunt if has(Feature::Absent) => RING + second * 2,
-            Stage::Hunt => ENGAGED + second * 3,
+            Stage::Hunt => AGENT_BUSY + second * 3,
             Stage::Ringing => second * 4,
         }
     }
@@ -149,7 +149,7 @@ pub(in crate::conversations) fn may_use_channel(conversation: &Conversation, now
             && !has_just_joined
             && route
                 .offered
-                .is_none_or(|at| now.since(at) > RING + ENGAGED)
+                .is_none_or(|at| now.since(at) > RING + AGENT_BUSY)
     });
     match conversation.phase {
         Phase::Waiting => false,
@@ -249,7 +249,7 @@ pub(super) fn follow_route(
                 );
             }
         }
-        // Until its own bot has spoken, a route that follows a flow may still have the music of that flow.
+        // Until its own bot has connected, a route that follows a flow may still have the music of that flow.
         Some(Tone::Music)
             if route.has_queue() && (!route.follows_flow || route.stage().0 == Stage::Bot) =>
         {
@@ -259,7 +259,7 @@ pub(super) fn follow_route(
     }
     let (stage, since) = route.stage();
     if route.features.has(Feature::Menu) && stage <= Stage::Menu && now >= route.key_at {
-        route.key_at = now + KEY_AGAIN;
+        route.key_at = now + KEY_REPEAT_INTERVAL;
         let phone = &mut conversation.legs[customer].phone;
         phone.press(&mut cx.devices[phone.device], MENU_KEY);
     }
@@ -268,10 +268,14 @@ pub(super) fn follow_route(
         .iter()
         .filter(|stream| stream.is_bot() && stream.number.route == route.index)
     {
-        match bot.peer.is_open() && (stage > Stage::Bot || now >= since + BOT_TALKS) {
-            true if route.features.has(Feature::BotFails) => bot.peer.fail(),
-            true => bot.peer.close(),
-            false => {}
+        let is_done = stage > Stage::Bot || now >= since + BOT_DURATION;
+        if !bot.peer.is_open() || !is_done {
+            continue;
+        }
+        if route.features.has(Feature::BotFails) {
+            bot.peer.fail();
+        } else {
+            bot.peer.close();
         }
     }
     let index = route.index;
@@ -398,9 +402,9 @@ fn reach(conversation: &mut Conversation, cx: &Context<'_>, person: usize) {
 }
 
 /// The time for which a queue's agent is busy at first.
-const ENGAGED: Duration = Duration::from_secs(2);
-const BOT_TALKS: Duration = Duration::from_secs(4);
-const KEY_AGAIN: Duration = Duration::from_secs(2);
+const AGENT_BUSY: Duration = Duration::from_secs(2);
+const BOT_DURATION: Duration = Duration::from_secs(4);
+const KEY_REPEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// A takeover repeats a second of a prompt, and what was played while its position was being committed.
 const REPEATED_MAX: Duration = Duration::from_secs(2);
 /// Longer than the other conversations of a tenant keep its channel.

@@ -446,7 +446,12 @@ fn request_transfer(conversation: &mut Conversation, cx: &mut Context<'_>, index
         _ => {
             // Within a flow, a tenant may name only the flows of the number that was called.
             let needs_number = transfer.transferor.is_none() && cx.operator.token.is_some();
-            let body = json!({ "to": if needs_number { delivery.dialled().to_string() } else { delivery.target() } });
+            let to = if needs_number {
+                delivery.dialled().to_string()
+            } else {
+                delivery.target()
+            };
+            let body = json!({ "to": to });
             orders::post_order(conversation, cx, Order::Transfer, "transfer", &body);
         }
     }

@@ -248,7 +248,7 @@ impl Customer {
                 },
                 rng.below(7) as usize,
             );
-            self.reading = Some((source, call, tick.now + PATIENCE));
+            self.reading = Some((source, call, tick.now + REQUEST_TIMEOUT));
         }
         let (_, call, until) = self.reading.as_mut()?;
         let response = call.poll(tick.now, tick.members);
@@ -321,5 +321,5 @@ const FIRST_HOST: u16 = 200;
 const BUSY: &str = "busy";
 const INTERVAL: Duration = Duration::from_millis(400);
 /// A request that gets no response in this time is given up.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const TRACES_MAX: usize = 4;

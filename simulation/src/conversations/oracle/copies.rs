@@ -74,12 +74,15 @@ impl Copies {
         for (kind, _) in self
             .started
             .iter()
-            .filter(|(_, since)| now >= **since + SETTLES)
+            .filter(|(_, since)| now >= **since + LATENCY_MAX)
         {
             self.recent
                 .extend(tones.iter().map(|tone| (now, *kind, *tone)));
         }
-        for (_, kind, tone) in self.recent.extract_if(.., |(at, ..)| now >= *at + SETTLES) {
+        for (_, kind, tone) in self
+            .recent
+            .extract_if(.., |(at, ..)| now >= *at + LATENCY_MAX)
+        {
             *self.due.entry((kind, tone)).or_default() += 1;
         }
     }
@@ -132,17 +135,22 @@ impl Copies {
                 continue;
             }
             match explain(kind) {
-Ok(exception) => { verdict.exceptions.insert(exception); }
-                Err(detail) => verdict.fail(
-                    RECORDED,
-                    format!("{kind:?} is incomplete {detail}{context}: {frames} of {due} frames of {tone}"),
-                ),
+                Ok(exception) => {
+                    verdict.exceptions.insert(exception);
+                }
+                Err(detail) => {
+                    let count = format!("{frames} of {due} frames of {tone}");
+                    verdict.fail(
+                        RECORDED,
+                        format!("{kind:?} is incomplete {detail}{context}: {count}"),
+                    );
+                }
             }
         }
     }
 }
 
 /// The time in which a copy begins, and in which audio reaches it.
-const SETTLES: Duration = Duration::from_secs(1);
+const LATENCY_MAX: Duration = Duration::from_secs(1);
 /// Frames that are not detected at the edges of speech and around digits.
 const EDGE_FRAMES: u32 = 25;

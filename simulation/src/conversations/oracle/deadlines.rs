@@ -1,4 +1,4 @@
-//! Deadlines for what must happen soon. They run only in calm.
+//! Deadlines for what must happen soon. They run only while no fault is active.
 
 use std::time::Duration;
 
@@ -55,7 +55,7 @@ impl Deadlines {
             .map(|(open, _)| open)
     }
 
-    /// A fault has met a SIP transaction. Until what was open at its end is met, each deadline allows for its timeout.
+    /// A fault has affected a SIP transaction. Until what was open at its end is met, each deadline allows for its timeout.
     pub const fn extend(&mut self) {
         self.is_recovering = true;
     }

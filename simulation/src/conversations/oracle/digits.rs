@@ -97,17 +97,20 @@ impl Digits {
         verdict: &mut Verdict,
     ) {
         let now = verdict.now;
-        for press in self.0.iter_mut().filter(|press| now >= press.at + TRAVELS) {
+        for press in self
+            .0
+            .iter_mut()
+            .filter(|press| now >= press.at + TRANSIT_MAX)
+        {
             let Some(receiver) = press.receiver.take() else {
                 continue;
             };
-            if connected_since.is_none_or(|since| since > press.at)
-                || press
-                    .arrivals
-                    .iter()
-                    .all(|(endpoint, _)| *endpoint == receiver.0)
-                    && press.arrivals.contains(&receiver)
-            {
+            let was_connected = connected_since.is_some_and(|since| since <= press.at);
+            let reached_no_other = press
+                .arrivals
+                .iter()
+                .all(|(endpoint, _)| *endpoint == receiver.0);
+            if !was_connected || (reached_no_other && press.arrivals.contains(&receiver)) {
                 continue;
             }
             let problem = if press.arrivals.contains(&receiver) {
@@ -141,4 +144,4 @@ pub(crate) const MENU_KEY: char = '1';
 /// The key that is pressed only while the recordings are paused.
 pub(crate) const SECRET_KEY: char = '9';
 const KEYS: &str = "2#5*0347A68";
-const TRAVELS: Duration = Duration::from_millis(1_200);
+const TRANSIT_MAX: Duration = Duration::from_millis(1_200);

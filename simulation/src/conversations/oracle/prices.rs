@@ -23,7 +23,7 @@ pub(crate) struct CarrierLeg {
     pub is_certain: bool,
     /// The bounds of its duration.
     pub duration: (Duration, Duration),
-    /// Whether no fault met its answer or its end.
+    /// Whether no fault affected its answer or its end.
     pub is_exact: bool,
     /// Whether the changed tariff applies; `None` if it changed while the leg was set up.
     pub is_repriced: Option<bool>,

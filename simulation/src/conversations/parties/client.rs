@@ -13,18 +13,18 @@ use crate::members::Members;
 pub(crate) struct ApiCall {
     request: Request,
     attempt: Option<BoxFuture<'static, Option<Response>>>,
-    turn: usize,
+    node_index: usize,
     attempts: usize,
     next: Instant,
 }
 
 impl ApiCall {
-    /// `turn` selects the first node.
-    pub const fn new(request: Request, turn: usize) -> ApiCall {
+    /// `node_index` selects the first node.
+    pub const fn new(request: Request, node_index: usize) -> ApiCall {
         ApiCall {
             request,
             attempt: None,
-            turn,
+            node_index,
             attempts: 0,
             next: Instant::ZERO,
         }
@@ -44,13 +44,13 @@ impl ApiCall {
                     .handle(*node)
                     .is_some_and(node::NodeHandle::is_ready)
             });
-            let api = members.api(nodes[self.turn.checked_rem(nodes.len())?])?;
+            let api = members.api(nodes[self.node_index.checked_rem(nodes.len())?])?;
             self.attempt = Some(api.send(self.request.clone()));
             self.attempts += 1;
         }
         let response = self.attempt.as_mut()?.now_or_never()?;
         self.attempt = None;
-        self.turn += 1;
+        self.node_index += 1;
         self.next = now + RETRY;
         response.filter(|response| response.status != 503)
     }

@@ -413,14 +413,12 @@ impl Phone {
         };
         audio.profile.is_holding =
             change == Change::Hold || self.is_holding && change != Change::Resume;
-        let request = agent.request(
-            self.dialog,
-            if change == Change::Refresh {
-                "UPDATE"
-            } else {
-                "INVITE"
-            },
-        );
+        let method = if change == Change::Refresh {
+            "UPDATE"
+        } else {
+            "INVITE"
+        };
+        let request = agent.request(self.dialog, method);
         agent.dialogs[self.dialog].audio.profile.codecs = codecs;
         self.send_session_message(agent, request, if self.is_caller { "uac" } else { "uas" });
     }

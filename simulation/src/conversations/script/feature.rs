@@ -16,7 +16,7 @@ pub(super) enum Scope {
     Trunk,
     Gateway,
     Call,
-    /// The way to the first person of a call, and to the target of each transfer.
+    /// The route to the first person of a call, and to the target of each transfer.
     Route,
     /// Something that happens during a call.
     Action,
