@@ -117,7 +117,7 @@ impl Backup {
                         state: state.clone(),
                         file: response.bytes.clone(),
                     },
-                    Err(why) if response.is_some() => Progress::Failed(why),
+                    Err(reason) if response.is_some() => Progress::Failed(reason),
                     Ok(_) | Err(_) => Progress::Due(now),
                 };
             }
@@ -129,7 +129,7 @@ impl Backup {
     async fn restore(self, fresh: &Members) -> Result<(), String> {
         let (original, file) = match self.progress {
             Progress::Taken { state, file } => (state, file),
-            Progress::Failed(why) => return Err(format!("the backup fails with {why}")),
+            Progress::Failed(reason) => return Err(format!("the backup fails with {reason}")),
             Progress::Due(_) | Progress::Requested { .. } => {
                 return Err("no node gives a backup".to_owned());
             }
@@ -140,7 +140,8 @@ impl Backup {
             "application/octet-stream",
             file,
         );
-        success(response.await.as_ref()).map_err(|why| format!("the restore fails with {why}"))?;
+        success(response.await.as_ref())
+            .map_err(|reason| format!("the restore fails with {reason}"))?;
         tokio::time::sleep(REPLICATION).await;
         for node in fresh.alive() {
             let id = node.cluster().node().0;
@@ -156,8 +157,8 @@ impl Backup {
                     ..request("GET", BALANCE)
                 })
                 .await;
-            let balance =
-                success(response.as_ref()).map_err(|why| format!("a restored token gets {why}"))?;
+            let balance = success(response.as_ref())
+                .map_err(|reason| format!("a restored token gets {reason}"))?;
             if !balance.body.contains("\"12.5") {
                 return Err(format!("a tenant has paid 12.50, and has {}", balance.body));
             }

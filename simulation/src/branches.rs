@@ -20,7 +20,7 @@ pub struct Branches {
     pub taken: BTreeMap<String, u64>,
     /// The state rebuilt from the log alone.
     pub state: State,
-    /// The numbers of the batches that were applied, by the node and the life that proposed them.
+    /// The numbers of the batches that were applied, by the node and the incarnation that proposed them.
     applied: BTreeSet<(u64, u64, u64)>,
     /// The first batch that was applied twice.
     pub twice: Option<String>,
@@ -71,52 +71,57 @@ impl Branches {
         for delta in deltas {
             match delta {
                 Delta::Summary(summary) if summary.answered_at.is_none() => {
-                    self.take("shard-call=admitted".to_owned())
+                    self.count("shard-call=admitted".to_owned())
                 }
-                Delta::Decided(_) => self.take("shard-call=decided".to_owned()),
-                Delta::HandedOver(_) => self.take("shard-call=handed-over".to_owned()),
+                Delta::Decided(_) => self.count("shard-call=decided".to_owned()),
+                Delta::HandedOver(_) => self.count("shard-call=handed-over".to_owned()),
                 _ => {}
             }
         }
         let outcomes = match verdict {
             Verdict::Applied(outcomes) => outcomes,
-            Verdict::Repeated => return self.take("batch=repeated".to_owned()),
-            Verdict::Gap { .. } => return self.take("batch=gap".to_owned()),
-            Verdict::Fenced => return self.take("batch=fenced".to_owned()),
+            Verdict::Repeated => return self.count("batch=repeated".to_owned()),
+            Verdict::Gap { .. } => return self.count("batch=gap".to_owned()),
+            Verdict::Fenced => return self.count("batch=fenced".to_owned()),
         };
-        self.applied_once(&stamped.batch);
+        self.check_applied_once(&stamped.batch);
         if let Some(Outcome::Call(call::Outcome::Limited(limited))) = outcomes.last()
 && let Some(Command::Call { call, .. }) = stamped.batch.commands.last()
 // A retransmitted INVITE gets the first one's outcome, and leaves no CDR.
 && self.state.cdrs().any(|(_, cdr)| cdr.id == *call)
         {
-            self.refused_late(limited);
+            self.check_quota_recalled(limited);
         }
-        self.take("batch=applied".to_owned());
+        self.count("batch=applied".to_owned());
         for ((command, outcome), phase) in stamped.batch.commands.iter().zip(&outcomes).zip(before)
         {
-            self.take(format!("{}={}", name(command, phase), word(outcome)));
+            self.count(format!(
+                "{}={}",
+                name(command, phase),
+                outcome_name(outcome)
+            ));
         }
     }
 
-    /// Each batch of a life counts once, however often it was sent. A boot begins a life and has no number.
-    fn applied_once(&mut self, batch: &Batch) {
+    /// Each batch of an incarnation counts once, however often it was sent. A boot begins one and has no number.
+    fn check_applied_once(&mut self, batch: &Batch) {
         let node = batch.node.0;
-        let life = batch.incarnation.0;
+        let incarnation = batch.incarnation.0;
         let number = batch.seq;
-        if life != 0 && !self.applied.insert((node, life.into(), number)) {
-            let found =
-                || format!("batch {number} of node {node} in its life {life} is applied twice");
+        if incarnation != 0 && !self.applied.insert((node, incarnation.into(), number)) {
+            let found = || {
+                format!("batch {number} of node {node} in its life {incarnation} is applied twice")
+            };
             self.twice.get_or_insert_with(found);
         }
     }
 
-    /// The state is as it was when a call was refused.
-    fn refused_late(&mut self, limited: &Limited) {
+    /// Checks that lent quota was recalled before a call was refused. The state is that of the refusal.
+    fn check_quota_recalled(&mut self, limited: &Limited) {
         let scope = Scope::Trunk(limited.scope.clone());
         let used = self.state.usage(&scope).concurrent;
         let recall = Order::Recall(scope.clone());
-        let is_unasked =
+        let is_not_recalled =
             |shard: &Shard| shard.lent(&scope) > 0 && !shard.orders(0).messages.contains(&recall);
         if limited.kind == LimitedBy::Concurrent
             && used < limited.limit
@@ -124,7 +129,7 @@ impl Branches {
                 .state
                 .shards()
                 .iter()
-                .any(|(_, shard)| is_unasked(shard))
+                .any(|(_, shard)| is_not_recalled(shard))
         {
             self.refused_early.get_or_insert_with(|| {
                 format!("{} is full with {used} of {}", limited.scope, limited.limit)
@@ -132,7 +137,7 @@ impl Branches {
         }
     }
 
-    fn take(&mut self, branch: String) {
+    fn count(&mut self, branch: String) {
         *self.taken.entry(branch).or_default() += 1;
     }
 }
@@ -167,7 +172,7 @@ fn name(command: &Command, phase: &str) -> String {
             command: CallCommand::Change(change),
             ..
         } => change,
-        _ => return plain(command).to_owned(),
+        _ => return command_name(command).to_owned(),
     };
     let change = match change {
         Change::Attempt(_) => "attempt",
@@ -196,7 +201,7 @@ fn name(command: &Command, phase: &str) -> String {
     format!("{phase}+{change}")
 }
 
-fn plain(command: &Command) -> &'static str {
+fn command_name(command: &Command) -> &'static str {
     match command {
         Command::Boot(_) => "boot",
         Command::Call {
@@ -255,7 +260,7 @@ fn plain(command: &Command) -> &'static str {
     }
 }
 
-const fn word(outcome: &Outcome) -> &'static str {
+const fn outcome_name(outcome: &Outcome) -> &'static str {
     match outcome {
         Outcome::Booted(_) => "booted",
         Outcome::Elsewhere => "elsewhere",

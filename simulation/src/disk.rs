@@ -14,7 +14,7 @@ use machine::Rng;
 pub struct MemDisk {
     shared: Arc<Mutex<Shared>>,
     /// The process that owns this handle. The handles of dead processes do nothing.
-    life: u64,
+    generation: u64,
 }
 
 struct Shared {
@@ -28,15 +28,15 @@ struct Shared {
     /// Whether nothing can be read.
     unreadable: bool,
     /// The minimum and maximum duration of an operation.
-    pace: (Duration, Duration),
-    life: u64,
+    latency: (Duration, Duration),
+    generation: u64,
     performed: u64,
     refused: u64,
     torn: u64,
     failed: u64,
     unread: u64,
     /// Called whenever an operation is submitted.
-    woken: Option<Arc<dyn Fn(Lane) + Send + Sync>>,
+    on_submit: Option<Arc<dyn Fn(Lane) + Send + Sync>>,
 }
 
 /// A disk's counters, so that a test can prove that its faults were delivered.
@@ -63,18 +63,18 @@ impl Default for MemDisk {
             full: false,
             failing: [None, None],
             unreadable: false,
-            pace: PACE,
-            life: 0,
+            latency: LATENCY,
+            generation: 0,
             performed: 0,
             refused: 0,
             torn: 0,
             failed: 0,
             unread: 0,
-            woken: None,
+            on_submit: None,
         };
         MemDisk {
             shared: Arc::new(Mutex::new(shared)),
-            life: 0,
+            generation: 0,
         }
     }
 }
@@ -83,7 +83,7 @@ impl MemDisk {
     /// Performs the next operation of a lane; returns whether there was one.
     pub fn step(&self, lane: Lane) -> bool {
         let mut shared = self.lock();
-        if shared.life != self.life {
+        if shared.generation != self.generation {
             return false;
         }
         let Some((op, done)) = shared.lane(lane).pop_front() else {
@@ -119,11 +119,11 @@ impl MemDisk {
                 shared.tear(op, rng);
             }
         }
-        shared.life += 1;
-        shared.woken = None;
+        shared.generation += 1;
+        shared.on_submit = None;
         MemDisk {
             shared: self.shared.clone(),
-            life: shared.life,
+            generation: shared.generation,
         }
     }
 
@@ -156,19 +156,19 @@ impl MemDisk {
         let used = bytes.iter().rposition(|byte| *byte != 0)? + 1;
         let from = usize::try_from(rng.below(used as u64 / 2)).unwrap_or(0);
         // Skip the zero padding between written data.
-        let place = from + bytes.get(from..)?.iter().position(|byte| *byte != 0)?;
-        *bytes.get_mut(place)? ^= 1 << rng.below(8);
-        Some((file.to_owned(), place))
+        let offset = from + bytes.get(from..)?.iter().position(|byte| *byte != 0)?;
+        *bytes.get_mut(offset)? ^= 1 << rng.below(8);
+        Some((file.to_owned(), offset))
     }
 
     /// Sets the minimum and maximum duration of an operation; `None` restores the usual ones.
-    pub fn set_pace(&self, pace: Option<(Duration, Duration)>) {
-        self.lock().pace = pace.unwrap_or(PACE);
+    pub fn set_pace(&self, latency: Option<(Duration, Duration)>) {
+        self.lock().latency = latency.unwrap_or(LATENCY);
     }
 
     /// Draws the duration of the next operation.
     pub fn takes(&self, rng: &mut Rng) -> Duration {
-        let (min, max) = self.lock().pace;
+        let (min, max) = self.lock().latency;
         let spread = max.saturating_sub(min).as_nanos() as u64;
         min + Duration::from_nanos(if spread > 0 { rng.below(spread) } else { 0 })
     }
@@ -211,9 +211,9 @@ impl MemDisk {
         }
     }
 
-    /// Calls `woken` whenever an operation is submitted, so that the disk's driver can perform it later.
-    pub fn on_submit(&self, woken: Arc<dyn Fn(Lane) + Send + Sync>) {
-        self.lock().woken = Some(woken);
+    /// Calls `on_submit` whenever an operation is submitted, so that the disk's driver can perform it later.
+    pub fn on_submit(&self, on_submit: Arc<dyn Fn(Lane) + Send + Sync>) {
+        self.lock().on_submit = Some(on_submit);
     }
 
     /// Replaces its files with those of another disk: an empty one or an earlier copy. Returns whether that changed
@@ -249,7 +249,7 @@ impl Disk for MemDisk {
 
     fn read(&self, file: &str, at: u64, max: usize) -> io::Result<Vec<u8>> {
         let mut shared = self.lock();
-        if shared.unreadable && shared.life == self.life {
+        if shared.unreadable && shared.generation == self.generation {
             shared.unread += 1;
             return Err(io_error());
         }
@@ -262,14 +262,14 @@ impl Disk for MemDisk {
 
     fn submit(&self, lane: Lane, op: DiskOp, done: DiskDone) {
         let mut shared = self.lock();
-        if shared.life != self.life {
+        if shared.generation != self.generation {
             return;
         }
         shared.lane(lane).push_back((op, done));
-        let woken = shared.woken.clone();
+        let on_submit = shared.on_submit.clone();
         drop(shared);
-        if let Some(woken) = woken {
-            woken(lane);
+        if let Some(on_submit) = on_submit {
+            on_submit(lane);
         }
     }
 }
@@ -377,9 +377,10 @@ impl Shared {
         for (n, block) in bytes.chunks(BLOCK).enumerate() {
             let start = n * BLOCK;
             // A device may write blocks in any order.
-            let kept = match in_order {
-                true => survives.saturating_sub(start).min(block.len()),
-                false => usize::try_from(rng.below(2)).unwrap_or(0) * block.len(),
+            let kept = if in_order {
+                survives.saturating_sub(start).min(block.len())
+            } else {
+                usize::try_from(rng.below(2)).unwrap_or(0) * block.len()
             };
             if let Some(part) = block.get(..kept).filter(|part| !part.is_empty()) {
                 overwrite(
@@ -403,8 +404,8 @@ fn overwrite(file: &mut Vec<u8>, at: usize, bytes: &[u8]) {
     if file.len() < at + bytes.len() {
         file.resize(at + bytes.len(), 0);
     }
-    if let Some(place) = file.get_mut(at..at + bytes.len()) {
-        place.copy_from_slice(bytes);
+    if let Some(target) = file.get_mut(at..at + bytes.len()) {
+        target.copy_from_slice(bytes);
     }
 }
 
@@ -415,7 +416,7 @@ fn io_error() -> io::Error {
 
 const BLOCK: usize = 4096;
 /// A good device under some load.
-const PACE: (Duration, Duration) = (Duration::from_micros(200), Duration::from_millis(4));
+const LATENCY: (Duration, Duration) = (Duration::from_micros(200), Duration::from_millis(4));
 
 #[cfg(test)]
 mod tests {
@@ -489,16 +490,16 @@ mod tests {
         let disk = MemDisk::default();
         let bytes = [0, 0, 7, 0, 9, 9, 9, 9, 0, 0];
         write(&disk, &bytes);
-        let (file, place) = disk
+        let (file, offset) = disk
             .flip("f", &mut Rng::from_u64(3))
             .expect("there is something");
         let now = disk.file(&file).expect("it is there");
         let changed: Vec<usize> = (0..bytes.len())
             .filter(|at| now[*at] != bytes[*at])
             .collect();
-        assert_eq!(changed, [place]);
-        assert_ne!(bytes[place], 0);
-        assert_eq!((now[place] ^ bytes[place]).count_ones(), 1);
+        assert_eq!(changed, [offset]);
+        assert_ne!(bytes[offset], 0);
+        assert_eq!((now[offset] ^ bytes[offset]).count_ones(), 1);
         assert_eq!(disk.flip("none", &mut Rng::from_u64(3)), None);
     }
 }

@@ -81,14 +81,14 @@ impl Eavesdropper {
 
 /// Another call with the same Request-URI and credentials.
 fn copy_of(number: u32, invite: &[u8]) -> Option<Bytes> {
-    let proof = header(invite, "Proxy-Authorization")?;
+    let credentials = header(invite, "Proxy-Authorization")?;
     let to = header(invite, "To")?;
     let from = address();
     let request = std::str::from_utf8(invite).ok()?.lines().next()?;
     let copy = format!(
         "{request}\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKcopy{number}\r\nMax-Forwards: 70\r\n\
          From: <sip:+31201234567@{from}>;tag=copy\r\nTo: {to}\r\nCall-ID: copy-{number}\r\nCSeq: 1 INVITE\r\n\
-         Contact: <sip:copy@{from}>\r\nProxy-Authorization: {proof}\r\nContent-Length: 0\r\n\r\n"
+         Contact: <sip:copy@{from}>\r\nProxy-Authorization: {credentials}\r\nContent-Length: 0\r\n\r\n"
     );
     Some(copy.into())
 }

@@ -38,7 +38,7 @@ struct State {
     /// Until when a machine has no guard.
     unguarded: BTreeMap<u64, Instant>,
     /// Two machines that had one address under a lease at a time, as text.
-    doubles: Vec<String>,
+    conflicts: Vec<String>,
     /// The time that an address takes to arrive at a machine.
     delay: Duration,
     links: Weak<Links>,
@@ -93,11 +93,11 @@ impl State {
         }
     }
 
-    fn perform(&mut self, node: u64, now: Instant, ask: impl FnOnce(&mut Fence) -> Vec<Act>) {
+    fn perform(&mut self, node: u64, now: Instant, input: impl FnOnce(&mut Fence) -> Vec<Act>) {
         let acts = self
             .guards
             .get_mut(&node)
-            .map(|guard| ask(&mut guard.fence))
+            .map(|guard| input(&mut guard.fence))
             .unwrap_or_default();
         for act in acts {
             let Some(guard) = self.guards.get_mut(&node) else {
@@ -130,7 +130,7 @@ impl State {
                 continue;
             };
             if now < guard.until {
-                self.doubles.push(format!(
+                self.conflicts.push(format!(
                     "{address} is on node {node} and comes to node {from}"
                 ));
             } else if guard.life.is_halted()
@@ -255,8 +255,8 @@ impl Guards {
     }
 
     /// Two machines that had one address under a lease at a time, if that was seen.
-    pub fn double(&self) -> Option<String> {
-        self.current().1.doubles.first().cloned()
+    pub fn conflict(&self) -> Option<String> {
+        self.current().1.conflicts.first().cloned()
     }
 
     /// Passes a server's request to its guard. Returns the addresses that stay without a lease.
@@ -267,14 +267,11 @@ impl Guards {
         if life.is_over() || state.unguarded.get(&node).is_some_and(|until| *until > now) {
             return BTreeSet::new();
         }
-        let guard = state.guards.entry(node).or_insert_with(|| {
-            let (fence, until, put) = Default::default();
-            Guard {
-                life: life.clone(),
-                fence,
-                until,
-                put,
-            }
+        let guard = state.guards.entry(node).or_insert_with(|| Guard {
+            life: life.clone(),
+            fence: Fence::default(),
+            until: Instant::default(),
+            put: BTreeMap::new(),
         });
         if now < order.until {
             guard.until = order.until;
@@ -420,11 +417,11 @@ mod tests {
         two.renew(at(900));
         two.add(HOME).await.expect("it comes");
         assert_eq!(
-            (guards.receiver_of(HOME), guards.double()),
+            (guards.receiver_of(HOME), guards.conflict()),
             (Some(Some(2)), None)
         );
         one.renew(at(900));
-        assert!(guards.double().is_some(), "two machines have it");
+        assert!(guards.conflict().is_some(), "two machines have it");
         assert_eq!(
             guards.receiver_of([10, 0, 9, 2].into()),
             None,

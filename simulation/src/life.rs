@@ -7,7 +7,7 @@ use std::task::Waker;
 
 use tokio::task::AbortHandle;
 
-/// One life of a node, or of the peers, which live forever.
+/// One simulated process of a node, or that of the peers, which never ends.
 #[derive(Debug, Default)]
 pub struct Life {
     node: u64,
@@ -38,12 +38,12 @@ impl Life {
         self.node
     }
 
-    /// Which of the node's lives, from 1; 0 for the peers.
+    /// Which of the node's processes, from 1; 0 for the peers.
     pub const fn number(&self) -> u64 {
         self.number
     }
 
-    /// Whether it is over.
+    /// Whether it has ended.
     pub fn is_over(&self) -> bool {
         self.dead.load(Ordering::Relaxed)
     }
@@ -80,7 +80,7 @@ impl Life {
     }
 
     /// Whether a task of it must wait; it is woken when the life continues.
-    pub(crate) fn halts(&self, waker: &Waker) -> bool {
+    pub(crate) fn must_wait(&self, waker: &Waker) -> bool {
         if !self.is_halted() {
             return false;
         }
@@ -91,14 +91,14 @@ impl Life {
         true
     }
 
-    /// A task that ends with this life.
-    pub(crate) fn keep(&self, task: AbortHandle) {
+    /// Registers a task that ends with this process.
+    pub(crate) fn track_task(&self, task: AbortHandle) {
         if self.is_over() {
             return task.abort();
         }
         let mut tasks = self.tasks.lock().expect("no holder of this lock panics");
-        // Finished ones are let go of now and then, not each time.
-        if tasks.len() >= TASKS_KEPT && tasks.len().is_power_of_two() {
+        // Remove finished tasks only now and then.
+        if tasks.len() >= PRUNE_FROM && tasks.len().is_power_of_two() {
             tasks.retain(|task| !task.is_finished());
         }
         tasks.push(task);
@@ -110,10 +110,10 @@ impl Life {
         tasks.iter().filter(|task| !task.is_finished()).count()
     }
 
-    /// Whether two lives cannot both have one address: they are on the same host.
+    /// Whether two processes cannot both have one address: they are on the same host.
     pub(crate) fn shares_host(&self, other: &Life) -> bool {
         self.node == other.node && !other.is_over()
     }
 }
 
-const TASKS_KEPT: usize = 64;
+const PRUNE_FROM: usize = 64;

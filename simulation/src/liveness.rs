@@ -27,10 +27,10 @@ impl Progress {
     }
 
     fn missed_by(self, node: &NodeHandle) -> Option<String> {
-        let waits = node
+        let has_unwritten_cdrs = node
             .cluster()
             .read(|state| state.cdrs_made() - (state.cdrs().len() as u64) < self.cdrs);
-        (waits || node.cluster().applied() < self.applied)
+        (has_unwritten_cdrs || node.cluster().applied() < self.applied)
             .then(|| format!("it lags behind {self:?}"))
     }
 }
@@ -62,17 +62,17 @@ pub fn find_problem(
     if leaders.len() != 1 || leaders.contains(&None) {
         return Some(format!("the nodes follow {leaders:?}"));
     }
-    if let Some(wrong) = nodes
+    if let Some(problem) = nodes
         .first()
         .and_then(|first| first.cluster().read(|state| unfit_shards(state, nodes)))
     {
-        return Some(wrong);
+        return Some(problem);
     }
     if let Some(problem) = unbalanced_voters(nodes) {
         return Some(problem);
     }
     nodes.iter().find_map(|node| {
-        of_node(node, nodes, lingering, before)
+        find_node_problem(node, nodes, lingering, before)
             .map(|what| format!("node {}: {what}", node.cluster().node()))
     })
 }
@@ -136,7 +136,7 @@ fn unfit_shards(state: &State, nodes: &[NodeHandle]) -> Option<String> {
         .then(|| format!("node {} has no shard", without.config().id))
 }
 
-fn of_node(
+fn find_node_problem(
     node: &NodeHandle,
     nodes: &[NodeHandle],
     lingering: bool,

@@ -59,7 +59,7 @@ impl Machine {
         }
     }
 
-    /// Starts the process of its present life.
+    /// Starts its current process.
     fn start(&mut self, world: &mut World) -> Starting {
         self.api = OnceLock::new();
         self.config.recordings = Some(self.services.open_recordings(self.config.id.0, &self.spool));
@@ -242,11 +242,11 @@ impl Members {
     }
 
     /// Records that this life of a node has started. Returns whether that life is still the current one.
-    pub fn started(&mut self, node: u64, life: u64, handle: NodeHandle) -> bool {
+    pub fn started(&mut self, node: u64, process_number: u64, handle: NodeHandle) -> bool {
         let machine = self.machines.get_mut(&node);
         // It may have been killed as it started.
-        let Some(machine) =
-            machine.filter(|machine| machine.life.number() == life && !machine.life.is_over())
+        let Some(machine) = machine
+            .filter(|machine| machine.life.number() == process_number && !machine.life.is_over())
         else {
             return false;
         };

@@ -30,7 +30,7 @@ pub(crate) struct PacketFaults {
 }
 
 /// A copy of a datagram that arrives: how much later than usual, and its bytes.
-pub(crate) type Copy = (Duration, Bytes);
+pub(crate) type Arrival = (Duration, Bytes);
 
 impl PacketFaults {
     pub(crate) fn new(rng: Rng) -> PacketFaults {
@@ -63,7 +63,7 @@ impl PacketFaults {
         to: IpAddr,
         bytes: &Bytes,
         effects: &Effects,
-    ) -> Vec<Copy> {
+    ) -> Vec<Arrival> {
         let mut copies = vec![(Duration::ZERO, bytes.clone())];
         let PacketFaults { faults, rng } = self;
         for fault in faults.values() {
@@ -96,15 +96,15 @@ impl PacketFaults {
     }
 }
 
-fn apply_fault(kind: Kind, copies: &mut Vec<Copy>, rng: &mut Rng) {
+fn apply_fault(kind: Kind, copies: &mut Vec<Arrival>, rng: &mut Rng) {
     match kind {
         Kind::Loss => copies.clear(),
         Kind::Duplication => {
-            let again: Vec<Copy> = copies
+            let again: Vec<Arrival> = copies
                 .iter()
                 .map(|(late, bytes)| {
                     (
-                        *late + Duration::from_micros(rng.below(TWIN_US)),
+                        *late + Duration::from_micros(rng.below(DUPLICATE_DELAY_US_MAX)),
                         bytes.clone(),
                     )
                 })
@@ -119,7 +119,7 @@ fn apply_fault(kind: Kind, copies: &mut Vec<Copy>, rng: &mut Rng) {
         // The only remaining probabilistic kind is reordering.
         _ => {
             for (late, _) in copies.iter_mut() {
-                *late += Duration::from_micros(rng.below(OVERTAKEN_US));
+                *late += Duration::from_micros(rng.below(REORDER_DELAY_US_MAX));
             }
         }
     }
@@ -137,14 +137,14 @@ fn corrupt(bytes: &Bytes, rng: &mut Rng) -> Bytes {
     changed.into()
 }
 
-const TWIN_US: u64 = 20_000;
-const OVERTAKEN_US: u64 = 200_000;
+const DUPLICATE_DELAY_US_MAX: u64 = 20_000;
+const REORDER_DELAY_US_MAX: u64 = 200_000;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn apply(fault: PacketFault, bytes: &'static [u8]) -> (Vec<Copy>, BTreeMap<Kind, u64>) {
+    fn apply(fault: PacketFault, bytes: &'static [u8]) -> (Vec<Arrival>, BTreeMap<Kind, u64>) {
         let mut packet_faults = PacketFaults::new(Rng::from_u64(1));
         let effects = Effects::default();
         packet_faults.set(0, Some(fault));

@@ -28,7 +28,7 @@ impl PeerBehaviour {
         }
     }
 
-    /// A message leaves, of a peer or of a node.
+    /// Observes a message that a peer or a node sends.
     pub(crate) fn observe(&mut self, message: &SipText<'_>, of_peer: bool) {
         if let Some(kind) = self.behaviour(message, of_peer) {
             self.effects.count(kind);

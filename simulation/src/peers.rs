@@ -288,11 +288,11 @@ pub async fn run(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
     let mut endpoints = [Endpoint::open(world, transport, address, agent)
         .expect("peers have addresses of their own")];
     let mut numbers = Vec::new();
-    let mut todo = calls.into_iter().peekable();
-    let mut followed = Instruction::Nothing;
+    let mut unplaced = calls.into_iter().peekable();
+    let mut applied_instruction = Instruction::Nothing;
     while peer_state.instruction.get() != Instruction::Leave {
         let now = world.clock.now();
-        let next = todo
+        let next = unplaced
             .peek()
             .map_or(now + POLL_INTERVAL, |call| call.at.min(now + POLL_INTERVAL));
         let next = rtp_senders
@@ -315,7 +315,7 @@ pub async fn run(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
         if let Some(rtp_senders) = &mut rtp_senders {
             rtp_senders.send_due(now);
         }
-        while let Some(call) = todo.next_if(|call| call.at <= now) {
+        while let Some(call) = unplaced.next_if(|call| call.at <= now) {
             let (destination, to) = destination(&call, transport, uses_separators);
             let made = endpoint.agent().place_to(now, call.at, destination, to);
             let caller = End {
@@ -337,10 +337,10 @@ pub async fn run(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
                 .insert(call.number, history);
             numbers.push(call.number);
         }
-        if peer_state.instruction.get() != followed {
-            followed = peer_state.instruction.get();
-            follow(
-                followed,
+        if peer_state.instruction.get() != applied_instruction {
+            applied_instruction = peer_state.instruction.get();
+            apply_instruction(
+                applied_instruction,
                 endpoint.agent(),
                 peer_state,
                 (address, &numbers),
@@ -424,7 +424,7 @@ fn number_of(agent: &Agent, call: CallRef, placed: &[u32]) -> Option<u32> {
     }
 }
 
-fn follow(
+fn apply_instruction(
     instruction: Instruction,
     agent: &mut Agent,
     peer_state: &PeerState,

@@ -123,7 +123,7 @@ fn callees(plan: &Plan) -> usize {
 }
 
 /// The lists of Contacts of which a callee draws.
-fn contacts(plan: &Plan, me: usize) -> Vec<String> {
+fn contacts(plan: &Plan, own_index: usize) -> Vec<String> {
     let over = |index| {
         if plan.variety.is_callee_over_tcp(index) {
             ";transport=tcp"
@@ -147,13 +147,13 @@ fn contacts(plan: &Plan, me: usize) -> Vec<String> {
     };
     let others = (plan.gateways()..callees(plan))
         .chain(0..gateways)
-        .filter(|index| *index != me);
+        .filter(|index| *index != own_index);
     let others: Vec<usize> = others.collect();
-    let near = others.first().copied().unwrap_or(me);
+    let near = others.first().copied().unwrap_or(own_index);
     let far = others.get(1).copied().unwrap_or(near);
     let stranger = plan::stranger().ip().to_string();
     let other = plan::other_stranger().ip().to_string();
-    let myself = at(&plan.host_of(me), over(me), "0.9");
+    let myself = at(&plan.host_of(own_index), over(own_index), "0.9");
     let under = |name: &str, q| at(name, over(near), q);
     // Forwarding to an untrusted Contact's number makes another call, so vary the number.
     let other_user = if plan
@@ -187,7 +187,7 @@ fn contacts(plan: &Plan, me: usize) -> Vec<String> {
         format!("{}, {}", at(&rebound(), "", "0.9"), callee(near, "", "0.5")),
         // Loops: with the same URI, and with a new one each time.
         format!("{myself}, {}", callee(near, "", "0.2")),
-        callee(me, ";turn={turn}", "1"),
+        callee(own_index, ";turn={turn}", "1"),
     ]
 }
 
@@ -215,10 +215,10 @@ pub fn addresses_of(host: &str) -> Option<Vec<IpAddr>> {
     if let Some(index) = mixed_of(host) {
         return Some(vec![plan::stranger().ip(), plan::callee(index).ip()]);
     }
-    let sounds_trusted = host
+    let looks_trusted = host
         .split_once('.')
         .is_some_and(|(_, rest)| callee_of(rest).is_some());
-    match (host == rebound(), sounds_trusted) {
+    match (host == rebound(), looks_trusted) {
         (true, _) => Some(vec![plan::stranger().ip()]),
         (false, true) => Some(vec![plan::other_stranger().ip()]),
         (false, false) => None,

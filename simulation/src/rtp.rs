@@ -64,8 +64,8 @@ impl RtpReception {
         }
     }
 
-    fn expects(&mut self, now: Instant, does: bool) {
-        match (self.since, does) {
+    fn set_expected(&mut self, now: Instant, is_expected: bool) {
+        match (self.since, is_expected) {
             (None, true) => self.since = Some(now),
             (Some(since), false) => {
                 self.spans.push((since, now));
@@ -161,10 +161,10 @@ impl RtpNetwork {
         }
     }
 
-    fn expects(&self, number: u32, local: SocketAddr, does: bool) {
+    fn set_expected(&self, number: u32, local: SocketAddr, is_expected: bool) {
         let now = self.clock.now();
         if let Some(reception) = self.received().ends.get_mut(&(number, local)) {
-            reception.expects(now, does);
+            reception.set_expected(now, is_expected);
         }
     }
 }
@@ -234,7 +234,7 @@ impl RtpSenders {
             }
         });
         rtp_sender.remote = Some(remote);
-        rtp_network.expects(number, local, both_ways);
+        rtp_network.set_expected(number, local, both_ways);
     }
 
     /// Stops an end's RTP, permanently or temporarily.
@@ -244,7 +244,7 @@ impl RtpSenders {
         };
         rtp_sender.remote = None;
         self.rtp_network
-            .expects(rtp_sender.number, rtp_sender.local, false);
+            .set_expected(rtp_sender.number, rtp_sender.local, false);
         if ended {
             self.rtp_network
                 .wire
@@ -319,14 +319,14 @@ mod tests {
     fn silence_is_measured_from_the_last_packet_or_the_first_expected() {
         let every = Duration::from_millis(20);
         let mut reception = RtpReception::every(every);
-        reception.expects(at(100), true);
+        reception.set_expected(at(100), true);
         reception.receive(at(130));
         reception.receive(at(170));
         assert!(reception.gaps.is_empty());
         reception.receive(at(1_170));
         assert_eq!(reception.gaps, [(at(170), at(1_170))]);
         assert_eq!(reception.silent(at(1_200)), Duration::from_millis(30));
-        reception.expects(at(1_200), false);
+        reception.set_expected(at(1_200), false);
         assert_eq!(reception.spans, [(at(100), at(1_200))]);
         assert_eq!(
             reception.silent(at(9_000)),

@@ -10,7 +10,7 @@ pub enum Start<'a> {
     Response(u16),
 }
 
-/// A SIP message, as far as invariants ask.
+/// The fields of a SIP message that invariants need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SipText<'a> {
     /// Its method or status.
@@ -44,7 +44,7 @@ pub fn number_in(bytes: &[u8]) -> Option<u32> {
 }
 
 impl SipText<'_> {
-    /// Reads a message; `None` if it is none.
+    /// Reads a message; `None` if it is not SIP.
     pub fn read(bytes: &[u8]) -> Option<SipText<'_>> {
         let head = bytes
             .windows(4)
@@ -89,7 +89,7 @@ impl SipText<'_> {
         })
     }
 
-    /// Whether it is a final answer to an INVITE.
+    /// The status, if it is a final response to an INVITE.
     pub fn is_final_to_invite(&self) -> Option<u16> {
         match self.start {
             Start::Response(status) if status >= 200 && self.cseq.1 == "INVITE" => Some(status),
@@ -125,7 +125,7 @@ pub fn header<'a>(bytes: &'a [u8], name: &'a str) -> Option<&'a str> {
 
 /// The length of the first message in a stream's bytes, by its Content-Length, if it is complete (RFC 3261 §18.3).
 /// Bytes that precede a message, or are not one, form a separate piece.
-pub fn message_start(bytes: &[u8]) -> Option<usize> {
+pub fn message_length(bytes: &[u8]) -> Option<usize> {
     let blank = bytes
         .iter()
         .take_while(|byte| matches!(byte, b'\r' | b'\n'))
@@ -175,17 +175,17 @@ mod tests {
     #[test]
     fn a_stream_is_cut_into_messages() {
         let bytes = b"BYE sip:a SIP/2.0\r\nContent-Length: 3\r\n\r\nabcACK";
-        assert_eq!(message_start(bytes), Some(bytes.len() - 3));
+        assert_eq!(message_length(bytes), Some(bytes.len() - 3));
         assert_eq!(
-            message_start(&bytes[..bytes.len() - 4]),
+            message_length(&bytes[..bytes.len() - 4]),
             None,
             "a byte of the body is missing"
         );
         assert_eq!(
-            message_start(b"\r\n\r\nBYE"),
+            message_length(b"\r\n\r\nBYE"),
             Some(4),
             "a keep-alive (RFC 5626 section 4.4.1)"
         );
-        assert_eq!(message_start(b"BYE sip:a"), None);
+        assert_eq!(message_length(b"BYE sip:a"), None);
     }
 }

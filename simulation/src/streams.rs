@@ -18,7 +18,7 @@ use crate::fault::Kind;
 use crate::life::Life;
 use crate::network::{Hop, InTransit, Wire, lock, wake};
 use crate::plan::node_at;
-use crate::sip_text::{SipText, Start, message_start};
+use crate::sip_text::{SipText, Start, message_length};
 
 /// Connections that wait to be accepted.
 #[derive(Default)]
@@ -141,7 +141,7 @@ impl Connection {
         }
     }
 
-    fn touches(&self, peer: Option<IpAddr>) -> bool {
+    fn has_peer(&self, peer: Option<IpAddr>) -> bool {
         peer.is_none_or(|peer| self.ends.iter().any(|end| end.ip() == peer))
     }
 }
@@ -214,7 +214,7 @@ impl Wire {
         let mut broken = 0;
         for connection in &connections {
             let mut connection = lock(connection);
-            if !connection.touches(peer) || connection.state != State::Intact {
+            if !connection.has_peer(peer) || connection.state != State::Intact {
                 continue;
             }
             connection.interrupt_calls(self);
@@ -384,7 +384,7 @@ impl MemoryStream {
     }
 
     /// Whether this end belongs to a running node that has the address.
-    fn holds(&self) -> bool {
+    fn is_held_by_node(&self) -> bool {
         self.life.node() != 0
             && !self.life.is_over()
             && self.wire.guards.has(self.life.node(), self.local.ip())
@@ -464,7 +464,7 @@ impl Drop for MemoryStream {
         let mut connection = lock(&connection);
         // A node closes a connection with bad data as soon as it has read it.
         let has_read = self.read_at == Some(self.wire.clock.now());
-        if self.holds()
+        if self.is_held_by_node()
             && has_read
             && connection.state == State::Intact
             && !connection.pipes[self.side].ended
@@ -533,7 +533,7 @@ impl Stream for MemoryStream {
         let mut written = std::mem::take(&mut connection.pipes[1 - self.side].partial);
         written.extend_from_slice(bytes);
         let mut written = Bytes::from(written);
-        while let Some(length) = tls_record(&written).or_else(|| message_start(&written)) {
+        while let Some(length) = tls_record(&written).or_else(|| message_length(&written)) {
             let piece = written.split_to(length);
             let serial = connection.serial;
             let hop = Hop {

@@ -11,7 +11,7 @@ use machine::{Instant, Rng};
 
 use crate::time::VirtualSpawn;
 
-/// A thread that the system lets wait now and then.
+/// A thread that the scheduler delays now and then.
 pub(crate) struct LateThread {
     spawn: VirtualSpawn,
     rng: Mutex<Rng>,
@@ -37,17 +37,17 @@ impl Spawn for LateThread {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .fork();
-        let mut waits = None;
+        let mut delay = None;
         let late = poll_fn(move |cx| {
-            if waits.is_none() && rng.below(4) == 0 {
-                waits = Some(Box::pin(tokio::time::sleep(Duration::from_millis(
+            if delay.is_none() && rng.below(4) == 0 {
+                delay = Some(Box::pin(tokio::time::sleep(Duration::from_millis(
                     rng.below(LATE_MS_MAX),
                 ))));
             }
-            if let Some(sleep) = &mut waits {
+            if let Some(sleep) = &mut delay {
                 ready!(sleep.as_mut().poll(cx));
             }
-            waits = None;
+            delay = None;
             task.as_mut().poll(cx)
         });
         self.spawn.spawn(name, Box::pin(late))

@@ -28,13 +28,13 @@ impl VirtualClock {
         let clock = VirtualClock {
             start: tokio::time::Instant::now(),
         };
-        RUNS.set(Some((clock, 0)));
+        RUNNING.set(Some((clock, 0)));
         clock
     }
 
     /// The clock of this thread's world, and the node whose task runs: 0 for the peers and the world itself.
     pub(crate) fn running() -> Option<(VirtualClock, u64)> {
-        RUNS.get()
+        RUNNING.get()
     }
 
     /// Waits until a point on this clock.
@@ -54,7 +54,7 @@ impl Clock for VirtualClock {
 }
 
 thread_local! {
-    static RUNS: Cell<Option<(VirtualClock, u64)>> = const { Cell::new(None) };
+    static RUNNING: Cell<Option<(VirtualClock, u64)>> = const { Cell::new(None) };
 }
 
 /// A node's own clocks: they follow the world's, too fast or too slow, and the wall clock may jump.
@@ -144,13 +144,13 @@ impl Future for Pausable {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        if self.life.halts(cx.waker()) {
+        if self.life.must_wait(cx.waker()) {
             return Poll::Pending;
         }
-        let before = RUNS.get();
-        RUNS.set(before.map(|(clock, _)| (clock, self.life.node())));
+        let before = RUNNING.get();
+        RUNNING.set(before.map(|(clock, _)| (clock, self.life.node())));
         let polled = self.task.as_mut().poll(cx);
-        RUNS.set(before);
+        RUNNING.set(before);
         polled
     }
 }
@@ -162,7 +162,7 @@ impl Spawn for VirtualSpawn {
             task,
         })
         .abort_handle();
-        self.life.keep(handle.clone());
+        self.life.track_task(handle.clone());
         Box::new(VirtualTask(handle))
     }
 

@@ -12,7 +12,7 @@ use crate::sip_text::number_in;
 /// The trace of a run.
 #[derive(Debug)]
 pub struct Trace {
-    keeps: bool,
+    keeps_lines: bool,
     log: Mutex<Log>,
 }
 
@@ -31,9 +31,9 @@ impl Default for Trace {
 
 impl Trace {
     /// An empty trace that keeps its lines, or their digest only.
-    pub fn new(keeps: bool) -> Trace {
+    pub fn new(keeps_lines: bool) -> Trace {
         Trace {
-            keeps,
+            keeps_lines,
             log: Mutex::new(Log {
                 lines: String::new(),
                 hash: BASIS,
@@ -42,7 +42,7 @@ impl Trace {
         }
     }
 
-    /// Notes a message on the wire: when, from where to where, how long, its digest, its call, its first words.
+    /// Notes a message on the wire: when, from where to where, how long, its digest, its call, its start line.
     pub fn message(
         &self,
         now: Instant,
@@ -66,11 +66,17 @@ impl Trace {
         let digest = fold(BASIS, bytes);
         let mut log = self.log();
         log.steps += 1;
-        for part in [now.as_nanos(), end(from), end(to), digest, node] {
+        for part in [
+            now.as_nanos(),
+            address_key(from),
+            address_key(to),
+            digest,
+            node,
+        ] {
             log.hash = fold(log.hash, &part.to_le_bytes());
         }
         log.hash = fold(log.hash, what.as_bytes());
-        if !self.keeps {
+        if !self.keeps_lines {
             return;
         }
         let first: String = bytes
@@ -106,7 +112,7 @@ impl Trace {
             fold(log.hash, &now.as_nanos().to_le_bytes()),
             what.as_bytes(),
         );
-        if self.keeps {
+        if self.keeps_lines {
             // Writing into a String can't fail.
             let _ = writeln!(log.lines, "{:>14} {what}", now.as_nanos());
         }
@@ -133,7 +139,7 @@ impl Trace {
 }
 
 /// An address as a number.
-fn end(at: SocketAddr) -> u64 {
+fn address_key(at: SocketAddr) -> u64 {
     let host = match at.ip() {
         IpAddr::V4(ip) => u64::from(u32::from(ip)),
         IpAddr::V6(ip) => fold(BASIS, &ip.octets()),

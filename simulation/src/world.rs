@@ -78,9 +78,9 @@ const LATENCY: Latency = Latency {
 };
 
 /// The transit time of a guard's notification, its retry interval, and the maximum number of tries.
-const WORD_TAKES: Duration = Duration::from_millis(6);
-const WORD_AGAIN: Duration = Duration::from_millis(250);
-const WORDS_MAX: usize = 20;
+const NOTICE_TRANSIT: Duration = Duration::from_millis(6);
+const NOTICE_RETRY: Duration = Duration::from_millis(250);
+const NOTICE_TRIES_MAX: usize = 20;
 
 /// The silence after which a node is declared dead: the default of node files.
 pub(crate) const DETECT: Duration = Duration::from_millis(500);
@@ -161,13 +161,13 @@ impl World {
             clock: clock.clone(),
             life: life.clone(),
         };
-        let bells = [Arc::new(Notify::new()), Arc::new(Notify::new())];
-        for (lane, bell) in [Lane::Log, Lane::Bulk].into_iter().zip(&bells) {
-            self.turn(&spawn, disk, lane, bell.clone());
+        let wakers = [Arc::new(Notify::new()), Arc::new(Notify::new())];
+        for (lane, waker) in [Lane::Log, Lane::Bulk].into_iter().zip(&wakers) {
+            self.drive_disk(&spawn, disk, lane, waker.clone());
         }
         disk.on_submit(Arc::new(move |lane| match lane {
-            Lane::Log => bells[0].notify_one(),
-            Lane::Bulk => bells[1].notify_one(),
+            Lane::Log => wakers[0].notify_one(),
+            Lane::Bulk => wakers[1].notify_one(),
         }));
         let frames = at.map(|at| {
             self.links.open(Peer {
@@ -206,7 +206,7 @@ impl World {
     /// The handle that puts a node's floating addresses on its machine, if the world has guards.
     fn addresses(&self, clock: Arc<NodeClock>, life: &Arc<Life>) -> Option<Arc<dyn Addresses>> {
         let guards = self.guards.clone();
-        let keeper = MemoryAddresses {
+        let addresses = MemoryAddresses {
             guards,
             clock,
             life: life.clone(),
@@ -214,7 +214,7 @@ impl World {
         };
         self.guards
             .is_enabled()
-            .then(|| Arc::new(keeper) as Arc<dyn Addresses>)
+            .then(|| Arc::new(addresses) as Arc<dyn Addresses>)
     }
 
     /// Kills a node abruptly: its tasks and handles go dead, and writes that are not yet durable are lost or torn.
@@ -229,23 +229,23 @@ impl World {
         disk.crash(&mut self.world_rng.rng)
     }
 
-    /// Sends a guard's notification that a life of its server has ended, retrying while a node is unreachable.
+    /// Sends a guard's notification that its server's process has ended, retrying while a node is unreachable.
     pub(crate) fn send_death_notice(
         &self,
         node: NodeId,
-        life: Incarnation,
+        incarnation: Incarnation,
         others: Vec<NodeHandle>,
     ) {
         for other in others {
             let links = self.links.clone();
             let to = other.cluster().node().0;
             tokio::spawn(async move {
-                tokio::time::sleep(WORD_TAKES).await;
-                for _ in 0..WORDS_MAX {
+                tokio::time::sleep(NOTICE_TRANSIT).await;
+                for _ in 0..NOTICE_TRIES_MAX {
                     if links.are_connected(node.0, to) {
-                        return other.cluster().died(node, life);
+                        return other.cluster().died(node, incarnation);
                     }
-                    tokio::time::sleep(WORD_AGAIN).await;
+                    tokio::time::sleep(NOTICE_RETRY).await;
                 }
             });
         }
@@ -277,14 +277,20 @@ impl World {
     }
 
     /// Drives a disk's lane: each operation takes its drawn time.
-    fn turn(&mut self, spawn: &VirtualSpawn, disk: &MemDisk, lane: Lane, submitted: Arc<Notify>) {
+    fn drive_disk(
+        &mut self,
+        spawn: &VirtualSpawn,
+        disk: &MemDisk,
+        lane: Lane,
+        submitted: Arc<Notify>,
+    ) {
         let disk = disk.clone();
         let mut rng = self.world_rng.fork();
         let work = async move {
             loop {
-                let waits = submitted.notified();
+                let notified = submitted.notified();
                 if disk.waiting(lane) == 0 {
-                    waits.await;
+                    notified.await;
                     continue;
                 }
                 tokio::time::sleep(disk.takes(&mut rng)).await;

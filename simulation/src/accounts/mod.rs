@@ -85,7 +85,7 @@ impl Accounts {
         let lasts = Duration::from_millis(500 + rng.below(TROUBLE_MAX.as_millis() as u64 - 500));
         // A foreign challenge must never mislead the node, so this fault does not end.
         let lasts = if trouble == Trouble::Foreign {
-            FOR_EVER
+            FOREVER
         } else {
             lasts
         };
@@ -164,9 +164,9 @@ pub struct AccountParties {
 ///
 /// # Panics
 /// Their addresses are taken.
-pub fn settle(plan: &Plan, world: &World) -> Option<AccountParties> {
+pub fn start_parties(plan: &Plan, world: &World) -> Option<AccountParties> {
     let accounts = plan.variety.accounts?;
-    let mut rng = Rng::from_u64(plan.seed ^ LIVES);
+    let mut rng = Rng::from_u64(plan.seed ^ PARTIES_SALT);
     let registrar = Registrar::open(accounts, world, rng.fork());
     let desk = plan.desk().map(|index| {
         Pbx::open(
@@ -176,7 +176,7 @@ pub fn settle(plan: &Plan, world: &World) -> Option<AccountParties> {
             rng.fork(),
         )
     });
-    unknown_source::arrive(&sip_addresses(plan), world, rng);
+    unknown_source::schedule_messages(&sip_addresses(plan), world, rng);
     Some(AccountParties {
         accounts,
         registrar,
@@ -318,11 +318,11 @@ pub const SHORTEST_S: u32 = 4;
 /// The maximum duration of a registrar fault.
 const TROUBLE_MAX: Duration = Duration::from_secs(6);
 /// Longer than any run.
-const FOR_EVER: Duration = Duration::from_secs(3_600);
+const FOREVER: Duration = Duration::from_secs(3_600);
 /// Separates the random stream for account parameters from all others.
 const SALT: u64 = 0xACC0_0417_5EED_053C;
 /// Separates the random stream of the registrar, the PBX and the unknown source.
-const LIVES: u64 = 0x11FE_0F05_0C1E_7700;
+const PARTIES_SALT: u64 = 0x11FE_0F05_0C1E_7700;
 
 #[cfg(test)]
 mod tests {

@@ -58,7 +58,7 @@ impl Pbx {
             .wire
             .attach(&desk.life, desk.from(), handler)
             .expect("nobody else is there");
-        desk.clone().register_at(BEGINS);
+        desk.clone().register_at(FIRST_REGISTER);
         desk
     }
 
@@ -83,15 +83,15 @@ impl Pbx {
             when,
             Box::new(move || {
                 if self.done().is_none() {
-                    self.ask();
-                    let next = self.clock.now() + AGAIN;
+                    self.send_register();
+                    let next = self.clock.now() + RETRY_INTERVAL;
                     self.register_at(next);
                 }
             }),
         );
     }
 
-    fn ask(&self) {
+    fn send_register(&self) {
         let mut registration = lock(&self.registration);
         registration.cseq += 1;
         let index = registration.rng.below(self.servers.len() as u64) as usize;
@@ -135,7 +135,7 @@ impl Pbx {
         } else if bytes.starts_with(b"SIP/2.0 401") {
             registration.challenge = header(bytes, "WWW-Authenticate").map(str::to_owned);
             drop(registration);
-            self.ask();
+            self.send_register();
         }
     }
 }
@@ -164,8 +164,8 @@ impl std::fmt::Debug for Pbx {
 }
 
 /// By then homes are held, and faults have not begun.
-const BEGINS: Instant = Instant::from_nanos(2_000_000_000);
+const FIRST_REGISTER: Instant = Instant::from_nanos(2_000_000_000);
 /// The time to wait for a response.
-const AGAIN: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The requested expiry: far longer than any run.
 const EXPIRES_S: u32 = 3_000;

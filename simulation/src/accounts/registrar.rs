@@ -134,29 +134,29 @@ impl Registrar {
                 &format!("Retry-After: {seconds}\r\n"),
             );
         }
-        let asked = RegisterRequest::read(bytes)?;
+        let request = RegisterRequest::read(bytes)?;
         let mut database = lock(&self.database);
-        let is_right =
-            header(bytes, "Authorization").is_some_and(|claim| database.takes(&asked, claim));
+        let is_right = header(bytes, "Authorization")
+            .is_some_and(|credentials| database.verify(&request, credentials));
         // Report a stale nonce at random, but never twice in a row.
-        let again = is_right && database.stale.remove(asked.call_id);
-        let is_stale = is_right && database.rng.below(8) == 0 && !again;
+        let was_stale = is_right && database.stale.remove(request.call_id);
+        let is_stale = is_right && database.rng.below(8) == 0 && !was_stale;
         if is_stale {
-            database.stale.insert(asked.call_id.to_owned());
+            database.stale.insert(request.call_id.to_owned());
         }
         if !is_right || is_stale {
             return answer(
                 bytes,
                 "401 Unauthorized",
-                &database.challenge(&asked, trouble, is_stale),
+                &database.challenge(&request, trouble, is_stale),
             );
         }
-        database.series.insert(asked.call_id.to_owned());
+        database.series.insert(request.call_id.to_owned());
         let granted = match trouble {
             Trouble::Short(seconds) => seconds,
             _ => u32::MAX,
         };
-        match database.bind(now, &asked, granted) {
+        match database.bind(now, &request, granted) {
             Some(contacts) => answer(bytes, "200 OK", &contacts),
             // RFC 3261 §10.3, step 7: the update is aborted and the request fails.
             None => answer(bytes, "500 Server Internal Error", ""),
@@ -176,8 +176,8 @@ impl Database {
     }
 
     /// Whether the credentials are valid.
-    fn takes(&self, asked: &RegisterRequest<'_>, claim: &str) -> bool {
-        let get = |name| field(claim, name).unwrap_or_default();
+    fn verify(&self, request: &RegisterRequest<'_>, credentials: &str) -> bool {
+        let get = |name| field(credentials, name).unwrap_or_default();
         let username = get("username");
         let nonce = get("nonce");
         let who = (username, REALM, &*password(username));
@@ -187,11 +187,16 @@ impl Database {
             (nonce, get("nc"), get("cnonce")),
         );
         let is_ours =
-            username == asked.username && get("realm") == REALM && self.nonces.contains(nonce);
+            username == request.username && get("realm") == REALM && self.nonces.contains(nonce);
         is_ours && get("response") == expected
     }
 
-    fn challenge(&mut self, asked: &RegisterRequest<'_>, trouble: Trouble, stale: bool) -> String {
+    fn challenge(
+        &mut self,
+        request: &RegisterRequest<'_>,
+        trouble: Trouble,
+        stale: bool,
+    ) -> String {
         let nonce = format!("{:016x}", self.rng.next_u64());
         let line = |realm: &str| {
             let stale = if stale { ", stale=true" } else { "" };
@@ -200,8 +205,9 @@ impl Database {
             )
         };
         // A client takes the first realm on its first challenge, so offer the foreign one only later.
-        let misleads = trouble == Trouble::Foreign && self.series.contains(asked.call_id);
-        let foreign = if misleads {
+        let offers_foreign_realm =
+            trouble == Trouble::Foreign && self.series.contains(request.call_id);
+        let foreign = if offers_foreign_realm {
             line(ELSEWHERE)
         } else {
             String::new()
@@ -212,19 +218,24 @@ impl Database {
     }
 
     /// Updates an account's bindings and returns their Contact lines; `None` if the request is out of order.
-    fn bind(&mut self, now: Instant, asked: &RegisterRequest<'_>, at_most: u32) -> Option<String> {
-        let bound = self.bound.entry(asked.username.to_owned()).or_default();
+    fn bind(
+        &mut self,
+        now: Instant,
+        request: &RegisterRequest<'_>,
+        at_most: u32,
+    ) -> Option<String> {
+        let bound = self.bound.entry(request.username.to_owned()).or_default();
         bound.retain(|_, kept| kept.until > now);
         let is_late = |uri: &str| {
             bound.get(uri).is_some_and(|binding| {
-                binding.call_id == asked.call_id && binding.cseq > asked.cseq
+                binding.call_id == request.call_id && binding.cseq > request.cseq
             })
         };
-        if asked.contacts.iter().any(|(uri, _)| is_late(uri)) {
+        if request.contacts.iter().any(|(uri, _)| is_late(uri)) {
             return None;
         }
-        for (uri, own) in &asked.contacts {
-            match own.unwrap_or(asked.expires_s) {
+        for (uri, own) in &request.contacts {
+            match own.unwrap_or(request.expires_s) {
                 0 => {
                     bound.remove(*uri);
                 }
@@ -232,8 +243,8 @@ impl Database {
                     let until = now + Duration::from_secs(wanted.min(at_most).into());
                     let kept = Binding {
                         until,
-                        call_id: asked.call_id.to_owned(),
-                        cseq: asked.cseq,
+                        call_id: request.call_id.to_owned(),
+                        cseq: request.cseq,
                     };
                     bound.insert((*uri).to_owned(), kept);
                 }
@@ -263,7 +274,7 @@ mod tests {
         Database::new(Rng::from_u64(7))
     }
 
-    fn asked(cseq: u32, contacts: Vec<(&'static str, Option<u32>)>) -> RegisterRequest<'static> {
+    fn request(cseq: u32, contacts: Vec<(&'static str, Option<u32>)>) -> RegisterRequest<'static> {
         RegisterRequest {
             username: "acct-1",
             call_id: "c",
@@ -277,17 +288,23 @@ mod tests {
     fn a_binding_is_added_shortened_and_removed_but_not_by_an_older_request() {
         let mut database = database();
         let now = Instant::ZERO;
-        let lines = database.bind(now, &asked(2, vec![("sip:a", None)]), u32::MAX);
+        let lines = database.bind(now, &request(2, vec![("sip:a", None)]), u32::MAX);
         assert_eq!(lines.as_deref(), Some("Contact: <sip:a>;expires=20\r\n"));
         assert_eq!(
-            database.bind(now, &asked(1, vec![("sip:a", Some(0))]), u32::MAX),
+            database.bind(now, &request(1, vec![("sip:a", Some(0))]), u32::MAX),
             None
         );
-        let lines = database.bind(now, &asked(3, vec![("sip:b", None), ("sip:a", Some(0))]), 4);
+        let lines = database.bind(
+            now,
+            &request(3, vec![("sip:b", None), ("sip:a", Some(0))]),
+            4,
+        );
         assert_eq!(lines.as_deref(), Some("Contact: <sip:b>;expires=4\r\n"));
         let later = now + Duration::from_secs(5);
         assert_eq!(
-            database.bind(later, &asked(4, vec![]), u32::MAX).as_deref(),
+            database
+                .bind(later, &request(4, vec![]), u32::MAX)
+                .as_deref(),
             Some("")
         );
     }
@@ -295,15 +312,15 @@ mod tests {
     #[test]
     fn valid_credentials_are_accepted_only_for_their_realm() {
         let mut database = database();
-        let asks = asked(1, vec![]);
-        let challenge = database.challenge(&asks, Trouble::Foreign, false);
+        let register = request(1, vec![]);
+        let challenge = database.challenge(&register, Trouble::Foreign, false);
         assert!(
             !challenge.contains(ELSEWHERE),
             "nobody is misled at first: {challenge}"
         );
         let nonce =
             field(challenge.split_once(": ").expect("a line").1, "nonce").expect("it has one");
-        let claim = |realm: &str, password: &str| {
+        let credentials = |realm: &str, password: &str| {
             let reply = response(
                 ("acct-1", realm, password),
                 ("REGISTER", "sip:10.0.6.1"),
@@ -314,13 +331,13 @@ mod tests {
                  response=\"{reply}\", qop=auth, nc=00000001, cnonce=\"c\""
             )
         };
-        assert!(database.takes(&asks, &claim(REALM, &password("acct-1"))));
-        assert!(!database.takes(&asks, &claim(REALM, "another")));
-        assert!(!database.takes(&asks, &claim(ELSEWHERE, &password("acct-1"))));
+        assert!(database.verify(&register, &credentials(REALM, &password("acct-1"))));
+        assert!(!database.verify(&register, &credentials(REALM, "another")));
+        assert!(!database.verify(&register, &credentials(ELSEWHERE, &password("acct-1"))));
         database.series.insert("c".into());
         assert!(
             database
-                .challenge(&asks, Trouble::Foreign, false)
+                .challenge(&register, Trouble::Foreign, false)
                 .contains(ELSEWHERE)
         );
     }

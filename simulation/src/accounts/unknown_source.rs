@@ -14,7 +14,7 @@ use crate::world::World;
 pub const NUMBER: &str = "+32470999999";
 
 /// Schedules its messages to these cluster addresses.
-pub(super) fn arrive(servers: &[SocketAddr], world: &World, mut rng: Rng) {
+pub(super) fn schedule_messages(servers: &[SocketAddr], world: &World, mut rng: Rng) {
     let life = Life::of_peers();
     for number in 0..20 + rng.below(40) {
         let when = Instant::ZERO + Duration::from_millis(1_000 + rng.below(24_000));
@@ -24,19 +24,19 @@ pub(super) fn arrive(servers: &[SocketAddr], world: &World, mut rng: Rng) {
         else {
             return;
         };
-        let bytes = send_request(number, server, &mut rng);
+        let bytes = draw_message(number, server, &mut rng);
         let wire = world.wire.clone();
         let life = life.clone();
-        let sends = wire.clone();
+        let sender = wire.clone();
         wire.schedule(
             when,
-            Box::new(move || sends.send(&life, at(), server, bytes)),
+            Box::new(move || sender.send(&life, at(), server, bytes)),
         );
     }
 }
 
 /// Builds one of its messages.
-fn send_request(number: u64, server: SocketAddr, rng: &mut Rng) -> Bytes {
+fn draw_message(number: u64, server: SocketAddr, rng: &mut Rng) -> Bytes {
     let method = match rng.below(6) {
         0 | 1 => "INVITE",
         2 => "REGISTER",
@@ -51,7 +51,7 @@ fn send_request(number: u64, server: SocketAddr, rng: &mut Rng) -> Bytes {
     // The BYE names a dialog that never existed.
     let tag = if method == "BYE" { ";tag=none" } else { "" };
     // Sometimes use a real account name with a wrong digest.
-    let claim = match (method, rng.below(2)) {
+    let credentials = match (method, rng.below(2)) {
         ("REGISTER" | "INVITE", 0) => {
             "Authorization: Digest username=\"desk-1\", realm=\"sim.example\", nonce=\"00\", uri=\"sip:sim.example\", \
              response=\"00000000000000000000000000000000\", algorithm=MD5, qop=auth, nc=00000001, cnonce=\"x\"\r\n"
@@ -61,7 +61,7 @@ fn send_request(number: u64, server: SocketAddr, rng: &mut Rng) -> Bytes {
     format!(
         "{method} sip:{NUMBER}@{server} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKstranger{number}\r\n\
          Max-Forwards: 70\r\nFrom: <sip:{NUMBER}@{from}>;tag=s{number}\r\nTo: <sip:{NUMBER}@{server}>{tag}\r\n\
-         Call-ID: stranger-{number}\r\nCSeq: 1 {method}\r\nContact: <sip:s@{from}>\r\n{claim}Content-Length: 0\r\n\r\n"
+         Call-ID: stranger-{number}\r\nCSeq: 1 {method}\r\nContact: <sip:s@{from}>\r\n{credentials}Content-Length: 0\r\n\r\n"
     )
     .into_bytes()
     .into()

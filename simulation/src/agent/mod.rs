@@ -239,19 +239,19 @@ impl Agent {
             {
                 // A retransmission may have got a challenge of its own.
                 if self.dialogs[index].complete(&response) {
-                    let mut again = Text::of(&request);
-                    again.set(&self.via());
-                    again.set(&format!(
+                    let mut retry = Text::of(&request);
+                    retry.set(&self.via());
+                    retry.set(&format!(
                         "CSeq: {} {}",
                         self.dialogs[index].cseq() + 1,
                         request.name()
                     ));
-                    again.set(&response.credentials(
+                    retry.set(&response.credentials(
                         (&user, &password),
                         request.name(),
                         request.uri(),
                     ));
-                    self.send(index, &again);
+                    self.send(index, &retry);
                 }
                 return;
             }

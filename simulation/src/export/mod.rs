@@ -134,7 +134,7 @@ pub(crate) async fn judge(injector: &mut Injector<'_>) {
             }
             return;
         }
-        injector.pass(now + Duration::from_millis(100)).await;
+        injector.run_until(now + Duration::from_millis(100)).await;
     }
 }
 

@@ -26,7 +26,7 @@ pub async fn perform(injector: &mut Injector<'_>) {
     let mut due = agenda(&injector.plan.faults);
     due.sort_unstable();
     for (at, index, what) in due {
-        injector.pass(at).await;
+        injector.run_until(at).await;
         let fault = injector.plan.faults[index];
         injector.world.trace.note(at, &format!("{what:?} {fault}"));
         match what {
@@ -35,7 +35,7 @@ pub async fn perform(injector: &mut Injector<'_>) {
             Due::End => end(injector, index, &fault),
         }
     }
-    injector.pass(injector.plan.calm).await;
+    injector.run_until(injector.plan.calm).await;
 }
 
 fn agenda(faults: &[Fault]) -> Vec<(Instant, usize, Due)> {
@@ -132,7 +132,7 @@ fn begin(injector: &mut Injector<'_>, index: usize, fault: &Fault) {
         Kind::SlowDisk | Kind::DiskFull => break_disk(injector, index, fault, victims),
         Kind::DrainAndResume => {
             if let Some(node) = victim {
-                injector.ask(Command::Drain {
+                injector.propose(Command::Drain {
                     node: call::NodeId(node),
                     until: DrainedUntil::Resume,
                 });
@@ -298,7 +298,7 @@ fn end(injector: &mut Injector<'_>, index: usize, fault: &Fault) {
         }
         Kind::DrainAndResume => {
             for node in affected {
-                injector.ask(Command::Resume(call::NodeId(node)));
+                injector.propose(Command::Resume(call::NodeId(node)));
             }
         }
         Kind::LimitLowered => injector.put(None),

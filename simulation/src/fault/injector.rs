@@ -64,11 +64,15 @@ pub(super) enum Done {
     /// A node has started, or could not.
     Started {
         node: u64,
-        life: u64,
+        process_number: u64,
         outcome: Result<NodeHandle, StartError>,
     },
     /// A node has stopped gracefully, because of this fault.
-    Ended { node: u64, life: u64, kind: Kind },
+    Ended {
+        node: u64,
+        process_number: u64,
+        kind: Kind,
+    },
     /// It is time to try to start a node.
     RestartDue(u64),
     /// A proposal was committed or has failed.
@@ -110,7 +114,7 @@ impl<'a> Injector<'a> {
     }
 
     /// Advances time while checking the invariants.
-    pub async fn pass(&mut self, until: Instant) {
+    pub async fn run_until(&mut self, until: Instant) {
         let clock = self.world.clock.clone();
         while clock.now() < until {
             let interval = if self.armed.is_empty() {
@@ -157,22 +161,22 @@ impl<'a> Injector<'a> {
         match done {
             Done::Started {
                 node,
-                life,
+                process_number,
                 outcome: Ok(handle),
             } => {
-                if self.members.started(node, life, handle) {
+                if self.members.started(node, process_number, handle) {
                     self.handle_started(node);
                 }
             }
             Done::Started {
                 node,
-                life,
+                process_number,
                 outcome: Err(error),
             } => {
                 if self
                     .members
                     .life(node)
-                    .is_some_and(|now| now.number() == life)
+                    .is_some_and(|life| life.number() == process_number)
                 {
                     let what = format!("node {node} does not start: {error}");
                     self.world.trace.note(self.world.clock.now(), &what);
@@ -182,11 +186,15 @@ impl<'a> Injector<'a> {
                     }
                 }
             }
-            Done::Ended { node, life, kind } => {
+            Done::Ended {
+                node,
+                process_number,
+                kind,
+            } => {
                 if self
                     .members
                     .life(node)
-                    .is_some_and(|now| now.number() == life && !now.is_over())
+                    .is_some_and(|life| life.number() == process_number && !life.is_over())
                 {
                     self.members.kill(self.world, node);
                     self.world.effects.count(kind);
@@ -235,11 +243,11 @@ impl<'a> Injector<'a> {
         let Some(starting) = self.members.start(self.world, node) else {
             return;
         };
-        let life = self.members.life(node).map_or(0, |life| life.number());
+        let process_number = self.members.life(node).map_or(0, |life| life.number());
         self.pending.push(Box::pin(async move {
             Done::Started {
                 node,
-                life,
+                process_number,
                 outcome: starting.await,
             }
         }));
@@ -292,7 +300,7 @@ impl<'a> Injector<'a> {
             .await;
             Done::Ended {
                 node,
-                life: life.number(),
+                process_number: life.number(),
                 kind,
             }
         }));
@@ -310,7 +318,7 @@ impl<'a> Injector<'a> {
         }));
     }
 
-    pub(super) fn ask(&mut self, command: Command) {
+    pub(super) fn propose(&mut self, command: Command) {
         let Some(handle) = self.members.alive().into_iter().next() else {
             return;
         };
@@ -340,12 +348,12 @@ impl<'a> Injector<'a> {
                 .is_none_or(|life| !self.stopping.contains(&(id.0, life.number())))
         });
         for node in drained {
-            self.ask(Command::Resume(node));
+            self.propose(Command::Resume(node));
         }
     }
 
     /// Ends all faults: heals links, repairs disks, and restarts all nodes that are down.
-    pub fn calm(&mut self) {
+    pub fn end_all_faults(&mut self) {
         self.world.links.heal_all();
         for node in self.members.ids() {
             if let Some(disk) = self.members.disk(node) {
@@ -360,7 +368,7 @@ impl<'a> Injector<'a> {
                 life.resume();
             }
             self.start(node);
-            self.ask(Command::Resume(call::NodeId(node)));
+            self.propose(Command::Resume(call::NodeId(node)));
         }
         self.put(None);
     }

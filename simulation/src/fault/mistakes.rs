@@ -69,12 +69,12 @@ impl Injector<'_> {
         self.retry_later("it does not say what to do");
     }
 
-    fn retry_later(&mut self, why: &str) {
+    fn retry_later(&mut self, reason: &str) {
         let clock = self.world.clock.clone();
-        let why = why.to_owned();
+        let reason = reason.to_owned();
         self.pending.push(Box::pin(async move {
             clock.sleep_until(clock.now() + RETRY_DELAY).await;
-            Done::Ordered(Err(why))
+            Done::Ordered(Err(reason))
         }));
     }
 
@@ -176,14 +176,14 @@ impl Injector<'_> {
     pub(super) fn remove_wrong_node(&mut self, dead: u64) {
         let mut alive = self.members.alive();
         let newest = alive.iter().max_by_key(|node| node.cluster().applied());
-        let misses = |newest: &NodeHandle| {
+        let has_detected_death = |newest: &NodeHandle| {
             newest.cluster().read(|state| {
                 state
                     .node(call::NodeId(dead))
                     .is_none_or(|node| !node.alive)
             })
         };
-        if alive.len() < 2 || !newest.is_some_and(misses) {
+        if alive.len() < 2 || !newest.is_some_and(has_detected_death) {
             return self.retry_later("nobody misses it yet");
         }
         let named = self
@@ -198,7 +198,7 @@ impl Injector<'_> {
         };
         let wrong = named.map_or_else(drawn, call::NodeId);
         alive.retain(|node| node.cluster().node() != wrong);
-        let asked = alive.swap_remove(self.rng.below(alive.len() as u64) as usize);
+        let contacted = alive.swap_remove(self.rng.below(alive.len() as u64) as usize);
         // Half of the orders are forced. Retry until the cluster gives a reason to refuse.
         let is_forced = (self.plan.seed + dead).is_multiple_of(2);
         if let Some(operator_task) = self.operator_task.as_mut() {
@@ -207,18 +207,18 @@ impl Injector<'_> {
         let clock = self.world.clock.clone();
         self.pending.push(Box::pin(async move {
             if !is_forced {
-                let _ = asked.drain_node(wrong).await;
+                let _ = contacted.drain_node(wrong).await;
             }
-            let answer = match asked.remove(wrong, is_forced).await {
+            let result = match contacted.remove(wrong, is_forced).await {
                 // The wrong node was removed.
                 Ok(()) => return Done::RemovedWrongly,
                 Err(MemberError::Lives(_) | MemberError::Needed { .. }) => Ok(()),
                 Err(error) => Err(error.to_string()),
             };
-            if answer.is_err() {
+            if result.is_err() {
                 clock.sleep_until(clock.now() + RETRY_DELAY).await;
             }
-            Done::Ordered(answer)
+            Done::Ordered(result)
         }));
     }
 

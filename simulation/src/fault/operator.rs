@@ -87,7 +87,7 @@ impl Injector<'_> {
             }
             (Kind::BitFlip, Some(node)) => {
                 self.members.kill(self.world, node);
-                if !self.flip(node) {
+                if !self.flip_log_bit(node) {
                     return self.start(node);
                 }
                 self.start(node);
@@ -145,7 +145,7 @@ impl Injector<'_> {
     }
 
     /// Flips a random bit of a node's log. Returns whether there was one.
-    fn flip(&mut self, node: u64) -> bool {
+    fn flip_log_bit(&mut self, node: u64) -> bool {
         let Some(disk) = self.members.disk(node) else {
             return false;
         };
@@ -198,7 +198,7 @@ impl Injector<'_> {
             let id = other.cluster().node().0;
             id != node && self.members.life(id).is_some_and(|life| !life.is_halted())
         });
-        let asked = match others.len() as u64 {
+        let contacted = match others.len() as u64 {
             0 => None,
             count => Some(others.swap_remove(self.rng.below(count) as usize)),
         };
@@ -209,8 +209,8 @@ impl Injector<'_> {
         let leaving = self.members.handle(node).cloned();
         let clock = self.world.clock.clone();
         self.pending.push(Box::pin(async move {
-            let result = match &asked {
-                Some(asked) => execute(asked, node, step, (leaving, newest)).await,
+            let result = match &contacted {
+                Some(contacted) => execute(contacted, node, step, (leaving, newest)).await,
                 None => Err("nobody is there to take the order".to_owned()),
             };
             if result.is_err() {
@@ -231,7 +231,7 @@ impl Injector<'_> {
         let step = operator_task.steps.front().copied();
         let note = match &result {
             Ok(()) => format!("operator: {step:?} of node {node}, heir {new_id}: done"),
-            Err(why) => format!("operator: {step:?} of node {node}, heir {new_id}: {why}"),
+            Err(reason) => format!("operator: {step:?} of node {node}, heir {new_id}: {reason}"),
         };
         self.world.trace.note(self.world.clock.now(), &note);
         if result.is_ok() {
@@ -262,7 +262,7 @@ impl Injector<'_> {
         if step == Some(Step::Join)
             && result
                 .as_ref()
-                .is_err_and(|why| why.contains("was used before"))
+                .is_err_and(|reason| reason.contains("was used before"))
         {
             if new_id == node {
                 self.world.effects.count(kind);
@@ -276,7 +276,7 @@ impl Injector<'_> {
             return self.finish_task();
         }
         let waits = step == Some(Step::Remove) && self.world.clock.now() >= plan::CALM;
-        if waits && result.is_err_and(|why| why.contains("still holds")) {
+        if waits && result.is_err_and(|reason| reason.contains("still holds")) {
             self.operator_task = None;
             return self.resume(node);
         }
@@ -295,7 +295,7 @@ impl Injector<'_> {
     }
 
     pub(super) fn resume(&mut self, node: u64) {
-        self.ask(cluster::Command::Resume(NodeId(node)));
+        self.propose(cluster::Command::Resume(NodeId(node)));
     }
 
     pub(super) fn finish_task(&mut self) {
@@ -398,24 +398,24 @@ impl Injector<'_> {
 
 /// Executes a step's command at a node.
 async fn execute(
-    asked: &NodeHandle,
+    contacted: &NodeHandle,
     node: u64,
     step: Step,
     (leaving, newest): (Option<NodeHandle>, Option<NodeHandle>),
 ) -> Result<(), String> {
     let id = NodeId(node);
     let done = match step {
-        Step::Remove => match asked.drain_node(id).await {
-            Ok(()) | Err(MemberError::Unknown(_)) => asked.remove(id, false).await,
+        Step::Remove => match contacted.drain_node(id).await {
+            Ok(()) | Err(MemberError::Unknown(_)) => contacted.remove(id, false).await,
             Err(error) => Err(error),
         },
-        Step::Force => asked.remove(id, true).await,
-        Step::Join => asked.join(id, links(node)).await.map(drop),
+        Step::Force => contacted.remove(id, true).await,
+        Step::Join => contacted.join(id, links(node)).await.map(drop),
         Step::Refusal | Step::Verdict | Step::Advice | Step::Wrong | Step::SetUp => Ok(()),
     };
     match done {
         Ok(()) => {}
-        // An earlier attempt succeeded unconfirmed. Otherwise the asked node may not know that node yet.
+        // An earlier attempt succeeded unconfirmed. Otherwise the contacted node may not know that node yet.
         Err(MemberError::Unknown(_))
             if step != Step::Join && newest.is_some_and(|handle| is_gone(&handle, id)) => {}
         Err(error) => return Err(error.to_string()),

@@ -8,13 +8,13 @@ use machine::{Instant, Rng};
 use super::{Fault, Kind, Who, wan};
 use crate::plan::{CALM, FIRST, Plan};
 
-/// The fault profile of a run. Many faults excuse nearly any failed call; a calm run excuses none.
+/// The fault profile of a run. Many faults excuse nearly any failed call; a light profile excuses none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Profile {
     /// Many faults, of any kinds.
-    Stormy,
+    Heavy,
     /// A few.
-    Calm,
+    Light,
     /// Only operator orders, among many calls: no lost call is excused.
     Orders,
     /// The kinds that seldom take effect.
@@ -24,10 +24,10 @@ enum Profile {
 impl Profile {
     fn of(plan: &Plan) -> Profile {
         match (plan.seed % 7, (plan.seed / 7).is_multiple_of(2)) {
-            (3, true) => Profile::Calm,
+            (3, true) => Profile::Light,
             (3, false) => Profile::Orders,
             (4, _) => Profile::Rare,
-            _ => Profile::Stormy,
+            _ => Profile::Heavy,
         }
     }
 }
@@ -39,8 +39,8 @@ pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
     }
     let mut faults = Vec::new();
     let (drawn, rare): (u64, &[Kind]) = match Profile::of(plan) {
-        Profile::Stormy => (1 + rng.below(TROUBLES_MAX), &[]),
-        Profile::Calm => (1 + rng.below(CALM_TROUBLES_MAX), &[]),
+        Profile::Heavy => (1 + rng.below(SERIES_MAX), &[]),
+        Profile::Light => (1 + rng.below(LIGHT_SERIES_MAX), &[]),
         Profile::Orders => (
             0,
             std::slice::from_ref(&ORDERS[(plan.seed / 14 % 3) as usize]),
@@ -56,16 +56,16 @@ pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
     };
     for _ in 0..drawn {
         let kind = kind(rng);
-        trouble(rng, plan, kind, &mut faults);
+        draw_series(rng, plan, kind, &mut faults);
     }
     for kind in rare.iter() {
-        trouble(rng, plan, *kind, &mut faults);
+        draw_series(rng, plan, *kind, &mut faults);
     }
-    faults.extend(of_streams(plan));
+    faults.extend(connection_faults(plan));
     faults.extend(mistakes(plan));
     faults.extend(wan::rebindings(plan, false));
-    faults.extend(of_shards(plan));
-    faults.extend(of_sites(plan));
+    faults.extend(shard_faults(plan));
+    faults.extend(site_faults(plan));
     faults.sort_by_key(|fault| (fault.from, fault.kind));
     faults
 }
@@ -89,7 +89,7 @@ pub fn draw_only(rng: &mut Rng, plan: &Plan, kind: Kind) -> Vec<Fault> {
         } else {
             kind
         };
-        trouble(rng, plan, kind, &mut faults);
+        draw_series(rng, plan, kind, &mut faults);
     }
     faults.sort_by_key(|fault| (fault.from, fault.kind));
     faults
@@ -180,23 +180,23 @@ const fn repeats_max(kind: Kind) -> u64 {
     }
 }
 
-fn trouble(rng: &mut Rng, plan: &Plan, kind: Kind, faults: &mut Vec<Fault>) {
+fn draw_series(rng: &mut Rng, plan: &Plan, kind: Kind, faults: &mut Vec<Fault>) {
     let count = 1 + rng.below(repeats_max(kind));
-    let storm_ms = CALM.since(FIRST).as_millis() as u64 - 1_000;
+    let phase_ms = CALM.since(FIRST).as_millis() as u64 - 1_000;
     // Spread the faults over the fault phase, so that one need not overlap the aftermath of the last.
-    let share = storm_ms / count;
-    for turn in 0..count {
-        let from = FIRST + Duration::from_millis(share * turn + rng.below(share));
+    let share = phase_ms / count;
+    for index in 0..count {
+        let from = FIRST + Duration::from_millis(share * index + rng.below(share));
         faults.push(fault(rng, plan, kind, from));
     }
 }
 
 /// Draws connection faults, if the world uses TCP, from a separate random stream.
-fn of_streams(plan: &Plan) -> Vec<Fault> {
+fn connection_faults(plan: &Plan) -> Vec<Fault> {
     let mut rng = Rng::from_u64(plan.seed ^ STREAMS);
     let count = match (plan.has_streams(), Profile::of(plan)) {
         (false, _) => 0,
-        (_, Profile::Calm) => rng.below(3),
+        (_, Profile::Light) => rng.below(3),
         (_, Profile::Orders) => 0,
         _ => 4 + rng.below(20),
     };
@@ -233,21 +233,21 @@ fn mistakes(plan: &Plan) -> Vec<Fault> {
     let count = match Profile::of(plan) {
         Profile::Orders => 0,
         _ if rng.below(3) > 0 => 0,
-        Profile::Calm => 1,
-        Profile::Stormy | Profile::Rare => 1 + rng.below(3),
+        Profile::Light => 1,
+        Profile::Heavy | Profile::Rare => 1 + rng.below(3),
     };
     let kinds: Vec<Kind> = Kind::all().filter(|kind| kind.is_mistake()).collect();
-    let storm_ms = CALM.since(FIRST).as_millis() as u64 - 1_000;
+    let phase_ms = CALM.since(FIRST).as_millis() as u64 - 1_000;
     let one = |_| {
         let kind = kinds[rng.below(kinds.len() as u64) as usize];
-        let from = FIRST + Duration::from_millis(rng.below(storm_ms));
+        let from = FIRST + Duration::from_millis(rng.below(phase_ms));
         fault(&mut rng, plan, kind, from)
     };
     (0..count).map(one).collect()
 }
 
 /// Draws shard faults, if the world has shards, from a separate random stream.
-fn of_shards(plan: &Plan) -> Vec<Fault> {
+fn shard_faults(plan: &Plan) -> Vec<Fault> {
     let mut rng = Rng::from_u64(plan.seed ^ SHARDS);
     let mut faults = Vec::new();
     let kinds = [
@@ -259,26 +259,26 @@ fn of_shards(plan: &Plan) -> Vec<Fault> {
     for (kind, one_of) in kinds {
         let fits = kind == Kind::ShardMoved || Profile::of(plan) != Profile::Orders;
         if plan.shard_size > 0 && fits && rng.below(one_of) == 0 {
-            trouble(&mut rng, plan, kind, &mut faults);
+            draw_series(&mut rng, plan, kind, &mut faults);
         }
     }
     faults
 }
 
 /// Draws dead links for one world in four, and a long outage for one in twelve, from a separate random stream.
-fn of_sites(plan: &Plan) -> Vec<Fault> {
+fn site_faults(plan: &Plan) -> Vec<Fault> {
     let mut rng = Rng::from_u64(plan.seed ^ SITES);
     let mut faults = Vec::new();
     for (kind, one_of) in [(Kind::DeadLink, 4), (Kind::LongOutage, 12)] {
         if rng.below(one_of) == 0 && Profile::of(plan) != Profile::Orders {
-            trouble(&mut rng, plan, kind, &mut faults);
+            draw_series(&mut rng, plan, kind, &mut faults);
         }
     }
     faults
 }
 
 fn fault(rng: &mut Rng, plan: &Plan, kind: Kind, from: Instant) -> Fault {
-    let (least, most) = lasts_ms(kind);
+    let (least, most) = duration_bounds_ms(kind);
     let lasting = Duration::from_millis(least + rng.below(most - least + 1));
     let (from, until) = match kind {
         Kind::ClockDrift => (Instant::ZERO, CALM),
@@ -295,7 +295,7 @@ fn fault(rng: &mut Rng, plan: &Plan, kind: Kind, from: Instant) -> Fault {
 }
 
 /// The minimum and maximum duration of a fault.
-const fn lasts_ms(kind: Kind) -> (u64, u64) {
+const fn duration_bounds_ms(kind: Kind) -> (u64, u64) {
     match kind {
         Kind::PeerCut => (100, 8_000),
         Kind::Isolation | Kind::OneWay => (100, 10_000),
@@ -408,8 +408,8 @@ const SHARDS: u64 = 0x05A4_D505_A4D5_05A4;
 /// Separates the random stream for dead links and long outages.
 const SITES: u64 = 0x0051_7E50_0051_7E50;
 /// The maximum number of fault series in a run.
-const TROUBLES_MAX: u64 = 34;
-const CALM_TROUBLES_MAX: u64 = 2;
+const SERIES_MAX: u64 = 34;
+const LIGHT_SERIES_MAX: u64 = 2;
 const ORDERS: [Kind; 3] = [Kind::DrainAndResume, Kind::Restart, Kind::MemberRemoved];
 /// Separate groups, since faults that kill nodes leave no target for the others.
 const RARE: [&[Kind]; 2] = [

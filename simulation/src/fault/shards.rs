@@ -49,7 +49,7 @@ pub(super) fn begin(injector: &mut Injector<'_>, index: usize, fault: &Fault, vi
     }
     injector.world.effects.count(fault.kind);
     if fault.kind == Kind::ShardMoved {
-        return injector.ask(Command::Shard(Box::new(ShardCommand::Close(shard))));
+        return injector.propose(Command::Shard(Box::new(ShardCommand::Close(shard))));
     }
     // Bit 0 cuts off the victim alone instead of its whole shard; bit 1 cuts from the other nodes instead of the shard's.
     let near = inside
@@ -75,12 +75,13 @@ pub(super) fn is_admitting_call(injector: &Injector<'_>, id: u64) -> bool {
     else {
         return false;
     };
-    let mut lately = injector
+    let mut recent_calls = injector
         .plan
         .calls
         .iter()
         .filter(|call| call.at <= now && now.since(call.at) < ADMISSION);
-    let is_called = lately.any(|call| node.addresses().iter().any(|(_, at)| at.ip() == call.to));
+    let is_called =
+        recent_calls.any(|call| node.addresses().iter().any(|(_, at)| at.ip() == call.to));
     let mut has_written = false;
     node.cluster()
         .shards()
@@ -92,9 +93,9 @@ pub(super) fn is_admitting_call(injector: &Injector<'_>, id: u64) -> bool {
 const ADMISSION: Duration = Duration::from_millis(70);
 
 /// Cuts, or heals, the links between each two of these nodes.
-pub(super) fn set_links(links: &Arc<Links>, pairs: &[u64], how: fn(&Arc<Links>, u64, u64)) {
+pub(super) fn set_links(links: &Arc<Links>, pairs: &[u64], change: fn(&Arc<Links>, u64, u64)) {
     for [a, b] in pairs.as_chunks().0 {
-        how(links, *a, *b);
-        how(links, *b, *a);
+        change(links, *a, *b);
+        change(links, *b, *a);
     }
 }

@@ -21,6 +21,6 @@ impl Invariant for OneInterface {
     }
 
     fn inspect(&mut self, _: &View<'_>) -> Option<String> {
-        self.0.double()
+        self.0.conflict()
     }
 }

@@ -33,7 +33,7 @@ impl Plan {
         if let Some(choice) = cut.manner {
             variety.choose(choice, seed);
         }
-        let mut planned = Plan {
+        let mut plan = Plan {
             homes,
             callers,
             callees,
@@ -42,78 +42,78 @@ impl Plan {
             seed,
             ..Plan::default()
         };
-        planned.nodes = nodes;
-        planned.threads = 1 + options.below(3);
-        planned.zones = Some(options.below(4) == 0);
-        planned.shard_size = cut.shard_size.unwrap_or(shard_size(&mut options, nodes));
-        planned.has_passwords = options.below(if planned.shard_size > 0 { 5 } else { 25 }) == 0;
-        if planned.shard_size > 0 && limit < 1_000 {
+        plan.nodes = nodes;
+        plan.threads = 1 + options.below(3);
+        plan.zones = Some(options.below(4) == 0);
+        plan.shard_size = cut.shard_size.unwrap_or(shard_size(&mut options, nodes));
+        plan.has_passwords = options.below(if plan.shard_size > 0 { 5 } else { 25 }) == 0;
+        if plan.shard_size > 0 && limit < 1_000 {
             // Large enough for shards to get quota, and small enough to be reached.
-            planned.limit += nodes as u32;
+            plan.limit += nodes as u32;
         }
         if glare > 0.0 {
-            planned.hang_up_together();
+            plan.hang_up_together();
         }
-        planned.add_behaviours(glare);
+        plan.add_behaviours(glare);
         if cut.only.is_none() || cut.conversations {
-            planned.deployment = Deployment::of(seed);
+            plan.deployment = Deployment::of(seed);
         }
         if cut.only.is_none() {
-            redirects::widen(&mut planned);
+            redirects::widen(&mut plan);
         }
-        planned.faults = match cut.only {
-            None => fault::draw(&mut rng, &planned),
+        plan.faults = match cut.only {
+            None => fault::draw(&mut rng, &plan),
             Some(kind) => {
-                planned.restrict_to(kind, cut.faults.as_ref().is_some_and(BTreeSet::is_empty));
-                fault::draw_only(&mut rng, &planned, kind)
+                plan.restrict_to(kind, cut.faults.as_ref().is_some_and(BTreeSet::is_empty));
+                fault::draw_only(&mut rng, &plan, kind)
             }
         };
-        planned.apply_manners(cut.manner);
-        let any = |what: fn(Kind) -> bool| planned.faults.iter().any(|fault| what(fault.kind));
+        plan.apply_manners(cut.manner);
+        let any = |what: fn(Kind) -> bool| plan.faults.iter().any(|fault| what(fault.kind));
         let named = any(Kind::needs_names);
         let guarded = any(Kind::needs_guards);
         // An older program knows no shards, and so many nodes are seldom all upgraded in time.
         let old = any(|kind| kind == Kind::RollingUpgrade)
-            && (planned.shard_size == 0 || options.below(13) == 0);
+            && (plan.shard_size == 0 || options.below(13) == 0);
         let has_old_program = old || any(|kind| kind == Kind::OldProgram);
         if has_old_program && cut.only.is_none() && Rng::from_u64(seed ^ RELEASE).below(2) == 0 {
-            planned.old_version = LAST_RELEASE;
+            plan.old_version = LAST_RELEASE;
         }
-        planned.named = named;
-        planned.guarded = guarded;
-        planned.old = old;
+        plan.named = named;
+        plan.guarded = guarded;
+        plan.old = old;
         if old {
-            planned.deployment = planned.deployment.for_old_program();
+            plan.deployment = plan.deployment.for_old_program();
         }
-        planned.add_registered_pbx();
-        redirects::assign_contacts(&mut planned);
-        let busy = cut.only.is_none() && fault::is_busy(&planned);
+        plan.add_registered_pbx();
+        redirects::assign_contacts(&mut plan);
+        let busy = cut.only.is_none() && fault::is_busy(&plan);
         if busy {
-            planned.limit = 1_000;
+            plan.limit = 1_000;
         }
         let rate_factor = if busy || cut.busy {
             BUSY
         } else {
-            u32::from(planned.shard_size.clamp(1, 3))
+            u32::from(plan.shard_size.clamp(1, 3))
         };
-        planned.schedule_calls(&mut rng, rate_factor);
-        planned.homes = planned.variety.floating(homes);
+        plan.schedule_calls(&mut rng, rate_factor);
+        plan.homes = plan.variety.floating(homes);
         if cut.only.is_none() || cut.conversations {
-            conversations::draw(&mut planned);
+            conversations::draw(&mut plan);
         }
         if cut.only.is_none() {
-            planned.keep_floating(&mut options);
+            plan.keep_floating(&mut options);
         }
-        planned.calm = planned
+        plan.calm = plan
             .faults
             .iter()
             .map(|fault| fault.until)
             .fold(CALM, Instant::max);
         // An older program has none of these limits.
-        if cut.only.is_none() && !has_old_program && !planned.old {
-            limits::draw(&mut planned);
+        if cut.only.is_none() && !has_old_program && !plan.old {
+            limits::draw(&mut plan);
         }
-        planned
+        plan
     }
 
     /// Appends the PBX that registers to the callees, after the targets of gateways and redirects.

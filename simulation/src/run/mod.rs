@@ -35,9 +35,9 @@ pub struct Run {
     pub trace: String,
     /// The digest of the trace.
     pub hash: u64,
-    /// The first breach of each invariant.
+    /// The first violation of each invariant.
     pub violations: Vec<Violation>,
-    /// The breaches that a known failure explains. They are not among `violations`.
+    /// The violations that a known failure explains. They are not among `violations`.
     pub known: Vec<(&'static KnownFailure, Violation)>,
     /// The run's statistics.
     pub figures: Figures,
@@ -50,7 +50,7 @@ pub struct Figures {
     pub placed: usize,
     /// Calls that a callee's end answered.
     pub answered: usize,
-    /// Calls that lived when faults stopped.
+    /// Calls that were live when faults stopped.
     pub survived: usize,
     /// How strictly the placed calls were judged.
     pub judged: JudgedCalls,
@@ -131,13 +131,11 @@ fn collect_panics() -> Arc<Mutex<Vec<String>>> {
     collected
 }
 
-fn oracle(plan: &Plan, world: &World, settled: Option<&AccountParties>) -> Arc<Oracle> {
+fn oracle(plan: &Plan, world: &World, account_parties: Option<&AccountParties>) -> Arc<Oracle> {
     let mut invariants = all(plan, DETECT, world);
-    invariants.extend(
-        settled
-            .into_iter()
-            .flat_map(|settled| of_accounts(plan, settled, world)),
-    );
+    if let Some(parties) = account_parties {
+        invariants.extend(of_accounts(plan, parties, world));
+    }
     let oracle = Arc::new(Oracle::new(invariants, world.trace.clone()));
     let watch = oracle.clone();
     let behaviour = Mutex::new(PeerBehaviour::new(world.effects.clone()));
@@ -237,8 +235,8 @@ fn world(plan: &Plan, lines: bool) -> World {
 
 async fn play(plan: &Plan, lines: bool) -> Run {
     let mut world = world(plan, lines);
-    let settled = accounts::settle(plan, &world);
-    let oracle = oracle(plan, &world, settled.as_ref());
+    let account_parties = accounts::start_parties(plan, &world);
+    let oracle = oracle(plan, &world, account_parties.as_ref());
     let drift = |id: u64| {
         plan.faults
             .iter()

@@ -23,12 +23,12 @@ pub(super) async fn run_phases(
 ) {
     let clock = injector.world.clock.clone();
     injector.backup = Backup::prepare(injector.plan, injector.members).await;
-    injector.pass(plan::FIRST - STEP).await;
+    injector.run_until(plan::FIRST - STEP).await;
     let before = tasks(injector);
     perform(injector).await;
-    injector.calm();
+    injector.end_all_faults();
     let calm = clock.now();
-    let healed = heal(injector, HEAL_MAX, true).await;
+    let healed = await_recovery(injector, HEAL_MAX, true).await;
     figures.healed_ms = clock.now().since(calm).as_millis() as u64;
     let alive = injector.members.alive();
     let live = alive
@@ -39,15 +39,15 @@ pub(super) async fn run_phases(
         injector.oracle.found(clock.now(), LIVENESS, problem);
     }
     if injector.plan.variety.homes != Homes::Floating {
-        injector.pass(injector.plan.calm + SETTLE).await;
+        injector.run_until(injector.plan.calm + SETTLE).await;
     }
     if let Some(accounts) = &injector.plan.variety.accounts {
         injector
-            .pass(accounts::settled(injector.plan, accounts) + REGISTERED)
+            .run_until(accounts::settled(injector.plan, accounts) + REGISTERED)
             .await;
     }
     if let Some(rtp_network) = &peer_state.rtp_network {
-        injector.pass(clock.now() + RTP_TIME).await;
+        injector.run_until(clock.now() + RTP_TIME).await;
         media::check_all_receive(
             injector.oracle,
             clock.now(),
@@ -64,7 +64,7 @@ pub(super) async fn run_phases(
     ] {
         if figures.survived > 0 || instruction == Instruction::CallersHangUp {
             peer_state.instruction.set(instruction);
-            injector.pass(clock.now() + wait).await;
+            injector.run_until(clock.now() + wait).await;
         }
     }
     peer_state.instruction.set(Instruction::CalleesHangUp);
@@ -98,9 +98,9 @@ async fn check_for_leaks(
     while clock.now() < deadline
         && !(peer_state.histories.borrow().are_over() && is_empty(injector))
     {
-        injector.pass(clock.now() + STEP).await;
+        injector.run_until(clock.now() + STEP).await;
     }
-    if let Err(problem) = heal(injector, LINGER_MAX, false).await {
+    if let Err(problem) = await_recovery(injector, LINGER_MAX, false).await {
         injector.oracle.found(
             clock.now(),
             LIVENESS,
@@ -119,7 +119,7 @@ async fn check_for_leaks(
     if let Some(lent) = unreturned_quota(injector).await {
         injector.oracle.found(clock.now(), LIVENESS, lent);
     }
-    if let Some(leak) = leftovers(injector, tasks_before).await {
+    if let Some(leak) = find_leftovers(injector, tasks_before).await {
         injector.oracle.found(
             clock.now(),
             LIVENESS,
@@ -132,7 +132,7 @@ async fn check_for_leaks(
 async fn finish_conversations(injector: &mut Injector<'_>) {
     let deadline = injector.world.clock.now() + CONVERSATIONS_MAX;
     while injector.world.clock.now() < deadline && !injector.conversations.are_over() {
-        injector.pass(injector.world.clock.now() + STEP).await;
+        injector.run_until(injector.world.clock.now() + STEP).await;
     }
     injector
         .conversations
@@ -158,7 +158,7 @@ async fn unreturned_quota(injector: &mut Injector<'_>) -> Option<String> {
         if injector.world.clock.now() >= deadline {
             return Some(format!("shard {shard} does not return its quota"));
         }
-        injector.pass(injector.world.clock.now() + STEP).await;
+        injector.run_until(injector.world.clock.now() + STEP).await;
     }
 }
 
@@ -170,9 +170,9 @@ fn tasks(injector: &Injector<'_>) -> Vec<usize> {
         .collect()
 }
 
-/// Reports call state that nodes keep after the last call, once ports have rested and old deadlines have passed. Tasks
+/// Reports call state that nodes keep after the last call, once ports are out of quarantine and old deadlines have passed. Tasks
 /// of homes, links and connections vary with those, and are unchanged only in a run without faults.
-async fn leftovers(injector: &mut Injector<'_>, before: &[usize]) -> Option<String> {
+async fn find_leftovers(injector: &mut Injector<'_>, before: &[usize]) -> Option<String> {
     let deadline = injector.world.clock.now() + LINGER_MAX;
     let is_clean = |injector: &Injector<'_>| {
         injector
@@ -182,7 +182,9 @@ async fn leftovers(injector: &mut Injector<'_>, before: &[usize]) -> Option<Stri
             .all(|node| node.leftovers() == [0; 3])
     };
     while !is_clean(injector) && injector.world.clock.now() < deadline {
-        injector.pass(injector.world.clock.now() + STEP * 10).await;
+        injector
+            .run_until(injector.world.clock.now() + STEP * 10)
+            .await;
     }
     let now = tasks(injector);
     if injector.plan.faults.is_empty()
@@ -218,12 +220,14 @@ async fn finish_uploads(injector: &mut Injector<'_>) {
     };
     let deadline = injector.world.clock.now() + LINGER_MAX;
     while is_uploading(injector) && injector.world.clock.now() < deadline {
-        injector.pass(injector.world.clock.now() + STEP * 10).await;
+        injector
+            .run_until(injector.world.clock.now() + STEP * 10)
+            .await;
     }
 }
 
 /// Waits until the cluster has recovered. Returns the remaining problem after `at_most`.
-async fn heal(
+async fn await_recovery(
     injector: &mut Injector<'_>,
     at_most: Duration,
     lingering: bool,
@@ -253,7 +257,7 @@ async fn heal(
         } else {
             STEP * 10
         };
-        injector.pass(clock.now() + step).await;
+        injector.run_until(clock.now() + step).await;
     }
 }
 

@@ -43,7 +43,7 @@ pub struct Message {
     /// Its delivery status.
     pub delivery: Delivery,
     /// Whether the same was sent before.
-    pub again: bool,
+    pub is_retransmission: bool,
     /// Its first line.
     pub first: String,
 }
@@ -111,10 +111,10 @@ impl Ladder {
     /// The ladder of a call, or of none.
     pub fn of_call(trace: &str, call: Option<&str>) -> Ladder {
         let mut ladder = Ladder { rows: Vec::new() };
-        let mut flying = InFlight::new();
+        let mut in_flight = InFlight::new();
         for line in trace.lines() {
             match Line::read(line) {
-                Some(line) if Some(line.call) == call => ladder.message(&line, &mut flying),
+                Some(line) if Some(line.call) == call => ladder.message(&line, &mut in_flight),
                 Some(_) => {}
                 None => ladder.event(line),
             }
@@ -135,10 +135,10 @@ impl Ladder {
                 .strip_prefix('#')
                 .and_then(|call| call.parse().ok())
             {
-                senders
-                    .entry(call)
-                    .or_default()
-                    .extend(Some(line.node).filter(|node| *node > 0));
+                let nodes = senders.entry(call).or_default();
+                if line.node > 0 {
+                    nodes.insert(line.node);
+                }
             }
         }
         let call = senders
@@ -164,7 +164,7 @@ impl Ladder {
         }
     }
 
-    fn message(&mut self, line: &Line<'_>, flying: &mut InFlight) {
+    fn message(&mut self, line: &Line<'_>, in_flight: &mut InFlight) {
         let key = (
             line.from.to_owned(),
             line.to.to_owned(),
@@ -173,13 +173,15 @@ impl Ladder {
         let delivery = match line.what {
             "put" | "tcp" => Delivery::Sent,
             "unsent" => Delivery::Unsent,
-            landed => return self.landed(landed, line, flying.entry(key).or_default()),
+            outcome => {
+                return self.record_arrival(outcome, line, in_flight.entry(key).or_default());
+            }
         };
         let (Ok(from), Ok(to)) = (line.from.parse(), line.to.parse()) else {
             return;
         };
-        let waiting = flying.entry(key);
-        let again = matches!(waiting, std::collections::btree_map::Entry::Occupied(_));
+        let waiting = in_flight.entry(key);
+        let is_retransmission = matches!(waiting, std::collections::btree_map::Entry::Occupied(_));
         if delivery == Delivery::Sent {
             waiting.or_default().push_back(self.rows.len());
         }
@@ -189,7 +191,7 @@ impl Ladder {
             by: line.node,
             arrived: None,
             delivery,
-            again,
+            is_retransmission,
             first: line.first.clone(),
         };
         self.rows.push(Row {
@@ -198,9 +200,9 @@ impl Ladder {
         });
     }
 
-    /// A message is where it goes, or is lost.
-    fn landed(&mut self, how: &str, line: &Line<'_>, waiting: &mut VecDeque<usize>) {
-        let index = if how == "lost" {
+    /// Records that a message has arrived, or was lost.
+    fn record_arrival(&mut self, outcome: &str, line: &Line<'_>, waiting: &mut VecDeque<usize>) {
+        let index = if outcome == "lost" {
             waiting.pop_back()
         } else {
             waiting.pop_front()
@@ -213,7 +215,7 @@ impl Ladder {
         else {
             return;
         };
-        match how {
+        match outcome {
             "got" => message.arrived = Some((line.at, line.node)),
             "void" => {
                 message.arrived = Some((line.at, 0));
@@ -223,7 +225,7 @@ impl Ladder {
         }
     }
 
-    /// The ladder in lines that people read.
+    /// The ladder as text.
     pub fn text(&self) -> String {
         let lines = self.rows.iter().map(|row| {
             let at = format!("{:>9}.{:03} ms", row.at / 1_000_000, row.at / 1_000 % 1_000);
@@ -250,7 +252,11 @@ impl Message {
             Delivery::NoReceiver => "   (no receiver)",
             Delivery::Unsent => "   (not sent: the address is gone)",
         };
-        let again = if self.again { "   (again)" } else { "" };
+        let again = if self.is_retransmission {
+            "   (again)"
+        } else {
+            ""
+        };
         format!(
             "{:>10} -> {:10} {}{again}{delivery}",
             end(self.from, self.by),

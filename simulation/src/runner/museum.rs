@@ -177,11 +177,12 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     };
     // `cargo xtask museum` runs their tests.
     plants.retain(|plant| plant.test.is_none() || arguments.anew);
-    let plans = match if arguments.anew {
+    let plans = if arguments.anew {
         Ok(Vec::new())
     } else {
         Stored::all()
-    } {
+    };
+    let plans = match plans {
         Ok(plans) => plans,
         Err(error) => {
             eprintln!("{error}");
@@ -217,7 +218,7 @@ fn search_all(
     for plant in plants {
         let mut results = Vec::new();
         for search in Search::of(plant, plans) {
-            let result = one(&search, arguments, is_out_of_time)?;
+            let result = run_search(&search, arguments, is_out_of_time)?;
             println!("{}", line(&search.name, &result));
             results.push(result);
         }
@@ -251,7 +252,7 @@ fn line(name: &str, result: &SearchResult) -> String {
 }
 
 /// Runs one seed after the other until one catches the bug. The time is checked between seeds.
-fn one(
+fn run_search(
     search: &Search,
     arguments: &Arguments,
     is_out_of_time: impl Fn() -> bool,
@@ -266,7 +267,8 @@ fn one(
     .concat();
     let before = sweep::cpu_seconds();
     let mut running = Vec::new();
-    let (mut seeds, mut caught): (u64, Option<Catch>) = (0, None);
+    let mut seeds = 0_u64;
+    let mut caught: Option<Catch> = None;
     while caught.is_none() && seeds < arguments.seeds_max && !is_out_of_time() {
         while let Some(seed) = left.next_if(|_| running.len() < arguments.jobs) {
             running.push(sweep::start(seed, &planted)?);
@@ -387,7 +389,7 @@ mod tests {
     #[test]
     fn a_search_that_runs_out_of_time_is_not_a_miss() {
         let arguments = Arguments::parse(&[]).unwrap();
-        let cut_off = || one(&Search::of(&PLANTS[0], &[])[0], &arguments, || true).unwrap();
+        let cut_off = || run_search(&Search::of(&PLANTS[0], &[])[0], &arguments, || true).unwrap();
         let mut totals = Totals::default();
         totals.add(&[cut_off()]);
         assert_eq!(

@@ -22,21 +22,21 @@ impl Pairs {
     pub(super) fn summary(&self) -> String {
         let all =
             Feature::all().flat_map(|second| Feature::all().map(move |first| (first, second)));
-        let sensible: Vec<_> = all
+        let possible_pairs: Vec<_> = all
             .filter(|(first, second)| first < second && first.combines_with(*second))
             .collect();
-        let met = sensible
+        let met = possible_pairs
             .iter()
             .filter(|pair| self.0.contains_key(pair))
             .count();
-        let disturbed = sensible
+        let disturbed = possible_pairs
             .iter()
             .filter(|pair| self.0.get(pair) == Some(&true))
             .count();
-        let percent = |count: usize| 100.0 * count as f64 / sensible.len() as f64;
+        let percent = |count: usize| 100.0 * count as f64 / possible_pairs.len() as f64;
         format!(
             "pairs of features: {met} of {} met in one call ({:.1} %), {disturbed} under a fault ({:.1} %)",
-            sensible.len(),
+            possible_pairs.len(),
             percent(met),
             percent(disturbed)
         )

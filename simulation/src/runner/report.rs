@@ -148,12 +148,12 @@ pub fn failures(report: &str) -> impl Iterator<Item = &str> {
         .filter(|line| line.starts_with("VIOLATION ") || line.starts_with(KNOWN))
 }
 
-/// The clauses that were breached.
+/// The clauses that were violated.
 pub fn clauses(stdout: &str) -> Vec<String> {
-    let breaches = stdout
+    let violations = stdout
         .lines()
         .filter_map(|line| line.strip_prefix("VIOLATION "));
-    breaches
+    violations
         .filter_map(|line| line.split(": ").nth(1))
         .map(str::to_owned)
         .collect()

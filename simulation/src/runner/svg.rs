@@ -18,8 +18,8 @@ enum Participant {
 struct Picture {
     /// The x position of each lifeline.
     lines: BTreeMap<Participant, i32>,
-    /// Since when, in pixels from the top, each node that lives does.
-    lives: BTreeMap<u64, i32>,
+    /// The y position at which each running node started.
+    running_since: BTreeMap<u64, i32>,
     y: i32,
     last: u64,
     body: String,
@@ -49,12 +49,12 @@ pub fn draw(ladder: &Ladder, title: &str) -> String {
 fn is_shown(row: &Row) -> bool {
     match &row.what {
         Content::Message(_) => true,
-        Content::Event(text) => life(text).is_some(),
+        Content::Event(text) => process_event(text).is_some(),
     }
 }
 
-/// The node whose life ends (`true`) or begins.
-fn life(event: &str) -> Option<(u64, bool)> {
+/// The node whose process ends (`true`) or starts.
+fn process_event(event: &str) -> Option<(u64, bool)> {
     let rest = event.strip_prefix("node ")?;
     let (node, rest) = rest.split_once(' ')?;
     let ends = if rest.starts_with("dies in") {
@@ -68,7 +68,7 @@ fn life(event: &str) -> Option<(u64, bool)> {
 }
 
 /// The lifeline of a message's source or destination; `machine` is the node that has the address, or 0.
-fn who(at: std::net::SocketAddr, machine: u64) -> Option<Participant> {
+fn participant(at: std::net::SocketAddr, machine: u64) -> Option<Participant> {
     let name = name(at);
     match machine {
         0 if name.starts_with("caller") => Some(Participant::Caller(name)),
@@ -81,8 +81,8 @@ fn who(at: std::net::SocketAddr, machine: u64) -> Option<Participant> {
 impl Message {
     fn ends(&self) -> (Option<Participant>, Option<Participant>) {
         (
-            who(self.from, self.by),
-            who(self.to, self.arrived.map_or(0, |(_, machine)| machine)),
+            participant(self.from, self.by),
+            participant(self.to, self.arrived.map_or(0, |(_, machine)| machine)),
         )
     }
 }
@@ -93,26 +93,26 @@ impl Picture {
         for row in shown {
             if let Content::Message(message) = &row.what {
                 let (from, to) = message.ends();
-                for who in from.into_iter().chain(to) {
-                    lines.insert(who, 0);
+                for participant in from.into_iter().chain(to) {
+                    lines.insert(participant, 0);
                 }
             }
         }
         for (index, x) in (0..).zip(lines.values_mut()) {
             *x = LEFT + index * GAP;
         }
-        let nodes = lines.keys().filter_map(|who| {
-            if let Participant::Node(node) = who {
+        let nodes = lines.keys().filter_map(|participant| {
+            if let Participant::Node(node) = participant {
                 Some(*node)
             } else {
                 None
             }
         });
-        let lives = nodes.map(|node| (node, TOP)).collect();
+        let running_since = nodes.map(|node| (node, TOP)).collect();
         let last = shown.first().map_or(0, |row| row.at);
         Picture {
             lines,
-            lives,
+            running_since,
             y: TOP + ROW / 2,
             last,
             body: String::new(),
@@ -157,7 +157,7 @@ impl Picture {
                 self.arrow(message);
             }
             Content::Event(text) => {
-                let Some((node, ends)) = life(text) else {
+                let Some((node, ends)) = process_event(text) else {
                     return;
                 };
                 let Some(x) = self.lines.get(&Participant::Node(node)).copied() else {
@@ -175,31 +175,37 @@ impl Picture {
 
     fn arrow(&mut self, message: &Message) {
         let (from, to) = message.ends();
-        let x_of = |who: Option<Participant>| who.and_then(|who| self.lines.get(&who).copied());
+        let x_of = |participant: Option<Participant>| {
+            participant.and_then(|participant| self.lines.get(&participant).copied())
+        };
         let y = self.y;
         let (start, end) = match (x_of(from), x_of(to)) {
             (Some(start), Some(end)) => (start, end),
-            // It got nowhere: half the way to where it was meant for.
+            // It reached no participant, so draw a short stub.
             (Some(start), None) => (
                 start,
                 if start > (LEFT + self.right()) / 2 {
-                    start - STUMP
+                    start - STUB
                 } else {
-                    start + STUMP
+                    start + STUB
                 },
             ),
-            (None, Some(end)) => (end - STUMP, end),
+            (None, Some(end)) => (end - STUB, end),
             (None, None) => return,
         };
         let lost = message.delivery != Delivery::Sent;
-        let class = match (lost, message.again) {
+        let class = match (lost, message.is_retransmission) {
             (true, _) => "lost",
             (false, true) => "again",
             (false, false) => "sent",
         };
         let tip = if start < end { end - 3 } else { end + 3 };
         let text = escaped(&label(&message.first));
-        let mark = if message.again { " ↻" } else { "" };
+        let mark = if message.is_retransmission {
+            " ↻"
+        } else {
+            ""
+        };
         let head = if lost {
             format!(
                 "<path class='cross' d='M{} {}l8 8m0-8l-8 8'/>",
@@ -233,7 +239,7 @@ impl Picture {
 
     fn draw_start(&mut self, node: u64, x: i32) {
         let y = self.y;
-        self.lives.insert(node, y);
+        self.running_since.insert(node, y);
         let _ = write!(
             self.body,
             "<circle class='birth' cx='{x}' cy='{y}' r='5'/><text class='note' x='{}' y='{}'>node {node} is back</text>",
@@ -244,7 +250,7 @@ impl Picture {
 
     /// Draws a node's lifeline down to `until`.
     fn draw_lifeline(&mut self, node: u64, x: i32, until: i32) {
-        if let Some(since) = self.lives.remove(&node) {
+        if let Some(since) = self.running_since.remove(&node) {
             let _ = write!(
                 self.under,
                 "<rect class='life' x='{}' y='{since}' width='8' height='{}'/>",
@@ -264,7 +270,7 @@ impl Picture {
             .lines
             .clone()
             .into_iter()
-            .filter_map(|(who, x)| match who {
+            .filter_map(|(participant, x)| match participant {
                 Participant::Node(node) => Some((node, x)),
                 Participant::Caller(_) | Participant::Callee(_) => None,
             })
@@ -281,8 +287,8 @@ impl Picture {
             height - 1,
             title = escaped(title)
         );
-        for (who, x) in &self.lines {
-            let (class, label) = match who {
+        for (participant, x) in &self.lines {
+            let (class, label) = match participant {
                 Participant::Caller(name) | Participant::Callee(name) => ("peer", name.clone()),
                 Participant::Node(node) => ("node", format!("node {node}")),
             };
@@ -321,7 +327,7 @@ const GAP: i32 = 170;
 const RIGHT: i32 = 120;
 const TOP: i32 = 84;
 const ROW: i32 = 24;
-const STUMP: i32 = 90;
+const STUB: i32 = 90;
 /// A silence as long as this is shown as such.
 const PAUSE_NS: u64 = 300_000_000;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::network::lock;
 
-/// The way in which a service responds.
+/// How a service responds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Health {

@@ -124,7 +124,7 @@ impl Services {
             keep_days: 0,
         };
         Recordings::new(
-            Arc::new(self.store.beside(spool.clone())),
+            Arc::new(self.store.with_spool(spool.clone())),
             Box::new(spool.clone()),
             settings,
         )

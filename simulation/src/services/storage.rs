@@ -28,7 +28,7 @@ pub(super) struct MemoryStore {
 
 impl MemoryStore {
     /// The handle for the node with this spool.
-    pub(super) fn beside(&self, spool: MemorySpool) -> MemoryStore {
+    pub(super) fn with_spool(&self, spool: MemorySpool) -> MemoryStore {
         MemoryStore {
             spool,
             ..self.clone()

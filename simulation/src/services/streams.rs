@@ -101,8 +101,8 @@ pub(super) fn open(
         feedback,
     };
     let task = async move {
-        if let Err(why) = client.run().await {
-            client.feedback.report(AttachmentEvent::Failed(why));
+        if let Err(reason) = client.run().await {
+            client.feedback.report(AttachmentEvent::Failed(reason));
         }
         lock(&client.peer.connection).is_closed = true;
     };
